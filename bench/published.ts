@@ -90,7 +90,8 @@ export function workloadsTable(results: readonly Recorded[]): string {
 function ratiosTable(workloads: readonly Workload[]): string {
   const peers = SERVERS.slice(1);
   const cell = ({ metric, servers }: Workload, id: string) => {
-    const own = spreadOf(servers.walrus!, metric.name), peer = spreadOf(servers[id]!, metric.name);
+    const own = spreadOf(servers.walrus!, metric.name);
+    const peer = spreadOf(servers[id]!, metric.name);
     const ratio = own.value / peer.value;
     const verdict = (ratio > 1) === (metric.better === "higher") ? "better" : "worse";
     const overlap = own.min <= peer.max && peer.min <= own.max ? ", but the ranges overlap" : "";

@@ -21,7 +21,8 @@ Deno.test("The README, its chart and the performance page show the recorded resu
 Deno.test("The recorded turns last ten seconds, and the percentiles cover a minute", () => {
   for (const { row, servers } of readRecorded()) {
     for (const turns of Object.values(servers)) {
-      const seconds = turns[VALUES.seconds]!, message = `${row} has turns of ${seconds} s`;
+      const seconds = turns[VALUES.seconds]!;
+      const message = `${row} has turns of ${seconds} s`;
       assert.ok(Math.min(...seconds) >= 10, message);
       if (VALUES.overallP99 in turns) assert.ok(seconds.reduce((a, b) => a + b) >= 60, message);
     }

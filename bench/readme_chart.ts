@@ -88,7 +88,8 @@ export function renderReadmeChart(
   workloads: readonly Workload[],
   notes: readonly string[],
 ): string {
-  const lines = [...LEGEND, ...notes], linesY = workloads.length * WORKLOAD_PX + 24;
+  const lines = [...LEGEND, ...notes];
+  const linesY = workloads.length * WORKLOAD_PX + 24;
   const heightPx = linesY + NOTE_PX * lines.length;
   const size = `width="${WIDTH_PX}" height="${heightPx}"`;
   return [

@@ -13,9 +13,15 @@ async function run(...args: string[]): Promise<{ code: number; out: string; erro
   const said = { out: "", error: "" };
   const output: Output = {
     isTerminal: false,
-    out: (text) => void (said.out += text),
-    outBytes: (bytes) => void (said.out += new TextDecoder().decode(bytes)),
-    error: (text) => void (said.error += text),
+    out: (text) => {
+      said.out += text;
+    },
+    outBytes: (bytes) => {
+      said.out += new TextDecoder().decode(bytes);
+    },
+    error: (text) => {
+      said.error += text;
+    },
     paint: painterFor(false),
     paintError: painterFor(false),
   };
@@ -504,7 +510,8 @@ Deno.test("walrus cli tail starts at a time in each partition, and prints a temp
   await using node = await startTestNode();
   await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
   await client.register("t", { partitions: 3 });
-  const old = { value: "old", timestampMs: Date.UTC(2020, 0) }, timestampMs = Date.UTC(2022, 0);
+  const old = { value: "old", timestampMs: Date.UTC(2020, 0) };
+  const timestampMs = Date.UTC(2022, 0);
   const recent = { value: "new", key: "k", headers: [{ name: "h", value: "1" }], timestampMs };
   await client.produce("t/0", [old]);
   await client.produce("t/1", [old, old, recent]);

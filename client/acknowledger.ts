@@ -95,7 +95,9 @@ export class Acknowledger {
 
   async #send(result: JobResult, entries: readonly Entry[]): Promise<void> {
     this.#inFlight++;
-    while ((entries = await this.#sendOnce(result, entries)).length > 0) {
+    while (true) {
+      entries = await this.#sendOnce(result, entries);
+      if (entries.length === 0) break;
       await sleep(this.#deps.clock, RETRY_MS);
     }
     this.#inFlight--;
@@ -105,7 +107,8 @@ export class Acknowledger {
   /** Sends one request, and returns the entries to retry. */
   async #sendOnce(result: JobResult, entries: readonly Entry[]): Promise<readonly Entry[]> {
     const { onRejected, requests } = this.#deps;
-    let pending = entries, cause: unknown;
+    let pending = entries;
+    let cause: unknown;
     try {
       const results = await requests.update(entries.map(({ taken }) => taken), result);
       const withCode = (code: string) => entries.filter((_, at) => results[at]!.code === code);

@@ -55,7 +55,8 @@ export class BatchSender {
 
   /** Resolves to the batch's base offset. Throws as `HttpTransport.send` does. */
   send(attempt: BatchAttempt): Promise<number> {
-    const key = `${attempt.topic} ${attempt.leader}`, queuedMs = this.#deps.clock.nowMs();
+    const key = `${attempt.topic} ${attempt.leader}`;
+    const queuedMs = this.#deps.clock.nowMs();
     const queue = this.#queues.get(key) ?? { key, waiting: [], inFlight: 0 };
     this.#queues.set(key, queue);
     // Node 20 has no `Promise.withResolvers`.
@@ -67,7 +68,8 @@ export class BatchSender {
 
   /** Spreads the waiting batches over the free requests. */
   #drain(queue: Queue): void {
-    const { waiting } = queue, { clock, timeoutMs } = this.#deps;
+    const { waiting } = queue;
+    const { clock, timeoutMs } = this.#deps;
     while (waiting.length > 0 && clock.nowMs() - waiting[0]!.queuedMs >= timeoutMs) {
       const text =
         `The batch was not sent: timed out after ${timeoutMs} ms waiting for earlier requests.`;
@@ -75,8 +77,11 @@ export class BatchSender {
     }
     for (; waiting.length > 0 && queue.inFlight < REQUESTS_MAX; queue.inFlight++) {
       const countMax = Math.min(BATCHES_MAX, waiting.length / (REQUESTS_MAX - queue.inFlight));
-      let count = 1, bytes = waiting[0]!.bytes.length;
-      while (count < countMax && (bytes += waiting[count]!.bytes.length) <= REQUEST_BYTES_MAX) {
+      let count = 1;
+      let bytes = waiting[0]!.bytes.length;
+      while (count < countMax) {
+        bytes += waiting[count]!.bytes.length;
+        if (bytes > REQUEST_BYTES_MAX) break;
         count++;
       }
       this.#settle(waiting.splice(0, count)).then(() => {
@@ -108,7 +113,8 @@ export class BatchSender {
   }
 
   async #request(batches: readonly PendingBatch[]): Promise<Result[]> {
-    const { transport } = this.#deps, { bytes, partition, topic } = batches[0]!;
+    const { transport } = this.#deps;
+    const { bytes, partition, topic } = batches[0]!;
     if (batches.length === 1) {
       const request = `POST /v1/topics/${topic}/batches?partition=${partition}` as const;
       return [await transport.send<Result>(request, { body: bytes, isBulk: true })];

@@ -78,8 +78,8 @@ export class Consumer {
     offset: number,
     options: FetchOptions & { isProbe?: boolean },
   ): Promise<Fetched> {
-    const { partition, topic } = parseTopicPartition(name),
-      { maxBytes, signal, topicId, waitMs } = options;
+    const { partition, topic } = parseTopicPartition(name);
+    const { maxBytes, signal, topicId, waitMs } = options;
     const query = queryOf({ partition, offset, maxBytes, waitMs, topicId });
     return await this.#transport.send(`GET /v1/topics/${topic}/batches?${query}`, {
       signal: signal === undefined ? this.closed : AbortSignal.any([signal, this.closed]),

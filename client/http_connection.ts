@@ -91,7 +91,9 @@ export class HttpConnection {
 
   /** Closes the connection after `timeoutMs` without progress. */
   #armTimeout(timeoutMs: number): void {
-    const clock = this.#clock, sinceMs = this.#progressMs, atMs = sinceMs + timeoutMs;
+    const clock = this.#clock;
+    const sinceMs = this.#progressMs;
+    const atMs = sinceMs + timeoutMs;
     const expire = () => this.#progressMs === sinceMs ? this.close() : this.#armTimeout(timeoutMs);
     this.#timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => {
       // A late timer means that this process was blocked, for example by a handler. Check for a response first.
@@ -108,7 +110,8 @@ export class HttpConnection {
   }
 
   #readWhileIdle(): void {
-    const read = this.#idleRead = this.#receive().catch(() => false);
+    const read = this.#receive().catch(() => false);
+    this.#idleRead = read;
     read.then(() => this.#idleRead === read && this.close());
   }
 

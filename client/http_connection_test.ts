@@ -8,8 +8,10 @@ const TIMEOUT_MS = 1000;
 
 /** A connection whose peer the test controls. `timerDelayMs` delays its timers, as in a blocked process. */
 async function connected(timerDelayMs = 0) {
-  const clock = new SimClock(), network = new SimNetwork(clock, new SeededRandom("http"));
-  const address = { host: "node", port: 1 }, listener = await network.host("node").listen(address);
+  const clock = new SimClock();
+  const network = new SimNetwork(clock, new SeededRandom("http"));
+  const address = { host: "node", port: 1 };
+  const listener = await network.host("node").listen(address);
   const [near, far] = await clock.settle(
     Promise.all([network.host("client").connect(address, { timeoutMs: 1000 }), listener.accept()]),
   );
@@ -76,7 +78,8 @@ Deno.test("HttpConnection detects that the node closed an idle connection", asyn
 });
 
 Deno.test("HttpConnection doesn't time out while bytes arrive, or after the process was blocked", async () => {
-  const response = `${OK}Content-Length: 1\r\n\r\n1`, expected = { status: 200, text: "1" };
+  const response = `${OK}Content-Length: 1\r\n\r\n1`;
+  const expected = { status: 200, text: "1" };
   const slow = await connected();
   assert.deepEqual(await slow.exchange(response, { pauseMs: TIMEOUT_MS / 2 }), expected);
   const blocked = await connected(5000);

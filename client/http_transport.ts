@@ -147,7 +147,8 @@ export class HttpTransport {
   }
 
   #sendBulk<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
-    const { clock, timeoutMs } = this.#options, startMs = clock.nowMs();
+    const { clock, timeoutMs } = this.#options;
+    const startMs = clock.nowMs();
     const send = async () => {
       // Count the time in the queue. Otherwise, if no node responds, each queued request would wait a full timeout.
       if (clock.nowMs() - startMs < timeoutMs) return await this.#send(request, options);
@@ -157,7 +158,10 @@ export class HttpTransport {
     };
     return this.#bulk.take(async () => {
       let response!: Promise<T>;
-      await this.#activeBulk.take(() => untilSettledOrStalled(response = send(), clock));
+      await this.#activeBulk.take(() => {
+        response = send();
+        return untilSettledOrStalled(response, clock);
+      });
       return await response;
     });
   }
@@ -236,7 +240,9 @@ export class HttpTransport {
     request: Uint8Array,
     options: ExchangeOptions & { shouldProbe: boolean; isIdempotent: boolean; decode: Decode },
   ): Promise<Outcome> {
-    const { clock } = this.#options, idle = this.#takeIdle(node), startMs = clock.nowMs();
+    const { clock } = this.#options;
+    const idle = this.#takeIdle(node);
+    const startMs = clock.nowMs();
     const connection = idle ?? await this.#connect(node, options).catch((error: Error) => error);
     if (connection instanceof Error) return { kind: "unsent", reason: connection.message };
     try {
@@ -335,8 +341,8 @@ export function errorOfProblem({ code, detail, status }: Problem): Error {
 
 function untilSettledOrStalled(response: Promise<unknown>, clock: Clock): Promise<void> {
   return new Promise((resolve) => {
-    const timer = clock.after(STALL_THRESHOLD_MS, resolve),
-      onSettled = () => resolve(timer.cancel());
+    const timer = clock.after(STALL_THRESHOLD_MS, resolve);
+    const onSettled = () => resolve(timer.cancel());
     response.then(onSettled, onSettled);
   });
 }
@@ -347,7 +353,8 @@ function outcomeOf(
 ): Outcome {
   const lost = { kind: "lost", reason: `${address} did not respond.` } as const;
   if (response === null) return lost;
-  const { status } = response, parsed = tryDecode(response, status < 300 ? decode : jsonOf);
+  const { status } = response;
+  const parsed = tryDecode(response, status < 300 ? decode : jsonOf);
   if (status < 300) return parsed === null ? lost : { kind: "served", json: parsed.json };
   const { code = null, detail } = (parsed?.json ?? {}) as { code?: string; detail?: string };
   const summary = `${address} responded with status ${status}`;
@@ -392,7 +399,8 @@ function encodeRequest(
   request: HttpRequest,
   { body, headers }: { body?: unknown; headers?: Readonly<Record<string, string>> },
 ): Uint8Array {
-  const encoder = new TextEncoder(), isBytes = body instanceof Uint8Array;
+  const encoder = new TextEncoder();
+  const isBytes = body instanceof Uint8Array;
   const content = isBytes ? body : encoder.encode(JSON.stringify(body));
   const fields = Object.entries({
     // A cluster without authentication accepts only known `Host` values. `localhost` is always accepted.

@@ -105,13 +105,15 @@ Deno.test("WalrusClient.http() rejects a line break in a path or header", async 
 });
 
 Deno.test("WalrusClient.fetch() is not starved by requests for offline partitions", async () => {
-  const bench = await Bench.make(), timeoutMs = 10_000;
+  const bench = await Bench.make();
+  const timeoutMs = 10_000;
   const headers = "walrus-next-offset: 0\r\nwalrus-topic-id: id\r\nwalrus-partition-count: 1";
   for (const node of bench.nodes) {
     node.httpResponse = (request) =>
       request.includes("offline") ? null : `HTTP/1.1 200 OK\r\n${headers}\r\n\r\n`;
   }
-  const client = await bench.connect({ timeoutMs }), startMs = bench.clock.nowMs();
+  const client = await bench.connect({ timeoutMs });
+  const startMs = bench.clock.nowMs();
   for (let i = 0; i < 200; i++) client.fetch(`offline/${i}`, 0).catch(() => {});
   await bench.run(client.fetch("healthy", 0));
   ok(bench.clock.nowMs() - startMs < timeoutMs / 10);

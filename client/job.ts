@@ -164,6 +164,7 @@ class HandlerJob implements Job {
 
 /** Describes jobs for an error message: `job mails/0@17`, or `3 jobs, first mails/0@17`. */
 export function describeJobs(jobs: readonly Job[]): string {
-  const { offset, partition, topic } = jobs[0]!, location = `${topic}/${partition}@${offset}`;
+  const { offset, partition, topic } = jobs[0]!;
+  const location = `${topic}/${partition}@${offset}`;
   return jobs.length === 1 ? `job ${location}` : `${jobs.length} jobs, first ${location}`;
 }

@@ -32,7 +32,8 @@ export function encodeJsonBytes(bytes: Bytes | null): JsonBytes {
 export function decodeJsonBytes(json: JsonBytes): Uint8Array | null {
   if (json === null) return null;
   if (typeof json === "string") return new TextEncoder().encode(json);
-  const text = atob(json.base64), bytes = new Uint8Array(text.length);
+  const text = atob(json.base64);
+  const bytes = new Uint8Array(text.length);
   for (let at = 0; at < bytes.length; at++) bytes[at] = text.charCodeAt(at);
   return bytes;
 }

@@ -62,7 +62,8 @@ export class LeaseRenewer {
   }
 
   async #renewDue(): Promise<void> {
-    const { clock } = this.#deps, nowMs = clock.nowMs();
+    const { clock } = this.#deps;
+    const nowMs = clock.nowMs();
     const due = [...this.#jobs].filter((taken) => dueMsOf(taken, RENEWAL_RATIO / 2) <= nowMs);
     const requests: Promise<void>[] = [];
     while (due.length > 0) requests.push(this.#renew(due.splice(0, REQUEST_JOBS_MAX)));
@@ -77,7 +78,8 @@ export class LeaseRenewer {
   }
 
   async #renew(jobs: readonly AcquiredJob[]): Promise<void> {
-    const { clock, requests } = this.#deps, sentMs = clock.nowMs();
+    const { clock, requests } = this.#deps;
+    const sentMs = clock.nowMs();
     const leaseMs = Math.max(...jobs.map(({ delivery }) => delivery.leaseMs));
     const timeoutMs = Math.min(
       this.#deps.timeoutMs,
@@ -116,7 +118,8 @@ export class LeaseRenewer {
     if (!this.#jobs.has(taken)) return;
     if (code === "leaseLost") this.#jobs.delete(taken);
     if (taken.lost.signal.aborted) return;
-    const jobs = [taken.job], message = `The lease of ${describeJobs(jobs)} has expired.`;
+    const jobs = [taken.job];
+    const message = `The lease of ${describeJobs(jobs)} has expired.`;
     taken.lost.abort(new JobError(message, { jobs, outcome: "lost" }));
   }
 }

@@ -155,13 +155,16 @@ export class Pipeline {
 
   #handleFrames(): void {
     let status;
-    while ((status = this.#reader.next()) === "frame") {
+    while (true) {
+      status = this.#reader.next();
+      if (status !== "frame") break;
       this.hasResponse = true;
       const response = parseResponse(this.#reader.bytes, this.#reader.start, this.#reader.end);
       if (this.inFlight === 0) throw unsolicitedError(response);
       const request = this.#inFlight[this.#responseCount++]!;
       if (this.#responseCount === this.#inFlight.length) {
-        this.#inFlight.length = this.#responseCount = 0;
+        this.#inFlight.length = 0;
+        this.#responseCount = 0;
       }
       if (!request.settled) this.#settle(request, response);
       if (response.kind === "error" && closesConnection(response.message)) {

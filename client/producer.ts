@@ -73,8 +73,8 @@ export class Producer {
   /** See `WalrusClient.produce`. */
   async produce(name: string, messages: readonly (Bytes | NewMessage)[]): Promise<MessagePosition> {
     const { clock, maxFrameBytes, maxWaiting } = this.#deps;
-    const { partition: explicitPartition, topic } = parseTopicPartition(name),
-      nowMs = Math.round(clock.wallMs());
+    const { partition: explicitPartition, topic } = parseTopicPartition(name);
+    const nowMs = Math.round(clock.wallMs());
     const records = messages.map((message) => recordOf(message, nowMs));
     const lengthBytes = recordsBytesMax(records);
     if (records.length === 0) {
@@ -91,7 +91,8 @@ export class Producer {
       const { leaders, partitionCount, producerId } = await this.#metadataOf(topic);
       const partition = explicitPartition ??
         this.#choosePartition({ records, lengthBytes }, { partitionCount, producerId });
-      const key = `${topic}/${partition}`, leader = leaders?.[partition] ?? null;
+      const key = `${topic}/${partition}`;
+      const leader = leaders?.[partition] ?? null;
       if (!this.#partitions.has(key)) {
         const options = { sender: this.#sender, topic, partition, producerId };
         this.#partitions.set(key, new PartitionProducer(this.#deps, options));
@@ -127,7 +128,8 @@ export class Producer {
   }
 
   #metadataOf(topic: string): TopicMetadata["response"] {
-    const { clock, transport } = this.#deps, cached = this.#topics.get(topic);
+    const { clock, transport } = this.#deps;
+    const cached = this.#topics.get(topic);
     if (cached !== undefined && clock.nowMs() < cached.expiresMs) return cached.response;
     const metadata: TopicMetadata = {
       expiresMs: Infinity,
@@ -195,9 +197,10 @@ class PartitionProducer {
     const waiting = this.#waiting;
     while (waiting.length > 0) {
       let bytes = 0;
-      const overflowIndex = waiting.findIndex(({ lengthBytes }) =>
-        (bytes += lengthBytes) > BATCH_BYTES_MAX
-      );
+      const overflowIndex = waiting.findIndex(({ lengthBytes }) => {
+        bytes += lengthBytes;
+        return bytes > BATCH_BYTES_MAX;
+      });
       const calls = waiting.splice(
         0,
         overflowIndex < 0 ? waiting.length : Math.max(overflowIndex, 1),
@@ -215,8 +218,10 @@ class PartitionProducer {
 
   /** Sends a batch and settles its calls. @throws if the partition is unavailable. Unsettled calls were not sent. */
   async #send(calls: readonly Call[]): Promise<void> {
-    const records = calls.flatMap(({ records }) => records), next = this.#next;
-    const bytes = encodeBatch(records, next), { partition, sender, topic } = this.#target;
+    const records = calls.flatMap(({ records }) => records);
+    const next = this.#next;
+    const bytes = encodeBatch(records, next);
+    const { partition, sender, topic } = this.#target;
     let attempts = 0;
     const send = () =>
       sender.send({ topic, partition, bytes, leader: attempts++ === 0 ? calls[0]!.leader : null });

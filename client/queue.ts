@@ -82,7 +82,9 @@ export class Queue implements AsyncIterable<Job> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     const worker = this.#startWorker(1);
     try {
-      for (let running; (running = await worker.next()) !== null;) {
+      while (true) {
+        const running = await worker.next();
+        if (running === null) break;
         let hasExited = true;
         try {
           yield running.taken.job;
@@ -110,7 +112,9 @@ export class Queue implements AsyncIterable<Job> {
     validateRange("concurrency", concurrency, { min: 1, max: CONCURRENCY_MAX });
     const worker = this.#startWorker(concurrency);
     const work = async () => {
-      for (let running; (running = await worker.next()) !== null;) {
+      while (true) {
+        const running = await worker.next();
+        if (running === null) break;
         let failure = null;
         try {
           await handle(running.taken.job);

@@ -111,7 +111,8 @@ export class QueueWorker {
       },
       onRejected: (error) => this.#fail(error),
     });
-    const { signal } = options, stop = () => this.stop();
+    const { signal } = options;
+    const stop = () => this.stop();
     this.drained = new Promise((resolve) =>
       this.#onDrained = () => {
         signal?.removeEventListener("abort", stop);
@@ -138,7 +139,8 @@ export class QueueWorker {
     running: RunningJob,
     failure: { reason: string; cause?: unknown } | null,
   ): Promise<unknown> | undefined {
-    const { startedMs, taken } = running, { job } = taken;
+    const { startedMs, taken } = running;
+    const { job } = taken;
     this.#prefetch.onHandled(this.#deps.clock.nowMs() - startedMs);
     const shouldReport = failure !== null && (!taken.hasResult || "cause" in failure);
     const result = failure === null ? job.accept() : job.release({ reason: failure.reason });
@@ -282,8 +284,8 @@ export class QueueWorker {
       // Add a delay. Otherwise the next `acquire` request would acquire them again.
       for (const taken of retries) taken.job.release({ started: false, delayMs: ISOLATION_MS_MAX });
     } else if (retries.some(({ isLastRetry }) => isLastRetry)) {
-      const isolationMs = isolationMsOf(retries[0]!),
-        sinceMs = this.#deps.clock.nowMs() - isolationMs;
+      const isolationMs = isolationMsOf(retries[0]!);
+      const sinceMs = this.#deps.clock.nowMs() - isolationMs;
       const suspects = running.filter(({ startedMs }) => startedMs > sinceMs);
       if (suspects.length === 0) return;
       this.#releaseUnstarted(retries);

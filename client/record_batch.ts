@@ -45,9 +45,11 @@ function fieldsBytes({ fields }: NewRecord): number {
 export function encodeBatch(records: readonly NewRecord[], producer: BatchSequence): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + recordsBytesMax(records));
   const baseMs = records[0]!.timestampMs;
-  let at = HEADER_BYTES, maxMs = baseMs;
+  let at = HEADER_BYTES;
+  let maxMs = baseMs;
   for (const [index, record] of records.entries()) {
-    const { fields, timestampMs } = record, headers = fields.length / 2 - 1;
+    const { fields, timestampMs } = record;
+    const headers = fields.length / 2 - 1;
     const headBytes = 1 + signedBytes(timestampMs - baseMs) + signedBytes(index);
     at = putSigned(bytes, at, headBytes + fieldsBytes(record) + signedBytes(headers));
     at = putSigned(bytes, putSigned(bytes, at + 1, timestampMs - baseMs), index);
@@ -80,19 +82,23 @@ export function decodeBatches(
   bytes: Uint8Array,
   { offset, partition }: { offset: number; partition: number },
 ): { messages: Message[]; unreadable: OffsetRange[] } {
-  const messages: Message[] = [], unreadable: OffsetRange[] = [];
+  const messages: Message[] = [];
+  const unreadable: OffsetRange[] = [];
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const lengthBytes = Math.max(HEADER_BYTES, LENGTH_END + getInt32(bytes, at + 8));
     const reader = new BatchDecoder(bytes.subarray(at, at + lengthBytes));
     at += lengthBytes;
     try {
-      for (let message; (message = reader.next(partition)) !== null;) {
+      while (true) {
+        const message = reader.next(partition);
+        if (message === null) break;
         if (message.offset < offset) continue;
         messages.push(message);
         offset = message.offset + 1;
       }
     } catch {
-      const first = Math.max(offset, reader.baseOffset), count = reader.endOffset - first;
+      const first = Math.max(offset, reader.baseOffset);
+      const count = reader.endOffset - first;
       if (count > 0) unreadable.push({ partition, offset: first, count });
     }
   }
@@ -118,11 +124,16 @@ class BatchDecoder {
 
   /** Returns the next message, or `null` at the end of the batch. @throws {RangeError} if the record is corrupt. */
   next(partition: number): Message | null {
-    const bytes = this.#bytes, index = this.#index++, attributes = bytes[22]!;
+    const bytes = this.#bytes;
+    const index = this.#index++;
+    const attributes = bytes[22]!;
     if (index >= this.#count) return null;
     const end = this.#signed() + this.#at++;
-    const createTimeMs = getInt64(bytes, 27) + this.#signed(), delta = this.#signed();
-    const key = this.#field(), value = this.#field(), headers = this.#headers();
+    const createTimeMs = getInt64(bytes, 27) + this.#signed();
+    const delta = this.#signed();
+    const key = this.#field();
+    const value = this.#field();
+    const headers = this.#headers();
     if (this.#at !== end || attributes & CODEC_BITS) throw new RangeError("corrupt record");
     // Use offset deltas only in compacted batches, which have gaps. In other batches the deltas may be unvalidated.
     const offset = this.baseOffset +

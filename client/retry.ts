@@ -25,7 +25,8 @@ export interface RetryOptions {
 /** Calls `send` until it succeeds, fails with a non-retriable error, or times out. */
 export async function retry<T>(send: () => Promise<T>, options: RetryOptions): Promise<T> {
   const { clock, onRetry, signal, timeoutMs } = options;
-  let unknown: OutcomeUnknownError | null = null, sinceMs: number | null = null;
+  let unknown: OutcomeUnknownError | null = null;
+  let sinceMs: number | null = null;
   for (let failures = 1;; failures++) {
     const backoffMs = BACKOFF.ceilingMs(failures);
     try {

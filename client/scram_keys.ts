@@ -35,7 +35,8 @@ export async function saltedPassword(
   password: Uint8Array,
   { salt, iterations }: { salt: Uint8Array; iterations: number },
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const hash = HASHES[mechanism], { subtle } = crypto;
+  const hash = HASHES[mechanism];
+  const { subtle } = crypto;
   const secret = await subtle.importKey("raw", password.slice(), "PBKDF2", false, ["deriveBits"]);
   const algorithm = { name: "PBKDF2", hash, salt: salt.slice(), iterations };
   return new Uint8Array(await subtle.deriveBits(algorithm, secret, HASH_BITS[hash]));

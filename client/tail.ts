@@ -129,12 +129,16 @@ class Tail {
   }
 
   async *messages(): AsyncGenerator<Message, void, undefined> {
-    const { ending, signal: callerSignal } = this.#options, signal = this.#signal;
-    let autoCommit = Promise.resolve(), hasFailed = false;
+    const { ending, signal: callerSignal } = this.#options;
+    const signal = this.#signal;
+    let autoCommit = Promise.resolve();
+    let hasFailed = false;
     try {
       await this.#begin();
       autoCommit = this.#autoCommit();
-      for (let deliveries; (deliveries = await this.#next()) !== null;) {
+      while (true) {
+        const deliveries = await this.#next();
+        if (deliveries === null) break;
         for (const delivery of deliveries) {
           signal.throwIfAborted();
           for (const message of this.#messagesOf(delivery)) {
@@ -165,7 +169,8 @@ class Tail {
       // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added between two runs.
       const start = all.some((each) => each.committedOffset !== null) ? "earliest" : from;
       return all.map((listed) => {
-        const { partition } = listed, offset = listed.committedOffset ?? startOf(start, listed);
+        const { partition } = listed;
+        const offset = listed.committedOffset ?? startOf(start, listed);
         // Don't commit an out-of-range start offset: mark it as already committed. A committed offset would take
         // precedence over a corrected `from` on the next run.
         const isInRange = offset >= listed.logStartOffset &&
@@ -231,7 +236,8 @@ class Tail {
   }
 
   #handleResponse(fetcher: Fetcher, response: PollResponse): Delivery[] {
-    const { follow = true, name } = this.#options, { positions } = fetcher;
+    const { follow = true, name } = this.#options;
+    const { positions } = fetcher;
     const { partitionCount, partitions, slow, trimmed, unavailable } = response;
     if (unavailable.length > 0) {
       this.#maybeProbe(positions.get(unavailable[0]!)!).catch((error) => this.#fail(error));
@@ -241,7 +247,8 @@ class Tail {
       nextOffset: logStartOffset,
     }));
     const deliveries = [...partitions, ...skips].map((result) => {
-      const { nextOffset, partition } = result, position = positions.get(partition)!;
+      const { nextOffset, partition } = result;
+      const position = positions.get(partition)!;
       position.fetchOffset = nextOffset;
       moveToBack(fetcher, partition);
       return { ...result, position };
@@ -277,7 +284,8 @@ class Tail {
       if (offset < endOffset) positions.push({ partition, offset });
     }
     if (positions.length === 0) return;
-    const { signal: canceled } = fetcher.poll = new AbortController();
+    fetcher.poll = new AbortController();
+    const { signal: canceled } = fetcher.poll;
     const { maxBytes = FETCH_BYTES_MAX } = this.#options;
     const signal = AbortSignal.any([canceled, this.#signal]);
     const options = { maxBytes, positions, signal, topicId: this.#topicId, waitMs: WAIT_MS };
@@ -370,7 +378,8 @@ class Tail {
   }
 
   #retry<T>(send: () => Promise<T>): Promise<T> {
-    const { follow = true, onRetry } = this.#options, { clock, timeoutMs } = this.#deps;
+    const { follow = true, onRetry } = this.#options;
+    const { clock, timeoutMs } = this.#deps;
     const signal = this.#signal;
     return retry(send, { clock, onRetry, signal, timeoutMs: follow ? Infinity : timeoutMs });
   }

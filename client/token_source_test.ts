@@ -15,7 +15,8 @@ function tokenAt(nowMs: number): string {
 
 Deno.test("TokenSource renews once after half of the lifetime, also if the local clock is behind", async () => {
   for (const behindMs of [0, 3_600_000]) {
-    const bench = new Bench(), { clock } = bench;
+    const bench = new Bench();
+    const { clock } = bench;
     let calls = 0;
     const token = () => (calls++, tokenAt(clock.wallMs() + behindMs));
     const tokens = TokenSource.of({ token }, { clock, timeoutMs: 1000 })!;
@@ -28,10 +29,12 @@ Deno.test("TokenSource renews once after half of the lifetime, also if the local
 });
 
 Deno.test("TokenSource keeps its token while the provider hangs, and recovers", async () => {
-  const bench = new Bench(), { clock } = bench;
+  const bench = new Bench();
+  const { clock } = bench;
   let isHung = false;
   const token = () => isHung ? new Promise<string>(() => {}) : tokenAt(clock.wallMs());
-  const tokens = TokenSource.of({ token }, { clock, timeoutMs: 1000 })!, first = await tokens.get();
+  const tokens = TokenSource.of({ token }, { clock, timeoutMs: 1000 })!;
+  const first = await tokens.get();
   isHung = true;
   await bench.run(sleep(clock, 11_000));
   strictEqual(tokens.current(), first);
@@ -59,7 +62,8 @@ Deno.test("WalrusClient.connect() rejects an unusable token without quoting it",
 });
 
 Deno.test("WalrusClient keeps pipelined requests in order, and on one node, across tokens", async () => {
-  const bench = await Bench.make(), { clock } = bench;
+  const bench = await Bench.make();
+  const { clock } = bench;
   const client = await bench.connect({ token: () => tokenAt(clock.wallMs() - 19_000) });
   await bench.run(client.register("t"));
   const texts = Array.from({ length: 5000 }, (_, i) => `${i}`);
@@ -87,7 +91,8 @@ Deno.test("WalrusClient retries a refused request with a new token, and otherwis
 });
 
 Deno.test("WalrusClient ends a long poll before its token, and follows no redirect", async () => {
-  const bench = await Bench.make(), heard: string[] = [];
+  const bench = await Bench.make();
+  const heard: string[] = [];
   const client = await bench.connect({ token: tokenAt(bench.clock.wallMs()) });
   for (const node of bench.nodes) {
     node.httpResponse = (
@@ -101,7 +106,8 @@ Deno.test("WalrusClient ends a long poll before its token, and follows no redire
 });
 
 Deno.test("WalrusClient.close() waits for a renewal in the background", async () => {
-  const bench = await Bench.make(), { clock } = bench;
+  const bench = await Bench.make();
+  const { clock } = bench;
   let loads = 0;
   const token = () => sleep(clock, 500).then(() => (loads++, tokenAt(clock.wallMs())));
   const client = await bench.connect({ token });

@@ -27,7 +27,8 @@ function fetched(offset: number, more: Partial<Message> = {}): ReturnType<Fetch>
 /** A cluster with two partitions of one message each. `errors` are the results of successive commits. */
 function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offset)) {
   const sent: { key: string; body: unknown }[] = [];
-  const clock = new SimClock(), range = { logStartOffset: 4, lastStableOffset: 5, topicId: "id" };
+  const clock = new SimClock();
+  const range = { logStartOffset: 4, lastStableOffset: 5, topicId: "id" };
   // Partition 0 was trimmed past the group's committed offset. Partition 1 has no committed offset.
   const offsets = [2, null].map((committedOffset, partition) => ({
     partition,

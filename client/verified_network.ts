@@ -127,7 +127,8 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
 
   /** Sends the initial requests. Returns `null` if the node accepts the client, otherwise the reason. */
   async #handshake(connection: Connection, login: Login): Promise<string | null> {
-    const request = new RequestWriter(), commands = this.#commandsOf(login);
+    const request = new RequestWriter();
+    const commands = this.#commandsOf(login);
     for (const command of commands) request.addTextFrame(command);
     await connection.write(request.bytes);
     const reader = new FrameReader({ maxFrameBytes: RESPONSE_BYTES_MAX });

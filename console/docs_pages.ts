@@ -32,7 +32,8 @@ function rendererOf(path: string, paths: readonly string[]): Marked {
       image: ({ text }) => text,
       link({ href, tokens }) {
         if (URL.canParse(href)) return false;
-        const [file, section] = href.split("#"), text = this.parser.parseInline(tokens);
+        const [file, section] = href.split("#");
+        const text = this.parser.parseInline(tokens);
         const target = file ? posix.join(posix.dirname(path), file) : path;
         return paths.includes(target)
           ? `<a href="#/docs/${target}${section ? `?section=${section}` : ""}">${text}</a>`

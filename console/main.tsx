@@ -47,7 +47,8 @@ function Console(): JSX.Element {
   const { expiresAt, method, signOnUrl = null } = session.value ?? {};
   // Repeat a sign-on that has expired. One that ends earlier was a logout, possibly in another tab.
   const isSignedOn = method === "sign-on" && cluster.error?.status !== 401;
-  const signOnEndMs = isSignedOn ? Date.parse(expiresAt!) : Infinity, lastEndMs = useRef(Infinity);
+  const signOnEndMs = isSignedOn ? Date.parse(expiresAt!) : Infinity;
+  const lastEndMs = useRef(Infinity);
   useEffect(() => {
     if (!isSignedOn && lastEndMs.current <= Date.now() && signOnUrl !== null) signOn(signOnUrl);
     lastEndMs.current = signOnEndMs;
@@ -57,8 +58,9 @@ function Console(): JSX.Element {
   }
   // Pages depend on the ACLs.
   if (session.value === null && session.error === null) return <Loading what="the console" />;
-  const logOut = () =>
+  const logOut = () => {
     void request(apiPath(["session"]), { method: "DELETE" }).catch(() => {}).then(refresh);
+  };
   const { acls = [], user = null } = session.value ?? {};
   const isSuperuser = mayOf(acls)("alter", "cluster");
   // Offer a login to anonymous users with limited access, because the node doesn't ask them to log in. A cluster

@@ -3,7 +3,8 @@ import { CLOSED_LINGER_MS, LARGE_SENDS_MAX, LargeSends, UNSENT_BYTES_MAX } from 
 
 /** Fills all slots with sockets numbered from 0. None has sent any data. */
 function full() {
-  const unsent = Array<number>(LARGE_SENDS_MAX + 2).fill(UNSENT_BYTES_MAX + 1), time = { ms: 0 };
+  const unsent = Array<number>(LARGE_SENDS_MAX + 2).fill(UNSENT_BYTES_MAX + 1);
+  const time = { ms: 0 };
   const sends = new LargeSends({ nowMs: () => time.ms }, (fd) => unsent[fd]!);
   for (let fd = 0; fd < LARGE_SENDS_MAX; fd++) assert(sends.allows(fd));
   return { sends, time, unsent };

@@ -110,11 +110,16 @@ export class NativeConnection implements Connection, DirectConnection {
     if (this.#fd < 0 || this.#write !== null) return 0;
     const count = Math.min(parts.length, PARTS_MAX);
     const vectors = new BigUint64Array(2 * count); // one `struct iovec` per part
-    let lengthBytes = 0, last: ArrayBuffer | null = null, address = 0n;
+    let lengthBytes = 0;
+    let last: ArrayBuffer | null = null;
+    let address = 0n;
     for (let index = 0; index < count; index++) {
       // Take the address from `buffer`. Until it is accessed, V8 keeps a small array on the heap, where it can move.
       const { buffer, byteOffset, length } = parts[index] as Uint8Array<ArrayBuffer>;
-      if (buffer !== last) address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(last = buffer));
+      if (buffer !== last) {
+        last = buffer;
+        address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(last));
+      }
       vectors[2 * index] = address + BigInt(byteOffset);
       vectors[2 * index + 1] = BigInt(length);
       lengthBytes += length;
@@ -151,7 +156,8 @@ export class NativeConnection implements Connection, DirectConnection {
     this.#fd = -1;
     const read = this.#read;
     const write = this.#write;
-    this.#read = this.#write = null;
+    this.#read = null;
+    this.#write = null;
     read?.resolve(null);
     write?.reject(this.#closedError());
   }

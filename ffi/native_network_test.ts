@@ -141,7 +141,11 @@ Deno.test({
       // After the large sends, the normal limit applies again.
       let taken = connection!.direct!.sendParts!([new Uint8Array(UNSENT_BYTES_MAX + 1)]);
       for (let round = 0; round < 5; round++) {
-        for (let sent; (sent = connection!.direct!.send(piece)) > 0;) taken += sent;
+        while (true) {
+          const sent = connection!.direct!.send(piece);
+          if (sent <= 0) break;
+          taken += sent;
+        }
         await sleep(clock, 10);
       }
       assert(taken < 1024 * 1024, `${taken} bytes`);
@@ -186,7 +190,8 @@ Deno.test({
     const network = new NativeNetwork(reactor, { clock, keepAliveMs: KEEP_ALIVE_MS });
     const listener = await network.listen({ host: "127.0.0.1", port: 0 });
     const client = connect(listener.address);
-    const server = (await listener.accept())!, into = new Uint8Array(2);
+    const server = (await listener.accept())!;
+    const into = new Uint8Array(2);
     assert.equal(server.direct!.receiveNow!(into), 0);
     client.write(Uint8Array.of(1, 2, 3, 4, 5, 6));
     assert.equal(await server.read(into), 2);

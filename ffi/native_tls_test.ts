@@ -13,7 +13,8 @@ import { type Connection, type Listener, NetworkError, sleep } from "../world/mo
 import { KEEP_ALIVE_MS, RealClock, RealNetwork } from "../world/real/mod.ts";
 import { buildShim, NativeNetwork, Reactor } from "./mod.ts";
 
-const KIB = 1024, MIB = 1024 * KIB;
+const KIB = 1024;
+const MIB = 1024 * KIB;
 /** Exceeds the kernel's buffers of a connection. */
 const FLOOD_BYTES = 48 * MIB;
 const built = await buildShim();
@@ -28,7 +29,8 @@ interface Server {
 function test(title: string, run: (server: Server) => Promise<void>): void {
   const runOver = (tcp?: NativeNetwork) =>
     inFolder(async (folder) => {
-      const files = await makeCertificates(folder), text = Deno.readTextFileSync;
+      const files = await makeCertificates(folder);
+      const text = Deno.readTextFileSync;
       const identity = { certificate: text(files.certificate), key: text(files.key) };
       const network = new RealNetwork({ identity, authorities: [text(files.authority)] }, tcp);
       const listener = await network.listen({ host: "127.0.0.1", port: 0 });
@@ -87,7 +89,11 @@ test("bounds the unread bytes after large reads", async (server) => {
   // A closed connection returns only what it has already decrypted.
   await closeAll([accepted]);
   let unreadBytes = 0;
-  for (let count; (count = await accepted.read(into)) !== null;) unreadBytes += count;
+  while (true) {
+    const count = await accepted.read(into);
+    if (count === null) break;
+    unreadBytes += count;
+  }
   assert.ok(unreadBytes <= 96 * KIB, `${unreadBytes} bytes`);
   client.close();
   await writing;

@@ -67,7 +67,8 @@ Deno.test("Containerfile exposes the ports that its node uses", async () => {
 });
 
 Deno.test("Dockerfile has the pinned Deno, and the configuration of the release's image", async () => {
-  const text = await textOf("../../Dockerfile"), release = await textOf("../release/Containerfile");
+  const text = await textOf("../../Dockerfile");
+  const release = await textOf("../release/Containerfile");
   assert.ok(text.includes(`deno:bin-${DENO_PINNED} `));
   assert.equal(text.slice(text.indexOf("LABEL")), release.slice(release.indexOf("LABEL")));
 });

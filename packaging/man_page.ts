@@ -100,7 +100,9 @@ function list(items: readonly (readonly [string, string])[]): string {
 export function helpOf(command: Command): string {
   let text = "";
   command.configureOutput({
-    writeOut: (part) => void (text += part),
+    writeOut: (part) => {
+      text += part;
+    },
     getOutHelpWidth: () => HELP_COLUMNS, // independent of the current terminal
   });
   command.outputHelp();

@@ -124,7 +124,7 @@ class CheckedNode implements AsyncDisposable {
 
   /** Resolves when the node is ready. */
   start(): Promise<void> {
-    const child = this.#child = new Deno.Command("/bin/sh", {
+    const child = new Deno.Command("/bin/sh", {
       args: [
         ...["-c", `ulimit -Sn ${OPEN_FILES_SOFT_LIMIT}; exec "$0" "$@"`, this.#executable],
         ...["serve", "--node-id=1", "--data-dir=data", "--tls-cert=node.crt", "--tls-key=node.key"],
@@ -145,6 +145,7 @@ class CheckedNode implements AsyncDisposable {
       stdout: "null",
       stderr: "piped",
     }).spawn();
+    this.#child = child;
     return new Promise((onReady, reject) => {
       this.#exitCode = this.#watch(child, onReady);
       this.#exitCode.then((code) => reject(new Error(`the node exited with code ${code}`)));

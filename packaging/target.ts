@@ -31,7 +31,8 @@ export interface Target {
 
 /** Builds the shim with the host's compiler and libraries. @throws {BuildError} */
 export async function hostTarget(): Promise<Target> {
-  const { arch } = Deno.build, compiler = { arch, command: "cc", flags: [] };
+  const { arch } = Deno.build;
+  const compiler = { arch, command: "cc", flags: [] };
   return { arch, compiler, runtime: Deno.execPath(), shim: await mustBuildShim({ compiler }) };
 }
 
@@ -46,7 +47,8 @@ export async function releaseTargets(): Promise<Target[]> {
 
 async function releaseTarget(arch: Arch): Promise<Target> {
   const command = `${TOOLS}/gcc/bin/${arch}-conda-linux-gnu-gcc`;
-  const usr = `${TOOLS}/${arch}/build/usr`, triple = `${arch}-linux-gnu`;
+  const usr = `${TOOLS}/${arch}/build/usr`;
+  const triple = `${arch}-linux-gnu`;
   const kernelHeaders = `-isystem${usr}/${triple}/include`;
   // The shim uses the host's glibc, so it is linked against the compiler's old one. Only liburing comes from Debian.
   const shimFlags = [

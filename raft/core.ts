@@ -194,7 +194,8 @@ export class RaftCore {
   }
 
   #replyToOldTerm(message: Message): void {
-    const state = this.#state, to = message.from;
+    const state = this.#state;
+    const to = message.from;
     if (isFromLeader(message)) {
       // The sender is a stale leader, or this node raised its term while it was isolated. Send the higher term to the
       // leader. Otherwise this node could never rejoin, because nodes with a lease ignore its vote requests.

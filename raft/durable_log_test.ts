@@ -206,8 +206,9 @@ Deno.test("DurableRaftLog retries writes in order after a disk-full error", asyn
   const memory = store.logs.get(RAFT_LOG_NAME)!;
   const writer = new Writer();
   const done: number[] = [];
-  const write = (place: number, step: Step) =>
+  const write = (place: number, step: Step) => {
     void log.persist(writer.next(step)).then(() => done.push(place));
+  };
   write(0, { kind: "append", count: 3, size: 10 });
   memory.syncAll();
   write(1, { kind: "conflict", back: 1, count: 2 });

@@ -316,7 +316,8 @@ export class RaftNode {
   #decodeAndStep(chunk: SnapshotChunk): void {
     // The leader resends a chunk that gets no reply.
     if (this.#isDecoding) return;
-    const data = snapshotCompletedBy(this.#core.state, chunk), { index } = chunk;
+    const data = snapshotCompletedBy(this.#core.state, chunk);
+    const { index } = chunk;
     const steps = data && this.#options.stateMachine.prepareRestore?.(data, index);
     if (!steps) return this.#step(chunk);
     this.#isDecoding = true;
@@ -688,7 +689,8 @@ export class RaftNode {
     if (this.#durable.isSavingSnapshot || this.#isEncoding) return;
     if (!isForced && !this.#snapshots.isDue(this.#core.state.snapshot?.data.length ?? 0)) return;
     this.#snapshots.restart();
-    const index = this.#core.state.log.applied, snapshot = this.#options.stateMachine.snapshot();
+    const index = this.#core.state.log.applied;
+    const snapshot = this.#options.stateMachine.snapshot();
     if (snapshot instanceof Uint8Array) return this.#compact(index, snapshot);
     this.#isEncoding = true;
     let isAsync = false;

@@ -284,8 +284,10 @@ Deno.test("RaftNode encodes and decodes a snapshot incrementally, and applies co
     snapshotEntries: 10,
     limits: { retainEntries: 3, snapshotChunkBytes: 16 },
   });
-  const { machine: own, node } = group.members.get(1)!, late = group.members.get(3)!;
-  let isHeld = true, decodingSteps = 0;
+  const { machine: own, node } = group.members.get(1)!;
+  const late = group.members.get(3)!;
+  let isHeld = true;
+  let decodingSteps = 0;
   // The simulated clock does not advance between steps, so make each step take a millisecond.
   const { scheduler } = group.clock;
   scheduler.next = () => sleep(group.clock, 1);

@@ -51,7 +51,8 @@ export class RaftLog {
     this.#applied = options.applied;
     this.#stable = this.lastIndex;
     this.#submitFrom = this.lastIndex + 1;
-    let index = base.index, term = base.term;
+    let index = base.index;
+    let term = base.term;
     for (const entry of this.#entries) {
       assert(entry.index === ++index, `entry ${entry.index} has index ${index}`);
       assert(entry.term >= term, `terms never decrease, at entry ${index}`);
@@ -118,7 +119,8 @@ export class RaftLog {
   slice(index: number, maxBytes: number): Entry[] {
     const start = index - this.#baseIndex - 1;
     assert(start >= 0, `entry ${index} has not been compacted`);
-    let end = start, bytes = 0;
+    let end = start;
+    let bytes = 0;
     while (end < this.#entries.length) {
       bytes += entryBytes(this.#entries[end]!);
       if (bytes > maxBytes && end > start) break;
@@ -175,7 +177,8 @@ export class RaftLog {
 
   /** The index up to which to compact after a snapshot at `index`. Later entries are retained for slow followers. */
   retentionIndex(index: number, keep: { entries: number; bytes: number }): number {
-    let at = index, bytes = 0;
+    let at = index;
+    let bytes = 0;
     while (at > this.#baseIndex && index - at < keep.entries) {
       bytes += entryBytes(this.entryAt(at)!);
       if (bytes > keep.bytes) break;
@@ -199,7 +202,8 @@ export class RaftLog {
     this.#baseIndex = location.index;
     this.#baseTerm = location.term;
     this.#entries = [];
-    this.#committed = this.#applied = location.index;
+    this.#applied = location.index;
+    this.#committed = this.#applied;
     this.#submitFrom = location.index + 1;
     // No entry counts as durable until the snapshot has been written to disk.
     this.#stable = 0;

@@ -22,7 +22,8 @@ export class SnapshotPolicy {
 
   /** Resets the counters after a snapshot was taken or installed. */
   restart(): void {
-    this.#entries = this.#bytes = 0;
+    this.#entries = 0;
+    this.#bytes = 0;
   }
 
   isDue(lastSnapshotBytes: number): boolean {

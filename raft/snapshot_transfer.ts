@@ -118,7 +118,7 @@ function receive(state: CoreState, chunk: SnapshotChunk): number {
       state.incoming = null;
       return 0;
     }
-    incoming = state.incoming = {
+    state.incoming = {
       leaderTerm: chunk.term,
       index: chunk.index,
       indexTerm: chunk.indexTerm,
@@ -126,6 +126,7 @@ function receive(state: CoreState, chunk: SnapshotChunk): number {
       chunks: [],
       receivedBytes: 0,
     };
+    incoming = state.incoming;
   }
   if (chunk.offset === incoming.receivedBytes) {
     incoming.chunks.push(chunk.data);

@@ -77,7 +77,9 @@ Deno.test("The bootstrap node creates no second cluster while the other nodes ar
 });
 
 Deno.test("beforeBootstrap runs only when all nodes report no cluster, and its error leaves the disk empty", async () => {
-  const clock = new SimClock(), random = new SeededRandom(1), end = new AbortController();
+  const clock = new SimClock();
+  const random = new SeededRandom(1);
+  const end = new AbortController();
   const network = new SimNetwork(clock, random);
   const parts = { clock, random, logger: silentLogger };
   const [n1, ...otherMembers] = ["n1", "n2", "n3"].map((host): Address => ({ host, port: 6000 }));
@@ -88,7 +90,9 @@ Deno.test("beforeBootstrap runs only when all nodes report no cluster, and its e
       network: network.host(`n${id}`),
       beforeBootstrap: () => Promise.reject(new Error("a backup exists")),
     }, { signal: end.signal }).then(() => "started", (error) => error.message);
-  const disk = new SimDrive(parts).mount(), first = start(1, disk), second = start(2);
+  const disk = new SimDrive(parts).mount();
+  const first = start(1, disk);
+  const second = start(2);
   await clock.runFor(60_000);
   assert.equal(await Promise.race([first, "waiting"]), "waiting");
   const third = start(3);

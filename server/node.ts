@@ -218,14 +218,18 @@ export class RunningNode implements Node {
       impact: "the journal grows, and the next startup takes longer",
       advice: "Check the health and free space of the node's disk",
     });
-    this.#store.observeCheckpoints((writing) => void checkpoints.track(writing));
+    this.#store.observeCheckpoints((writing) => {
+      void checkpoints.track(writing);
+    });
     const coldList = this.jobs.register({
       name: "cold-list",
       impact:
         "checkpoints and memory use grow with the stored data, or the sealed segment index has no redundant copy",
       advice: "Check the health and free space of the node's disk",
     });
-    this.#store.observeColdList((writing) => void coldList.track(writing));
+    this.#store.observeColdList((writing) => {
+      void coldList.track(writing);
+    });
     this.#stopErasure = startErasure({
       store: this.#store,
       jobs: this.jobs,
@@ -302,7 +306,8 @@ export class RunningNode implements Node {
    * because the restore owns the directory.
    */
   async findClusterOrPrepare(signal: AbortSignal): Promise<boolean> {
-    const { clock, random } = this.#world, logger = this.#logger;
+    const { clock, random } = this.#world;
+    const logger = this.#logger;
     const noDisk = { writeSmall: () => Promise.resolve() };
     this.#identityFile = new IdentityFile(noDisk, newIdentity(this.nodeId, random));
     this.#epochs = await NodeEpochHistory.begin(this.#identityFile, {
@@ -342,7 +347,8 @@ export class RunningNode implements Node {
   }
 
   inspect(): NodeInspection {
-    const raft = this.#raft, services = this.#services;
+    const raft = this.#raft;
+    const services = this.#services;
     return {
       metadata: this.#machine.state,
       store: this.#store!,
@@ -564,7 +570,9 @@ export class RunningNode implements Node {
       logger: this.#logger,
       leaderTimeoutMs: this.#timeouts.raftLeaderMs,
       stateMachine: this.#machine,
-      send: (to, message) => void METADATA_RPC.raft.send(this.#peers!, to, message),
+      send: (to, message) => {
+        METADATA_RPC.raft.send(this.#peers!, to, message);
+      },
       // Only the bootstrap node may start as the sole voter, and only with an empty log.
       bootstrap: this.#identity.isBootstrapNode,
       signal: this.#startAbort.signal,

@@ -61,7 +61,8 @@ export class NodeAccess {
   #certificates: CertificateLogins | null = null;
 
   constructor(deps: NodeAccessDeps) {
-    const { config, logger, state, world: { auditLogger, clock, random } } = this.#deps = deps;
+    this.#deps = deps;
+    const { config, logger, state, world: { auditLogger, clock, random } } = this.#deps;
     this.#sources = sourcesOf(config);
     this.passwords = config.passwords ?? new Passwords();
     this.loginThrottle = new LoginThrottle({ clock, logger, random });
@@ -154,7 +155,8 @@ export class NodeAccess {
   /** Handles a change of metadata. Returns whether the cluster has users or external logins. */
   onChange(change: Change | null): boolean {
     this.control.usersChanged(change);
-    return this.#hasLogins = hasLogins(this.#deps.state());
+    this.#hasLogins = hasLogins(this.#deps.state());
+    return this.#hasLogins;
   }
 
   /** Logs that any client has full access, if that is so. */

@@ -77,7 +77,8 @@ Deno.test("Log.syncToExtents() moves journaled records, so that reads come from 
 });
 
 Deno.test("LogStore rejects appends to new logs when its log ids are exhausted, and keeps serving", async () => {
-  const drive = newDrive(), entry = batchOf(Uint8Array.of(1));
+  const drive = newDrive();
+  const entry = batchOf(Uint8Array.of(1));
   const reserve = { bytes: 4096, mayUseReserve: (name: string) => name === "critical" };
   const reopenAt = async (store: LogStore, nextLogId: number) => {
     await store.close();

@@ -151,7 +151,8 @@ export class WalStore implements LogStore {
     };
     this.#deps = deps;
     this.#reserve = new Reserve(deps, options.reserve);
-    const cold = this.#cold = new ColdLogs(deps, this.#reserve);
+    const cold = new ColdLogs(deps, this.#reserve);
+    this.#cold = cold;
     this.reader = new LogReader({
       ...deps,
       loadExtents: (log) => cold.load(log),
@@ -246,7 +247,9 @@ export class WalStore implements LogStore {
     return this.#commit.isBacklogged;
   }
   get stats(): StoreStats {
-    const commit = this.#commit, { files } = this.#deps, eraser = this.#eraser;
+    const commit = this.#commit;
+    const { files } = this.#deps;
+    const eraser = this.#eraser;
     return {
       ...commit.counts,
       // Computed lazily, because it is expensive and frequent callers need only the counters.
@@ -548,8 +551,10 @@ export class WalStore implements LogStore {
     if (tail !== undefined) {
       const before = tail.range;
       if (usedBytes > 0) {
-        tail.usedBytes = tail.laidOutBytes = usedBytes;
-        tail.lastControl = tail.laidOutControl = lastControl;
+        tail.usedBytes = usedBytes;
+        tail.laidOutBytes = usedBytes;
+        tail.lastControl = lastControl;
+        tail.laidOutControl = lastControl;
         tail.index?.truncate(point.position);
       }
       // Frames after the truncation point still have valid checksums. Shrink the extent so that no scan accepts them.

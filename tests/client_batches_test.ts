@@ -9,7 +9,8 @@ import { decodeBatches, encodeBatch } from "../client/record_batch.ts";
 const START = { offset: 0, partition: 0 };
 
 Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitrary messages", () => {
-  const bytes = fc.option(fc.uint8Array({ maxLength: 200 })), plain = { noNullPrototype: true };
+  const bytes = fc.option(fc.uint8Array({ maxLength: 200 }));
+  const plain = { noNullPrototype: true };
   const message = fc.record({
     timestampMs: fc.integer({ min: 0, max: 2 ** 45 }),
     key: bytes,

@@ -88,7 +88,8 @@ export function jvmCompilersOf(pid: number): { id: number; us: number }[] {
 export function deviceBytesWritten(path: string): number | null {
   const { dev } = Deno.statSync(path);
   // The encoding of makedev(3).
-  const major = (dev >>> 8) & 0xfff, minor = (dev & 0xff) | ((dev >>> 12) & 0xfff00);
+  const major = (dev >>> 8) & 0xfff;
+  const minor = (dev & 0xff) | ((dev >>> 12) & 0xfff00);
   const fields = Deno.readTextFileSync("/proc/diskstats").split("\n")
     .map((line) => line.trim().split(/\s+/).map(Number))
     .find((fields) => fields[0] === major && fields[1] === minor);

@@ -13,13 +13,20 @@ class FakeConnection implements Connection {
   constructor(readonly remote: string) {}
   read = () => Promise.resolve(null);
   write = () => Promise.resolve();
-  close = () => void (this.isClosed = true);
+  close = () => {
+    this.isClosed = true;
+  };
 }
 
 Deno.test("acceptAll() retries when the process has no file descriptors, and logs that once", async () => {
   const clock = new SimClock();
   const lines: string[] = [];
-  const logger: Logger = { ...silentLogger, log: (_level, message) => void lines.push(message) };
+  const logger: Logger = {
+    ...silentLogger,
+    log: (_level, message) => {
+      lines.push(message);
+    },
+  };
   const client = new FakeConnection("a:1");
   let tries = 0;
   let hasDescriptors = false;
@@ -50,7 +57,12 @@ Deno.test("acceptAll() retries when the process has no file descriptors, and log
 Deno.test("acceptAll() logs descriptor exhaustion once per minute, even if some accepts succeed", async () => {
   const clock = new SimClock();
   const lines: string[] = [];
-  const logger: Logger = { ...silentLogger, log: (_level, message) => void lines.push(message) };
+  const logger: Logger = {
+    ...silentLogger,
+    log: (_level, message) => {
+      lines.push(message);
+    },
+  };
   let tries = 0;
   const listener: Listener = {
     address: { host: "n1", port: 8080 },
@@ -78,9 +90,13 @@ Deno.test("acceptAll() accepts a large backlog in a few turns, and yields in bet
     close: () => {},
   };
   let rounds = 0;
-  clock.soon = (task) => void clock.after(0, () => (rounds++, task()));
+  clock.soon = (task) => {
+    clock.after(0, () => (rounds++, task()));
+  };
   const options = { clock, logger: silentLogger, who: "clients" };
-  await clock.settle(acceptAll(listener, options, () => void served++));
+  await clock.settle(acceptAll(listener, options, () => {
+    served++;
+  }));
   assert.equal(served, clients);
   assert.ok(rounds >= 100 && rounds <= 200, `${rounds} rounds`);
 });

@@ -9,7 +9,8 @@
  * which it is true must come first.
  */
 export function bisect(length: number, isBefore: (index: number) => boolean): number {
-  let low = 0, high = length;
+  let low = 0;
+  let high = length;
   while (low < high) {
     const middle = (low + high) >> 1;
     if (isBefore(middle)) low = middle + 1;

@@ -61,7 +61,8 @@ export function decimalFrom(text: string): Decimal | null {
   const [, minus, integerDigits, fraction = "", exponent = "0"] = NUMBER.exec(text) ?? [];
   if (integerDigits === undefined) return null;
   const allDigits = integerDigits + fraction;
-  let start = 0, end = allDigits.length;
+  let start = 0;
+  let end = allDigits.length;
   while (start < end && allDigits[start] === "0") start++;
   while (end > start && allDigits[end - 1] === "0") end--;
   if (start === end) return { sign: 0, place: 0, digits: "" };

@@ -67,7 +67,8 @@ export function oneOf<const T>(values: readonly T[]): Field<T> {
 
 /** Reads a count and that many items. The array is not preallocated, so a corrupt count cannot exhaust memory. */
 export function readList<T>(reader: ByteReader, item: () => T, { countMax = Infinity } = {}): T[] {
-  const items: T[] = [], count = reader.u32();
+  const items: T[] = [];
+  const count = reader.u32();
   if (count > countMax) {
     throw new MalformedError(`The list length ${count} exceeds the limit of ${countMax}.`);
   }

@@ -24,7 +24,9 @@ export class Link<Value> {
     if (next === null) list.last = previous;
     else next.previous = previous;
     list.size--;
-    this.list = this.previous = this.next = null;
+    this.list = null;
+    this.previous = null;
+    this.next = null;
   }
 }
 

@@ -188,7 +188,8 @@ export function resolveRange(
   range: ObjectRange,
   { lengthBytes, name }: Pick<ObjectInfo, "lengthBytes" | "name">,
 ): { start: number; end: number } {
-  let start = 0, end = lengthBytes;
+  let start = 0;
+  let end = lengthBytes;
   if ("last" in range) start = Math.max(0, lengthBytes - range.last);
   if ("start" in range) {
     start = Math.min(range.start, lengthBytes);

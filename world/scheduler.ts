@@ -333,7 +333,8 @@ export class Scheduler {
   /** Ends a lane's turn, and converts any work beyond its budget into a pause. */
   #endLaneTurn(state: LaneState): void {
     state.pauseDebtMs += state.pauseFactor * Math.max(0, state.spentMs - state.budgetMs);
-    state.spentMs = state.reservedMs = 0;
+    state.spentMs = 0;
+    state.reservedMs = 0;
     if (state.pauseDebtMs >= PAUSE_MS_MIN) {
       state.pausedUntilMs = this.#clock.nowMs() + Math.min(state.pauseDebtMs, PAUSE_MS_MAX);
       state.pauseDebtMs = 0;

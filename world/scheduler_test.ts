@@ -89,7 +89,8 @@ Deno.test("Scheduler.admit() bounds steps that have not run yet, and preserves t
 });
 
 Deno.test("Scheduler pauses a lane that has exceeded its budget, and no other", async () => {
-  const clock = new SimClock(), { scheduler } = clock;
+  const clock = new SimClock();
+  const { scheduler } = clock;
   scheduler.spend("decompress", 38);
   await clock.settle(scheduler.next("request"));
   assert.deepEqual([clock.nowMs(), scheduler.isSpent("decompress")], [0, true]);
@@ -101,7 +102,9 @@ Deno.test("Scheduler.forEach() yields even if the clock does not advance, and ob
   const clock = new SimClock();
   const items = new Set(Array.from({ length: 3000 }, (_, i) => i));
   let visited = 0;
-  const done = clock.scheduler.forEach(items, () => void visited++);
+  const done = clock.scheduler.forEach(items, () => {
+    visited++;
+  });
   assert.equal(visited, 1024);
   items.delete(1024);
   await clock.settle(done);
@@ -109,7 +112,8 @@ Deno.test("Scheduler.forEach() yields even if the clock does not advance, and ob
 });
 
 Deno.test("Scheduler serves only the urgent lanes during the recovery period after a long step", async () => {
-  const clock = new WorkClock(), { scheduler } = clock;
+  const clock = new WorkClock();
+  const { scheduler } = clock;
   const first = scheduler.next("request").then(() => clock.work(100));
   const second = scheduler.next("background").then(() => clock.nowMs());
   const short = first.then(async () => {
@@ -120,7 +124,8 @@ Deno.test("Scheduler serves only the urgent lanes during the recovery period aft
 });
 
 Deno.test("Scheduler serves the other lanes even if every turn is long", async () => {
-  const clock = new WorkClock(), { scheduler } = clock;
+  const clock = new WorkClock();
+  const { scheduler } = clock;
   let longTurns = 0;
   const overload = (async () => {
     for (; longTurns < 100; longTurns++) await scheduler.next("short").then(() => clock.work(30));
@@ -134,7 +139,8 @@ Deno.test("Scheduler serves the other lanes even if every turn is long", async (
 });
 
 Deno.test("Scheduler.throttle() stops only the allocation-heavy lanes", async () => {
-  const clock = new SimClock(), { scheduler } = clock;
+  const clock = new SimClock();
+  const { scheduler } = clock;
   scheduler.throttle({ isStopped: true, afterLargeStepMs: 0 });
   const read = scheduler.admit("read", 1)?.then(() => clock.nowMs());
   scheduler.finish("read", 1);
@@ -146,7 +152,8 @@ Deno.test("Scheduler.throttle() stops only the allocation-heavy lanes", async ()
 });
 
 Deno.test("Scheduler.throttle() pauses a lane only after a large step", async () => {
-  const clock = new SimClock(), { scheduler } = clock;
+  const clock = new SimClock();
+  const { scheduler } = clock;
   const stoppedLanes = () => {
     scheduler.throttle({ isStopped: false, afterLargeStepMs: 100 });
     return (["decompress", "read"] as const).filter((lane) => scheduler.isSpent(lane));

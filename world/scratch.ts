@@ -33,7 +33,9 @@ export const MEMORY_SCRATCH: Readonly<Scratch> = {
           .find(([at, { length }]) => at <= fileOffset && fileOffset < at + length)!;
         buffer.set(bytes.subarray(fileOffset - start).subarray(0, buffer.length));
       },
-      write: (bytes, fileOffset) => void writes.set(fileOffset, bytes),
+      write: (bytes, fileOffset) => {
+        writes.set(fileOffset, bytes);
+      },
       truncate(sizeBytes) {
         for (const at of writes.keys()) if (at >= sizeBytes) writes.delete(at);
       },

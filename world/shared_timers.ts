@@ -43,7 +43,9 @@ export class SharedTimers {
   #run(slot: number): void {
     const tasks = this.#tasks.get(slot)!;
     this.#tasks.delete(slot);
-    for (let link; (link = tasks.first) !== null;) {
+    while (true) {
+      const link = tasks.first;
+      if (link === null) break;
       link.remove();
       link.value();
     }

@@ -7,7 +7,8 @@ Deno.test("withItem() preserves the order, and does not modify the shared empty 
 });
 
 Deno.test("ShortLivedMap behaves like a Map, even with deletions during iteration", () => {
-  const map = new ShortLivedMap<number, string>(), plain = new Map<number, string>();
+  const map = new ShortLivedMap<number, string>();
+  const plain = new Map<number, string>();
   for (let round = 1; round < 50; round++) {
     for (const each of [map, plain]) {
       for (let key = 0; key < round; key++) each.set(round * key, `${round}`);

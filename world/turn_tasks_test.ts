@@ -3,7 +3,11 @@ import { TurnTasks } from "./turn_tasks.ts";
 
 Deno.test("TurnTasks batches the tasks of a turn, and defers newly added ones to the next turn", () => {
   const scheduler: (() => void)[] = [];
-  const tasks = new TurnTasks({ soon: (task) => void scheduler.push(task) });
+  const tasks = new TurnTasks({
+    soon: (task) => {
+      scheduler.push(task);
+    },
+  });
   const done: string[] = [];
   const add = (name: string, next?: string) =>
     tasks.add({

@@ -116,8 +116,10 @@ async function send(
   ports: readonly number[],
   { mbps, seconds, warmUpMs }: Load,
 ): Promise<number[]> {
-  const clock = new RealClock(), latencies: number[] = [];
-  const countedMs = clock.nowMs() + warmUpMs, endMs = countedMs + 1000 * seconds;
+  const clock = new RealClock();
+  const latencies: number[] = [];
+  const countedMs = clock.nowMs() + warmUpMs;
+  const endMs = countedMs + 1000 * seconds;
   const sink = {
     record: (ms: number) => {
       if (clock.nowMs() >= countedMs && clock.nowMs() < endMs) latencies.push(ms);
@@ -168,7 +170,8 @@ async function withContenders(
   work: (all: Started[]) => Promise<void>,
 ): Promise<void> {
   if (contender === undefined) return await work([]);
-  const { name, seconds } = contender, every = Number(values.every);
+  const { name, seconds } = contender;
+  const every = Number(values.every);
   using programs = new PausablePrograms();
   const use = async (running: RunningCluster) => {
     await using stack = new AsyncDisposableStack();
@@ -200,9 +203,12 @@ async function takeTurn(
   programs.resume();
   const usedUs = (of: (pid: number) => number) => usedUsOf(nodes, of);
   const [allUs, servingUs] = [usedUs(cpuTimeUsOf), usedUs(mainThreadUsOf)];
-  const beforeMs = performance.now(), ticks = machineTicks();
+  const beforeMs = performance.now();
+  const ticks = machineTicks();
   const uploadedBytes = await uploadedBytesOf(clients);
-  let isDone = false, backupLagMs = 0, stalePartitions = 0;
+  let isDone = false;
+  let backupLagMs = 0;
+  let stalePartitions = 0;
   const sent = send(clientPorts, { ...asked, warmUpMs: TURN_WARM_UP_MS }).finally(() =>
     isDone = true
   );
@@ -211,7 +217,8 @@ async function takeTurn(
     backupLagMs = Math.max(backupLagMs, 1000 * (metrics["walrus_backup_lag_seconds"] ?? 0));
     stalePartitions = Math.max(stalePartitions, metrics["walrus_backup_stale_partitions"] ?? 0);
   }
-  const latencies = await sent, tookUs = 1000 * (performance.now() - beforeMs);
+  const latencies = await sent;
+  const tookUs = 1000 * (performance.now() - beforeMs);
   const { all, stolen } = machineTicks();
   turns.push(latencies);
   const measured = {
@@ -255,7 +262,8 @@ function connectAll(nodes: RunningCluster["nodes"], stack: AsyncDisposableStack)
 /** Fills topics without a backup, and then enables it. The time includes the wait for the next backup cycle. */
 async function catchUp({ clientPorts, nodes }: RunningCluster): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const clients = await connectAll(nodes, stack), client = clients[0]!;
+  const clients = await connectAll(nodes, stack);
+  const client = clients[0]!;
   const register = async (backupEnable: boolean) => {
     for (let n = 0; n < TOPICS; n++) {
       await client.register(`t${n}`, {
@@ -285,7 +293,8 @@ function quantileOf(latencies: readonly number[], share: number): number {
 
 /** Prints the mean and the maximum of each value over all turns. */
 async function compareLoads(mbps: number): Promise<void> {
-  const seconds = Number(values.seconds), samples: Samples = new Map();
+  const seconds = Number(values.seconds);
+  const samples: Samples = new Map();
   const count = Math.ceil(TURNS_A_ROUND * seconds / Number(values.every));
   const contenders: Contender[] = [
     { name: "without", seconds: Number(values["seconds-without"] ?? seconds) },
@@ -303,7 +312,8 @@ async function compareLoads(mbps: number): Promise<void> {
       }
     }
     for (const name of [...samples.keys()].sort()) {
-      const own = samples.get(name)!, mean = own.reduce((sum, value) => sum + value) / count;
+      const own = samples.get(name)!;
+      const mean = own.reduce((sum, value) => sum + value) / count;
       if (mean > 0) {
         print(`${name.padEnd(76)} ${summary([mean])}, max ${summary([Math.max(...own)])}`);
       }
@@ -347,7 +357,8 @@ async function callsOfRounds(
   partitions: number,
   dayBytes: number,
 ): Promise<Record<string, number>> {
-  const { pieceBytes, sharedBytes } = BUCKET_BOUNDS, everyMs = 60_000;
+  const { pieceBytes, sharedBytes } = BUCKET_BOUNDS;
+  const everyMs = 60_000;
   const { administer, ask, bucket, clock, finish, machines } = await startedCluster("requests", {
     shape: {
       bucket: { everyMs, keepMs: 1e9 },
@@ -374,7 +385,8 @@ async function callsOfRounds(
         }))
       );
     }
-    const sinceMs = clock.nowMs(), status = () => machines[0]!.node!.inspect().backup!;
+    const sinceMs = clock.nowMs();
+    const status = () => machines[0]!.node!.inspect().backup!;
     await clock.runUntil(() => status().backupLagMs < clock.nowMs() - sinceMs, {
       maxMs: 3 * everyMs,
     });
@@ -403,7 +415,8 @@ async function requests([partitions, dayBytes]: typeof DAYS[number]): Promise<vo
     const [name, bytes] of [["daily rewrite", pieceBytes], ["segments", segmentBytes]] as const
   ) {
     await withSink(async (endpoint) => {
-      const variables = s3Environment(endpoint), environment = (name: string) => variables[name];
+      const variables = s3Environment(endpoint);
+      const environment = (name: string) => variables[name];
       const parts = { clock: new RealClock(), crc32c: () => 0, environment };
       const store = new S3Store("s3://backups", parts);
       await store.put("c/tail/x", new Uint8Array(bytes)).finally(() => store.close());

@@ -43,7 +43,8 @@ if (values.record && values.nodes !== undefined) {
   throw new Error("--record publishes the rows as they are defined: remove --nodes.");
 }
 
-const RATE = `${VALUES.rate} ÷ kafka`, CPU = `${VALUES.cpu} ÷ kafka`;
+const RATE = `${VALUES.rate} ÷ kafka`;
+const CPU = `${VALUES.cpu} ÷ kafka`;
 const KAFKAS = ["kafka", "kafka-sync"];
 const DEFAULT_TIMING: Timing = { rounds: 5, seconds: 1.5, warmUpSeconds: 9 };
 
@@ -129,7 +130,8 @@ function choose<T>(all: Readonly<Record<string, T>>, names: readonly string[]): 
 }
 
 function numberOf(flag: "nodes" | "partitions" | "rounds" | "seconds" | "warm-up"): number {
-  const value = Number(values[flag]), isWarmUp = flag === "warm-up";
+  const value = Number(values[flag]);
+  const isWarmUp = flag === "warm-up";
   if (value > 0 || (isWarmUp && value === 0)) return value;
   throw new Error(`Invalid value "${values[flag]}" for --${flag}: expected a positive number.`);
 }
@@ -168,7 +170,8 @@ async function compareAll(): Promise<void> {
   const wanted = values.only.split(",").flatMap((name) =>
     name in GROUPS ? Object.keys(GROUPS[name]!) : name
   );
-  const day = new Date().toISOString().slice(0, 10), cores = navigator.hardwareConcurrency;
+  const day = new Date().toISOString().slice(0, 10);
+  const cores = navigator.hardwareConcurrency;
   print(`deno task benchmarks compare ${Deno.args.join(" ")}: ${day}, ${cores} cores.`);
   print("Values are medians over the rounds (minimum–maximum). Ratios are computed per round.");
   const all: [string, Row, Results][] = [];

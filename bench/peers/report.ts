@@ -18,7 +18,8 @@ type Lines = Map<string, Samples>;
 /** Formats a row's table, with one column per server, followed by the host's noise. */
 export function rowReport(row: Row, results: Results): string {
   const { skipped, noise, servers } = results;
-  const names = [...servers.keys()], lines = linesOf(row, results);
+  const names = [...servers.keys()];
+  const lines = linesOf(row, results);
   const head = [...servers].map(([name, { version }]) => version ? `${name} (${version})` : name);
   const body = [...lines].map(([what, values]) => [
     what,

@@ -132,7 +132,8 @@ export async function metered<T>(
       // The server has exited. `work` will fail with a more specific error.
     }
   };
-  const beforeUs = processorUs(server), timer = setInterval(look, MEMORY_EVERY_MS);
+  const beforeUs = processorUs(server);
+  const timer = setInterval(look, MEMORY_EVERY_MS);
   const result = await work().finally(() => clearInterval(timer));
   look();
   return { result, us: processorUs(server) - beforeUs, mib };

@@ -19,7 +19,8 @@ interface Kept {
 async function keep(request: Request): Promise<Kept> {
   const keptBytes = /\/(segments|tail)\//.test(request.url) ? KEPT_BYTES : Infinity;
   const chunks: Uint8Array[] = [];
-  let length = 0, droppedBytes = 0;
+  let length = 0;
+  let droppedBytes = 0;
   for await (const chunk of request.body ?? []) {
     chunks.push(chunk);
     length += chunk.length;
@@ -45,7 +46,8 @@ function serve(): Deno.HttpServer<Deno.NetAddr> {
     return new Response(`<ListBucketResult>${more}${rows.join("")}</ListBucketResult>`);
   };
   const write = async (request: Request, { key, id }: { key: string; id: string | null }) => {
-    const kept = await keep(request), before = uploads.get(id!);
+    const kept = await keep(request);
+    const before = uploads.get(id!);
     if (id !== null && request.method === "PUT") {
       uploads.set(id, { ...kept, length: (before?.length ?? 0) + kept.length });
       return new Response(null, { headers: { etag: "1" } });
@@ -67,7 +69,8 @@ function serve(): Deno.HttpServer<Deno.NetAddr> {
   };
   const onError = () => new Response(null, { status: 500 }); // a node was killed during an upload
   return Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {}, onError }, (request) => {
-    const { pathname, searchParams: query } = new URL(request.url), { method } = request;
+    const { pathname, searchParams: query } = new URL(request.url);
+    const { method } = request;
     if (pathname === "/counts") return Response.json(counts);
     const key = decodeURIComponent(pathname).split("/").slice(2).join("/");
     const kind = query.has("list-type") ? "LIST" : `${method} ${key.split("/")[1] ?? ""}`.trim();

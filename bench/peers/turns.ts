@@ -135,7 +135,8 @@ async function startAll(
     stack: AsyncDisposableStack;
   },
 ): Promise<Turn[]> {
-  const { dir, seconds } = plan, { isPinned = false } = row;
+  const { dir, seconds } = plan;
+  const { isPinned = false } = row;
   const ofLoad = row.java ? "kafka" : "load";
   const needs = [...peers.values()].flatMap(({ kind }) => kind.needs ?? []);
   const { missing, tools } = await findTools(new Set([ofLoad, ...needs] as const));
@@ -176,7 +177,9 @@ async function reserveFirstCpu(stack: AsyncDisposableStack): Promise<void> {
   const others = BigInt(`0x${all}`) & ~1n;
   if (others === 0n) throw new Error("The load generator needs a dedicated CPU.");
   await taskset(others.toString(16));
-  stack.defer(async () => void await taskset(all));
+  stack.defer(async () => {
+    await taskset(all);
+  });
 }
 
 /**

@@ -86,8 +86,8 @@ class ProbedNode {
     const { options: { nodeId }, pid } = this.node;
     this.node.signal("SIGUSR2");
     while (this.#probes.length === 0 && this.node.isRunning) await sleep(10);
-    const { bufferBytes, heapBytes, pauseMs } = this.#probes.pop()!,
-      memoryMib = peakBytesOf(pid!) / MIB;
+    const { bufferBytes, heapBytes, pauseMs } = this.#probes.pop()!;
+    const memoryMib = peakBytesOf(pid!) / MIB;
     const isMet = memoryMib <= GOALS.memoryMib && (mayPause || pauseMs <= GOALS.pauseMs);
     console.log(
       `${isMet ? "ok  " : "MISS"} node ${nodeId}, ${phase}: longest pause ${
@@ -134,7 +134,8 @@ async function firstOffsetFrom(
 
 async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   const [segments = 10_000_000, partitions = 5000, seconds = Infinity] = Deno.args.map(Number);
-  const offloaded = Math.ceil(segments / partitions), beganMs = performance.now();
+  const offloaded = Math.ceil(segments / partitions);
+  const beganMs = performance.now();
   await Deno.mkdir(`${folder}/node-1`);
   const disk = await openDisk({ directory: `${folder}/node-1` });
   const world = { disk, clock: new RealClock(), random: new RealRandom() };
@@ -152,7 +153,8 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   bucket.list = (...args) => sleep(LIST_MS).then(() => list(...args));
   await using s3 = serveAsS3(bucket);
   const environment = { ...s3.environment, WALRUS_BUCKET: bucket.url, NO_COLOR: "1" };
-  const results: boolean[] = [], first = new ProbedNode(1, { folder, environment });
+  const results: boolean[] = [];
+  const first = new ProbedNode(1, { folder, environment });
   nodes.push(first);
   await first.until(async (port) => await valueOf(port, "walrus_leader_partitions") >= partitions);
   // The first request loads the HTTP modules.
@@ -198,7 +200,8 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
     if (await hasSwept()) noteEnd("sweep");
     return ended.size === 2;
   };
-  const endMs = Date.now() + 1000 * seconds, residentMib: number[] = [];
+  const endMs = Date.now() + 1000 * seconds;
+  const residentMib: number[] = [];
   await first.until(async () => {
     residentMib.push(Math.round(residentBytesOf(first.node.pid!) / MIB));
     return Date.now() > endMs || await isDone();
@@ -233,7 +236,8 @@ async function isRestored(
   dataDir: string,
   { environment, url }: { url: string; environment: Record<string, string> },
 ): Promise<boolean> {
-  const { args, env, program } = launchOptions(undefined), beganMs = performance.now();
+  const { args, env, program } = launchOptions(undefined);
+  const beganMs = performance.now();
   const child = new Deno.Command(program, {
     args: [...args, "restore", "--bucket", url, "--data-dir", dataDir, "--download", "needed"],
     env: { ...env, ...environment },
@@ -254,7 +258,8 @@ async function isRestored(
 }
 
 if (import.meta.main) {
-  const folder = await Deno.makeTempDir({ prefix: "aged_metadata_" }), nodes: ProbedNode[] = [];
+  const folder = await Deno.makeTempDir({ prefix: "aged_metadata_" });
+  const nodes: ProbedNode[] = [];
   try {
     Deno.exitCode = await main(folder, nodes) ? 0 : 1;
   } finally {

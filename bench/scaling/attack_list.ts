@@ -49,14 +49,16 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     return () => attacker.http("POST", "topics/secret/batches?partition=0", batch);
   },
   "a message with 8,000,000 headers, read by HTTP": async (attacker) => {
-    const count = 8_000_000, topic = await attacker.createTopic();
+    const count = 8_000_000;
+    const topic = await attacker.createTopic();
     const bytes = new Uint8Array(2 * count);
     for (let i = 1; i < bytes.length; i += 2) bytes[i] = 1;
     await attacker.produce(zstdBatchOf({ headers: { count, bytes } }));
     return () => attacker.http("GET", `${topic}/messages?offset=0&limit=1`);
   },
   "100 batches that decompress to 16 MB each, read as batches and as JSON": async (attacker) => {
-    const value = new Uint8Array(16_000_000), topic = await attacker.createTopic();
+    const value = new Uint8Array(16_000_000);
+    const topic = await attacker.createTopic();
     const bytes = concatBytes([Uint8Array.of(0), signed(value.length), value]);
     await attacker.produce(zstdBatchOf({ headers: { count: 1, bytes } }), { count: 100 });
     return async () => {
@@ -127,7 +129,8 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     };
   },
   "1,000 clients that never read responses": async (attacker) => {
-    const client = await attacker.connect(), value = "x".repeat(200_000);
+    const client = await attacker.connect();
+    const value = "x".repeat(200_000);
     await attacker.createTopic();
     for (let i = 0; i < 100; i++) await attacker.ask(client, `PUT ${attacker.name} ${value}`);
     const path = `topics/${attacker.name}/batches?offset=0`;
@@ -193,8 +196,8 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     return () => attacker.httpUnread(60, { method: "POST", path: `${queue}/acquire` });
   },
   "32 queue messages of 15 MB, rejected together": async (attacker) => {
-    const queue = `${await attacker.createTopic()}/queues/${attacker.name}`,
-      receipts: string[] = [];
+    const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
+    const receipts: string[] = [];
     await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 32 });
     for (let i = 0; i < 32; i++) {
       receipts.push(...await attacker.take(`${queue}/acquire?leaseMs=${HOUR_MS}`));
@@ -239,7 +242,8 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     };
   },
   "300 commits in a transaction with 460 large offsets": async (attacker) => {
-    const { name } = attacker, kafka = await attacker.connectByKafka();
+    const { name } = attacker;
+    const kafka = await attacker.connectByKafka();
     await attacker.createTopic({ partitions: 460 });
     await kafka.ask("FindCoordinator", 1, { key: name, keyType: 1 });
     const init = () =>

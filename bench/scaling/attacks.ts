@@ -67,7 +67,9 @@ async function putUntil(
 ): Promise<Latencies> {
   const client = await RawClient.connect(port);
   await client.ask(`AUTH ${token}`);
-  const wallMs: number[] = [], processorMs: number[] = [], usedAtSendMs: number[] = [];
+  const wallMs: number[] = [];
+  const processorMs: number[] = [];
+  const usedAtSendMs: number[] = [];
   const startMs = performance.now();
   const dueMs = (number: number) => startMs + number * PUT_EVERY_MS;
   const usedMs = () => existsSync(`/proc/${pid}/task/${pid}`) ? mainThreadUsOf(pid) / 1000 : NaN;
@@ -162,7 +164,9 @@ async function measure(
     ...values.script !== undefined && { script: values.script },
     ...cgroup !== null && { prefix: cgroup.wrap([]) },
   });
-  const node = cluster.nodes[0]!, pid = node.pid!, port = node.options.clientPort;
+  const node = cluster.nodes[0]!;
+  const pid = node.pid!;
+  const port = node.options.clientPort;
   const token = readOwnerToken(node.options.dataDir);
   await setUpUsers(node.clientAddress, token);
   let isOver = false;

@@ -107,7 +107,8 @@ class PartitionWriter {
   }
 
   async run(depth: number): Promise<void> {
-    let next = 0, outstanding = 0;
+    let next = 0;
+    let outstanding = 0;
     for (let room = depth; room > 0 || outstanding > 0;) {
       const batch = Array.from({ length: room }, () => {
         return this.#requests[next++ % this.#requests.length]!;

@@ -25,13 +25,15 @@ export interface Probe {
 const TICK_MS = 2;
 
 async function main(): Promise<never> {
-  const file = Deno.openSync("/proc/thread-self/schedstat"), line = new Uint8Array(80);
+  const file = Deno.openSync("/proc/thread-self/schedstat");
+  const line = new Uint8Array(80);
   const decoder = new TextDecoder();
   const processorMs = () => {
     file.seekSync(0, Deno.SeekMode.Start);
     return parseInt(decoder.decode(line.subarray(0, file.readSync(line)!))) / 1e6;
   };
-  let lastMs = processorMs(), pauseMs = 0;
+  let lastMs = processorMs();
+  let pauseMs = 0;
   Deno.unrefTimer(setInterval(() => {
     const nowMs = processorMs();
     [lastMs, pauseMs] = [nowMs, Math.max(pauseMs, nowMs - lastMs)];

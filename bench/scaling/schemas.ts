@@ -40,8 +40,10 @@ function cpuSecondsOf(pid: string): number {
 }
 
 async function measure(client: WalrusClient, { pid, topic }: { pid: string; topic: string }) {
-  const startMs = performance.now(), startCpu = cpuSecondsOf(pid);
-  let found = 0, page: MessagePage | undefined;
+  const startMs = performance.now();
+  const startCpu = cpuSecondsOf(pid);
+  let found = 0;
+  let page: MessagePage | undefined;
   while (!page?.isEnd) {
     const start = page ? `after=${page.after}` : "offset=0";
     page = await client.http<MessagePage>(
@@ -59,8 +61,8 @@ async function measure(client: WalrusClient, { pid, topic }: { pid: string; topi
 
 async function main(): Promise<void> {
   await using registry = new TestRegistry();
-  const frame = registry.add("avro-value", SCHEMA),
-    type = avro.Type.forSchema(SCHEMA as avro.Schema);
+  const frame = registry.add("avro-value", SCHEMA);
+  const type = avro.Type.forSchema(SCHEMA as avro.Schema);
   await withCluster({ WALRUS_SCHEMA_REGISTRY: registry.url }, async ({ nodes: [node] }) => {
     await using client = await WalrusClient.connect(node!.clientAddress);
     for (const topic of ["avro", "json"]) await client.register(topic);
@@ -70,9 +72,9 @@ async function main(): Promise<void> {
       await client.produce("json", orders.map((order) => JSON.stringify(order)));
     }
     for (const round of ROUNDS) {
-      const pid = `${node!.pid}`,
-        plain = await measure(client, { pid, topic: "json" }),
-        decoded = await measure(client, { pid, topic: "avro" });
+      const pid = `${node!.pid}`;
+      const plain = await measure(client, { pid, topic: "json" });
+      const decoded = await measure(client, { pid, topic: "avro" });
       process.stdout.write(
         `${round}: ${plain.text}; ${decoded.text}; ratio ${
           (decoded.rate / plain.rate).toFixed(2)

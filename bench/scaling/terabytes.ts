@@ -48,8 +48,11 @@ const MOUNT_VARIABLE = "TERABYTES_MOUNT";
 
 /** Writes the data directory of a single-node cluster whose topic `old` has the given size in terabytes. */
 async function writeDirectory(directory: string, terabytes: number): Promise<void> {
-  const disk = await openDisk({ directory }), clock = new RealClock(), random = new RealRandom();
-  const identity = newIdentity(1, random), state = new MetadataState();
+  const disk = await openDisk({ directory });
+  const clock = new RealClock();
+  const random = new RealRandom();
+  const identity = newIdentity(1, random);
+  const state = new MetadataState();
   bootstrapCluster(identity, random);
   await new IdentityFile(disk, identity).save();
   const addresses = { raftHost: "", raftPort: 0, clientHost: "", clientPort: 0 };
@@ -71,7 +74,8 @@ function addOldTopic(
   state: MetadataState,
   { nowMs, terabytes }: { nowMs: number; terabytes: number },
 ): SealedLog[] {
-  const { partitions, segmentBytes: bytes, segmentEntries: count } = OLD, logs: SealedLog[] = [];
+  const { partitions, segmentBytes: bytes, segmentEntries: count } = OLD;
+  const logs: SealedLog[] = [];
   state.apply({
     kind: "createTopic",
     topic: "old",
@@ -170,7 +174,8 @@ class MeasuredNode {
 
 /** Sends the load, and returns its size in bytes. */
 async function produce(node: MeasuredNode): Promise<number> {
-  const writer = new BatchWriter(), value = new Uint8Array(LOAD.valueBytes);
+  const writer = new BatchWriter();
+  const value = new Uint8Array(LOAD.valueBytes);
   writer.add({ offset: 0, timestampMs: Date.now(), key: null, value, headers: [] });
   const records = writer.finish({ crc32c: crc32cByTables, leaderEpoch: -1 });
   const address = { host: "127.0.0.1", port: node.process.options.clientPort };
@@ -200,10 +205,13 @@ async function measure(terabytes: number) {
   const node = new MeasuredNode(`${folder}/data`);
   try {
     await writeDirectory(node.directory, terabytes);
-    const startSeconds = await node.start(), pid = node.process.pid!;
+    const startSeconds = await node.start();
+    const pid = node.process.pid!;
     const startPeakMib = Math.ceil(peakBytesOf(pid) / MIB);
     await node.create("new", { partitions: LOAD.partitions });
-    const before = node.index(), sentBytes = await produce(node), after = node.index();
+    const before = node.index();
+    const sentBytes = await produce(node);
+    const after = node.index();
     const indexBytes = (after.sequence - before.sequence) * after.checkpointBytes +
       after.coldBytes - before.coldBytes;
     const peakMib = Math.ceil(peakBytesOf(pid) / MIB);
@@ -287,7 +295,8 @@ async function main(): Promise<number> {
   if (mount !== undefined) return await isFreedAfterRestart(mount, terabytes) ? 0 : 1;
   const goals: Record<string, boolean> = {};
   if (!Deno.args.includes("--only-full-disk")) {
-    const empty = await measure(0), aged = await measure(terabytes);
+    const empty = await measure(0);
+    const aged = await measure(terabytes);
     const secondsMax = 2 * empty.startSeconds.processor + GOALS.extraStartSeconds;
     goals[`memory ≤ ${GOALS.peakMib} MiB`] = aged.peakMib <= GOALS.peakMib;
     goals[`start ≤ ${secondsMax.toFixed(2)} s of CPU time`] =

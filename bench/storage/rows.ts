@@ -155,7 +155,8 @@ async function readNext(options: WorkbenchOptions): Promise<Measured[]> {
   for (let topic = 0; topic < topics; topic++) {
     await walrus.batchAppendForTopic(`${topic}`, new Array(perTopic).fill(payload));
   }
-  let entries = 0, isOver = false;
+  let entries = 0;
+  let isOver = false;
   const samples: number[] = [];
   const timer = setTimeout(() => isOver = true, options.seconds * 1000);
   const startMs = performance.now();

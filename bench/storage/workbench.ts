@@ -126,7 +126,9 @@ export class Workbench {
     const samples: number[] = [];
     /** The index in `samples` at which each window ends. */
     const windowEnds: number[] = [];
-    let entries = 0, payloadBytes = 0, isOver = false;
+    let entries = 0;
+    let payloadBytes = 0;
+    let isOver = false;
     const timer = bytesMax === Infinity
       ? setTimeout(() => isOver = true, this.options.seconds * 1000)
       : undefined;

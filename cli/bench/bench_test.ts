@@ -203,7 +203,11 @@ Deno.test("OpenLoad measures latency from the scheduled time, even for requests 
     intervalMs: 10,
     startMs: 0,
     inFlightMax: 3,
-    sink: { record: (latencyMs) => void latencies.push(latencyMs) },
+    sink: {
+      record: (latencyMs) => {
+        latencies.push(latencyMs);
+      },
+    },
   });
   const running = load.run();
   for (let ms = 0; ms <= 100; ms += 10) {

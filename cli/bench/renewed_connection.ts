@@ -41,7 +41,8 @@ export class RenewedConnection implements LoadConnection {
 
   private constructor(session: Session, options: RenewalOptions) {
     this.remote = session.connection.remote;
-    this.#reading = this.#writing = session;
+    this.#reading = session;
+    this.#writing = session;
     this.#options = options;
   }
 
@@ -51,7 +52,8 @@ export class RenewedConnection implements LoadConnection {
   }
 
   async write(bytes: Uint8Array): Promise<void> {
-    const { tokens } = this.#options, token = tokens.current() ?? await tokens.get();
+    const { tokens } = this.#options;
+    const token = tokens.current() ?? await tokens.get();
     if (token !== this.#writing.token && this.#reading === this.#writing) {
       this.#writing = await openSession(this.#options);
       if (this.#isClosed) this.close();
@@ -89,7 +91,8 @@ export class RenewedConnection implements LoadConnection {
 
 async function openSession({ isBigEndian, open, tokens }: RenewalOptions): Promise<Session> {
   const token = await tokens.get();
-  const requests = new FrameCounter(isBigEndian), responses = new FrameCounter(isBigEndian);
+  const requests = new FrameCounter(isBigEndian);
+  const responses = new FrameCounter(isBigEndian);
   return { token, connection: await open(token), requests, responses };
 }
 

@@ -6,7 +6,8 @@ import { RenewedConnection } from "./renewed_connection.ts";
 const OK = [2, 0, 0, 0, 0x4f, 0x4b];
 
 Deno.test("RenewedConnection delivers each response across tokens, whether busy or idle", async () => {
-  const bench = await Bench.make(), logins: string[] = [];
+  const bench = await Bench.make();
+  const logins: string[] = [];
   bench.a.topics.set("t", { messages: [], cursor: 0 });
   let token = "a";
   const connection = await bench.run(RenewedConnection.open({

@@ -50,12 +50,14 @@ export function authorize(
   },
 ): Promise<ProviderLogin> {
   return explained(`log in at ${issuer}`, async () => {
-    const options = optionsOf({ authorities, server: { issuer } }), url = new URL(issuer);
+    const options = optionsOf({ authorities, server: { issuer } });
+    const url = new URL(issuer);
     const server = await oauth.processDiscoveryResponse(
       url,
       await oauth.discoveryRequest(url, options),
     );
-    const client = { client_id: clientId }, caller = [server, client, oauth.None()] as const;
+    const client = { client_id: clientId };
+    const caller = [server, client, oauth.None()] as const;
     // Keycloak can require PKCE here too, and Auth0 needs the audience. Unknown parameters are ignored (RFC 6749).
     const verifier = oauth.generateRandomCodeVerifier();
     const started = await oauth.deviceAuthorizationRequest(...caller, {

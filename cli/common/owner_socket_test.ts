@@ -7,7 +7,10 @@ import { painterFor } from "./terminal.ts";
 
 async function run(...args: string[]): Promise<string> {
   let said = "";
-  const paint = painterFor(false), say = (text: string) => void (said += text);
+  const paint = painterFor(false);
+  const say = (text: string) => {
+    said += text;
+  };
   const output = {
     isTerminal: false,
     out: say,

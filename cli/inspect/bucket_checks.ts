@@ -86,7 +86,9 @@ class BucketChecks {
   async *run(): AsyncGenerator<StoreFinding> {
     // If a basic check fails, all other checks would fail with the same error.
     const basic: Record<string, Check> = {
-      "list the bucket": async () => void await this.#store.prefixes(""),
+      "list the bucket": async () => {
+        await this.#store.prefixes("");
+      },
       "write and read an object": () => this.#checkSmall(),
     };
     const others: Record<string, Check> = {
@@ -112,7 +114,8 @@ class BucketChecks {
 
   async cleanUp(): Promise<StoreFinding | null> {
     if (this.#writtenNames.size === 0) return null;
-    const store = this.#store, { prefix } = this.#options;
+    const store = this.#store;
+    const { prefix } = this.#options;
     const advice = `Delete ${store.url}/${prefix}/ manually`;
     try {
       const names = [...this.#writtenNames];
@@ -161,7 +164,8 @@ class BucketChecks {
     const { clock } = this.#options;
     const beforeMs = await this.#store.nowMs();
     const head = await this.#store.head(await this.#put("clock", patternOf(1)));
-    const localMs = clock.wallMs(), storeMs = await this.#store.nowMs();
+    const localMs = clock.wallMs();
+    const storeMs = await this.#store.nowMs();
     const modifiedMs = head?.modifiedMs ?? NaN;
     // Bucket garbage collection compares these two times to decide whether an object is old enough to delete.
     if (!(modifiedMs >= beforeMs - SKEW_MS_MAX && modifiedMs <= storeMs + SKEW_MS_MAX)) {
@@ -229,7 +233,8 @@ class BucketChecks {
 
   /** Copies the large object, or the small one if the large upload failed. */
   async #checkCopy(): Promise<void> {
-    const large = await this.#store.head(this.#nameOf("large")), name = this.#nameOf("copy");
+    const large = await this.#store.head(this.#nameOf("large"));
+    const name = this.#nameOf("copy");
     this.#writtenNames.add(name);
     await this.#store.copy(large?.name ?? this.#nameOf(SMALL_OBJECT_NAME), name);
     await this.#verifyObject(name, patternOf(large === null ? SMALL_BYTES : LARGE_BYTES));
@@ -240,7 +245,8 @@ class BucketChecks {
     if (!this.#canDelete) {
       return { text: "skipped, because the 1,001 test objects could not be deleted" };
     }
-    const store = this.#store, prefix = this.#nameOf("pages/");
+    const store = this.#store;
+    const prefix = this.#nameOf("pages/");
     const names = Array.from({ length: PAGE_OBJECTS_MAX + 1 }, (_, n) => `${10_000 + n}`);
     const write = (name: string) => this.#put(`pages/${name}/a`, patternOf(1));
     await forEachConcurrently(names, write, { concurrency: REQUESTS_IN_FLIGHT });
@@ -268,7 +274,8 @@ class BucketChecks {
   /** Returns the object's full name. */
   async #put(relativeName: string, bytes: Uint8Array, options = {}): Promise<string> {
     this.#options.signal?.throwIfAborted();
-    const name = this.#nameOf(relativeName), isNew = !this.#writtenNames.has(name);
+    const name = this.#nameOf(relativeName);
+    const isNew = !this.#writtenNames.has(name);
     this.#writtenNames.add(name);
     await this.#store.put(name, bytes, options).catch((error) => {
       if (isNew && isObjectStoreError(error, "denied")) this.#writtenNames.delete(name);

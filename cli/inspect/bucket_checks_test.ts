@@ -9,7 +9,9 @@ async function problemsOf(
   change: (bucket: SimBucket, store: ObjectStore) => Partial<ObjectStore> | void,
   signal = new AbortController().signal,
 ): Promise<{ problems: string; left: string[] }> {
-  const clock = new SimClock(), bucket = new SimBucket({ clock }), store = bucket.store();
+  const clock = new SimClock();
+  const bucket = new SimBucket({ clock });
+  const store = bucket.store();
   const changes = change(bucket, store) ?? {};
   const changed = new Proxy(store, {
     get: (_, key) => Reflect.get(changes, key) ?? Reflect.get(store, key)?.bind?.(store),
@@ -51,7 +53,9 @@ Deno.test("checkBucket() leaves few objects in an object store that denies delet
 Deno.test("checkBucket() deletes its objects after an interruption", async () => {
   const interrupt = new AbortController();
   const result = await problemsOf((bucket) => {
-    bucket.onChange = () => void (bucket.objects.size === 3 && interrupt.abort());
+    bucket.onChange = () => {
+      if (bucket.objects.size === 3) interrupt.abort();
+    };
   }, interrupt.signal);
   assert.deepEqual(result, { problems: "fail interrupted", left: [] });
 });

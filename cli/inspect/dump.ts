@@ -59,7 +59,9 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
     if (outcome !== "committed") counts[outcome] += entry.positions;
     if (outcome === "aborted" || (outcome === "undecided" && !flags.includeUndecided)) return;
     const record = { bytes: entry.bytes.subarray(entry.recordStart, entry.end), firstOffset };
-    const onUnreadable = (messages: number) => void (counts.unreadable += messages);
+    const onUnreadable = (messages: number) => {
+      counts.unreadable += messages;
+    };
     for (const { headers, key, timestampMs, value } of messagesOf(record, { onUnreadable })) {
       counts.count++;
       // Omit the offsets, because `put` assigns new ones.

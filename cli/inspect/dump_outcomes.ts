@@ -56,7 +56,8 @@ export class Outcomes {
 
   /** Records markers and missing offsets. Called for each record in the first pass. */
   visit(log: string, offset: number, entry: VisitedEntry): void {
-    const index = this.#index++, producer = entry.isBlank ? producerOf(log, entry) : null;
+    const index = this.#index++;
+    const producer = entry.isBlank ? producerOf(log, entry) : null;
     const isGapRecord = entry.isBlank &&
       (producer === null || producerIdOf(entry.bytes, entry.start) === GAP_PRODUCER_ID);
     if (isGapRecord || offset !== (this.#ends.get(log)?.offset ?? 0)) this.#gaps.push(index);
@@ -74,7 +75,8 @@ export class Outcomes {
   /** Records missing segments and missing ends of segments, and prepares the second pass. */
   finishFirstPass({ bad, logs }: VerifyReport): void {
     const torn = new Set(bad.filter(({ kind }) => kind === "torn").map(({ log }) => log));
-    let index = 0, previous = 0;
+    let index = 0;
+    let previous = 0;
     for (const { endOffset, name } of logs) {
       const segment = parseSegmentLogName(name)?.segment ?? 0;
       if (segment !== previous + 1) this.#gaps.push(index);
@@ -90,14 +92,16 @@ export class Outcomes {
 
   /** Returns the outcome of a record. Called for each record in the second pass. */
   of(log: string, entry: VisitedEntry): "aborted" | "committed" | "undecided" {
-    const index = this.#index++, producer = producerOf(log, entry);
+    const index = this.#index++;
+    const producer = producerOf(log, entry);
     if (producer === null) return "committed";
     const markers = this.#markers.get(producer);
     if (entry.isBlank) {
       markers?.pop();
       return "committed";
     }
-    const marker = markers?.at(-1), nextGap = () => this.#gaps.at(-1) ?? Infinity;
+    const marker = markers?.at(-1);
+    const nextGap = () => this.#gaps.at(-1) ?? Infinity;
     while (nextGap() <= index) this.#gaps.pop();
     if (marker === undefined || nextGap() <= marker.index) return "undecided";
     if (marker.isAbort) return "aborted";

@@ -28,9 +28,15 @@ async function dump(topic: string, flags: DumpFlags): Promise<Dumped> {
     isTerminal: false,
     paint,
     paintError: paint,
-    out: (text) => void (out += text),
-    outBytes: (bytes) => void (out += new TextDecoder().decode(bytes)),
-    error: (text) => void (error += text),
+    out: (text) => {
+      out += text;
+    },
+    outBytes: (bytes) => {
+      out += new TextDecoder().decode(bytes);
+    },
+    error: (text) => {
+      error += text;
+    },
   });
   return { code, out, error };
 }
@@ -147,7 +153,8 @@ Deno.test("runDump() skips corrupt frames, and reports the missing messages", as
 });
 
 Deno.test("runDump() warns that segments may be missing if the cold list is corrupt", async () => {
-  const dataDir = await nodeDirectory(), disk = await openDisk({ directory: dataDir });
+  const dataDir = await nodeDirectory();
+  const disk = await openDisk({ directory: dataDir });
   const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
   store.get("segment/logs/9")!.seal();
   store.get("segment/logs.old/1")!.seal();
@@ -182,7 +189,8 @@ async function transactionalDirectory(segments: Record<string, string[]>): Promi
   for (const [segment, words] of Object.entries(segments)) {
     const log = store.create(`segment/logs/${segment}`);
     for (const [word, id] of words.map((each) => each.split(" "))) {
-      const producerId = BigInt(id!), records = new RecordBatchBuilder();
+      const producerId = BigInt(id!);
+      const records = new RecordBatchBuilder();
       const isBlank = word === "commit" || word === "abort" || word === "gap";
       const end = { producerId, producerEpoch: 0, transaction: 1n, isCommit: word === "commit" };
       const batch = word === "gap"
@@ -212,7 +220,8 @@ Deno.test("runDump() omits and counts the messages of aborted and open transacti
 });
 
 Deno.test("runDump() omits a transaction whose marker may be among missing records", async () => {
-  const before = ["first 1", "commit 1", "unknown 1"], after = ["next 1", "commit 1"];
+  const before = ["first 1", "commit 1", "unknown 1"];
+  const after = ["next 1", "commit 1"];
   for (
     const segments of [
       { 1: [...before, "corrupt 2", ...after] },
@@ -224,7 +233,8 @@ Deno.test("runDump() omits a transaction whose marker may be among missing recor
     ]
   ) {
     const dataDir = await transactionalDirectory(segments);
-    const path = `${dataDir}/data-00000001`, bytes = await Deno.readFile(path);
+    const path = `${dataDir}/data-00000001`;
+    const bytes = await Deno.readFile(path);
     const at = new TextDecoder("latin1").decode(bytes).indexOf("corrupt");
     if (at >= 0) await Deno.writeFile(path, bytes.fill(0, at, at + 1));
     assert.equal((await dump("logs", { dataDir })).out, "first\nnext\n", JSON.stringify(segments));

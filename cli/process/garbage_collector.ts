@@ -22,7 +22,8 @@ const YOUNG_BYTES = 64 * MIB;
 /** A buffer size that is large enough to be allocated outside the V8 heap. */
 const EXTERNAL_BYTES = 1024;
 /** Parameters of `mallopt(3)`. */
-const M_TRIM_THRESHOLD = -1, M_MMAP_THRESHOLD = -3;
+const M_TRIM_THRESHOLD = -1;
+const M_MMAP_THRESHOLD = -3;
 /** The mmap threshold. It exceeds the size of typical reads and requests. */
 const MMAP_THRESHOLD_BYTES = 2 * MIB;
 /** The trim threshold: free memory that glibc retains at the top of an arena. */

@@ -16,7 +16,8 @@ function limitOf(cgroup: string, mountinfo: string, files: Record<string, string
 }
 
 Deno.test("cgroupLimitBytes() finds the lowest cgroup v2 limit, including those of ancestors", () => {
-  const own = "0::/system.slice/walrus.service\n", unit = "system.slice/walrus.service";
+  const own = "0::/system.slice/walrus.service\n";
+  const unit = "system.slice/walrus.service";
   assert.equal(limitOf(own, V2, { [`${unit}/memory.max`]: "max" }), Infinity);
   const files = { [`${unit}/memory.max`]: "3000", "system.slice/memory.max": "2000" };
   assert.equal(limitOf(own, V2, files), 2000);
@@ -44,7 +45,12 @@ Deno.test("cgroupLimitBytes() finds the cgroup v1 limit, on a host and in a cont
 Deno.test("chooseMemoryBytes() uses the flag, the cgroup limit or half the RAM, and warns above the limit", () => {
   const choose = (flagMib: number | null, cgroupMib: number) => {
     const levels: string[] = [];
-    const logger: Logger = { ...silentLogger, log: (level) => void levels.push(level) };
+    const logger: Logger = {
+      ...silentLogger,
+      log: (level) => {
+        levels.push(level);
+      },
+    };
     const limits = { cgroupBytes: cgroupMib * MIB, hostBytes: 8192 * MIB, logger };
     return [chooseMemoryBytes(flagMib && flagMib * MIB, limits) / MIB, levels.includes("warn")];
   };

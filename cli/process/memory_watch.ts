@@ -109,8 +109,9 @@ export class MemoryPressure {
       this.#sweepEndMs = nowMs + SWEEP_MS;
     }
     const usageRatio = residentBytes / this.#budgetBytes;
-    const isStopped = this.#wasStopped = usageRatio >= THROTTLE_THRESHOLD &&
+    const isStopped = usageRatio >= THROTTLE_THRESHOLD &&
       nowMs < this.#sweepEndMs;
+    this.#wasStopped = isStopped;
     const pauseMs = LARGE_STEP_PAUSES.find(({ threshold }) => usageRatio >= threshold)?.pauseMs ??
       0;
     const afterLargeStepMs = this.#fitsByEviction(sample)
@@ -164,7 +165,8 @@ export class MemoryPressure {
 
   #isDue(kind: Collection, residentBytes: number): boolean {
     const { threshold, growth } = COLLECTIONS[kind];
-    const lowest = this.#lowestBytes[kind] = Math.min(this.#lowestBytes[kind], residentBytes);
+    const lowest = Math.min(this.#lowestBytes[kind], residentBytes);
+    this.#lowestBytes[kind] = lowest;
     const hasHeadroom = residentBytes < NO_HEADROOM_THRESHOLD * this.#budgetBytes;
     const growthMin = kind === "incremental" && !hasHeadroom ? NO_HEADROOM_GROWTH : growth;
     return residentBytes >= threshold * this.#budgetBytes &&

@@ -11,7 +11,8 @@ class Process {
 
   measure(residentMib: number, more: Partial<MemorySample> = {}) {
     const sample = { residentBytes: residentMib * MIB, fileBytes: 0, isCollecting: false };
-    return this.#pressure.actionFor({ ...sample, nowMs: this.#nowMs += INTERVAL_MS, ...more });
+    this.#nowMs += INTERVAL_MS;
+    return this.#pressure.actionFor({ ...sample, nowMs: this.#nowMs, ...more });
   }
 
   collections(residentMib: readonly number[]) {

@@ -14,7 +14,8 @@ export const V8_FLAGS = "--v8-flags=--no-memory-reducer,--initial-old-space-size
 
 /** Returns the command line of `deno run` with the flags, or `null` if it has them or is another command. */
 export function withV8Flags([program, command, ...rest]: readonly string[]): string[] | null {
-  const isOwn = (word: string) => word.startsWith("--v8-flags="), own = rest.find(isOwn);
+  const isOwn = (word: string) => word.startsWith("--v8-flags=");
+  const own = rest.find(isOwn);
   if (command !== "run" || own?.startsWith(V8_FLAGS)) return null;
   // A script from stdin ("-") can be read only once.
   if (rest.some((word) => word === "-" || word.startsWith("--watch"))) return null;

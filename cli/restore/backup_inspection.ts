@@ -90,7 +90,8 @@ export function verifyBackup(
     await withProgress({ output, totalBytes: bytes }, async (onProgress) => {
       for await (const batch of expectedBatchesOf(plan)) {
         await records.read(batch, ({ end, segment }, { count }) => {
-          onProgress(bytesRead += segment.bytes! * count / end);
+          bytesRead += segment.bytes! * count / end;
+          onProgress(bytesRead);
         });
         for (const hole of holesOf(batch.filter(({ end, position }) => position < end))) {
           holes.push(hole);
@@ -98,7 +99,8 @@ export function verifyBackup(
       }
     });
     const losses = describeLosses(plan, holes, { isPartial: true });
-    const corruptObjects = [...records.lostObjects], time = isoText(restorePoint.timeMs);
+    const corruptObjects = [...records.lostObjects];
+    const time = isoText(restorePoint.timeMs);
     const report = { clusterId, time, bytes, holes, lostOffsetsSegments, corruptObjects };
     const lines = [
       restorePointLine(plan),
@@ -118,12 +120,17 @@ export function dumpBackup(
   flags: BackupFlags & FormatFlags,
   deps: RestoreDeps,
 ): Promise<number> {
-  const { index, topic } = parsePartitionName(name), { output } = deps;
+  const { index, topic } = parsePartitionName(name);
+  const { output } = deps;
   return withPlan({ ...flags, topic }, deps, async (plan) => {
-    const buffered = new BufferedOutput(output), print = messagePrinter(buffered, flags);
+    const buffered = new BufferedOutput(output);
+    const print = messagePrinter(buffered, flags);
     const partitions = plan.partitions.filter(({ info }) => name === topic || info.index === index);
-    let count = 0, unreadable = 0;
-    const onUnreadable = (messages: number) => void (unreadable += messages);
+    let count = 0;
+    let unreadable = 0;
+    const onUnreadable = (messages: number) => {
+      unreadable += messages;
+    };
     const holes = await readPartitions({ ...plan, partitions }, {
       take({ info }, records) {
         for (const message of messagesOf(records, { onUnreadable })) {
@@ -156,7 +163,8 @@ export async function readPartitions(
   let bytesRead = 0;
   for (const planned of plan.partitions) {
     const { endOffset, info: { deleteRecordsOffset, name: partition, segments } } = planned;
-    const start = segments[0]?.baseOffset ?? endOffset, bytes = bytesOf(planned);
+    const start = segments[0]?.baseOffset ?? endOffset;
+    const bytes = bytesOf(planned);
     let end = start;
     const skipTo = (offset: number) => {
       if (offset > Math.max(end, deleteRecordsOffset)) {

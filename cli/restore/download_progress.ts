@@ -18,7 +18,8 @@ export async function withProgress<T>(
   work: (onProgress: (bytes: number) => void) => Promise<T>,
 ): Promise<T> {
   const startMs = performance.now();
-  let initialBytes: number | undefined, done = 0;
+  let initialBytes: number | undefined;
+  let done = 0;
   const show = () => {
     const rate = (done - (initialBytes ?? 0)) / (performance.now() - startMs);
     const text = progressText({ done, totalBytes, bytesPerMs: rate });

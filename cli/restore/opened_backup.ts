@@ -34,7 +34,8 @@ export async function withPlan<T>(
   { output, worker }: Pick<RestoreDeps, "worker"> & { output: Pick<Output, "error"> },
   use: (plan: RestorePlan) => Promise<T>,
 ): Promise<T> {
-  const opened = await openShim({}), clock = new RealClock();
+  const opened = await openShim({});
+  const clock = new RealClock();
   const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
   const store = openBucket(bucket, worker);
   const limiter = new LogLimiter({ intervalMs: RETRY_LOG_INTERVAL_MS });

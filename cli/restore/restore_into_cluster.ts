@@ -43,7 +43,8 @@ export async function restoreIntoCluster(
   flags: RestoreFlags,
   deps: RestoreDeps,
 ): Promise<number> {
-  const { output } = deps, name = flags.as!;
+  const { output } = deps;
+  const name = flags.as!;
   const access = accessOf(flags, passwordPrompt(output));
   const addresses = flags.dataDir ? [OWNER_SOCKET_ADDRESS] : flags.addr;
   await using client = await WalrusClient.connect(addresses, { timeoutMs: TIMEOUT_MS, ...access });

@@ -39,7 +39,8 @@ export async function restoreIntoDirectory(
   flags: RestoreFlags,
   deps: RestoreDeps,
 ): Promise<number> {
-  const { bucket, dataDir = "./data", nodeId } = flags, { output } = deps;
+  const { bucket, dataDir = "./data", nodeId } = flags;
+  const { output } = deps;
   const startMs = performance.now();
   await prepareDataDirectory(dataDir, []);
   return await withPlan(flags, deps, async (fullPlan) => {

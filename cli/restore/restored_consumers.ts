@@ -37,10 +37,12 @@ export async function sendConsumers(
     send: (consumers: PartitionConsumers) => Promise<unknown>;
   },
 ): Promise<string[]> {
-  const notes = new Set<string>(), { coordinator, partitions, state } = plan;
+  const notes = new Set<string>();
+  const { coordinator, partitions, state } = plan;
   const stateBytesMax = IMPORTED_QUEUES_BYTES_MAX / 2 / partitions.length / state.queues.byId.size;
   for (const planned of partitions) {
-    const { info } = planned, offsets = coordinator.offsetsOf(info);
+    const { info } = planned;
+    const offsets = coordinator.offsetsOf(info);
     const { cursor, queues: found } = await readCursorAndQueues(plan, { planned, stateBytesMax });
     for (const { hasDeadLetters, info: { name }, isRewound } of found) {
       if (isRewound) {

@@ -6,7 +6,8 @@ Deno.test("allSettings() have unique names in Kafka's style, descriptions, and v
   const all = allSettings();
   assert.equal(new Set(all.map(({ name, scope }) => `${scope} ${name}`)).size, all.length);
   for (const setting of all) {
-    const { description, name, type, variable } = setting, text = defaultTextOf(setting);
+    const { description, name, type, variable } = setting;
+    const text = defaultTextOf(setting);
     assert.match(name, /^[a-z\d]+(\.[a-z\d]+)*$/);
     assert.match(description, /\.$/, name);
     if (name.endsWith(".ms")) assert.equal(type.unit, "milliseconds", name);

@@ -46,7 +46,8 @@ export async function checkOrRestoreBackup(
   { bootstrap, bucket, config: { nodeId }, dataDir }: ServePlan & { dataDir: string },
   { disk, hasCluster, logger, objectStore, worker }: BootstrapDeps,
 ): Promise<void> {
-  const backups = await mustListBackups(objectStore), { url } = bucket!;
+  const backups = await mustListBackups(objectStore);
+  const { url } = bucket!;
   if (typeof bootstrap === "string") {
     if (backups.length === 0) return;
     const choices = backups.slice(0, LISTED_BACKUPS_MAX).map(({ clusterId, timeMs }) =>

@@ -105,8 +105,8 @@ export function chainExpiryMs(chain: string, authorities: readonly string[]): nu
  * @throws {FailureError}
  */
 export function parseClientAuthorities(text: string): string[] {
-  const blocks = text.match(CERTIFICATES) ?? [""],
-    index = blocks.findIndex((pem) => !parseCertificate(pem)?.ca);
+  const blocks = text.match(CERTIFICATES) ?? [""];
+  const index = blocks.findIndex((pem) => !parseCertificate(pem)?.ca);
   if (index < 0) return [...blocks];
   throw new FailureError(
     `Certificate ${

@@ -27,7 +27,9 @@ Deno.test("watchCertificate() warns daily in the last 30 days, until the certifi
   const clock = new SimClock();
   const startMs = clock.wallMs();
   const days: number[] = [];
-  const log = () => void days.push((clock.wallMs() - startMs) / DAY_MS);
+  const log = () => {
+    days.push((clock.wallMs() - startMs) / DAY_MS);
+  };
   let endMs = startMs + 90 * DAY_MS;
   const watch = watchCertificate({
     clock,

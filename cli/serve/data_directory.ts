@@ -99,7 +99,8 @@ async function findUnmounted(
   tables: typeof MOUNT_TABLES,
 ): Promise<string | undefined> {
   const path = await Deno.realPath(dataDir).catch(() => resolve(dataDir));
-  const mountInfo = await readMountTable(tables.mounted), mounted = mountedDisks(mountInfo);
+  const mountInfo = await readMountTable(tables.mounted);
+  const mounted = mountedDisks(mountInfo);
   return (await readMountTable(tables.configured))
     .filter((entry) => !isMountedSubvolume(entry, mountInfo))
     .flatMap(([source, point]) =>

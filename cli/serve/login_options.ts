@@ -223,7 +223,8 @@ function issuerOf(
     );
   }
   const { clientSecretFile, consoleUrl, scopes: scopeList, sessionMs } = LOGIN_SETTINGS;
-  const clientId = one(LOGIN_SETTINGS.clientId), cliClientId = one(LOGIN_SETTINGS.cliClientId);
+  const clientId = one(LOGIN_SETTINGS.clientId);
+  const cliClientId = one(LOGIN_SETTINGS.cliClientId);
   const scopes = [
     ...new Set([
       "openid",

@@ -38,7 +38,8 @@ export class FileChanges {
 
   private constructor(paths: readonly string[], state: string) {
     this.#paths = paths;
-    this.#reported = this.#seen = state;
+    this.#reported = state;
+    this.#seen = state;
   }
 
   /** Call it before the files are first read, so that no change is missed. */

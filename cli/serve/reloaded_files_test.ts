@@ -24,7 +24,8 @@ Deno.test("FileChanges reports a change once, after all files are written", () =
 
 Deno.test("A failed reload is retried until it succeeds, although the file doesn't change again", () =>
   inFolder(async (folder) => {
-    const changes = await FileChanges.of([`${folder}/password`]), attempts: number[] = [];
+    const changes = await FileChanges.of([`${folder}/password`]);
+    const attempts: number[] = [];
     await Deno.writeTextFile(`${folder}/password`, "new");
     for (let poll = 0; poll < 100; poll++) {
       if (!await changes.poll()) continue;

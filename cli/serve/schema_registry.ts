@@ -42,8 +42,8 @@ export const REGISTRY_SETTINGS = defineSettings("process", {
 
 /** Returns `NodeWorld.openSchemas`, if there is a registry. Its files are read for each request. @throws {UsageError} */
 export function registryOf(values: SettingValues): (() => Promise<SchemaWorld>) | undefined {
-  const { registryCa, registryCredentials, registryUrl } = REGISTRY_SETTINGS,
-    text = values[registryUrl.name];
+  const { registryCa, registryCredentials, registryUrl } = REGISTRY_SETTINGS;
+  const text = values[registryUrl.name];
   if (text === undefined) {
     const given = [registryCa, registryCredentials].find(({ name }) => name in values);
     if (given) throw new UsageError(`${flagOf(given)} requires --schema-registry <url>.`);

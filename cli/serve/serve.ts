@@ -352,7 +352,8 @@ interface Log {
 /** @throws {FailureError} */
 function openLog(plan: ServePlan): Log {
   const logFile = openLogFile(plan.logFile);
-  const write = logFile?.sink ?? unblockedStderrSink(), recentLog = new RecentLog();
+  const write = logFile?.sink ?? unblockedStderrSink();
+  const recentLog = new RecentLog();
   const sink = (line: string) => {
     write(line);
     recentLog.add(line);

@@ -22,7 +22,8 @@ export function bugReportCommand(deps: ShellDeps): Command {
     examples: ["bug-report", "bug-report --output - | gzip > report.json.gz"],
   }).option("-o, --output <path>", "file, or - for stdout (default: a new file)")
     .clientAction(async (client, flags: { output?: string }) => {
-      const report = await collect(client, deps), text = `${JSON.stringify(report, null, 2)}\n`;
+      const report = await collect(client, deps);
+      const text = `${JSON.stringify(report, null, 2)}\n`;
       const path = flags.output ?? `walrus-report-${report.time.replace(/[-:]|\.\d+/g, "")}.json`;
       if (path === "-") return deps.output.out(text);
       await Deno.writeTextFile(path, text, { mode: 0o600 }).catch((error) => {

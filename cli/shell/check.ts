@@ -45,7 +45,8 @@ export async function checkCluster(
   const { listsJobs, output } = options;
   const cluster = await checkUntil(client, options);
   const { backup, nodes, tieredStorage, problems, segmentCount, topicCount } = cluster;
-  const isHealthy = problems.every(isNote), exitCode = isHealthy ? EXIT.ok : EXIT.failure;
+  const isHealthy = problems.every(isNote);
+  const exitCode = isHealthy ? EXIT.ok : EXIT.failure;
   if (options.json) {
     output.out(`${printableJson(cluster)}\n`);
     return exitCode;

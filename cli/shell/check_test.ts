@@ -26,7 +26,9 @@ async function check(
     },
   });
   let said = "";
-  const out = (text: string) => void (said += text);
+  const out = (text: string) => {
+    said += text;
+  };
   const output = fake<Output>({ out, paint: painterFor(false) });
   const endMs = performance.now() + withinMs;
   const { signal } = new AbortController();

@@ -32,10 +32,9 @@ export function complete(
   let command = commands.find((command) => command.name() === name);
   if (command === undefined) return [[], last];
   let precedingWords = words.slice(1, -1);
-  for (
-    let subcommand;
-    (subcommand = command.commands.find((child) => child.name() === precedingWords[0]));
-  ) {
+  while (true) {
+    const subcommand = command.commands.find((child) => child.name() === precedingWords[0]);
+    if (!subcommand) break;
     command = subcommand;
     precedingWords = precedingWords.slice(1);
   }

@@ -15,7 +15,9 @@ async function questionOf(client: WalrusClient, line: string): Promise<string> {
     output: fake<Output>({ out() {}, paint: painterFor(false) }),
     prefix: "",
     standardInput: null,
-    withClient: async (action) => void await action(client),
+    withClient: async (action) => {
+      await action(client);
+    },
     confirm(question) {
       asked = question;
       return Promise.resolve(false);

@@ -11,10 +11,13 @@ type Cli = (...args: string[]) => Promise<string>;
 function withGroups(names: string[], test: (cli: Cli, owner: Cli) => Promise<void>): Promise<void> {
   return inFolder(async (dataDir) => {
     await using started = await startTestNode({}, { dataDir });
-    const { address, node: { broker: { groups } } } = started, paint = painterFor(false);
+    const { address, node: { broker: { groups } } } = started;
+    const paint = painterFor(false);
     const cli: Cli = async (...args) => {
       let text = "";
-      const out = (more: string) => void (text += more);
+      const out = (more: string) => {
+        text += more;
+      };
       const output = {
         isTerminal: false,
         out,

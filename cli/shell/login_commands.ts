@@ -65,7 +65,9 @@ export function logoutCommand(deps: LoginDeps): Command {
 }
 
 async function logIn(deps: LoginDeps, authorities: string | undefined): Promise<void> {
-  const flags = deps.flags(), saved = mustLocateLogin(flags), transport = tlsOf(flags);
+  const flags = deps.flags();
+  const saved = mustLocateLogin(flags);
+  const transport = tlsOf(flags);
   const sessionOf = async (login: Access) => {
     await using client = await deps.connect({ ...transport, ...login });
     return await client.http<Session>("GET /v1/session");

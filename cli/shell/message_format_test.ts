@@ -6,9 +6,13 @@ function printed(bytes: Uint8Array, flags: FormatFlags, options = { isTerminal: 
   let text = "";
   const output: Output = {
     ...options,
-    out: (part) => void (text += part),
+    out: (part) => {
+      text += part;
+    },
     // One character per byte, so that a test sees every byte.
-    outBytes: (part) => void (text += String.fromCharCode(...part)),
+    outBytes: (part) => {
+      text += String.fromCharCode(...part);
+    },
     error: () => {},
     paint: painterFor(false),
     paintError: painterFor(false),

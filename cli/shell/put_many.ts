@@ -82,7 +82,9 @@ class Sender<M extends Bytes | NewMessage> {
   async finish(unit: string): Promise<number> {
     while (this.#inFlight > 0) await (this.#nextCompletion ??= Promise.withResolvers()).promise;
     if (this.#failure === null) return this.#sent;
-    const { error, number } = this.#failure, sent = this.#sent, failedNumbers = this.#failedNumbers;
+    const { error, number } = this.#failure;
+    const sent = this.#sent;
+    const failedNumbers = this.#failedNumbers;
     // Client errors end with a period, but server errors don't.
     const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
     const caveat = ` The unacknowledged ${unit}s may or may not have been written.`;
@@ -99,7 +101,8 @@ class Sender<M extends Bytes | NewMessage> {
   }
 
   #send(message: M): void {
-    const length = lengthOf(message), number = ++this.#sent;
+    const length = lengthOf(message);
+    const number = ++this.#sent;
     this.#inFlight++;
     this.#bytesInFlight += length;
     this.#put(message).then(() => this.#handleSettled(length), (error) => {

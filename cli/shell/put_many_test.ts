@@ -13,8 +13,10 @@ async function* lines(count: number): AsyncGenerator<Uint8Array> {
 }
 
 Deno.test("putMany() appends all messages in order, with a limit on those in flight", async () => {
-  const got: string[] = [], count = 2 * IN_FLIGHT_MAX;
-  let inFlightCount = 0, underWayMax = 0;
+  const got: string[] = [];
+  const count = 2 * IN_FLIGHT_MAX;
+  let inFlightCount = 0;
+  let underWayMax = 0;
   const put = async (message: Uint8Array) => {
     got.push(new TextDecoder().decode(message));
     underWayMax = Math.max(underWayMax, ++inFlightCount);

@@ -186,15 +186,15 @@ function seekCommand(deps: ShellDeps): Command {
     .clientAction(async (client, name: string, queue: string, flags: ResetFlags & YesFlag) => {
       const { dryRun = false, json, to, yes } = flags;
       const { partition, topic } = splitPartition(name)!;
-      const path = queuePath(topic, queue),
-        body = { ...to, partition: partition ?? undefined, dryRun };
+      const path = queuePath(topic, queue);
+      const body = { ...to, partition: partition ?? undefined, dryRun };
       const question = async () => {
         const preview = await client.http<QueueChanges>(`POST ${path}/seek`, {
           ...body,
           dryRun: true,
         });
-        const count = messageCountText(skippedCountOf(preview.changes)),
-          label = printableText(queue);
+        const count = messageCountText(skippedCountOf(preview.changes));
+        const label = printableText(queue);
         return `This skips ${count}. Reset the offsets of ${label} and revoke all its leases?`;
       };
       await requireConfirmation(deps, { question, yes: yes || dryRun });

@@ -12,7 +12,10 @@ const PATH = "/v1/topics/t/queues/q";
 /** Runs `walrus cli queues`, and returns its output. */
 async function queues(address: string, command: string): Promise<string> {
   let text = "";
-  const say = (part: string) => void (text += part), paint = painterFor(false);
+  const say = (part: string) => {
+    text += part;
+  };
+  const paint = painterFor(false);
   const output = {
     isTerminal: false,
     out: say,

@@ -110,7 +110,9 @@ class ReplSession {
       output,
       prefix: "",
       standardInput: null,
-      withClient: async (action) => void await withTopicHint(client, () => action(client)),
+      withClient: async (action) => {
+        await withTopicHint(client, () => action(client));
+      },
       interruptible: (action, options) => this.#interruptible(action, options),
       confirm: isInteractive
         ? (question) => this.#question(question + YES_OR_NO).then(isYes)
@@ -206,7 +208,8 @@ class ReplSession {
   }
 
   async #interruptible<T>(action: Interruptible<T>, { key }: { key?: string } = {}): Promise<T> {
-    const controller = this.#currentCommand = new AbortController();
+    const controller = new AbortController();
+    this.#currentCommand = controller;
     const onKey = (pressedKey: string | undefined) => {
       if (pressedKey !== key) return;
       controller.abort();

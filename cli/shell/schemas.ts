@@ -86,7 +86,8 @@ async function* batchesOf<Each extends NewMessage>(
 ): AsyncGenerator<Each[]> {
   const iterator = source[Symbol.asyncIterator]();
   for (let next = iterator.next(); !(await next).done;) {
-    const batch: Each[] = [], idle = new Promise<null>((resolve) => setImmediate(resolve, null));
+    const batch: Each[] = [];
+    const idle = new Promise<null>((resolve) => setImmediate(resolve, null));
     for (let bytes = 0;;) {
       const result = await Promise.race([next.catch(() => null), idle]);
       if (result === null || result.done) break;

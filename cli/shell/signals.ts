@@ -48,7 +48,8 @@ async function watchKey(key: string, onKey: () => void): Promise<void> {
 
 /** Waits for `delayMs`, or until the signal aborts. */
 export async function pause(delayMs: number, signal: AbortSignal): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>(), timer = setTimeout(resolve, delayMs);
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const timer = setTimeout(resolve, delayMs);
   await untilAborted([signal], promise);
   clearTimeout(timer);
 }

@@ -75,7 +75,10 @@ function blocksOf(
   for (const column of all.slice(keyCount)) {
     let block = blocks.at(-1)!;
     const fits = spaceAfter(block) >= Math.min(column.width, WRAPPED_CHARS_MIN);
-    if (!fits && block.length > keyCount) blocks.push(block = [...keys]);
+    if (!fits && block.length > keyCount) {
+      block = [...keys];
+      blocks.push(block);
+    }
     block.push(narrow(column, spaceAfter(block)));
   }
   return blocks;

@@ -109,7 +109,9 @@ function httpResponse(request: string, respondToOne: typeof respond): Uint8Array
 async function serve(connection: Connection, respondToOne: typeof respond): Promise<void> {
   const reader = new FrameReader();
   const request = new Request();
-  for (let count; (count = await connection.read(reader.space())) !== null;) {
+  while (true) {
+    const count = await connection.read(reader.space());
+    if (count === null) break;
     reader.filled(count);
     if (isHttpRequest(reader.bytes)) {
       return await connection.write(
@@ -129,13 +131,17 @@ async function serve(connection: Connection, respondToOne: typeof respond): Prom
 async function said(respondToOne: typeof respond, command: string): Promise<string> {
   const listener = await new RealNetwork().listen({ host: "127.0.0.1", port: 0 });
   (async () => {
-    for (let connection; (connection = await listener.accept()) !== null;) {
+    while (true) {
+      const connection = await listener.accept();
+      if (connection === null) break;
       const accepted = connection;
       serve(accepted, respondToOne).catch(() => {}).finally(() => accepted.close());
     }
   })();
   let text = "";
-  const say = (part: string) => void (text += part);
+  const say = (part: string) => {
+    text += part;
+  };
   const paint = painterFor(false);
   const output = {
     isTerminal: true,

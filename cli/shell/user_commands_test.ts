@@ -22,9 +22,13 @@ async function withCli(
       const said = { out: "", error: "" };
       const output = {
         isTerminal: false,
-        out: (text: string) => void (said.out += text),
+        out: (text: string) => {
+          said.out += text;
+        },
         outBytes: () => {},
-        error: (text: string) => void (said.error += text),
+        error: (text: string) => {
+          said.error += text;
+        },
         paint,
         paintError: paint,
       };

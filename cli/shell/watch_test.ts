@@ -16,7 +16,9 @@ Deno.test("watchCluster() stops when its output pipe is closed", async () => {
       if (++lines === 2) throw new Deno.errors.BrokenPipe("Broken pipe");
     },
     outBytes: () => {},
-    error: (text) => void complaints.push(text),
+    error: (text) => {
+      complaints.push(text);
+    },
     paint: (_style, text) => text,
     paintError: (_style, text) => text,
   };

@@ -167,9 +167,11 @@ class BucketThread {
   }
 
   async #handle(worker: Worker, message: FromBucket): Promise<void> {
-    const { id } = message, call = this.#calls.get(id);
+    const { id } = message;
+    const call = this.#calls.get(id);
     if ("fingerprint" in message) {
-      return void Object.assign(call?.fingerprint ?? {}, message.fingerprint);
+      Object.assign(call?.fingerprint ?? {}, message.fingerprint);
+      return;
     }
     clearTimeout(call?.timer);
     if ("result" in message) return call?.resolve(message.result);

@@ -21,12 +21,15 @@ Deno.test("openBucket() returns an ObjectStore that works until it is closed", (
 
 Deno.test("openBucket() builds the same object from a log store's files as the main thread", () =>
   inFolder(async (folder) => {
-    const dataDir = `${folder}/data`, disk = await openDisk({ directory: dataDir });
-    const { crc32c } = disk,
-      world = { disk, crc32c, clock: new RealClock(), random: new RealRandom() };
-    const logs = await openLogStore(world), log = logs.create("log");
+    const dataDir = `${folder}/data`;
+    const disk = await openDisk({ directory: dataDir });
+    const { crc32c } = disk;
+    const world = { disk, crc32c, clock: new RealClock(), random: new RealRandom() };
+    const logs = await openLogStore(world);
+    const log = logs.create("log");
     await Promise.all([1, 2, 3].map((n) => log.append(batchOf(new Uint8Array(700_000).fill(n)))));
-    const frames = (await log.locate(0, 3))!, records = await log.read(0, { maxBytes: 1 });
+    const frames = (await log.locate(0, 3))!;
+    const records = await log.read(0, { maxBytes: 1 });
     const chunkOf = { partition: "t", topicEpoch: 1, segment: 1, baseOffset: 0, generation: 0 };
     const planOf = (own = frames, spreadMs = 0): ObjectPlan => ({
       header: null,

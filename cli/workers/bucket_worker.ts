@@ -100,7 +100,8 @@ class BucketWorker {
   }
 
   async #open(): Promise<WorkerResources> {
-    const { dataDir, url } = this.#settings, opened = await openShim();
+    const { dataDir, url } = this.#settings;
+    const opened = await openShim();
     const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
     const store = url.startsWith("file://")
       ? new DirectoryStore(url.slice("file://".length))
@@ -134,7 +135,8 @@ class BucketWorker {
     const bytesPerMs = this.#settings.bytesPerSecond / 1000;
     for await (const chunk of body instanceof Uint8Array ? [body] : body) {
       if (bytesPerMs > 0) {
-        const nowMs = this.#clock.nowMs(), waitMs = Math.max(0, this.#nextChunkMs - nowMs);
+        const nowMs = this.#clock.nowMs();
+        const waitMs = Math.max(0, this.#nextChunkMs - nowMs);
         this.#nextChunkMs = nowMs + waitMs + chunk.length / bytesPerMs;
         if (waitMs >= 1) await sleep(this.#clock, waitMs);
       }

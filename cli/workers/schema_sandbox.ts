@@ -77,11 +77,12 @@ export class SchemaSandbox {
       stdout: "piped",
       stderr: "null",
     }).spawn();
-    const child = this.#child = {
+    const child = {
       process,
       input: process.stdin.getWriter(),
       lines: readLines(process.stdout, { lengthBytesMax: RESPONSE_BYTES_MAX }),
     };
+    this.#child = child;
     process.status.then(() => this.#child === child ? this.stop() : undefined);
     await readLine(child, START_MS_MAX).catch((error) => {
       throw new Error(
@@ -102,7 +103,8 @@ async function readLine({ lines, process }: Child, limitMs: number): Promise<str
     if (Number(kib) > MEMORY_KIB_MAX) {
       reject(new Error(`it needs more than ${MEMORY_KIB_MAX / 1024} MiB of memory`));
     }
-    if ((leftMs -= CHECK_MS) <= 0) reject(new Error(`it takes more than ${limitMs} ms`));
+    leftMs -= CHECK_MS;
+    if (leftMs <= 0) reject(new Error(`it takes more than ${limitMs} ms`));
   }, CHECK_MS);
   const { done, value } = await Promise.race([lines.next(), exceeded]).finally(() =>
     clearInterval(timer)

@@ -27,9 +27,11 @@ export async function serveConversions(): Promise<void> {
   // If the host runs out of memory, Linux then kills this process instead of the node.
   await Deno.writeTextFile("/proc/self/oom_score_adj", "1000").catch(() => {});
   revokePermissions();
-  const converter = new Converter(() => performance.now()),
-    output = Deno.stdout.writable.getWriter();
-  const context = createContext(), script = new Script("convert()"), encoder = new TextEncoder();
+  const converter = new Converter(() => performance.now());
+  const output = Deno.stdout.writable.getWriter();
+  const context = createContext();
+  const script = new Script("convert()");
+  const encoder = new TextEncoder();
   await output.write(encoder.encode("\n"));
   for await (const line of readLines(Deno.stdin.readable)) {
     context.convert = () => converter.convert(JSON.parse(new TextDecoder().decode(line)));

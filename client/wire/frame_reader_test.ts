@@ -143,7 +143,8 @@ Deno.test("FrameReader reads five large frames in one read, if it may retain a l
     const reader = new FrameReader({ retainBytes });
     let longest = 0;
     for (let at = 0; at < stream.length;) {
-      const space = reader.space(), part = stream.subarray(at, at + space.length);
+      const space = reader.space();
+      const part = stream.subarray(at, at + space.length);
       space.set(part);
       reader.filled(part.length);
       at += part.length;

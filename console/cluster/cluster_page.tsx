@@ -66,8 +66,8 @@ function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
 }
 
 function Repairs({ cluster: { moves, repairs } }: { cluster: Cluster }): JSX.Element {
-  const { partitionCount, partitions, segments } = repairs,
-    more = partitionCount - partitions.length;
+  const { partitionCount, partitions, segments } = repairs;
+  const more = partitionCount - partitions.length;
   const isMoving = moves.running + moves.planned > 0;
   return (
     <section>

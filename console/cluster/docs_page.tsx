@@ -20,10 +20,12 @@ export function docsLink(page: string): string {
 
 /** Shows the page that the route names. Its HTML comes from the build, and never from a client. */
 export function DocsPage(): JSX.Element {
-  const { path: [, ...segments], query } = useRoute(), path = segments.join("/");
+  const { path: [, ...segments], query } = useRoute();
+  const path = segments.join("/");
   const { error, refresh, value } = usePolled<Record<string, string>>("docs.json", REFRESH_MS);
   const html = value !== null && Object.hasOwn(value, path) ? value[path]! : null;
-  const article = useRef<HTMLElement>(null), section = query.get("section");
+  const article = useRef<HTMLElement>(null);
+  const section = query.get("section");
   useLayoutEffect(() => {
     if (html === null) return;
     article.current!.innerHTML = html;

@@ -34,8 +34,8 @@ export function Mirrors(): JSX.Element {
 function MirrorSection({ error, mirror }: { error: Error | null; mirror: Mirror }): JSX.Element {
   const { bootstrap, copiedBytesPerSecond, lagRecords, name, problems, promotedTopics, topics } =
     mirror;
-  const copied = topics.reduce((sum, { records }) => sum + records, 0),
-    outlook = useOutlook(mirror);
+  const copied = topics.reduce((sum, { records }) => sum + records, 0);
+  const outlook = useOutlook(mirror);
   const rows = topics.toSorted((a, b) =>
     b.stoppedPartitions - a.stoppedPartitions ||
     (b.lagRecords ?? Infinity) - (a.lagRecords ?? Infinity)
@@ -82,7 +82,8 @@ function MirrorSection({ error, mirror }: { error: Error | null; mirror: Mirror 
 function useOutlook(mirror: Mirror): string {
   const samples = useRef<{ atMs: number; lag: number }[]>([]).current;
   return useMemo(() => {
-    const { lagMs, lagRecords: lag, state, topics } = mirror, atMs = performance.now();
+    const { lagMs, lagRecords: lag, state, topics } = mirror;
+    const atMs = performance.now();
     if (state !== "running") return state === "paused" ? "Paused" : "Promoted";
     if (topics.some(({ stoppedPartitions }) => stoppedPartitions > 0)) return "Stopped partitions";
     if (lag === null) return "The lag is unknown";

@@ -32,7 +32,8 @@ import {
 import { Members, Partitions, Rebalances } from "./group_tables.tsx";
 import { ResetDialog } from "./reset_dialog.tsx";
 
-const REFRESH_MS = 3000, SLOW_REFRESH_MS = 30_000;
+const REFRESH_MS = 3000;
+const SLOW_REFRESH_MS = 30_000;
 
 /** Shows a group's lag and its causes, its partitions, members and rebalances. */
 export function GroupPage({ name }: { name: string }): JSX.Element {

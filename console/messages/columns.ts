@@ -50,7 +50,8 @@ export function isPathName(name: string): boolean {
 
 /** Collects the field paths and header names of the latest messages. */
 export function namesIn(messages: readonly Message[]): { fields: string[]; headers: string[] } {
-  const fields = new Set<string>(), sample = messages.slice(-SAMPLE_MESSAGES);
+  const fields = new Set<string>();
+  const sample = messages.slice(-SAMPLE_MESSAGES);
   const visit = (value: unknown, path: readonly string[]) => {
     if (fields.size >= NAMES_MAX) return;
     if (Array.isArray(value)) {

@@ -18,7 +18,8 @@ export function ColumnsDialog({ display, messages, onChange, onClose }: {
   onChange: (display: Display) => void;
   onClose: () => void;
 }): JSX.Element {
-  const [draft, setDraft] = useState(display), { columns } = draft;
+  const [draft, setDraft] = useState(display);
+  const { columns } = draft;
   const [offered] = useState(() => {
     const { fields, headers } = namesIn(messages);
     return [...new Set([...fields, ...headers.map((name) => HEADER_PREFIX + name), ...columns])];

@@ -30,7 +30,10 @@ export function DownloadDialog({ display, onClose, view, window }: {
   const isCsv = type === "CSV";
   const download = async () => {
     const parts: BlobPart[] = isCsv ? [csvHead(display)] : [];
-    let bytes = 0, saved = 0, scanned = 0, warning = "";
+    let bytes = 0;
+    let saved = 0;
+    let scanned = 0;
+    let warning = "";
     for await (const page of scope === "all" ? pagesOf(view, closed.signal) : [window]) {
       if (bytes >= FILE_BYTES_MAX && page.messages.length > 0) {
         warning = `it reached ${

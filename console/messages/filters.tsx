@@ -165,7 +165,8 @@ function NameField({ label, suggest, ...input }: {
   value: string;
   onText: (text: string) => void;
 }): JSX.Element {
-  const id = useId(), [names] = useState(suggest);
+  const id = useId();
+  const [names] = useState(suggest);
   return (
     <Field label={label}>
       <Input class="mono" autofocus required list={id} {...input} />

@@ -16,7 +16,10 @@ export function useHighlight(selector: string, text: string): void {
     // Older browsers don't support highlights.
     if (highlights === undefined) return;
     const container = document.querySelector(selector);
-    if (text === "" || container === null) return void highlights.delete(NAME);
+    if (text === "" || container === null) {
+      highlights.delete(NAME);
+      return;
+    }
     highlights.set(NAME, new Highlight(...rangesOf(container, text.toLowerCase())));
   });
 }

@@ -58,8 +58,8 @@ export interface MessageDetailsProps {
 
 /** Shows a message's timestamp, key, headers and value. */
 export function MessageDetails(props: MessageDetailsProps): JSX.Element {
-  const { display, hasPartitions, message, onClose, onFilter, onSend, view } = props,
-    { topic } = view;
+  const { display, hasPartitions, message, onClose, onFilter, onSend, view } = props;
+  const { topic } = view;
   const { decoded, headers, key, offset, partition, timestamp, value } = message;
   const may = useMay();
   const [isSharing, setSharing] = useState(false);
@@ -163,8 +163,10 @@ function Fact({ bytes, isHeader = false, json, name, onFilter, preferred = null 
       </>
     );
   }
-  const wanted = chosen ?? preferred ?? "JSON", isJson = wanted === "JSON" && json !== undefined;
-  const { format } = decode(bytes, wanted === "JSON" ? null : wanted), literal = literalOf(bytes);
+  const wanted = chosen ?? preferred ?? "JSON";
+  const isJson = wanted === "JSON" && json !== undefined;
+  const { format } = decode(bytes, wanted === "JSON" ? null : wanted);
+  const literal = literalOf(bytes);
   const canFilter = /^[^=]+$/.test(name) && name.length + literal.length < CONDITION_CHARACTERS_MAX;
   return (
     <>

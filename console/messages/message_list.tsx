@@ -60,7 +60,9 @@ export function MessageList(props: MessageListProps): JSX.Element {
     const message = messages[Math.min(Math.max(next, 0), messages.length - 1)];
     if (message !== undefined) onChoose(message);
   };
-  const load = (direction: Direction) => void window.load(direction);
+  const load = (direction: Direction) => {
+    void window.load(direction);
+  };
   return (
     <div
       class={showsDates ? "message-list has-days" : "message-list"}

@@ -120,7 +120,8 @@ Deno.test("MessageWindow keeps its messages when a request fails, and can retry"
 });
 
 Deno.test("MessageWindow.stop() aborts the request, and scrolling doesn't restart the search", async () => {
-  const topic = new FakeTopic(1000), signals: AbortSignal[] = [];
+  const topic = new FakeTopic(1000);
+  const signals: AbortSignal[] = [];
   const window = new MessageWindow({ ...VIEW, key: "x" }, () => {}, (path, { signal }) => {
     signals.push(signal);
     return topic.read(path);

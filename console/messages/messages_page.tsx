@@ -286,7 +286,9 @@ function useMessageWindow(
     void window.open();
     return () => window.close();
   }, [window]);
-  useEffect(() => void window.checkForNew(), [window, topic.appended]);
+  useEffect(() => {
+    window.checkForNew();
+  }, [window, topic.appended]);
   // A new topic snapshot shows that the node is reachable again. After a laptop wakes, the first load often fails.
   useEffect(() => {
     if (/^(unreachable|unavailable)$/.test(window.error?.code ?? "")) void window.retry();
@@ -303,7 +305,16 @@ function NoMessages(
   },
 ): JSX.Element {
   const { error, isFiltered, loading, scanned } = window;
-  if (error !== null) return <Failure error={error} onRetry={() => void window.retry()} />;
+  if (error !== null) {
+    return (
+      <Failure
+        error={error}
+        onRetry={() => {
+          void window.retry();
+        }}
+      />
+    );
+  }
   if (window.isStopped) {
     return (
       <Empty title="Search stopped">
@@ -366,7 +377,13 @@ function Status(
     return (
       <Notice isWarning>
         {error.message}{" "}
-        <button type="button" class="plain" onClick={() => void window.retry()}>
+        <button
+          type="button"
+          class="plain"
+          onClick={() => {
+            void window.retry();
+          }}
+        >
           Retry
         </button>
       </Notice>

@@ -37,7 +37,8 @@ import { QueueSettings } from "./queue_settings.tsx";
 import { COUNT_COLUMNS, warningsOf } from "./queues_page.tsx";
 import { linkToMessage } from "../messages/mod.ts";
 
-const REFRESH_MS = 3000, HISTORY_REFRESH_MS = 30_000;
+const REFRESH_MS = 3000;
+const HISTORY_REFRESH_MS = 30_000;
 const TABS = [["", "Overview"], ["settings", "Settings"]] as const;
 const LINES = [
   ["available", "Available", "--accent"],
@@ -67,7 +68,8 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     polled.refresh();
     pendingMessages.refresh();
   };
-  const tab = useRoute().query.get("tab") ?? "", jobs = pendingMessages.value?.jobs;
+  const tab = useRoute().query.get("tab") ?? "";
+  const jobs = pendingMessages.value?.jobs;
   const actions = isWorker && polled.value && (
     <QueueActions
       queue={polled.value}

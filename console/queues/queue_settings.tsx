@@ -41,7 +41,8 @@ export function QueueSettings(
 ): JSX.Element {
   const [edits, setEdits] = useState<SettingEdits>({});
   const [isSaved, setSaved] = useState(false);
-  const may = useMay(), mayAlter = mayWork(may, queue) && may("alterConfigs", "group", queue.name);
+  const may = useMay();
+  const mayAlter = mayWork(may, queue) && may("alterConfigs", "group", queue.name);
   const isChanged = Object.keys(edits).length > 0;
   const { problem, run: save } = useAction(async (event: Event) => {
     event.preventDefault();

@@ -45,7 +45,8 @@ interface Choice {
 /** Lists the queues, ordered by topic and name. */
 export function QueuesPage(): JSX.Element {
   const { query } = useRoute();
-  const search = query.get("search") ?? "", after = query.get("after") ?? "";
+  const search = query.get("search") ?? "";
+  const after = query.get("after") ?? "";
   const latest = usePolled<QueuePage>(apiPath(["queues"], { search, after }), REFRESH_MS);
   // Keep the last page while a search loads. Otherwise the search field would disappear.
   const shown = useRef<QueuePage | null>(null);

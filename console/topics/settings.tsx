@@ -60,7 +60,8 @@ export function Settings({ nodeCount, onChanged, topic }: {
     topic.settings.find(({ name }) => name === "compression.type")?.value,
   );
   const apply = async (update: Update) => {
-    const body = patchOf(update), { replicationFactor } = update;
+    const body = patchOf(update);
+    const { replicationFactor } = update;
     if (body !== null) await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
     if (replicationFactor !== undefined) {
       await request(replicationPath, { method: "PUT", body: { replicationFactor } });
@@ -159,9 +160,11 @@ function patchOf({ partitions, settings }: Update): object | null {
 
 /** Returns the effects of an update that need a confirmation. */
 async function warningsOf(topic: TopicDetails, update: Update): Promise<string[]> {
-  const body = patchOf(update), dryRun = apiPath(["topics", topic.name], { dryRun: "true" });
+  const body = patchOf(update);
+  const dryRun = apiPath(["topics", topic.name], { dryRun: "true" });
   const preview = body && await request<TopicChangePreview>(dryRun, { method: "PATCH", body });
-  const warnings = preview?.warnings ?? [], { replicationFactor = Infinity } = update;
+  const warnings = preview?.warnings ?? [];
+  const { replicationFactor = Infinity } = update;
   if (replicationFactor < topic.replicationFactor) {
     warnings.push(`Only ${counted(replicationFactor, "replica")} of each message will remain.`);
   }

@@ -17,7 +17,8 @@ import {
 import { bytesText, count, counted, durationText, linkTo, Notice, rate } from "../ui/mod.ts";
 
 /** Interval of the check for open transactions. It grows with the partitions, because each needs a lookup. */
-const CHECK_MS = 2000, CHECK_MS_PER_PARTITION = 5;
+const CHECK_MS = 2000;
+const CHECK_MS_PER_PARTITION = 5;
 
 /** Formats what removes a topic's messages: `compacted, 7 days, 1 GB`. */
 export function retentionText({ isCompacted, retention: { bytes, messages, ms } }: Topic): string {

@@ -40,7 +40,8 @@ export function TopicPage(
   { cluster, name, tab: requested }: { cluster: Cluster | null; name: string; tab: string },
 ): JSX.Element {
   const polled = usePolled<TopicDetails>(apiPath(["topics", name]), REFRESH_MS);
-  const may = useMay(), mayRead = may("read", "topic", name);
+  const may = useMay();
+  const mayRead = may("read", "topic", name);
   const tabs = Object.entries(TABS).filter(([tab]) =>
     tab === "keys" ? mayRead && polled.value?.isCompacted : tab !== "" || mayRead
   );

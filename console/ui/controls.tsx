@@ -109,7 +109,8 @@ export function CopyButton({ text }: { text: string }): JSX.Element {
   }, [isCopied]);
   const copy = () => {
     if (isSecureContext) {
-      return void navigator.clipboard.writeText(text).then(() => setCopied(true));
+      void navigator.clipboard.writeText(text).then(() => setCopied(true));
+      return;
     }
     // The Clipboard API is available only in secure contexts: HTTPS and localhost.
     const fill = (event: ClipboardEvent) => {
@@ -141,7 +142,10 @@ export function SearchField(
   /** The last text passed to `onChange`. When it comes back as `value`, it must not overwrite newer input. */
   const lastReported = useRef(value);
   useEffect(() => {
-    if (value !== lastReported.current) setText(lastReported.current = value);
+    if (value !== lastReported.current) {
+      lastReported.current = value;
+      setText(lastReported.current);
+    }
   }, [value]);
   useListener(document, "keydown", (event: KeyboardEvent) => {
     const isTyping = (event.target as HTMLElement).closest("input, textarea, select, dialog");
@@ -153,7 +157,10 @@ export function SearchField(
   const change = (next: string) => {
     setText(next);
     globalThis.clearTimeout(timer.current);
-    const notify = () => latest.current(lastReported.current = next.trim());
+    const notify = () => {
+      lastReported.current = next.trim();
+      return latest.current(lastReported.current);
+    };
     timer.current = Number(globalThis.setTimeout(notify, DEBOUNCE_MS));
   };
   return (

@@ -50,7 +50,8 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
     go(linkTo([path], { search, sort, ...selection }), { replaceHistory: true });
   /** A column is sortable if an order has its name. The menu also offers the columns that a phone hides. */
   const heading = (head: string, kind?: string) => {
-    const order = head === "Name" ? "" : head.toLowerCase(), isActive = order === sort;
+    const order = head === "Name" ? "" : head.toLowerCase();
+    const isActive = order === sort;
     const isSortable = source.orders !== undefined && (order === "" || order in source.orders);
     const direction = order === "" ? "ascending" : "descending";
     return (

@@ -9,7 +9,8 @@ import { useState } from "preact/hooks";
 import { count } from "./format.ts";
 
 /** Number of rows that a {@link LongTable} shows at first, and adds with each click. */
-const FIRST_ROWS = 25, MORE_ROWS = 200;
+const FIRST_ROWS = 25;
+const MORE_ROWS = 200;
 
 /** A table column. `kind` selects the style of its cells: `number`, `quiet` or `mono`. */
 export type Column<Row> = readonly [

@@ -64,7 +64,8 @@ async function buildPackages(
   { epochSeconds, form }: { epochSeconds: number; form: Form },
 ): Promise<void> {
   print(`Building the archive and the packages for ${target.arch}.`);
-  const name = `walrus-${VERSION}-linux-${target.arch}`, cwd = `${STAGING}/${name}`;
+  const name = `walrus-${VERSION}-linux-${target.arch}`;
+  const cwd = `${STAGING}/${name}`;
   await stageArchive(target, cwd, { form });
   await writeTar(`${OUTPUT}/${name}.tar.gz`, { from: STAGING, names: [name], epochSeconds });
   await mustRun("gzip", { args: ["-9n", "walrus.1"], cwd, timeoutMs: TIMEOUT_MS });

@@ -151,7 +151,8 @@ export class AccessControl {
     onLogIn: () => void = () => {},
     forwardedFor: string | null = null,
   ): Access {
-    const { isProxy } = this.#deps, { remote } = connection;
+    const { isProxy } = this.#deps;
+    const { remote } = connection;
     const client = {
       remote: forwardedFor === null || !isProxy
         ? remote

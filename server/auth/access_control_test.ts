@@ -234,7 +234,9 @@ Deno.test("The owner token bypasses login throttling for its host", async () => 
 });
 
 Deno.test("The owner token grants access only from the node's own host", async () => {
-  const nowMs = 1e12, first = new World(), owner = first.open();
+  const nowMs = 1e12;
+  const first = new World();
+  const owner = first.open();
   await owner.logInWith(bytes("token"));
   const session = await owner.issueToken(bytes("token"), nowMs + 5000);
   const logins = [
@@ -425,7 +427,8 @@ Deno.test("The logs name the user of a failed login only if that user exists", a
 
 Deno.test("Metadata version 3 copies the ACLs of * to anonymous once, also for background work", () => {
   for (const formats of [[3], [2, 3]]) {
-    const world = new World(), { state } = world;
+    const world = new World();
+    const { state } = world;
     const mayRead = () => grantedAclsOf(state, ANONYMOUS).may("read", "topic", "logs");
     const write = { ...READ, operation: "write" } as const;
     world.grant(EVERYONE, READ);
@@ -443,7 +446,8 @@ Deno.test("Metadata version 3 copies the ACLs of * to anonymous once, also for b
 });
 
 Deno.test("Stored SCRAM keys forge no session, and a recovered client key ends with its password", async () => {
-  const world = new World(), { users } = world.state;
+  const world = new World();
+  const { users } = world.state;
   await world.put("alice", "sesame");
   const credential = users.byName.get("alice")!.credentials[0]!;
   const encode = (data: Uint8Array) => data.toBase64({ alphabet: "base64url", omitPadding: true });

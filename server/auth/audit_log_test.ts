@@ -14,8 +14,9 @@ function audited(broker: Partial<Broker>) {
   const lines: unknown[] = [];
   const logger: Logger = {
     ...silentLogger,
-    log: (_level, message, fields) =>
-      void lines.push([message, fields?.["resource"], fields?.["details"], fields?.["result"]]),
+    log: (_level, message, fields) => {
+      lines.push([message, fields?.["resource"], fields?.["details"], fields?.["result"]]);
+    },
   };
   const logs = { name: "logs", partitions: [{}], settings: {} };
   const calls = {
@@ -127,7 +128,9 @@ Deno.test("AuditLog records one login per host and hour, and rate-limits failed 
   const clock = new SimClock();
   const log = new AuditLog({
     ...silentLogger,
-    log: (_level, message, fields) => void lines.push(`${message} ${fields?.["resource"]}`),
+    log: (_level, message, fields) => {
+      lines.push(`${message} ${fields?.["resource"]}`);
+    },
   }, clock);
   for (const remote of ["10.0.0.7:1", "10.0.0.7:2", "10.0.0.8:1"]) {
     log.recordLogin({ name: "bob" }, { remote });

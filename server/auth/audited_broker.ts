@@ -33,7 +33,8 @@ type Audit = <T>(call: () => Promise<T>, ...changes: Change[]) => Promise<T>;
 
 /** Wraps the result of `authorizedBroker()` so that the client's changes are written to the audit log. */
 export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
-  const audit = auditOf(client), { imports, transactionAdmin: admin } = broker;
+  const audit = auditOf(client);
+  const { imports, transactionAdmin: admin } = broker;
   return {
     ...broker,
     // Applications register their topics at each start. Skip the requests that change nothing.

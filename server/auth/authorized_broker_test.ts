@@ -550,7 +550,8 @@ Deno.test("authorizedBroker() opens the append path as its caller, and leaves a 
     fake<Broker>({ openAppends }),
     callerWith([aclFor("write", "logs")]),
   );
-  const batch = producedBatch(), waiter = { resolve: () => {}, reject: () => {} };
+  const batch = producedBatch();
+  const waiter = { resolve: () => {}, reject: () => {} };
   broker.openAppends({ owner: "mallory" }).begin("logs", batch.slice(), waiter);
   assert.deepEqual(received, [{ owner: "alice" }, batch]);
 });

@@ -37,7 +37,8 @@ const CONTAINERS = ["C", "DC", "O", "OU"];
 
 /** Returns all values of the field. The subject has the form of Java's `X500Principal.getName()`, as in Kafka. */
 export function namesIn(der: Uint8Array, field: CertificateField): string[] {
-  const fields = partsOf(partsOf(fromBER(der).result)[0]), subject = partsOf(fields[SUBJECT_INDEX]);
+  const fields = partsOf(partsOf(fromBER(der).result)[0]);
+  const subject = partsOf(fields[SUBJECT_INDEX]);
   if (field === "subject") {
     return [subject.map((rdn) => partsOf(rdn).map(attributeText).join("+")).reverse().join()];
   }
@@ -63,8 +64,10 @@ function commonNamesOf(subject: readonly AsnType[]): AsnType[] {
 }
 
 function attributeText(attribute: AsnType): string {
-  const oid = oidOf(attribute), value = partsOf(attribute)[1]!;
-  const keyword = KEYWORDS[oid], text = keyword && textOf(value);
+  const oid = oidOf(attribute);
+  const value = partsOf(attribute)[1]!;
+  const keyword = KEYWORDS[oid];
+  const text = keyword && textOf(value);
   if (text === undefined) return `${keyword ?? oid}=#${value.valueBeforeDecodeView.toHex()}`;
   return `${keyword}=${
     text.replace(/[,=+<>#;"\\]|^ +| +$/g, (found) => found.replace(/./g, "\\$&"))

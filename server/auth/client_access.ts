@@ -159,7 +159,8 @@ export class ClientAccess {
   async logInWithToken(token: string, authzId = ""): Promise<void> {
     const { auditLog, client, control } = this.#deps;
     try {
-      const identity = await control.verifyToken(token.trim()), { name } = identity;
+      const identity = await control.verifyToken(token.trim());
+      const { name } = identity;
       if (!["", name, name.slice(name.indexOf(":") + 1)].includes(authzId)) {
         throw new UnauthenticatedError(
           `the SASL authorization id differs from the token's user "${name}": omit it`,
@@ -223,8 +224,8 @@ export class ClientAccess {
    * @throws {UnauthenticatedError} if the certificate is invalid, or is required and missing.
    */
   checkCertificate(): boolean {
-    const { client, connection, control, isCertificateRequired } = this.#deps,
-      { certificate } = connection;
+    const { client, connection, control, isCertificateRequired } = this.#deps;
+    const { certificate } = connection;
     if (certificate && certificate.problem === undefined) return true;
     if (!certificate && (!isCertificateRequired || hostOf(connection) === "unix")) return false;
     const reason = certificate

@@ -60,7 +60,8 @@ export class ExternalCaller extends BrokerCaller {
   }
 
   get mustLogIn(): boolean {
-    const { clock, users } = this.#deps, { endMs, isRevoked, method } = this.#identity;
+    const { clock, users } = this.#deps;
+    const { endMs, isRevoked, method } = this.#identity;
     // ⛔ A user that is created later must not share its ACLs with an open connection.
     return clock.wallMs() >= endMs || isRevoked?.() ||
       (method === "certificate" && !!users().byName.get(this.name)?.credentials.length);

@@ -17,11 +17,14 @@ async function setUp() {
   const open = () => control.open({ remote: "10.0.0.1:1" });
   /** Logs in with each method. */
   const logIn = async (password: string): Promise<Access[]> => {
-    const plain = open(), resumed = open(), all = [plain, resumed];
+    const plain = open();
+    const resumed = open();
+    const all = [plain, resumed];
     await plain.logIn("alice", bytes(password));
     await resumed.resume(await plain.issueToken(bytes(password), 60_000), 0);
     for (const mechanism of SCRAM_MECHANISMS) {
-      const access = open(), scram = access.startScram(mechanism);
+      const access = open();
+      const scram = access.startScram(mechanism);
       const client = new ScramClient(mechanism, { user: "alice", password, nonce: "abc" });
       const challenge = new TextDecoder().decode(await scram.next(bytes(client.first())));
       await scram.next(bytes(await client.final(challenge)));
@@ -35,7 +38,8 @@ async function setUp() {
 const usersOf = (sessions: Access[]) => [...new Set(sessions.map(({ user }) => user))];
 
 Deno.test("A rotation keeps both passwords valid, and its end logs out only those with the old one", async () => {
-  const { logIn, users } = await setUp(), old = await logIn("old");
+  const { logIn, users } = await setUp();
+  const old = await logIn("old");
   assert.ok((await users.rotatePassword("alice", "new")).hasOldPassword);
   old.push(...await logIn("old"));
   const updated = await logIn("new");

@@ -108,7 +108,8 @@ for (const api of ["HTTP", "Kafka"]) {
       }
     };
     await alter("add", "anonymous", "guests");
-    const alice = await node.connect("alice"), guest = await node.connect(null);
+    const alice = await node.connect("alice");
+    const guest = await node.connect(null);
     await alice.mustReachOnly("own");
     await guest.mustReachOnly("guests");
     await alter("add", "*", "all");

@@ -155,7 +155,8 @@ export class ScramServer {
 
   #begin(clientFirst: string): string {
     const { bare, clientNonce, header, user } = parseFirst(clientFirst);
-    const credentials = this.#deps.find(user), { iterations, salt } = credentials[0]!;
+    const credentials = this.#deps.find(user);
+    const { iterations, salt } = credentials[0]!;
     const nonce = clientNonce + this.#deps.nonce;
     const serverFirst = `r=${nonce},s=${salt.toBase64()},i=${iterations}`;
     const authPrefix = `${bare},${serverFirst}`;
@@ -179,7 +180,8 @@ export class ScramServer {
     const proofBytes = Buffer.from(proof, "base64");
     const matching = first.credentials.find((each) => isProof(each, proofBytes, authMessage));
     if (matching === undefined) throw new ScramError("invalid password");
-    const { mechanism, serverKey } = this.#verified = matching;
+    this.#verified = matching;
+    const { mechanism, serverKey } = this.#verified;
     return `v=${hmac(mechanism, serverKey, authMessage).toBase64()}`;
   }
 }
@@ -215,7 +217,8 @@ export class ScramClient {
 
   /** Returns the client-final message. Takes milliseconds, off the main thread. @throws {ScramError} */
   async final(serverFirst: string): Promise<string> {
-    const mechanism = this.#mechanism, { password } = this.#options;
+    const mechanism = this.#mechanism;
+    const { password } = this.#options;
     const { iterations, nonce, salt } = this.#parse(serverFirst);
     const salted = await saltedPassword(mechanism, new TextEncoder().encode(password), {
       iterations,

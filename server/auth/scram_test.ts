@@ -112,7 +112,8 @@ Deno.test("unknownUserCredential() returns a stable, distinct salt for each name
 
 Deno.test("ScramServer accepts the repeated nonce of librdkafka before 2.6.1", async () => {
   const credential = await credentialOf("SCRAM-SHA-256", "p");
-  const server = serverWith(credential, "def"), final = "c=biws,r=abcabcdef";
+  const server = serverWith(credential, "def");
+  const final = "c=biws,r=abcabcdef";
   const signed = `n=user,r=abc,${server.next("n,,n=user,r=abc")},${final}`;
   const proof = proofOf(credential, await clientKeyOf(credential, bytes("p")), signed);
   assert.match(server.next(`${final},p=${proof.toBase64()}`), /^v=/);

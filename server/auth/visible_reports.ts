@@ -29,7 +29,8 @@ export function visibleGroup<Report extends GroupReport>(
   report: Report,
 ): Report {
   const isVisible = ({ topic }: { topic: string }) => canDescribeTopic(topic);
-  const positions = report.positions.filter(isVisible), topics = report.topics.filter(isVisible);
+  const positions = report.positions.filter(isVisible);
+  const topics = report.topics.filter(isVisible);
   return { ...report, positions, topics, lag: totalLagOf(topics) };
 }
 
@@ -75,8 +76,8 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
     authorizer.canDescribeTopic(partition);
   // Only callers with wildcard ACLs receive the names of users, and job errors, which can name any topic or group.
   const canDescribeAll = canDescribe(authorizer, { topic: "*", group: "*" });
-  const { damage = [] } = status,
-    visibleDamage = damage.filter((row) => canDescribe(authorizer, row));
+  const { damage = [] } = status;
+  const visibleDamage = damage.filter((row) => canDescribe(authorizer, row));
   return {
     ...status,
     damage: visibleDamage.map(({ groups = [], ...row }) => ({

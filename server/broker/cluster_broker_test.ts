@@ -120,7 +120,8 @@ class StaleNode {
         },
       },
     });
-    const unused = { calls: {} }, groups = groupsFeature({ ...deps, scratch: MEMORY_SCRATCH });
+    const unused = { calls: {} };
+    const groups = groupsFeature({ ...deps, scratch: MEMORY_SCRATCH });
     const features = fake<Features>({
       groups,
       transactions: unused,

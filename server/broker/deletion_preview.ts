@@ -36,7 +36,8 @@ export interface DeletionView {
 
 /** Returns the number of messages that the settings would delete. ⛔ An unknown number is never 0. */
 export function deletedCountOf(topic: TopicInfo, view: DeletionView): Required<MessageCount> {
-  const retention = loweredLimitsOf(topic, view), compacts = compactsMore(topic, view);
+  const retention = loweredLimitsOf(topic, view);
+  const compacts = compactsMore(topic, view);
   const total = { count: 0, isUpperBound: false };
   if (!compacts && Object.values(retention).every((limit) => limit === null)) return total;
   for (const partition of topic.partitions) {
@@ -58,7 +59,8 @@ export function deletedCountOf(topic: TopicInfo, view: DeletionView): Required<M
 
 /** Returns only the limits that become lower. The others delete nothing that the topic would otherwise retain. */
 function loweredLimitsOf(topic: TopicInfo, view: DeletionView): Retention {
-  const before = retentionOf(topic), after = retentionOf(view);
+  const before = retentionOf(topic);
+  const after = retentionOf(view);
   const lowered = (limit: keyof Retention) =>
     (after[limit] ?? Infinity) < (before[limit] ?? Infinity) ? after[limit] : null;
   return { bytes: lowered("bytes"), entries: lowered("entries"), ms: lowered("ms") };

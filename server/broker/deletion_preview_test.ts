@@ -47,7 +47,8 @@ Deno.test("deletedCountOf() is unknown without a leader, unless no limit is lowe
 });
 
 Deno.test("deletedCountOf() counts a partly expired folded range as an upper bound", () => {
-  const topic = topicWith(), { segments } = topic.partitions[0]!;
+  const topic = topicWith();
+  const { segments } = topic.partitions[0]!;
   const first = { count: 10, length: 10, bytes: 100, sealedMs: 1000 };
   const manifest = { sequence: 1, lastNumber: 2, segmentCount: 2, first };
   segments.splice(0, 2, {

@@ -17,7 +17,9 @@ import { type CommandOf, partitionName, TOPIC_QUEUES_MAX } from "../metadata/mod
 export const IMPORTED_QUEUES_BYTES_MAX: number = 1024 * 1024;
 
 /** Heap size of a group, of an offset and of non-empty commit metadata, excluding their text, in bytes. */
-const GROUP_BYTES = 400, COMMIT_BYTES = 96, METADATA_BYTES = 96;
+const GROUP_BYTES = 400;
+const COMMIT_BYTES = 96;
+const METADATA_BYTES = 96;
 const NO_STATE = new Uint8Array(0);
 
 /** The consumers of one partition at the restore point. */
@@ -107,7 +109,8 @@ function clampedQueue(state: string, range: Span): StoredQueue {
   try {
     const queue = decodeStartState(Uint8Array.fromBase64(state));
     if (queue.lists.length > 0) throw new MalformedError("Delay lists can't be imported.");
-    const next = clamp(queue.next, range), read = { first: range.first, end: next };
+    const next = clamp(queue.next, range);
+    const read = { first: range.first, end: next };
     const runs = queue.runs
       .map((run) => ({
         ...run,

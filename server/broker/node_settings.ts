@@ -127,7 +127,8 @@ export class NodeSettings {
     const { ownSettings, partitions, settings } = topic;
     const { nodeSettings, startupSettings } = this.#metadata.state;
     const replicas = Math.min(...partitions.map(({ replicas }) => replicas.length));
-    const majority = `${majorityOf(replicas)}`, flushLimits = this.#flushLimits(settings);
+    const majority = `${majorityOf(replicas)}`;
+    const flushLimits = this.#flushLimits(settings);
     const quorum = majorityOf(this.#metadata.state.replicasFor(topic.replicationFactor));
     // Omit a guarantee that the cluster doesn't provide, as after a restore to fewer nodes.
     const isTrue = ([name, value]: [string, string]) =>

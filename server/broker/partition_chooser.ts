@@ -114,7 +114,8 @@ export class TopicPartitions implements PartitionChooser {
   async recentCounts(name: string): Promise<number[]> {
     if (!isTopic(name)) return [];
     await this.#deps.refresh(`the partition count of ${name} may have changed`);
-    const topic = this.#topic(name), sinceMs = this.#deps.clock.wallMs() - RECENT_MS;
+    const topic = this.#topic(name);
+    const sinceMs = this.#deps.clock.wallMs() - RECENT_MS;
     if (topic === undefined) return [];
     const recent = topic.earlierCounts.filter(({ untilMs }) => untilMs > sinceMs);
     return [topic.partitions.length, ...recent.map(({ partitions }) => partitions)];

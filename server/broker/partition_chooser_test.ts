@@ -17,7 +17,10 @@ function setUp() {
     nodeId: NODE_ID,
     metadata: { state },
     clock: { wallMs: () => 0 },
-    refresh: () => Promise.resolve(void state.apply(four, [])),
+    refresh: () => {
+      state.apply(four, []);
+      return Promise.resolve();
+    },
     maybeCreate: (topic) => Promise.resolve(created.push(topic)),
   });
   return { chooser, created };
@@ -45,7 +48,8 @@ Deno.test("TopicPartitions.forConnection() spreads connections, and pins each to
 
 Deno.test("TopicPartitions.forKey() always maps a key to the same partition", async () => {
   const { chooser, created } = setUp();
-  const connection = 1, key = new TextEncoder().encode("anna");
+  const connection = 1;
+  const key = new TextEncoder().encode("anna");
   // Computed with Kafka's producer.
   assert.equal(await chooser.forKey("four", { key, connection }), "four/3");
   assert.equal(await chooser.forKey("four", { key: null, connection }), "four/3");

@@ -206,7 +206,8 @@ function progressOf(
   partition: PartitionInfo,
 ): PartitionReassignment | null {
   const { assigned, index, segments, topic: { replicationFactor } } = partition;
-  const open = openSegmentOf(partition).replicas, wanted = state.replicasFor(replicationFactor);
+  const open = openSegmentOf(partition).replicas;
+  const wanted = state.replicasFor(replicationFactor);
   const isAssignable = assigned?.every((id) => isUsable(id) && !state.draining.has(id));
   const count = Math.max(wanted, Math.min(open.length, replicationFactor));
   const target = isAssignable ? assigned! : listedReplicasOf(partition, state).slice(0, count);

@@ -185,7 +185,8 @@ export class TopicAdmin implements MirroredTopics {
     topic: string,
     { settings, ...copy }: Parameters<MirroredTopics["addMirrored"]>[1],
   ): Promise<void> {
-    const { clock, placer } = this.#deps, partitions = copy.startOffsets.length;
+    const { clock, placer } = this.#deps;
+    const partitions = copy.startOffsets.length;
     const existing = this.#findLocally(topic);
     if ((existing?.partitions.length ?? 0) !== copy.from) return;
     validateTopicName(topic);
@@ -437,7 +438,8 @@ export class TopicAdmin implements MirroredTopics {
     const queuesProblem = queues.problemWithPartitions(name, count, max);
     if (queuesProblem !== null) throw new LimitExceededError(queuesProblem);
     if (max >= shares.max || isInternal(name)) return;
-    const total = shares.total + this.#inFlight, used = shares.usedBy(owner) + this.#inFlight;
+    const total = shares.total + this.#inFlight;
+    const used = shares.usedBy(owner) + this.#inFlight;
     const hasOwnLimit = owner === "" ||
       users.quotaOf(owner).partitions !== null;
     if (count <= (hasOwnLimit ? max - total : capacityIn({ max, total, used }))) return;

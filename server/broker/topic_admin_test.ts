@@ -273,6 +273,8 @@ Deno.test("TopicAdmin limits partitions by the node's memory, also for concurren
 
 Deno.test("TopicAdmin.create() succeeds if a concurrent deletion raises the minimum topic epoch", async () => {
   const { admin, node, state } = setUp();
-  node.before = () => void (state.firstSegmentMin = 5);
+  node.before = () => {
+    state.firstSegmentMin = 5;
+  };
   assert.equal((await admin.create("t", spec(1))).topicEpoch, 5);
 });

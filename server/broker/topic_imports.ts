@@ -182,7 +182,8 @@ export class TopicImports implements ImportApi {
     session: Import,
     { bytes, isEnd = false, offset, partition: index }: ImportedRecords,
   ): Promise<void> {
-    const { creation } = session, partition = session.partitions[index];
+    const { creation } = session;
+    const partition = session.partitions[index];
     const counts = countRecords(bytes);
     if (partition === undefined || counts === null) {
       throw new RejectedError(
@@ -200,7 +201,8 @@ export class TopicImports implements ImportApi {
         `the import of ${creation.topic}/${index} has a request in flight: wait for its response`,
       );
     }
-    const { config, crc32c, store } = this.#deps, { logs } = partition;
+    const { config, crc32c, store } = this.#deps;
+    const { logs } = partition;
     const bytesMax = segmentBytesOf(creation, config.maxSegmentBytes);
     const logsLeft = SEGMENTS_MAX - session.segmentCount;
     const spans = splitIntoLogs({ bytes, isEnd, offset }, {
@@ -227,7 +229,8 @@ export class TopicImports implements ImportApi {
 
   async finish(id: number): Promise<void> {
     const { clock, groups, metadata, nodeId: node } = this.#deps;
-    const session = this.#mustFind(id), { consumers, creation, nodeEpoch, partitions } = session;
+    const session = this.#mustFind(id);
+    const { consumers, creation, nodeEpoch, partitions } = session;
     if (session.appending.size > 0) {
       throw new RejectedError(`import ${id} has a request in flight: wait for its response`);
     }
@@ -261,7 +264,8 @@ export class TopicImports implements ImportApi {
       while (!this.#isStopped) {
         try {
           await metadata.propose(command);
-          return void this.#imports.delete(id);
+          this.#imports.delete(id);
+          return;
         } catch (error) {
           if (error instanceof RejectedError) throw error;
           await sleep(clock, RETRY_MS);
@@ -335,7 +339,8 @@ function* splitIntoLogs(
   },
 ): Generator<LogSpan> {
   const newSpan = () => ({ isNewLog: true, records: new RecordBatchBuilder(), timestampMsMax: -1 });
-  const { logs } = partition, last = logs.at(-1);
+  const { logs } = partition;
+  const last = logs.at(-1);
   const hasCapacity = last !== undefined && last.log.payloadBytes < bytesMax;
   let span: LogSpan = hasCapacity
     ? { ...newSpan(), isNewLog: false, timestampMsMax: last.timestampMsMax }
@@ -352,7 +357,8 @@ function* splitIntoLogs(
       addGap(span.records, { gap: logEnd - end, timestampMs: span.timestampMsMax });
       if (span.records.count > 0) yield span;
       span = newSpan();
-      logStart = end = logEnd;
+      logStart = logEnd;
+      end = logEnd;
     }
     addGap(span.records, { gap: offset - end, timestampMs: span.timestampMsMax });
   }
@@ -368,10 +374,15 @@ function* splitIntoLogs(
         `the record batch at offset ${offset} overlaps earlier records, which end at offset ${end}`,
       );
     }
-    if (isEmpty) logStart = end = partition.baseOffset = offset;
+    if (isEmpty) {
+      logStart = offset;
+      end = offset;
+      partition.baseOffset = offset;
+    }
     isEmpty = false;
     yield* skipTo(offset, reader.offsets);
-    const timestampMs = span.timestampMsMax = Math.max(span.timestampMsMax, header.maxTimestampMs);
+    const timestampMs = Math.max(span.timestampMsMax, header.maxTimestampMs);
+    span.timestampMsMax = timestampMs;
     const place = { messages: reader.offsets, timestampMs };
     span.records.addBatch(plainBatch(reader.payload(), crc32c), place);
     end = offset + reader.offsets;

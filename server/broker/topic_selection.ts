@@ -21,7 +21,8 @@ export function selectNames(
   names: Iterable<string>,
   { after, isVisible = () => true, limit, search }: TopicSelection,
 ): { names: string[]; total: number; hasMore: boolean } {
-  let total = 0, following = 0;
+  let total = 0;
+  let following = 0;
   let first: string[] = [];
   for (const name of names) {
     if (!name.includes(search) || !isVisible(name)) continue;

@@ -22,7 +22,8 @@ import type { NewTopic, TopicDescription } from "./broker_types.ts";
 /** @throws {InvalidSettingError} if a request's `min.insync.replicas` is above a majority of the replicas. */
 export function validateMinInSyncReplicas(requested: SettingChanges, replicas: number): void {
   const { name } = TOPIC_SETTINGS.minInSyncReplicas;
-  const wanted = Number(requested[name] ?? 1), majority = majorityOf(replicas);
+  const wanted = Number(requested[name] ?? 1);
+  const majority = majorityOf(replicas);
   if (wanted <= majority) return;
   throw new InvalidSettingError(
     `${name}=${wanted} requires at least ${2 * wanted - 1} replicas, but the topic has ` +

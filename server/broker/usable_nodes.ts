@@ -53,6 +53,7 @@ export class UsableNodes {
       if (leading.has(leader) || isLive(leader)) continue;
       if (replicas.filter(isLive).length >= majorityOf(replicas.length)) leading.add(leader);
     }
-    return this.#leading = leading;
+    this.#leading = leading;
+    return leading;
   }
 }

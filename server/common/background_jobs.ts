@@ -353,7 +353,8 @@ export class BackgroundJob {
   get report(): BackgroundJobReport {
     const { advice, impact, name, severity } = this.#definition;
     const { failures, lastError, lastSuccessMs, successes } = this.#history;
-    const nowMs = this.#clock.nowMs(), wallMs = this.#clock.wallMs();
+    const nowMs = this.#clock.nowMs();
+    const wallMs = this.#clock.wallMs();
     const dateOf = (atMs: number) => Math.round(wallMs - (nowMs - atMs));
     const problem = this.#problem();
     return {

@@ -7,10 +7,13 @@ const MINUTE_MS = 60_000;
 const DEFINITION = { name: "sweep", impact: "the bucket grows", advice: "Wait" };
 
 function setUp(definition: Partial<JobDefinition> = {}) {
-  const clock = new SimClock(), lines: string[] = [];
+  const clock = new SimClock();
+  const lines: string[] = [];
   const logger: Logger = {
     ...silentLogger,
-    log: (level, message) => void (level !== "debug" && lines.push(`${level} ${message}`)),
+    log: (level, message) => {
+      if (level !== "debug") lines.push(`${level} ${message}`);
+    },
   };
   const jobs = new BackgroundJobs({ clock, logger });
   const job = jobs.register({ ...DEFINITION, ...definition });
@@ -91,7 +94,8 @@ Deno.test("BackgroundJob ignores attempts that finish after reset() or stop()", 
 
 Deno.test("BackgroundJob.isBackingOff() doubles the backoff up to a limit", async () => {
   const { clock, job } = setUp();
-  const seconds: number[] = [], startMs = clock.nowMs();
+  const seconds: number[] = [];
+  const startMs = clock.nowMs();
   job.every(1000, () => {
     if (job.isBackingOff("a", { stepMs: 1000, doublingsMax: 3 })) return;
     seconds.push((clock.nowMs() - startMs) / 1000);

@@ -20,7 +20,8 @@ Deno.test("BufferPool.lease() returns the exact length, in less than 1.5 times t
 });
 
 Deno.test("BufferPool ignores a second release, also if the buffer has a new user", () => {
-  const pool = new BufferPool(new SimClock(), () => 0), first = pool.lease(5000);
+  const pool = new BufferPool(new SimClock(), () => 0);
+  const first = pool.lease(5000);
   first.release();
   assert.equal(pool.lease(5000).bytes.buffer, first.bytes.buffer);
   first.release();
@@ -36,7 +37,8 @@ Deno.test("BufferPool keeps idle buffers within the unreserved memory and its bo
 });
 
 Deno.test("BufferPool drops the buffers of all sizes that recent reads didn't need", async () => {
-  const clock = new SimClock(), pool = new BufferPool(clock, () => Infinity);
+  const clock = new SimClock();
+  const pool = new BufferPool(clock, () => Infinity);
   const burst = use(pool, { count: 10 }).union(use(pool, { bytes: 5000 }));
   for (let i = 0; i < 3; i++) {
     await clock.runFor(30_000);
@@ -47,6 +49,7 @@ Deno.test("BufferPool drops the buffers of all sizes that recent reads didn't ne
 });
 
 Deno.test("BufferPool limits the number of small idle buffers", () => {
-  const pool = new BufferPool(new SimClock(), () => Infinity), burst = { count: 5000, bytes: 100 };
+  const pool = new BufferPool(new SimClock(), () => Infinity);
+  const burst = { count: 5000, bytes: 100 };
   assert.equal(use(pool, burst).intersection(use(pool, burst)).size, 2048);
 });

@@ -6,7 +6,8 @@ async function yieldTimes(count: number): Promise<void> {
 }
 
 Deno.test("mapConcurrently() preserves the order and respects the concurrency limit", async () => {
-  let running = 0, runningMax = 0;
+  let running = 0;
+  let runningMax = 0;
   const results = await mapConcurrently([50, 10, 30, 20], async (delay) => {
     runningMax = Math.max(runningMax, ++running);
     await yieldTimes(delay);
@@ -29,7 +30,8 @@ Deno.test("forEachConcurrently() starts nothing after a failure, and awaits the 
 });
 
 Deno.test("SerialTasks.run() waits for the previous task, even if it fails", async () => {
-  const tasks = new SerialTasks(), order: string[] = [];
+  const tasks = new SerialTasks();
+  const order: string[] = [];
   const failed = tasks.run(async () => {
     await yieldTimes(20);
     order.push("first");

@@ -46,7 +46,8 @@ export class GuardedClock implements Clock {
   }
 
   after(delayMs: number, task: () => void): Timer {
-    let failures = 0, isCancelled = false;
+    let failures = 0;
+    let isCancelled = false;
     const run = () => this.#run(task, retry);
     const retry = () => {
       if (!isCancelled) timer = this.#clock.after(BACKOFF.delayMs(++failures, this.#random), run);

@@ -5,8 +5,13 @@ import { sleep } from "../../world/mod.ts";
 import { GuardedClock } from "./guarded_clock.ts";
 
 function guarded() {
-  const clock = new SimClock(), reported: unknown[] = [];
-  const bugs = { report: (error: unknown) => void reported.push(error) };
+  const clock = new SimClock();
+  const reported: unknown[] = [];
+  const bugs = {
+    report: (error: unknown) => {
+      reported.push(error);
+    },
+  };
   return {
     clock,
     reported,
@@ -16,7 +21,8 @@ function guarded() {
 
 Deno.test("GuardedClock reports a timer's exception, and retries its task with a backoff", async () => {
   const { clock, guard, reported } = guarded();
-  const startMs = clock.nowMs(), runsMs: number[] = [];
+  const startMs = clock.nowMs();
+  const runsMs: number[] = [];
   guard.after(10, () => {
     if (runsMs.push(Math.round(clock.nowMs() - startMs)) < 3) throw new TypeError("bug");
   });
@@ -34,7 +40,8 @@ Deno.test("GuardedClock does not retry a task whose timer is cancelled", async (
 });
 
 Deno.test("GuardedClock retries a task whose promise rejects, unless its timer was cancelled", async () => {
-  const { clock, guard, reported } = guarded(), runs = { after: 0, soon: 0, cancelled: 0 };
+  const { clock, guard, reported } = guarded();
+  const runs = { after: 0, soon: 0, cancelled: 0 };
   const task = (name: keyof typeof runs) => async () => {
     await sleep(clock, 100);
     if (++runs[name] < 3) throw new TypeError("bug");

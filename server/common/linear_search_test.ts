@@ -8,8 +8,10 @@ Deno.test("LinearSearch agrees with String.includes(), even across chunks", () =
   const chunks = fc.array(text(20), { maxLength: 5 });
   fc.assert(
     fc.property(text(8), chunks, (pattern, chunks) => {
-      const whole = chunks.join(""), expected = whole.includes(pattern);
-      const search = new LinearSearch(pattern), encoder = new TextEncoder();
+      const whole = chunks.join("");
+      const expected = whole.includes(pattern);
+      const search = new LinearSearch(pattern);
+      const encoder = new TextEncoder();
       const matched = chunks.reduce((matched, chunk) => search.scan(chunk, matched), 0);
       assert.equal(matched === search.length, expected);
       assert.equal(new LinearSearch(encoder.encode(pattern)).isIn(encoder.encode(whole)), expected);

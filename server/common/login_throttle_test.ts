@@ -10,7 +10,9 @@ function make() {
   const lines: unknown[] = [];
   const logger: Logger = {
     ...silentLogger,
-    log: (level, message, fields) => void lines.push({ level, message, ...fields }),
+    log: (level, message, fields) => {
+      lines.push({ level, message, ...fields });
+    },
   };
   const wrong = new LoginThrottle({ clock, logger, random: new SeededRandom(1) });
   const delayMs = async (remote: string, user?: string) => {

@@ -172,7 +172,8 @@ export class MemoryBudget {
   /** The usage of all pools. */
   get pools(): PoolReport[] {
     return (Object.keys(MEMORY_POOLS) as PoolName[]).map((name) => {
-      const pool = this.#pools.get(name), observed = this.#observers.get(name)?.();
+      const pool = this.#pools.get(name);
+      const observed = this.#observers.get(name)?.();
       return {
         pool: name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
         limitBytes: this.bytesOf(name),

@@ -178,7 +178,8 @@ export class MemoryPool {
 
   /** A new account is registered only when it holds or waits. */
   #accountOf(claimant: Claimant): Account {
-    const key = keyOf(claimant), { owner, trafficClass = 0 } = claimant;
+    const key = keyOf(claimant);
+    const { owner, trafficClass = 0 } = claimant;
     return this.#accounts.get(key) ??
       {
         key,
@@ -192,7 +193,8 @@ export class MemoryPool {
   }
 
   #newEntry(bytes: number, claimant: Claimant): Entry {
-    const { claimBytes = bytes, holder } = claimant, account = this.#accountOf(claimant);
+    const { claimBytes = bytes, holder } = claimant;
+    const account = this.#accountOf(claimant);
     return { account, holder, claimBytes, bytes: 0, seenMs: null, wait: null };
   }
 
@@ -233,7 +235,8 @@ export class MemoryPool {
   }
 
   #hold(entry: Entry, bytes: number): void {
-    const { account } = entry, changeBytes = bytes - entry.bytes;
+    const { account } = entry;
+    const changeBytes = bytes - entry.bytes;
     this.#accounts.set(account.key, account);
     account.held.add(entry);
     entry.bytes = bytes;
@@ -277,7 +280,8 @@ export class MemoryPool {
     bytes: number,
     { signal, timeoutMs }: WaitOptions,
   ): Promise<void> {
-    const { account } = entry, { promise, resolve } = Promise.withResolvers<void>();
+    const { account } = entry;
+    const { promise, resolve } = Promise.withResolvers<void>();
     entry.wait = { bytes, end: resolve };
     (account.held.has(entry) ? account.growing : account.queue).add(entry);
     this.#accounts.set(account.key, account);
@@ -329,7 +333,9 @@ export class MemoryPool {
   }
 
   #grant(): void {
-    for (let next; this.#waiting > 0 && (next = this.#nextWaiter());) {
+    while (this.#waiting > 0) {
+      const next = this.#nextWaiter();
+      if (!next) break;
       this.#hold(next, next.wait!.bytes);
       this.#endWait(next);
     }

@@ -15,7 +15,8 @@ function holdStalled(pool: MemoryPool, bytes: number, owner: string): Reservatio
 }
 
 Deno.test("MemoryPool serves the owner with the lowest usage before another owner's backlog", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
   const served: string[] = [];
   const work = async (owner: string) => {
     const held = await pool.reserve(70, { owner });
@@ -36,7 +37,8 @@ Deno.test("MemoryPool reserves capacity for other owners", () => {
 });
 
 Deno.test("MemoryPool grants more than its capacity when it is empty", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
   const held = pool.tryReserve(80, { owner: "a" })!;
   const large = pool.reserve(1000, { owner: "b" });
   assert.equal(pool.tryReserve(1, { owner: "c" }), null, "later callers don't overtake it");
@@ -46,7 +48,8 @@ Deno.test("MemoryPool grants more than its capacity when it is empty", async () 
 });
 
 Deno.test("MemoryPool evicts a stalled holder only while there are waiters", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
   holdStalled(pool, 70, "slow");
   const busy = pool.tryReserve(10, {
     owner: "busy",
@@ -63,14 +66,16 @@ Deno.test("MemoryPool evicts a stalled holder only while there are waiters", asy
 });
 
 Deno.test("MemoryPool allows a longer stall if the holder blocks only its own user", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
   holdStalled(pool, 70, "a");
   await clock.settle(pool.reserve(70, { owner: "a" }));
   assert.ok(clock.nowMs() >= STALL_MS_MAX.sameOwner);
 });
 
 Deno.test("MemoryPool.reserve() fails on a timeout or abort, and unblocks the next waiter", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
   pool.tryReserve(80, { owner: "a" });
   const left = new AbortController();
   const timedOut = pool.reserve(60, { owner: "b", timeoutMs: 100 });
@@ -84,7 +89,8 @@ Deno.test("MemoryPool.reserve() fails on a timeout or abort, and unblocks the ne
 });
 
 Deno.test("MemoryPool.reserve() spreads simultaneous timeouts over turns", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
   pool.tryReserve(100, { owner: "a" });
   let failed = 0;
   const failedAtTurn: number[] = [];
@@ -107,7 +113,8 @@ Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity by at 
     holdMs: fc.nat(20),
   });
   await fc.assert(fc.asyncProperty(fc.array(call, { maxLength: 20 }), async (calls) => {
-    const clock = new SimClock(), pool = new MemoryPool(100, clock);
+    const clock = new SimClock();
+    const pool = new MemoryPool(100, clock);
     await clock.settle(Promise.all(calls.map(async ({ bytes, holdMs, owner, startMs }) => {
       await sleep(clock, startMs);
       const held = await pool.reserve(bytes, { owner });
@@ -128,8 +135,10 @@ Deno.test("MemoryPool never lets one owner block another's first reservation", (
 });
 
 Deno.test("MemoryPool doesn't queue one traffic class behind another of the same owner", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
-  const large = { owner: null, trafficClass: 1 }, slow = pool.charge(45, large);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
+  const large = { owner: null, trafficClass: 1 };
+  const slow = pool.charge(45, large);
   const waiting = pool.reserve(45, large);
   assert.equal(pool.tryReserve(1, large), null);
   assert.notEqual(pool.tryReserve(1, { owner: null }), null);
@@ -147,7 +156,8 @@ Deno.test("MemoryPool serves traffic class 0 one at a time while other classes e
 });
 
 Deno.test("MemoryPool serves a large request while small ones saturate it", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
   let isServed = false;
   const load = Array.from({ length: 100 }, async (_, index) => {
     while (!isServed) {
@@ -171,14 +181,16 @@ Deno.test("MemoryPool completes any mix of growing reservations within its bound
     startMs: fc.nat(20),
   });
   await fc.assert(fc.asyncProperty(fc.array(call, { minLength: 8 }), async (calls) => {
-    const clock = new SimClock(), pool = new MemoryPool(100, clock);
+    const clock = new SimClock();
+    const pool = new MemoryPool(100, clock);
     const largestOf = (some: typeof calls) => Math.max(0, ...some.map((call) => call.claimBytes));
     const urgent = calls.filter(({ trafficClass }) => trafficClass === 0);
     const bytesMax = 75 + Math.max(25, largestOf(calls)) + largestOf(urgent);
     await clock.settle(
       Promise.all(calls.map(async ({ startMs, stepBytes, stepMs, ...claimant }) => {
         await sleep(clock, startMs);
-        const wait = { timeoutMs: 60_000 }, held = await pool.reserve(1, { ...claimant, ...wait });
+        const wait = { timeoutMs: 60_000 };
+        const held = await pool.reserve(1, { ...claimant, ...wait });
         while (held.bytes < claimant.claimBytes) {
           await held.grow(Math.min(claimant.claimBytes, held.bytes + stepBytes), wait);
           assert.ok(pool.usedBytes <= bytesMax);
@@ -192,9 +204,15 @@ Deno.test("MemoryPool completes any mix of growing reservations within its bound
 });
 
 Deno.test("MemoryPool.onShortage() evicts a stalled holder of a larger account only", () => {
-  const pool = new MemoryPool(100, new SimClock()), evicted: string[] = [];
+  const pool = new MemoryPool(100, new SimClock());
+  const evicted: string[] = [];
   for (const [owner, bytes] of [["small", 5], ["large", 70]] as const) {
-    const holder = { stalledMs: () => Infinity, evict: () => void evicted.push(owner) };
+    const holder = {
+      stalledMs: () => Infinity,
+      evict: () => {
+        evicted.push(owner);
+      },
+    };
     pool.charge(bytes, { owner, holder });
   }
   pool.charge(10, { owner: "fast" });

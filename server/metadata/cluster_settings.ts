@@ -111,9 +111,11 @@ export function clusterSettingsOf({ nodeSettings, startupSettings }: State): Set
 
 /** Returns the startup settings after a change to the nodes. */
 export function resolveStartupSettings(state: State): StartupSettings {
-  const resolved: Record<string, string> = {}, agreed: Record<string, string> = {};
+  const resolved: Record<string, string> = {};
+  const agreed: Record<string, string> = {};
   for (const setting of Object.values<Setting>(CLUSTER_SETTINGS)) {
-    const { name, safest } = setting, byDefault = defaultTextOf(setting);
+    const { name, safest } = setting;
+    const byDefault = defaultTextOf(setting);
     // ⛔ UP1: all builds must compute the same state.
     if (isNewerSetting(state, name)) continue;
     const given = Array.from(state.nodes.values(), ({ settings }) => settings?.[name]);
@@ -138,7 +140,9 @@ export function resolveStartupSettings(state: State): StartupSettings {
 export function settingConflictsOf(state: State): SettingConflict[] {
   const values = clusterSettingsOf(state);
   return Object.values<Setting>(CLUSTER_SETTINGS).flatMap((setting) => {
-    const { name } = setting, byDefault = defaultTextOf(setting), value = values[name] ?? byDefault;
+    const { name } = setting;
+    const byDefault = defaultTextOf(setting);
+    const value = values[name] ?? byDefault;
     const isDynamic = state.nodeSettings.get(ALL_NODES)?.[name] !== undefined;
     const nodes = Array.from(
       state.nodes.values(),

@@ -100,7 +100,8 @@ export function withAborts(
 
 /** Aggregates a non-empty list of adjacent sealed segments or ranges. */
 export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
-  const first = segments[0]!, { baseOffset, leader, number } = first;
+  const first = segments[0]!;
+  const { baseOffset, leader, number } = first;
   const sum = (of: (segment: FoldedSegment) => number) =>
     segments.reduce((total, segment) => total + of(segment), 0);
   const isUntimed = segments.some(({ count, timestampMsMax }) => count! > 0 && timestampMsMax < 0);
@@ -154,7 +155,8 @@ export function foldedRange(
   summary: RangeSummary,
   object: Pick<ManifestInfo, "lastNumber" | "sequence"> & { prefix: string; sha256: string },
 ): FoldedSegment {
-  const { first, segmentCount } = summary, { prefix, lastNumber, sequence, sha256 } = object;
+  const { first, segmentCount } = summary;
+  const { prefix, lastNumber, sequence, sha256 } = object;
   const manifest = { sequence, lastNumber, segmentCount, first };
   return { ...offloadedSegment({ ...summary, generation: 0, sha256 }, prefix), manifest };
 }
@@ -164,7 +166,8 @@ export function replaceEntries(
   partition: Pick<PartitionInfo, "aborted" | "segments">,
   { by, old }: { old: readonly SegmentInfo[]; by: readonly FoldedSegment[] },
 ): void {
-  const from = old[0]!.number, to = lastNumberOf(old.at(-1)!);
+  const from = old[0]!.number;
+  const to = lastNumberOf(old.at(-1)!);
   const added = by.flatMap((entry): AbortedIn[] => {
     const { abortedFrom, number: segment } = entry;
     if (abortedFrom === null) return [];
@@ -208,7 +211,8 @@ export function applyFold(
   command: CommandOf<"foldSegments" | "trimFolded" | "unfoldSegments">,
   changes: Change[],
 ): string | null {
-  const partition = state.partitions.get(command.partition), name = command.partition;
+  const partition = state.partitions.get(command.partition);
+  const name = command.partition;
   if (partition === undefined) return `${name} was deleted`;
   if (command.kind === "foldSegments") {
     // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.

@@ -66,7 +66,8 @@ Deno.test("foldSegments replaces segments with their totals once, and the fold s
 });
 
 Deno.test("F1: foldSegments is rejected if a segment has changed", () => {
-  const state = offloaded(), command = folding(state, 1, 3);
+  const state = offloaded();
+  const command = folding(state, 1, 3);
   const [first, ...rest] = command.replaced;
   for (const other of [{ generation: 1 }, { sha256: digest(7) }]) {
     assert.ok(!isDone(state, { ...command, replaced: [{ ...first!, ...other }, ...rest] }));
@@ -78,7 +79,8 @@ Deno.test("F1: foldSegments is rejected if a segment has changed", () => {
 });
 
 Deno.test("F3: an obsolete manifest is never referenced again", () => {
-  const state = offloaded(), late = { ...folding(state, 4, 5), sha256: digest(45) };
+  const state = offloaded();
+  const late = { ...folding(state, 4, 5), sha256: digest(45) };
   const isGone = (sequence: number, sha256: string) =>
     isManifestObsolete(state, { partition: "t", topicEpoch: 1, sequence, sha256 });
   assert.ok(!isGone(1, late.sha256), "its command may still come");
@@ -113,7 +115,8 @@ Deno.test("F4: segments with inherited state or possible data loss are not folde
 });
 
 Deno.test("trimPartition retains a range with a retained segment, and advances the log start offset into it", () => {
-  const state = offloaded(), partition = state.partitions.get("t")!;
+  const state = offloaded();
+  const partition = state.partitions.get("t")!;
   assert.ok(isDone(state, folding(state, 2, 5)));
   // Both were proposed before the fold.
   assert.ok(isDone(state, trimming(4)) && isDone(state, trimming(4, 35)));
@@ -128,7 +131,8 @@ Deno.test("trimFolded shortens only the first range, and unfoldSegments restores
     6: { hasProducers: true },
   });
   const partition = state.partitions.get("t")!;
-  const all = withAborts(partition, partition.segments.slice(1, 5)), { aborted } = partition;
+  const all = withAborts(partition, partition.segments.slice(1, 5));
+  const { aborted } = partition;
   assert.ok(isDone(state, folding(state, 2, 5)));
   const range = { partition: "t", lastNumber: 5, sha256: MANIFEST };
   const trim = (from: number): Command => (
@@ -155,7 +159,8 @@ Deno.test("neededUnfolded() follows aborted transactions back from a segment wit
 });
 
 Deno.test("MetadataMachine.encodeInSteps() encodes the state at its first step, despite later commands", () => {
-  const partitions = Array(600).fill({ leader: 1, replicas: [1] }), partition = "t/599";
+  const partitions = Array(600).fill({ leader: 1, replicas: [1] });
+  const partition = "t/599";
   const object = { partition, segment: 1, generation: 0, sha256: MANIFEST };
   const later: Command[] = [
     sealing(2, 5, { partition }),
@@ -172,7 +177,8 @@ Deno.test("MetadataMachine.encodeInSteps() encodes the state at its first step, 
     for (const each of [...topics, sealing(1, 5, { partition })]) {
       machine.apply(1, encodeCommand(each));
     }
-    const before = encodeSnapshot(machine.state).toHex(), steps = machine.encodeInSteps();
+    const before = encodeSnapshot(machine.state).toHex();
+    const steps = machine.encodeInSteps();
     let step = steps.next();
     assert.ok(!step.done);
     machine.apply(2, encodeCommand(command));

@@ -38,7 +38,8 @@ export function applyImport(
   const outcome = state.apply({ ...creation, kind: "createTopic" }, changes);
   if (!outcome.ok) return outcome.reason;
   for (const partition of state.topics.get(name)!.partitions) {
-    const { segments } = partition, open = segments.pop()!;
+    const { segments } = partition;
+    const open = segments.pop()!;
     let { baseOffset, cursor, leaderEpoch, segments: logs } = imported[partition.index]!;
     partition.cursor = cursor;
     partition.compaction = { ...partition.compaction, generation };

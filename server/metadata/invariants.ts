@@ -28,7 +28,8 @@ interface Transition<T> {
 
 /** Call it before applying `command`, and call the result afterwards. */
 export function prepareAssertions(state: MetadataState, command: Command): () => void {
-  const nodes = [...state.nodes.values()], { format } = state;
+  const nodes = [...state.nodes.values()];
+  const { format } = state;
   const partitions = partitionsOf(state, command).filter((each) => each !== undefined)
     .map((each) => ({ ...each, segments: each.segments.map((segment) => ({ ...segment })) }));
   return () => {
@@ -73,7 +74,8 @@ function assertDeleted(state: MetadataState, partition: PartitionInfo): void {
 }
 
 function assertPartition({ before, after }: Transition<PartitionInfo>, command: Command): void {
-  const { segments } = after, start = before.segments[0]!.baseOffset;
+  const { segments } = after;
+  const start = before.segments[0]!.baseOffset;
   assert(
     openSegmentOf(after).number <= SEGMENT_NUMBER_MAX,
     "a segment number fits in a leader epoch",

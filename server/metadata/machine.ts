@@ -79,7 +79,9 @@ export class MetadataMachine implements StateMachine {
   /** Calls `follower` for each applied command, or with `null` for a snapshot. Returns a function to unsubscribe. */
   follow(follower: (applied: AppliedCommand | null) => void): () => void {
     this.#followers.add(follower);
-    return () => void this.#followers.delete(follower);
+    return () => {
+      this.#followers.delete(follower);
+    };
   }
 
   apply(index: number, bytes: Uint8Array): Outcome {

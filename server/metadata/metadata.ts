@@ -155,7 +155,9 @@ export class Metadata {
   propose(command: Command, options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
     const proposal = this.#propose(command, options);
     this.#inFlight.add(proposal);
-    const untrack = () => void this.#inFlight.delete(proposal);
+    const untrack = () => {
+      this.#inFlight.delete(proposal);
+    };
     proposal.then(untrack, untrack);
     return proposal;
   }

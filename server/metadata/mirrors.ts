@@ -82,7 +82,8 @@ function putMirror(
   { mirrors }: MetadataState,
   { clusterId, spec }: CommandOf<"putMirror">,
 ): string | null {
-  const { name } = spec, mirror = mirrors.get(name);
+  const { name } = spec;
+  const mirror = mirrors.get(name);
   if (mirror === undefined && mirrors.size >= MIRRORS_MAX) {
     return `the cluster has reached its limit of ${MIRRORS_MAX} mirrors: remove one`;
   }
@@ -109,7 +110,9 @@ function changeMirror(
   command: Exclude<MirrorCommand, { kind: "putMirror" }>,
   changes: Change[],
 ): string | null {
-  const { mirrors, topics } = state, { mirror: name } = command, mirror = mirrors.get(name);
+  const { mirrors, topics } = state;
+  const { mirror: name } = command;
+  const mirror = mirrors.get(name);
   if (mirror === undefined) {
     return command.kind === "removeMirror" ? null : `there is no mirror named ${name}`;
   }
@@ -179,7 +182,8 @@ function promote(
   { isAll, mirror, topics }: Resolved<"promoteTopics">,
   changes: Change[],
 ): string | null {
-  const { name } = mirror.spec, left = topics.filter(({ topic }) => !mirror.promoted.has(topic));
+  const { name } = mirror.spec;
+  const left = topics.filter(({ topic }) => !mirror.promoted.has(topic));
   const isUnchanged = left.every(({ ends, topic, topicEpoch }) => {
     const info = state.topics.get(topic);
     return info?.mirror?.name === name && info.topicEpoch === topicEpoch &&
@@ -236,7 +240,8 @@ function changeStops(
   if (command.kind === "skipStops") {
     stops = stops.map((stop) => ({ ...stop, isSkipping: isSkippable(stop) }));
   } else {
-    const { index, stop } = command, current = stops.find((each) => each.index === index);
+    const { index, stop } = command;
+    const current = stops.find((each) => each.index === index);
     // Only an operator ends a stop. A repeated command doesn't undo that decision.
     if (current !== undefined && (!current.isSkipping || current.cause === stop?.cause)) return;
     stops = stops.filter((each) => each !== current).concat(stop ?? []);

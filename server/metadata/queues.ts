@@ -95,7 +95,8 @@ export class QueueTable {
   /** Applies a command. Returns the rejection reason, or `null` on success. */
   apply(command: QueueCommand, { topics }: Pick<MetadataState, "topics">): string | null {
     if (command.kind === "deleteQueue") {
-      const { id, mayRejoin } = command, queue = this.byId.get(id);
+      const { id, mayRejoin } = command;
+      const queue = this.byId.get(id);
       if (queue === undefined) return null;
       this.#delete(id);
       this.deleted.add({ topic: queue.topic, name: queue.name, owner: queue.owner, mayRejoin });
@@ -136,7 +137,9 @@ export class QueueTable {
   problemWith(
     { owner, partitions = 0, topic = "" }: { owner: string; topic?: string; partitions?: number },
   ): string | null {
-    const ownerName = owner || "no user", siblings = this.of(topic), total = siblings.size;
+    const ownerName = owner || "no user";
+    const siblings = this.of(topic);
+    const total = siblings.size;
     const used = siblings.values().reduce((sum, queue) => sum + Number(queue.owner === owner), 0);
     // Without authorization there are no other users to reserve capacity for.
     const capacity = owner === ""
@@ -149,7 +152,8 @@ export class QueueTable {
     }
     const shares = this.#partitionShares;
     if (partitions > 0 && partitions > shares.capacityFor(owner)) {
-      const { max, total } = shares, used = shares.usedBy(owner);
+      const { max, total } = shares;
+      const used = shares.usedBy(owner);
       return `queue partition limit reached: a queue on ${topic} needs ${partitions} partitions, and the ` +
         `cluster's queues use ${total} of at most ${max}, ${used} of them owned by ${ownerName}. ` +
         `Delete unused queues, or use a topic with fewer partitions`;
@@ -190,7 +194,8 @@ export class QueueTable {
     count: number,
     affordable: number = Infinity,
   ): string | null {
-    const { size } = this.of(topic), { total } = this.#partitionShares;
+    const { size } = this.of(topic);
+    const { total } = this.#partitionShares;
     const max = Math.min(QUEUE_PARTITIONS_MAX, affordable);
     if (size === 0 || total + size * count <= max) return null;
     return `cannot add ${count} partitions to ${topic}: it has ${size} queues, and the cluster's ` +
@@ -209,7 +214,8 @@ export class QueueTable {
   ): string | null {
     const shares = this.#partitionShares;
     if (max >= shares.max) return null;
-    const total = shares.total + proposed, used = shares.usedBy(owner) + proposed;
+    const total = shares.total + proposed;
+    const used = shares.usedBy(owner) + proposed;
     if (partitions <= (owner === "" ? max - total : capacityIn({ max, total, used }))) return null;
     return `a queue on ${topic} needs ${partitions} partitions, but the cluster's queues use ${total}, ` +
       `this node's memory allows ${max}, and no single user may use all of them: ` +

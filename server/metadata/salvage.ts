@@ -25,7 +25,8 @@ export function applySalvage(
   changes: Change[],
 ): string | null {
   const { bytes, generation, length, partition: name, segment: number, timestampMsMax } = command;
-  const partition = state.partitions.get(name), old = partition && segmentOf(partition, number);
+  const partition = state.partitions.get(name);
+  const old = partition && segmentOf(partition, number);
   if (!partition || !old || old.count === null) return `${name} has no sealed segment ${number}`;
   if (old.generation === generation) return null; // duplicate
   const { compaction, segments } = partition;

@@ -257,9 +257,10 @@ export function* encodeSnapshotInSteps(
   state: MetadataState,
   capture: StateCapture,
 ): Generator<void, Uint8Array> {
-  const writer = encodeHead(state), { format } = state;
-  const topics = new ByteWriter(estimatedSnapshotBytes(state) + STEP_BYTES),
-    epochs: Dictionary = new Map();
+  const writer = encodeHead(state);
+  const { format } = state;
+  const topics = new ByteWriter(estimatedSnapshotBytes(state) + STEP_BYTES);
+  const epochs: Dictionary = new Map();
   topics.u32(capture.topics.length);
   let pausedBytes = 0;
   for (const topic of capture.topics) {
@@ -498,7 +499,8 @@ function readSegment(
   const leader = reader.u32();
   const leaderNodeEpoch = dictionaryAt(epochs, reader.u32());
   const replicas = metadata.shared(nodeIds.read(reader));
-  const flags = reader.u8(), state = flags & ~FACTOR_RAISED_BIT;
+  const flags = reader.u8();
+  const state = flags & ~FACTOR_RAISED_BIT;
   const count = reader.u64();
   const length = reader.u64();
   const bytes = reader.u64();

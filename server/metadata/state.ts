@@ -739,7 +739,8 @@ function recordQueues(
   partition: PartitionInfo,
   { listsFrom, segment }: CommandOf<"sealSegment">,
 ): boolean {
-  const { segments } = partition, { length } = segments;
+  const { segments } = partition;
+  const { length } = segments;
   const from = indexFrom(partition, partition.listsFrom ?? partition.queuesSegment ?? segment);
   partition.queuesSegment = segment;
   partition.listsFrom = listsFrom;

@@ -544,7 +544,8 @@ Deno.test("MetadataMachine.isPermanentlyEnded() includes segments of evicted del
 
 Deno.test("MetadataState.apply() seals no segment whose successor would have no leader epoch", () => {
   const state = stateAfter([]);
-  const last = state.firstSegmentMin = 2 ** 31 - 2;
+  const last = 2 ** 31 - 2;
+  state.firstSegmentMin = last;
   assert.ok(state.apply({ ...creation([1]), firstSegment: last }, []).ok);
   assert.ok(state.apply(sealing(last, 10), []).ok);
   const outcome = state.apply(sealing(last + 1, 10), []);

@@ -98,7 +98,8 @@ Deno.test("A compacted segment doesn't inherit the uploaded state of its source 
 });
 
 Deno.test("storeSegments requires a digest, and copies and offloads must match it", () => {
-  const { apply, stored } = setUp(), other = logs(0, "cd".repeat(32));
+  const { apply, stored } = setUp();
+  const other = logs(0, "cd".repeat(32));
   apply({ kind: "storeSegments", prefix: "a", segments: logs(0, null) });
   assert.equal(stored()[0], null);
   apply(store("a"), { kind: "storeSegments", prefix: "b", segments: other });

@@ -84,7 +84,8 @@ function defaultOnly<Value>(
   name: string,
   { reason, type, value }: { reason: string; type: SettingType<Value>; value: Value },
 ): Omit<Setting, "scope"> {
-  const only = type.encode(value), validValues = `${only || "an empty list"} (${reason})`;
+  const only = type.encode(value);
+  const validValues = `${only || "an empty list"} (${reason})`;
   return {
     ...ignored(name, { ...type, validValues, isValid: (text) => text === only }, value),
     kafka: { default: only, difference: `Accepts only the default: ${reason}.` },

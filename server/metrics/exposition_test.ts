@@ -27,7 +27,8 @@ function registryOf(topics: readonly string[]): MetricRegistry {
 }
 
 Deno.test("formatMetrics() writes each metric that has samples, as text and as JSON", async () => {
-  const tables = await registryOf(['a\\b"c']).collect(), { scheduler } = new SimClock();
+  const tables = await registryOf(['a\\b"c']).collect();
+  const { scheduler } = new SimClock();
   assert.deepEqual(
     (await formatMetrics(tables, { format: PROMETHEUS_FORMAT, scheduler })).split("\n"),
     [
@@ -59,7 +60,10 @@ Deno.test("formatMetrics() yields between samples when its time slice is used up
   let yields = 0;
   const scheduler: Pick<Scheduler, "isTimeUp" | "next"> = {
     isTimeUp: true,
-    next: () => Promise.resolve(void yields++),
+    next: () => {
+      yields++;
+      return Promise.resolve();
+    },
   };
   const tables = await registryOf(Array.from({ length: 100 }, (_, i) => `t${i}`)).collect();
   await formatMetrics(tables, { format: PROMETHEUS_FORMAT, scheduler });

@@ -129,7 +129,8 @@ export class Admission implements PollMemory {
   async #reserveListing(estimate: Estimate): Promise<void> {
     const { budgets: { listings }, clock, connection: { closed, user } } = this.#client;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const previous = listings.get(user), deadlineMs = clock.nowMs() + ADMISSION_TIMEOUT_MS;
+    const previous = listings.get(user);
+    const deadlineMs = clock.nowMs() + ADMISSION_TIMEOUT_MS;
     const endTurn = () => {
       if (listings.get(user) === promise) listings.delete(user);
       resolve();
@@ -150,7 +151,8 @@ export class Admission implements PollMemory {
   }
 
   #reserve(estimate: Estimate): Promise<void> | undefined {
-    const { connection } = this.#client, pool = this.#statePool;
+    const { connection } = this.#client;
+    const pool = this.#statePool;
     const isSmall = estimate.bytes <= UNRESERVED_BYTES_MAX;
     if (isSmall && !estimate.mayGrow) return undefined;
     const claimant = connection.claimant(estimate.trafficClass, 0);
@@ -197,7 +199,8 @@ export class Admission implements PollMemory {
     const bytes = Math.ceil(stateBytes) + (this.body?.bytes ?? 0);
     if (bytes > 0 && this.#retained === null) {
       const { budgets, connection } = this.#client;
-      const pool = budgets.memory.pool("connections"), claimant = { owner: connection.user };
+      const pool = budgets.memory.pool("connections");
+      const claimant = { owner: connection.user };
       this.#retained = tryReserveSpare(pool, bytes, claimant);
       if (this.#retained === null) return false;
     }
@@ -225,7 +228,8 @@ export class Admission implements PollMemory {
    * @param options `isFetch`: the handler has read without {@link broker}, and has sized {@link responses} itself.
    */
   respond(lengthBytes: number, { isFetch = false } = {}): Reservation | null {
-    const { budgets, connection } = this.#client, pool = this.#statePool;
+    const { budgets, connection } = this.#client;
+    const pool = this.#statePool;
     let held: Reservation | null = null;
     if (this.#message !== null && lengthBytes > READ_BYTES_MAX) {
       held = this.#message;
@@ -326,7 +330,9 @@ export class Admission implements PollMemory {
           0,
         ),
       // This is denied if the user's ACLs were revoked in the meantime. The leases then expire.
-      discard: (acquired) => void queues.giveBack(request, acquired).catch(() => {}),
+      discard: (acquired) => {
+        void queues.giveBack(request, acquired).catch(() => {});
+      },
       timeoutMs: Math.max(request.waitMs, REQUEST_TIMEOUT_MS),
     });
     return mayWait ? taking : taking.then((acquired) => {

@@ -185,7 +185,8 @@ export class ClientConnection implements Connection {
    */
   transferClaimant(bytes: number, copies = 1): Claimant {
     const holder = this.holder(copies);
-    let heldBytes = 0, startMs = 0;
+    let heldBytes = 0;
+    let startMs = 0;
     const onResized = (changeBytes: number) => {
       holder.onResized!(changeBytes);
       if (heldBytes === 0) startMs = this.#nowMs();
@@ -309,7 +310,8 @@ export class ClientConnection implements Connection {
     const written = this.#pendingWrites++ === 0
       ? this.#begin(bytes)
       : this.#lastWrite.then(() => this.#begin(bytes));
-    return this.#lastWrite = written.then(this.#onWritten, this.#onFailed);
+    this.#lastWrite = written.then(this.#onWritten, this.#onFailed);
+    return this.#lastWrite;
   }
 
   #begin(bytes: Uint8Array): Promise<void> {
@@ -379,7 +381,9 @@ export class ClientConnection implements Connection {
   }
 
   async #delay(isExempt = () => false): Promise<void> {
-    for (let waitMs; !this.#isClosed && (waitMs = this.delayMs(0)) > 0;) {
+    while (!this.#isClosed) {
+      const waitMs = this.delayMs(0);
+      if (waitMs <= 0) break;
       if (isExempt()) return;
       await this.#sleep(waitMs);
       this.#wake = null;
@@ -389,7 +393,9 @@ export class ClientConnection implements Connection {
   }
 
   async #delayLookup(): Promise<void> {
-    for (let waitMs; !this.#isClosed && (waitMs = this.#lookupDelayMs()) > 0;) {
+    while (!this.#isClosed) {
+      const waitMs = this.#lookupDelayMs();
+      if (waitMs <= 0) break;
       await this.#sleep(waitMs);
       this.#wake = null;
     }

@@ -80,7 +80,8 @@ Deno.test("ClientConnection returns pushed-back bytes in last-in, first-out orde
 });
 
 Deno.test("ClientConnection is evicted for another user if a throttled lookup holds its memory", async () => {
-  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const clock = new SimClock();
+  const pool = new MemoryPool(100, clock);
   const quotas = new UserQuotas({ clock, quotaOf: () => null });
   quotas.lookupWaitMs = () => 60_000;
   const socket = { ...connectedEnds()[0], close: () => {} };
@@ -95,7 +96,8 @@ Deno.test("ClientConnection is evicted for another user if a throttled lookup ho
 
 Deno.test("ClientConnection is evicted for another user if it stops reading, but not if it reads slowly", async () => {
   const isEvicted = async (pieceMs: number) => {
-    const clock = new SimClock(), pool = new MemoryPool(100, clock);
+    const clock = new SimClock();
+    const pool = new MemoryPool(100, clock);
     const quotas = new UserQuotas({ clock, quotaOf: () => null });
     let wasEvicted = false;
     const socket = { ...connectedEnds()[0], write: () => sleep(clock, pieceMs), close: () => {} };

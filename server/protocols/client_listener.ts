@@ -137,7 +137,8 @@ export class ClientListener {
     this.#listeners = deps.ownerListener ? [...listeners, deps.ownerListener] : listeners;
     this.#deps = deps;
     this.startGate = new StartGate(deps.clock);
-    const { memory } = deps, bufferBytes = memory.bytesOf("connections");
+    const { memory } = deps;
+    const bufferBytes = memory.bytesOf("connections");
     const budgetedMax = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
     this.#connectionsMax = Math.min(CLIENT_CONNECTIONS_MAX, budgetedMax);
     this.#buffers = memory.pool("connections").charge(0, BUFFERS);
@@ -331,7 +332,8 @@ export class ClientListener {
     // The fair share doesn't apply to the cluster password and the owner token, whose principals start with `@`.
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
     if (quota === Infinity && hasSpareCapacity) return;
-    const shares = this.#connectionsByUser(), capacity = this.#capacityOf(user, shares);
+    const shares = this.#connectionsByUser();
+    const capacity = this.#capacityOf(user, shares);
     if (capacity >= 0) return;
     const countMax = shares.usedBy(user) + capacity;
     // Log it, because Kafka clients don't receive the reason and simply reconnect.
@@ -452,7 +454,8 @@ export class ClientListener {
 
   /** Measures the buffers. As a last resort, closes the largest sessions of the users that hold the most. */
   #limitBuffers(): void {
-    const { memory } = this.#deps, state = memory.pool("requestState");
+    const { memory } = this.#deps;
+    const state = memory.pool("requestState");
     const overdraftBytes = Math.max(0, state.usedBytes - state.capacityBytes);
     let bytes = overdraftBytes;
     for (const [session, served] of this.#sessions) bytes += unreservedBytesOf(session, served);

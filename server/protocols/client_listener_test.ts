@@ -59,7 +59,8 @@ function listenerWith(
 }
 
 Deno.test("ClientListener gives a client of a starting node time to log in, and ends its wait at shutdown", async () => {
-  const clock = new SimClock(), connections = [new FakeConnection(), new FakeConnection()];
+  const clock = new SimClock();
+  const connections = [new FakeConnection(), new FakeConnection()];
   const pending = [...connections];
   const listener: Listener = {
     address: { host: "n1", port: 8080 },
@@ -275,7 +276,12 @@ Deno.test("ClientListener rejects a login that exceeds the user's connection quo
   const service = unavailableBroker("not needed");
   const listening = new ClientListener([listener], {
     ...partsWith(clock, service),
-    logger: { ...silentLogger, log: (_level, message) => void lines.push(message) },
+    logger: {
+      ...silentLogger,
+      log: (_level, message) => {
+        lines.push(message);
+      },
+    },
     quotas,
     openAccess: (_connection, onLogIn) => {
       const access = {

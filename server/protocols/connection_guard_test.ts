@@ -11,10 +11,14 @@ function bug(): never {
 }
 
 function setUp() {
-  const events: unknown[] = [], tasks: (() => void)[] = [];
-  const soon = (task: () => void) => void tasks.push(task);
+  const events: unknown[] = [];
+  const tasks: (() => void)[] = [];
+  const soon = (task: () => void) => {
+    tasks.push(task);
+  };
   const clock = fake<Clock>({ soon, after: (_ms, task) => (soon(task), { cancel() {} }) });
-  const report = (error: unknown) => events.push(error), close = () => events.push("closed");
+  const report = (error: unknown) => events.push(error);
+  const close = () => events.push("closed");
   return { events, tasks, guard: new ConnectionGuard({ clock, report, close }) };
 }
 

@@ -89,9 +89,10 @@ export class DetectedSession implements Session {
 
   async run(): Promise<void> {
     try {
-      const protocol = this.#protocol = await this.#detect().finally(() => {
+      const protocol = await this.#detect().finally(() => {
         if (this.#firstBytes === 0) this.#client.access.reportFailedHandshake();
       });
+      this.#protocol = protocol;
       if (protocol === null) return;
       // The other protocols have health probes, so their sessions wait for each request.
       const { startGate } = this.#client.budgets;

@@ -21,7 +21,9 @@ class Collector implements Session {
   }
   async run(): Promise<void> {
     const space = new Uint8Array(5);
-    for (let count; (count = await this.#client.connection.read(space)) !== null;) {
+    while (true) {
+      const count = await this.#client.connection.read(space);
+      if (count === null) break;
       this.bytes.push(...space.subarray(0, count));
     }
   }

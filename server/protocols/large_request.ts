@@ -95,7 +95,10 @@ export class LargeRequest {
     const claimant = { ...connection.transferClaimant(claimBytes, COPIES), claimBytes };
     const isLarge = claimBytes >= LARGE_REQUEST_BYTES_MIN;
     const immediate = isLarge ? null : this.#pool.tryReserve(bytes, claimant);
-    if (immediate !== null) return void this.#onReserved(immediate);
+    if (immediate !== null) {
+      this.#onReserved(immediate);
+      return;
+    }
     // Throttle before reserving. The quota may delay the next read for minutes, and the reservation would block others.
     return (isLarge ? connection.awaitQuota() : Promise.resolve())
       .then(() => this.#pool.reserve(bytes, { ...claimant, ...wait }))

@@ -43,11 +43,13 @@ export class ResponseMemory {
 
   /** Returns how many of `wantedBytes` a read may return now. It reserves nothing. */
   limitOf(wantedBytes: number): number {
-    const pool = this.#pool, heldBytes = this.bytes;
+    const pool = this.#pool;
+    const heldBytes = this.bytes;
     const spareBytes = UNCONDITIONAL_FRACTION * pool.capacityBytes - pool.usedBytes + heldBytes;
     const bytesMin = Math.max(UNRESERVED_READ_BYTES, heldBytes, Math.floor(spareBytes));
     if (wantedBytes <= bytesMin) return wantedBytes;
-    const claimant = this.#claimant(), availableBytes = pool.availableBytes(claimant) + heldBytes;
+    const claimant = this.#claimant();
+    const availableBytes = pool.availableBytes(claimant) + heldBytes;
     if (availableBytes < SHORTAGE_FRACTION * pool.capacityBytes) pool.onShortage(claimant);
     const fairBytes = Math.floor(availableBytes / 2);
     return Math.max(bytesMin, Math.min(wantedBytes, fairBytes, this.#window.bytes));

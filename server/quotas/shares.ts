@@ -78,7 +78,8 @@ export class Shares {
  * enforced by eviction: owners below the cap lose nothing.
  */
 export function fairCap(amounts: readonly number[], max: number): number {
-  let left = max, owners = amounts.length;
+  let left = max;
+  let owners = amounts.length;
   for (const amount of amounts.toSorted((a, b) => a - b)) {
     if (amount * owners > left) return Math.floor(left / owners);
     left -= amount;

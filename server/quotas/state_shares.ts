@@ -52,7 +52,8 @@ export class StateShares extends Shares {
   /** Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the fair share. */
   capacityTo(purpose: MemoryPurpose, owner: string, quota: number | null = null): number {
     if (purpose === "activate") return this.#activeCapacity(owner, quota);
-    const { max, total } = this, used = this.usedBy(owner);
+    const { max, total } = this;
+    const used = this.usedBy(owner);
     const capacity = this.capacityFor(owner, quota);
     if (purpose === "extend") {
       return quota === null ? capacityIn({ max, total, used }, EXTEND_RATIO_MAX) : capacity;
@@ -61,7 +62,8 @@ export class StateShares extends Shares {
   }
 
   #activeCapacity(owner: string, quota: number | null): number {
-    const { total } = this.#active, used = this.#active.usedBy(owner);
+    const { total } = this.#active;
+    const used = this.#active.usedBy(owner);
     const max = activeBytesMax(this.max, this.total - total);
     if (quota === null) return capacityIn({ max, total, used });
     return Math.min(max - total, activeBytesMax(quota, this.usedBy(owner) - used) - used);

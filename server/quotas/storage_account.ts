@@ -63,7 +63,8 @@ export class StorageAccount {
 
   /** Returns the time until the balance admits this priority, in milliseconds. */
   delayMs(priority: Priority): number {
-    const rate = this.#deps.rate(), nowMs = this.#deps.clock.nowMs();
+    const rate = this.#deps.rate();
+    const nowMs = this.#deps.clock.nowMs();
     if (rate === null) return 0;
     this.#limit.change(rate, nowMs);
     return Math.max(0, this.#limit.waitMs(nowMs) - (priority === "finish" ? OVERDRAFT_MS : 0));

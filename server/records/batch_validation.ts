@@ -100,7 +100,8 @@ function checkMessages(batch: Uint8Array): number {
  * batch, so it reads only the length and the timestamp of each record. Returns false for anything unusual.
  */
 export function hasExactMaxTimestamp(batch: Uint8Array): boolean {
-  let deltaMax = -Infinity, at = BATCH_HEADER_BYTES;
+  let deltaMax = -Infinity;
+  let at = BATCH_HEADER_BYTES;
   while (at < batch.length) {
     const length = shortVarintAt(batch, at);
     if (!(length > 0)) return false;

@@ -99,7 +99,8 @@ export class BatchWriter {
   ): void {
     if (this.#count++ === 0) {
       this.#baseOffset = offset;
-      this.#baseTimestampMs = this.#maxTimestampMs = timestampMs;
+      this.#baseTimestampMs = timestampMs;
+      this.#maxTimestampMs = timestampMs;
     }
     this.#lastOffset = offset;
     this.#maxTimestampMs = Math.max(this.#maxTimestampMs, timestampMs);

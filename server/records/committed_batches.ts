@@ -49,7 +49,8 @@ export async function committedBatchesOf(
 ): Promise<CommittedBatches> {
   const { maxBytes, offset, decompression } = options;
   const batches: Uint8Array[] = [];
-  let lengthBytes = 0, baseOffset = firstOffset;
+  let lengthBytes = 0;
+  let baseOffset = firstOffset;
   const reader = new RecordReader(bytes);
   for (; lengthBytes < maxBytes && reader.next(); baseOffset += reader.offsets) {
     if (!reader.isBatch || baseOffset + reader.offsets <= offset) continue;
@@ -67,7 +68,8 @@ export async function committedBatchesOf(
 }
 
 function decompress(batch: Uint8Array, { crc32c, decompression }: BatchReadOptions): Uint8Array {
-  const header = decodeBatchHeader(batch), startMs = decompression.nowMs();
+  const header = decodeBatchHeader(batch);
+  const startMs = decompression.nowMs();
   let plain = batch;
   try {
     const records = decompressRecords(header.codec, batch.subarray(BATCH_HEADER_BYTES));

@@ -60,7 +60,9 @@ Deno.test("DecompressionBudget lets a small batch overtake large ones, within a 
 Deno.test("DecompressionBudget.readInTurn() releases the read buffer of small records that must wait", async () => {
   const decompression = new DecompressionBudget(new SimClock());
   const buffer = new Uint8Array(MIB).fill(7);
-  const release = () => void buffer.fill(0);
+  const release = () => {
+    buffer.fill(0);
+  };
   const read = () => Promise.resolve({ bytes: buffer.subarray(0, 3), release });
   assert.equal((await decompression.readInTurn(read)).release, release, "no copy without a wait");
   decompression.spend(32 * MIB, 0);

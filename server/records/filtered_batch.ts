@@ -61,7 +61,8 @@ export function filterBatch(
   }
   const recordCount = kept.length / FIELDS_PER_RECORD;
   if (recordCount === 0) return null;
-  const start = kept[0]!, end = kept.at(-FIELDS_PER_RECORD)! + 1;
+  const start = kept[0]!;
+  const end = kept.at(-FIELDS_PER_RECORD)! + 1;
   // Kafka's compaction leaves empty offsets at both ends of a batch.
   if (recordCount === header.recordCount && end - start === header.lastOffsetDelta + 1) {
     return { bytes: plainBatch(batch, crc32c), start, end, isWhole: true };

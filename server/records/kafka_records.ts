@@ -62,7 +62,8 @@ export function kafkaRecordsOf(
   const aborted: AbortedTransaction[] = [];
   const records: Uint8Array[] = [];
   /** The batches that are contiguous so far are in `bytes[start, end)`. */
-  let start = 0, end = 0;
+  let start = 0;
+  let end = 0;
   let hidden: OmittedBatch | null = null;
   let gapMarker: OmittedBatch | null = null;
   for (let baseOffset = firstOffset; reader.next(); baseOffset += reader.offsets) {
@@ -82,10 +83,13 @@ export function kafkaRecordsOf(
         aborted.push({ producerId: producerIdOf(bytes, at), firstOffset: baseOffset });
       }
       assignBatch(bytes, { baseOffset, leaderEpoch, at });
-      if (start === end) start = end = at;
-      else if (reader.end - at >= sliceBytesMin) {
+      if (start === end) {
+        start = at;
+        end = at;
+      } else if (reader.end - at >= sliceBytesMin) {
         records.push(bytes.subarray(start, end));
-        start = end = at;
+        start = at;
+        end = at;
       } else bytes.copyWithin(end, at, reader.end);
       end += reader.end - at;
     }

@@ -38,7 +38,8 @@ export function encodeValues(records: StoredRecords, range: ValueRange): PackedV
   if (packed.count > 0) return packed;
   const reader = new MessageReader(records, range);
   const values = new RecordBatchBuilder(0);
-  let count = 0, first = -1;
+  let count = 0;
+  let first = -1;
   while (count < range.count && reader.next()) {
     if (count === 0) first = reader.offset;
     const lengthBytes = values.lengthBytes + RECORD_HEADER_BYTES + reader.end - reader.start;
@@ -57,7 +58,10 @@ export function encodeValues(records: StoredRecords, range: ValueRange): PackedV
 function encodeInPlace({ bytes, firstOffset }: StoredRecords, range: ValueRange): PackedValues {
   const { count: countMax, maxBytes, offset: requestedOffset } = range;
   const records = new RecordReader(bytes);
-  let start = 0, to = 0, count = 0, first = -1;
+  let start = 0;
+  let to = 0;
+  let count = 0;
+  let first = -1;
   let offset = firstOffset;
   pack:
   while (records.next()) {
@@ -74,10 +78,14 @@ function encodeInPlace({ bytes, firstOffset }: StoredRecords, range: ValueRange)
     // Compaction may have removed messages from the batch.
     if (codecOf(batch) !== "none" || recordCountOf(batch) !== positions) break;
     let at = records.start + BATCH_HEADER_BYTES;
-    if (count === 0) start = to = at;
+    if (count === 0) {
+      start = at;
+      to = at;
+    }
     for (let message = offset - positions; message < offset; message++) {
       // The record starts with its length, a varint of one to five bytes.
-      let byte = bytes[at++]!, rest = byte & 127;
+      let byte = bytes[at++]!;
+      let rest = byte & 127;
       for (let shift = 7; byte >= 128 && shift < 35; shift += 7) {
         byte = bytes[at++]!;
         rest |= (byte & 127) << shift;

@@ -252,7 +252,8 @@ export function firstTimestampOf(batch: Uint8Array): number {
 
 /** Returns the producer id of the batch at `at`. For -1, it avoids the expensive allocation of a BigInt. */
 export function producerIdOf(bytes: Uint8Array, at: number): bigint {
-  const high = getInt32(bytes, at + PRODUCER_ID_AT), low = getInt32(bytes, at + PRODUCER_ID_AT + 4);
+  const high = getInt32(bytes, at + PRODUCER_ID_AT);
+  const low = getInt32(bytes, at + PRODUCER_ID_AT + 4);
   if (high === -1 && low === -1) return NO_PRODUCER.producerId;
   return BigInt.asIntN(64, BigInt(high) << 32n | BigInt(wrapU32(low)));
 }

@@ -38,7 +38,10 @@ const anyMessages: fc.Arbitrary<Message[]> = fc.array(
   // Up to here, the offsets are gaps.
   fc.nat(2 ** 40).map((baseOffset) => {
     let offset = baseOffset;
-    return messages.map((message) => ({ ...message, offset: offset += 1 + message.offset }));
+    return messages.map((message) => {
+      offset += 1 + message.offset;
+      return { ...message, offset: offset };
+    });
   })
 );
 

@@ -241,14 +241,16 @@ export class BatchReader {
         `Expected ${lengthBytes} bytes at byte ${this.#at}, but the record ends at byte ${this.recordEnd}.`,
       );
     }
-    return this.#at += lengthBytes;
+    this.#at += lengthBytes;
+    return this.#at;
   }
 
   /** Reads a zigzag varint, rounded above 2^53. The common sizes of one and two bytes are handled inline. */
   #varint(): number {
     const at = this.#at;
     if (at >= this.recordEnd) return this.#longVarint();
-    let value = this.bytes[at]!, end = at + 1;
+    let value = this.bytes[at]!;
+    let end = at + 1;
     if (value >= 0x80) {
       if (end >= this.recordEnd || this.bytes[end]! >= 0x80) return this.#longVarint();
       value = value & 0x7f | this.bytes[end++]! << 7;

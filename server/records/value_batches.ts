@@ -126,7 +126,8 @@ export class ValueBatches {
     records.clear();
     this.encodeBatchesInto(records, entries, { timestampMs, batchBytesMax: Infinity });
     if (records.capacityBytes > RETAINED_BYTES_MAX) {
-      this.#records = this.#ownBuffer = new RecordBatchBuilder();
+      this.#ownBuffer = new RecordBatchBuilder();
+      this.#records = this.#ownBuffer;
     }
     return records;
   }
@@ -145,12 +146,11 @@ export class ValueBatches {
     if (timestampMs !== this.#timestampMs) this.#setTimestamp(timestampMs);
     this.#hasKeys = entries instanceof KeyedMessages;
     this.#isCompressing = entries instanceof KeyedMessages && entries.hasLargeKeys;
-    this.#end =
-      this.#endMax =
-      this.#messages =
-      this.#batches =
-      this.#remainingBytes =
-        0;
+    this.#end = 0;
+    this.#endMax = 0;
+    this.#messages = 0;
+    this.#batches = 0;
+    this.#remainingBytes = 0;
     const values = entries instanceof KeyedMessages ? entries.views() : entries;
     for (const { length } of values) this.#remainingBytes += MESSAGE_HEAD_BYTES_MAX + length;
     for (const value of values) this.#add(value);
@@ -190,7 +190,8 @@ export class ValueBatches {
     const targetBytes = Math.min(this.#batchBytesMax, BATCH_HEADER_BYTES + this.#remainingBytes);
     const lengthMax = Math.max(targetBytes, neededBytes);
     this.#batches++;
-    const start = this.#start = this.#records.beginBatch(lengthMax);
+    const start = this.#records.beginBatch(lengthMax);
+    this.#start = start;
     this.#records.buffer.set(this.#header, start);
     this.#end = start + BATCH_HEADER_BYTES;
     this.#endMax = start + lengthMax;

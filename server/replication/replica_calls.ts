@@ -106,9 +106,12 @@ const fenceResponse: Field<FenceResponse> = struct({
 
 /** Encoded log records. Decoding returns a view of the input. */
 const records: Field<RecordBatch> = {
-  write: (writer, { bytes }) => void writer.bytes(bytes),
+  write: (writer, { bytes }) => {
+    writer.bytes(bytes);
+  },
   read(reader) {
-    const bytes = reader.bytes(), counts = countRecords(bytes);
+    const bytes = reader.bytes();
+    const counts = countRecords(bytes);
     if (counts === null) throw new MalformedError(`malformed log records (${bytes.length} bytes)`);
     return { bytes, count: counts.count, entryCount: counts.entryCount };
   },
@@ -163,14 +166,15 @@ export function serveReplicas(segments: Segments, clock: Clock): Endpoints {
     completeReplica: ({ target, ...source }) => replicas.complete(target, source),
     copySlice: ({ target, ...slice }) => replicas.copySlice(target, slice),
     copyRecords: async ({ target, position, end, chunk }) => {
-      const log = segments.requireReplica(target), maxBytes = segments.messageBytes;
+      const log = segments.requireReplica(target);
+      const maxBytes = segments.messageBytes;
       if (chunk !== null) return replicas.chunks.read(log, { position, end, chunk, maxBytes });
       return { position, batch: await new BoundedLog(log, end).readAppendsAt(position, maxBytes) };
     },
     digest: (target) => replicas.digest(target),
     producers: async ({ baseOffset, length, target }) => {
-      const log = new BoundedLog(segments.requireReplica(target), length),
-        writer = new ByteWriter();
+      const log = new BoundedLog(segments.requireReplica(target), length);
+      const writer = new ByteWriter();
       const table = await readProducers(log, { baseOffset, nowMs: clock.nowMs() });
       table.write(writer, clock.nowMs());
       return writer.view;
@@ -197,7 +201,8 @@ function handleReplicate(
   from: number,
   body: Uint8Array,
 ): Promise<ReplicateResponse[]> {
-  const reader = new ByteReader(body), appends: ReplicatedAppend[] = [];
+  const reader = new ByteReader(body);
+  const appends: ReplicatedAppend[] = [];
   while (reader.remainingBytes > 0) appends.push(replicatedAppend.read(reader));
   return Promise.all(appends.map((append) => replicas.append(from, append)));
 }

@@ -200,7 +200,8 @@ function misplacementProblems(
   affected: AffectedSegments,
   where: string,
 ): ClusterProblem[] {
-  const count = affected.segments, listed = partitionsText(affected);
+  const count = affected.segments;
+  const listed = partitionsText(affected);
   if (count === 0) return [];
   return [{
     severity: "warning",
@@ -213,7 +214,8 @@ function misplacementProblems(
 
 /** Returns one problem for all under-replicated partitions, because they usually share the cause. */
 export function replicaProblems(view: ReplicaView): ClusterProblem[] {
-  const { underReplicated } = view.unhealthy, count = underReplicated.segments;
+  const { underReplicated } = view.unhealthy;
+  const count = underReplicated.segments;
   if (count === 0) return [];
   const names = partitionsText(underReplicated);
   return [{
@@ -251,7 +253,8 @@ type ReplicaView = Pick<ClusterView, "expectedNodes" | "nodes" | "unhealthy">;
 
 /** Returns the remedy for the most urgent cause of under-replication. */
 function replicaAdvice({ expectedNodes, nodes, unhealthy }: ReplicaView): string {
-  const members = nodes.filter(({ isDraining }) => !isDraining), present = members.length;
+  const members = nodes.filter(({ isDraining }) => !isDraining);
+  const present = members.length;
   const down = members.filter(({ isLive }) => !isLive).map(({ id }) => `node ${id}`);
   if (down.length > 0) return `Start or replace the nodes that are down: ${listNames(down)}`;
   if (present < Math.min(expectedNodes, unhealthy.replicationFactorMax)) {
@@ -289,7 +292,8 @@ export function partitionProblems({ holes, offline }: UnhealthyPartitions): Clus
     });
   }
   if (holes.partitions > 0) {
-    const names = partitionsText(holes, holes.names.length), count = segments(holes.segments);
+    const names = partitionsText(holes, holes.names.length);
+    const count = segments(holes.segments);
     problems.push({
       severity: "note",
       text: `${names}: the restored backup lacked ${count}, so reads of that range fail`,

@@ -23,9 +23,11 @@ import {
 } from "./sampled_series.ts";
 
 /** Maximum number of (group, topic) pairs, and of queues, with a history. */
-const LAG_SERIES_MAX = 5000, QUEUES_MAX = 1000;
+const LAG_SERIES_MAX = 5000;
+const QUEUES_MAX = 1000;
 /** Maximum number of lagging partitions whose progress is tracked, in total and per group. */
-const STALLS_MAX = 20_000, GROUP_STALLS_MAX = 200;
+const STALLS_MAX = 20_000;
+const GROUP_STALLS_MAX = 200;
 /** Sampling skips one interval for each such number of committed offsets, which bounds its share of the CPU. */
 const OFFSETS_PER_INTERVAL = 100_000;
 /** Maximum time to wait for another node's records, in milliseconds. */
@@ -159,9 +161,11 @@ export class ConsumerHistory {
     const { clock, reports, routes } = this.#deps;
     const isCoordinator = routes.segments.leaderSegment(INTERNAL_OFFSETS_TOPIC) !== undefined;
     if (this.#intervalsToSkip-- > 0 || !isCoordinator) return;
-    const all = await reports(), atMs = Math.round(clock.wallMs());
+    const all = await reports();
+    const atMs = Math.round(clock.wallMs());
     const stalls = new Map<string, Stall[]>();
-    let offsetCount = 0, stallCount = 0;
+    let offsetCount = 0;
+    let stallCount = 0;
     // Groups with little lag come last, so they are the ones that exceed the limit.
     await clock.scheduler.forEach(
       all.toSorted((a, b) => (b.lag ?? 1) - (a.lag ?? 1)),

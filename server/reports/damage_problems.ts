@@ -25,7 +25,8 @@ export function damageOf(statuses: readonly NodeStatus[]): ReportedDamage[] {
 
 /** Returns a problem for each of the first damaged segments, and one for all others. */
 export function damageProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
-  const all = damageOf(statuses), problems = all.slice(0, NAMED_MAX).map(problemOf);
+  const all = damageOf(statuses);
+  const problems = all.slice(0, NAMED_MAX).map(problemOf);
   const more = statuses.reduce(
     (sum, { hiddenDamageCount = 0 }) => sum + hiddenDamageCount,
     all.length - problems.length,
@@ -40,7 +41,8 @@ export function damageProblems(statuses: readonly NodeStatus[]): ClusterProblem[
 }
 
 function problemOf(damage: ReportedDamage): ClusterProblem {
-  const { problem, state } = damage, place = placeText(damage);
+  const { problem, state } = damage;
+  const place = placeText(damage);
   if (damage.isUnreadable) {
     return {
       severity: "error",

@@ -21,7 +21,8 @@ import { type ConsumerHistory, stallStarts } from "./consumer_history.ts";
 /** Maximum number of partitions that one request reads. Those with the largest lag are chosen. */
 const INSPECTED_MAX = 100;
 /** Maximum number of concurrent reads of one request, and of the node. */
-const READ_LIMIT = { concurrency: 4 }, READS_MAX = 8;
+const READ_LIMIT = { concurrency: 4 };
+const READS_MAX = 8;
 /** Size of a read. It covers several offsets, because the first ones may be markers or aborted messages. */
 const READ = { count: 1000, maxBytes: 16 * 1024 };
 /** Maximum time that a request waits for its reads, in milliseconds. Late results serve the next request. */
@@ -79,7 +80,8 @@ export class GroupInspector {
       history.events(report.group),
       withLimit(clock, WAIT_MS_MAX, reads),
     ]);
-    const nowMs = clock.wallMs(), startOf = stallStarts(stalls);
+    const nowMs = clock.wallMs();
+    const startOf = stallStarts(stalls);
     const ageOf = (atMs = -1) => atMs < 0 ? null : Math.max(0, Math.round(nowMs - atMs));
     const positions = report.positions.map((position) => {
       const next = found.get(position);
@@ -95,7 +97,8 @@ export class GroupInspector {
   }
 
   async #findNext({ endOffset, lag, partition, topic }: GroupOffset): Promise<NextMessage | null> {
-    const name = partitionName(topic, partition), offset = endOffset! - lag!;
+    const name = partitionName(topic, partition);
+    const offset = endOffset! - lag!;
     const key = `${name} ${this.#deps.routes.partitionNow(name)?.topicEpoch} ${offset}`;
     const cached = this.#messages.get(key);
     if (cached !== undefined || this.#readCount >= READS_MAX) return cached ?? null;
@@ -119,7 +122,8 @@ export class GroupInspector {
     if (oldest === undefined) return null;
     // A trim may have deleted the start of the transaction.
     const first = logStartOffsetOf(await this.#deps.routes.mustFindPartition(name));
-    const stable = Math.max(first, oldest.openFrom!), offset = Math.max(from, stable);
+    const stable = Math.max(first, oldest.openFrom!);
+    const offset = Math.max(from, stable);
     const message = await this.#read(name, { offset, isUncommitted: true });
     // A group past the last stable offset uses `read_uncommitted`, and isn't blocked.
     if (message === null || from > stable) return message;
@@ -130,7 +134,8 @@ export class GroupInspector {
     name: string,
     from: { offset: number; isUncommitted: boolean },
   ): Promise<NextMessage | null> {
-    const { routes, routes: { decompression } } = this.#deps, { offset } = from;
+    const { routes, routes: { decompression } } = this.#deps;
+    const { offset } = from;
     const fetched = await decompression.readInTurn(() =>
       fetchPartition(routes, name, { ...from, ...READ })
     );

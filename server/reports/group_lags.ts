@@ -87,7 +87,10 @@ export class GroupLags {
   /** Returns the lag, or `null` if this node isn't the coordinator or has no values yet. Never rejects. */
   async now(): Promise<GroupLagList | null> {
     const { clock, isCoordinator } = this.#deps;
-    if (!isCoordinator()) return this.#cached = null;
+    if (!isCoordinator()) {
+      this.#cached = null;
+      return null;
+    }
     if (clock.nowMs() - (this.#cached?.atMs ?? -Infinity) > AGE_MS_MAX) {
       this.#refreshing ??= this.#refreshLags().finally(() => this.#refreshing = null);
       await Promise.race([this.#refreshing, sleep(clock, WAIT_MS_MAX)]);

@@ -75,7 +75,8 @@ export class GroupReports {
 
   async page(query: GroupQuery): Promise<GroupReportPage> {
     const members = await this.#members(null);
-    const { limit } = query, { names, total } = await this.#select(query, members);
+    const { limit } = query;
+    const { names, total } = await this.#select(query, members);
     const { count, reports } = await this.#queue.request(
       query,
       () => this.#report(names.slice(0, limit), { members }),
@@ -88,8 +89,10 @@ export class GroupReports {
     { after = "", limit, matches = () => true, topic }: GroupQuery,
     members: ReadonlyMap<string, MembersReport>,
   ): Promise<{ names: string[]; total: number }> {
-    const { routes } = this.#deps, names: string[] = [];
-    let total = 0, last: string | undefined;
+    const { routes } = this.#deps;
+    const names: string[] = [];
+    let total = 0;
+    let last: string | undefined;
     const add = (name: string) => {
       total++;
       if (name <= after || (last !== undefined && name > last)) return;
@@ -141,12 +144,15 @@ export class GroupReports {
       hasAllPartitions?: boolean;
     },
   ): Promise<{ reports: GroupReport[]; count: number }> {
-    const { maybeYield, routes } = this.#deps, stored = await this.#stored();
+    const { maybeYield, routes } = this.#deps;
+    const stored = await this.#stored();
     const offsetsMax = routes.memory.bytesOf("groups") / OFFSET_BYTES;
-    const positions: StoredOffset[] = [], members: MembersReport[] = [];
+    const positions: StoredOffset[] = [];
+    const members: MembersReport[] = [];
     let count = 0;
     for (; count < names.length && positions.length < offsetsMax; count++) {
-      const name = names[count]!, group = stored.peek(name);
+      const name = names[count]!;
+      const group = stored.peek(name);
       // The offset of a newer copy replaces the row of an older one.
       const offsets = group?.offsets.sort((a, b) =>
         a.partition.topicEpoch - b.partition.topicEpoch

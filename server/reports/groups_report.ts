@@ -99,7 +99,8 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     const summary = summaries.get(group) ?? { group, type: null, state: "empty", members: [] };
     const topics = topicLagsOf(groupRows, { view, retained });
     reports.push({ ...summary, positions: groupRows, topics, lag: totalLagOf(topics) });
-    if ((rowCount += groupRows.length) < ROWS_PER_CHECK) continue;
+    rowCount += groupRows.length;
+    if (rowCount < ROWS_PER_CHECK) continue;
     await maybeYield();
     rowCount = 0;
   }

@@ -87,7 +87,10 @@ Deno.test("groupsReport() counts partitions with neither a commit nor a member",
 
 Deno.test("groupsReport() yields periodically, for any number of committed offsets", async () => {
   let pauses = 0;
-  const maybeYield = () => Promise.resolve(void pauses++);
+  const maybeYield = () => {
+    pauses++;
+    return Promise.resolve();
+  };
   const positions = Array.from({ length: 2000 }, (_, i) => position(`g${i}`, "t", 1));
   const groups = await groupsReport({
     ...view({ ends: { t: 4 } }),

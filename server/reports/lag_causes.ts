@@ -55,7 +55,8 @@ function stuckConsumers({ members, positions }: InspectedGroup): LagCause[] {
   );
   const textOf = (row: InspectedOffset) => {
     const { clientId, host } = members.find(({ id }) => id === row.member)!;
-    const who = `Consumer ${clientId} at ${host}`, time = durationText(row.stalledMs!);
+    const who = `Consumer ${clientId} at ${host}`;
+    const time = durationText(row.stalledMs!);
     return row.committedOffset === null
       ? `${who} has committed nothing in ${
         nameOf(row)

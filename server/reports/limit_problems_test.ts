@@ -46,7 +46,8 @@ Deno.test("limitProblems() names the largest group", async () => {
 });
 
 Deno.test("limitProblems() counts the regular expressions that are in use", async () => {
-  const clock = new SimClock(), source = { state: new MetadataState(), topicsVersion: 0 };
+  const clock = new SimClock();
+  const source = { state: new MetadataState(), topicsVersion: 0 };
   const catalog = new TopicCatalog({ clock, source, idOf: () => "" });
   await catalog.prepare(Array.from({ length: 600 }, (_, i) => `t${i}`));
   assert.match((await problemsOf(catalog.metrics)).join(), /60 % of the limit on regular expr/);
@@ -87,9 +88,11 @@ Deno.test("limitProblems() lists a cluster-wide limit once", async () => {
 });
 
 Deno.test("limitProblems() warns of the limits of queues, users and ACLs", async () => {
-  const state = new MetadataState(), { queues, users } = state;
+  const state = new MetadataState();
+  const { queues, users } = state;
   for (let id = 0; id < 12_000; id++) {
-    const name = `${id}`, topic = `t${id % 400}`;
+    const name = `${id}`;
+    const topic = `t${id % 400}`;
     queues.add({
       id,
       name,
@@ -119,7 +122,8 @@ Deno.test("limitProblems() warns of the limits of queues, users and ACLs", async
 });
 
 Deno.test("limitProblems() compares a user's partitions with its fair share or its quota", async () => {
-  const state = new MetadataState(), metrics = metadataMetrics(() => state, 2 ** 29);
+  const state = new MetadataState();
+  const metrics = metadataMetrics(() => state, 2 ** 29);
   state.shares.add("ann", 12_000);
   assert.match((await problemsOf(metrics)).join(), /54 % of the limit on partitions, user ann$/);
   const quota = { ...NO_QUOTA, partitions: 10 };

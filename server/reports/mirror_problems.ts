@@ -33,7 +33,8 @@ export function mirrorProblems(
 ): ClusterProblem[] {
   const byName = Map.groupBy(statuses.flatMap(({ mirrors = [] }) => mirrors), ({ name }) => name);
   return [...byName].flatMap(([name, nodes]) => {
-    const { isPaused } = nodes[0]!, { lagMs, lagRecords } = totalLag(nodes);
+    const { isPaused } = nodes[0]!;
+    const { lagMs, lagRecords } = totalLag(nodes);
     const found = mostSevere(
       nodes.flatMap(({ problems }) => problems).sort((a, b) => b.forMs - a.forMs),
     );

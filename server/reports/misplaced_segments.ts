@@ -38,7 +38,8 @@ export class MisplacedSegments {
   /** Counts the partition's segments, unless it has an explicit replica assignment. */
   add({ assigned, name, segments }: PartitionInfo): void {
     if (assigned !== undefined) return;
-    let zone = 0, machine = 0;
+    let zone = 0;
+    let machine = 0;
     for (const { replicas } of segments) {
       const misplacement = this.#misplacementOf(replicas);
       if (misplacement === "zone") zone++;
@@ -60,7 +61,8 @@ export class MisplacedSegments {
 /** Declares the metrics of placement. */
 export function placementMetrics(metadata: () => MetadataState, view: PlacementView): Metrics {
   const rows = () => {
-    const state = metadata(), misplaced = new MisplacedSegments(state, view);
+    const state = metadata();
+    const misplaced = new MisplacedSegments(state, view);
     for (const partition of state.partitions.values()) misplaced.add(partition);
     return Object.entries(misplaced.counts).map(([domain, { segments }]) => ({ domain, segments }));
   };

@@ -125,10 +125,14 @@ export async function nodeStatus(
   deps: StatusDeps,
   openTransactions: readonly WaitingPartition[],
 ): Promise<NodeStatus> {
-  const { identity, store } = deps, state = deps.metadata(), nowMs = deps.clock.nowMs();
-  const bucket = deps.bucket(), expiryMs = deps.config.certificateExpiryMs?.() ?? null;
+  const { identity, store } = deps;
+  const state = deps.metadata();
+  const nowMs = deps.clock.nowMs();
+  const bucket = deps.bucket();
+  const expiryMs = deps.config.certificateExpiryMs?.() ?? null;
   const volume = deps.topology().volumeOf(deps.config.nodeId);
-  const residentBytes = deps.config.residentBytes?.(), budgetBytes = deps.config.memoryBytes;
+  const residentBytes = deps.config.residentBytes?.();
+  const budgetBytes = deps.config.memoryBytes;
   const status = {
     ...nodeInfo(deps),
     uptimeMs: Math.round(nowMs - deps.startedMs),
@@ -161,7 +165,8 @@ export async function nodeStatus(
 }
 
 function nodeInfo({ backend, config, identity }: StatusDeps) {
-  const { nodeId: id, version } = config, fsync = FSYNC_POLICY.encode(config.durability);
+  const { nodeId: id, version } = config;
+  const fsync = FSYNC_POLICY.encode(config.durability);
   return { id, clusterId: identity.clusterId!, version, backend, fsync };
 }
 

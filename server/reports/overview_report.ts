@@ -68,8 +68,11 @@ export async function overviewReport(
   state: MetadataState,
   view: OverviewInput,
 ): Promise<ClusterOverview> {
-  const topics = new Set<string>(), notBackedUp = new Set<string>();
-  let partitions = 0, visited = 0, segments = 0;
+  const topics = new Set<string>();
+  const notBackedUp = new Set<string>();
+  let partitions = 0;
+  let visited = 0;
+  let segments = 0;
   let recent: PartitionInfo[] = [];
   const unhealthy = new UnhealthyPartitions();
   let isRestored = false;
@@ -127,7 +130,9 @@ function addHealth(
 ): void {
   const { name, topic: { replicationFactor } } = partition;
   const isUnderReplicated = view.underReplication(partition);
-  let underReplicated = 0, lossy = 0, holes = 0;
+  let underReplicated = 0;
+  let lossy = 0;
+  let holes = 0;
   for (const segment of partition.segments) {
     if (isUnderReplicated(segment)) underReplicated++;
     if (isLossy(segment)) lossy++;

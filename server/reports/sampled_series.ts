@@ -46,8 +46,8 @@ export class SampledSeries {
     const largest = readings.toSorted((a, b) => (b.value ?? 1) - (a.value ?? 1));
     this.#series = new Map(
       largest.slice(0, this.#seriesMax).map(({ name, topic, value }) => {
-        const key = `${topic} ${name}`,
-          series = this.#series.get(key) ?? { name, topic, values: [] };
+        const key = `${topic} ${name}`;
+        const series = this.#series.get(key) ?? { name, topic, values: [] };
         if (series.values.push(value) > SAMPLES_MAX) series.values.shift();
         return [key, series];
       }),

@@ -14,7 +14,8 @@ Deno.test("SampledSeries keeps an hour of the largest series", () => {
 });
 
 Deno.test("trendsOf() merges the samples of successive coordinators, and omits unknown sums", () => {
-  const first = new SampledSeries(9), second = new SampledSeries(9);
+  const first = new SampledSeries(9);
+  const second = new SampledSeries(9);
   first.add(1000, readings({ a: 1 }));
   second.add(2000, readings({ a: 2, b: 20 }));
   first.add(3000, readings({ a: 3, b: null }));

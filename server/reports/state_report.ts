@@ -54,7 +54,8 @@ export function stateReport(partition: PartitionInfo, view: StateView): TopicSta
   const { partitions, replicationFactor, settings } = partition.topic;
   const open = openSegmentOf(partition);
   const detailedFrom = partition.segments.at(-DETAILED_MAX)?.number ?? 0;
-  let underReplicated = 0, lossy = 0;
+  let underReplicated = 0;
+  let lossy = 0;
   const sealed: Record<string, number> = {};
   const leaders: Record<string, number> = {};
   const replicas: Record<string, readonly number[]> = {};

@@ -37,12 +37,14 @@ export function tieredStorageReport(
   },
 ): TieredStorageReport {
   const counts = { offloadedSegments: 0, offloadedBytes: 0, rehydratingSegments: 0 };
-  const others: Record<string, number> = {}, own = backupPrefixOf(state, clusterId ?? "");
+  const others: Record<string, number> = {};
+  const own = backupPrefixOf(state, clusterId ?? "");
   for (const topic of state.topics.values()) {
     const isRehydrating = localRetentionOf(topic) === null;
     for (const { segments } of topic.partitions) {
       for (const segment of segments) {
-        const { stored } = segment, count = segmentCountOf(segment);
+        const { stored } = segment;
+        const count = segmentCountOf(segment);
         if (stored !== null && stored !== own) others[stored] = (others[stored] ?? 0) + count;
         if (!isOffloaded(segment)) continue;
         counts.offloadedSegments += count;

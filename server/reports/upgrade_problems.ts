@@ -22,7 +22,8 @@ export function buildTexts(nodes: readonly NodeBuildReport[]): string[] {
 export function upgradeProblems(
   { metadataVersion, nodes }: { metadataVersion: number; nodes: readonly NodeBuildReport[] },
 ): ClusterProblem[] {
-  const problems: ClusterProblem[] = [], builds = buildTexts(nodes);
+  const problems: ClusterProblem[] = [];
+  const builds = buildTexts(nodes);
   if (builds.length > 1) {
     problems.push({
       severity: "note",

@@ -85,7 +85,9 @@ export class AuthenticatedConnection implements Connection {
   /** @throws {MalformedError} if the data was modified in transit. */
   async read(into: Uint8Array): Promise<number | null> {
     let count = 0;
-    while ((count = this.#copyVerified(into)) === 0) {
+    while (true) {
+      count = this.#copyVerified(into);
+      if (count !== 0) break;
       if (this.#start > 0) this.#in.copyWithin(0, this.#start, this.#end);
       this.#end -= this.#start;
       this.#start = 0;

@@ -12,7 +12,10 @@ const [ours, theirs] = [1, 2].map((byte) => new Uint8Array(32).fill(byte)) as [
 function connectionOver(sent: Uint8Array[], received: Uint8Array[] = []): Connection {
   return {
     remote: "other:1",
-    write: (bytes) => Promise.resolve(void sent.push(bytes.slice())),
+    write: (bytes) => {
+      sent.push(bytes.slice());
+      return Promise.resolve();
+    },
     read: (into) => {
       const next = received.shift();
       if (next === undefined) return Promise.resolve(null);

@@ -13,7 +13,9 @@ async function setUp(admit = admitAll) {
   const node = await startNode(world, 1);
   const other = await startNode(world, 2, {
     admit,
-    handler: ({ purpose }) => void received.push(purpose),
+    handler: ({ purpose }) => {
+      received.push(purpose);
+    },
   });
   node.peers.setAddress(2, other.server.address);
   await world.until(() => node.peers.isConnected(2));
@@ -29,7 +31,8 @@ async function setUp(admit = admitAll) {
     },
     /** Opens a control connection as a process of node 1, and never closes it. */
     async openControl(nodeEpoch = node.identity.nodeEpoch) {
-      const network = world.network(1), timeoutMs = 1000;
+      const network = world.network(1);
+      const timeoutMs = 1000;
       const connection = await world.settle(network.connect(other.server.address, { timeoutMs }));
       await world.settle(initiateHandshake(connection, {
         ...world,

@@ -32,7 +32,8 @@ export class RpcDispatcher {
   /** Adds services. Until a call sets `isComplete`, the node is starting, and unknown methods get a retriable error. */
   add(services: readonly Endpoints[], { isComplete }: { isComplete: boolean }): void {
     for (const endpoint of services.flatMap((service) => Object.values(service))) {
-      const { id, name } = endpoint.method, other = this.#endpoints.get(id)?.method.name;
+      const { id, name } = endpoint.method;
+      const other = this.#endpoints.get(id)?.method.name;
       assert(other === undefined, `the RPC methods ${name} and ${other} have different ids`);
       this.#endpoints.set(id, endpoint);
     }

@@ -30,8 +30,14 @@ const NEWER_RPC = defineService("test", { newer: rpc<void, void>() });
 
 /** Node 2 serves the test's service, and node 1 calls it. */
 async function connect({ isComplete }: { isComplete: boolean }) {
-  const world = makeSimWorld(), bugs: unknown[] = [], notes: number[] = [];
-  const dispatcher = new RpcDispatcher(2, { report: (_, { method }) => void bugs.push(method) });
+  const world = makeSimWorld();
+  const bugs: unknown[] = [];
+  const notes: number[] = [];
+  const dispatcher = new RpcDispatcher(2, {
+    report: (_, { method }) => {
+      bugs.push(method);
+    },
+  });
   const endpoints = serve(TEST_RPC, {
     greet: ({ name }, { nodeId }) => `${name} of node ${nodeId}`,
     nothing: () => Promise.resolve(),
@@ -40,7 +46,9 @@ async function connect({ isComplete }: { isComplete: boolean }) {
     fail: (kind) => {
       throw kind === "bug" ? new TypeError("a bug") : new UnknownTopicError("t");
     },
-    note: (value) => void notes.push(value),
+    note: (value) => {
+      notes.push(value);
+    },
   });
   dispatcher.add([endpoints], { isComplete });
   const client = await startNode(world, 1);
@@ -48,7 +56,8 @@ async function connect({ isComplete }: { isComplete: boolean }) {
   client.peers.setAddress(2, server.server.address);
   await world.until(() => client.peers.isConnected(2));
   const close = () => [client, server].forEach((node) => node.close());
-  const { peers } = client, { failures } = server;
+  const { peers } = client;
+  const { failures } = server;
   return { world, bugs, notes, dispatcher, endpoints, peers, failures, [Symbol.dispose]: close };
 }
 

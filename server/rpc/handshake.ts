@@ -325,7 +325,8 @@ export function initiateHandshake(
     const rotating = claim.kind === ClaimKind.secret ? keys.rotating : undefined;
     const offered = transcript[1]!.subarray(NONCE_BYTES);
     rotating?.learn(offered);
-    const generation = rotating?.generation ?? 0, rotation = rotating?.rotation ?? offered;
+    const generation = rotating?.generation ?? 0;
+    const rotation = rotating?.rotation ?? offered;
     const key = rotating === undefined ? firstKey : (await keys.own()).key;
     const proof = key === null ? NO_PROOF : prove(key, "connect", transcript);
     const parts = isSameProof(rotation, offered) ? [proof] : [proof, rotation];
@@ -372,7 +373,8 @@ export function acceptHandshake(
     const versionError = versionRejection(body);
     if (versionError !== undefined) await sendRejection(connection, { reject: versionError });
     const claimed = decodeHello(body);
-    const { rotating } = keys, hasSecret = claimed.claim.kind === ClaimKind.secret;
+    const { rotating } = keys;
+    const hasSecret = claimed.claim.kind === ClaimKind.secret;
     const offered = hasSecret && rotating ? rotating.rotation : NO_PROOF;
     const challenge = new ByteWriter().uuid(random.uuid()).raw(offered).copy();
     await writeHandshake(connection, FrameKind.challenge, challenge);

@@ -146,7 +146,8 @@ export class RpcConnection {
         options.onContact();
       },
     });
-    this.#lastContactMs = this.#lastTickMs = options.clock.nowMs();
+    this.#lastTickMs = options.clock.nowMs();
+    this.#lastContactMs = this.#lastTickMs;
   }
 
   /** Starts the read loop and the ping timer. */
@@ -359,7 +360,10 @@ export class RpcConnection {
     this.#sentSinceTick = true;
     const header = { kind: FrameKind.response, method: 0, callId };
     if (!isLarge) return this.#queueResponse(header, body);
-    if (this.#queue.hasCapacityFor(bytes)) return void this.#queue.pushLarge(header, body);
+    if (this.#queue.hasCapacityFor(bytes)) {
+      this.#queue.pushLarge(header, body);
+      return;
+    }
     const copy = concatBytes([body.head, body.rest]);
     body.release();
     this.#queueResponse(header, copy);

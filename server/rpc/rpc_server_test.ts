@@ -18,7 +18,9 @@ const { connectionMs } = DEFAULT_TIMEOUTS;
 function loggerTo(lines: string[]): Logger {
   return {
     ...silentLogger,
-    log: (_level, message) => void lines.push(message),
+    log: (_level, message) => {
+      lines.push(message);
+    },
     child: () => silentLogger,
   };
 }
@@ -95,7 +97,13 @@ Deno.test("RpcServer logs repeated rejections of a node once", async () => {
 Deno.test("RpcServer logs a bounded number of distinct handshake failures", async () => {
   const world = makeSimWorld();
   let lines = 0;
-  const logger: Logger = { ...silentLogger, log: () => void lines++, child: () => silentLogger };
+  const logger: Logger = {
+    ...silentLogger,
+    log: () => {
+      lines++;
+    },
+    child: () => silentLogger,
+  };
   const node = await startNode(world, 1, { logger });
   for (let i = 0; i < 5 * FAILURES_LOGGED_MAX; i++) {
     const options = { timeoutMs: 1000 };
@@ -110,7 +118,12 @@ Deno.test("RpcServer logs a bounded number of distinct handshake failures", asyn
 Deno.test("RpcServer logs the same failure once, even with one-shot connections in between", async () => {
   const world = makeSimWorld();
   let lines = 0;
-  const logger = { ...silentLogger, log: (level: string) => void (lines += +(level !== "debug")) };
+  const logger = {
+    ...silentLogger,
+    log: (level: string) => {
+      lines += +(level !== "debug");
+    },
+  };
   const node = await startNode(world, 1, { logger });
   const visitor = await startNode(world, 2, { clusterId: NO_CLUSTER });
   const { address } = node.server;
@@ -129,7 +142,12 @@ Deno.test("RpcServer logs a failed handshake as a warning, except while its node
   for (const [clusterId, expected] of [[NO_CLUSTER, "debug"], [TEST_CLUSTER, "warn"]] as const) {
     const world = makeSimWorld();
     const levels: string[] = [];
-    const logger = { ...silentLogger, log: (level: string) => void levels.push(level) };
+    const logger = {
+      ...silentLogger,
+      log: (level: string) => {
+        levels.push(level);
+      },
+    };
     const admit = () => ({ reject: "try again later" });
     const first = await startNode(world, 1, { admit, logger, clusterId });
     const second = await startNode(world, 2);
@@ -144,7 +162,12 @@ Deno.test("RpcServer logs a failed handshake as a warning, except while its node
 Deno.test("RpcServer logs repeated accept failures once", async () => {
   const world = makeSimWorld();
   const lines: string[] = [];
-  const logger: Logger = { ...silentLogger, log: (_level, message) => void lines.push(message) };
+  const logger: Logger = {
+    ...silentLogger,
+    log: (_level, message) => {
+      lines.push(message);
+    },
+  };
   let tries = 0;
   const listener: Listener = {
     address: { host: "node1", port: 6000 },

@@ -730,7 +730,9 @@ Deno.test("Peers logs an unreachable node as a warning only after a grace period
   const lines: string[] = [];
   const logger: Logger = {
     ...silentLogger,
-    log: (level, message) => void (/failed to connect to peer/.test(message) && lines.push(level)),
+    log: (level, message) => {
+      if (/failed to connect to peer/.test(message)) lines.push(level);
+    },
     child: () => logger,
   };
   const node = await startNode(world, 1, { logger });

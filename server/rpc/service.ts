@@ -213,7 +213,8 @@ export function serve<Service extends Record<string, AnyMethod>, Bound extends H
 ): { readonly [Name in keyof Service]: Endpoint<Service[Name], Bound[Name]> } {
   const endpoints = Object.entries(service).map(([name, method]) => {
     const handler = handlers[name] as (request: unknown, caller: RpcCaller) => unknown;
-    const { request, response } = method, isOneWay = method instanceof OneWayMethod;
+    const { request, response } = method;
+    const isOneWay = method instanceof OneWayMethod;
     const dispatch: Endpoint["dispatch"] = (body, caller) => {
       const result = handler(request.decode(body), caller);
       if (result instanceof Promise) return result.then(response.encode);

@@ -93,7 +93,8 @@ export class RegistryClient {
     path: string,
     { cacheMs, topic }: { cacheMs: number; topic: string },
   ): Promise<RegisteredSchema> {
-    const cached = this.#entries.get(path), nowMs = this.#clock.nowMs();
+    const cached = this.#entries.get(path);
+    const nowMs = this.#clock.nowMs();
     if (cached && nowMs < cached.endMs) return cached.result;
     const stale = cacheMs === ID_MS ? cached?.schema ?? null : null;
     const failures = this.#failures.get(topic) ??
@@ -141,7 +142,8 @@ export class RegistryClient {
 
   async #fetch(path: string): Promise<RegisteredSchema> {
     const budget = { bytes: SCHEMA_BYTES_MAX, endMs: this.#clock.nowMs() + LOOKUP_MS_MAX };
-    const seen = new Set<string>(), references: { name: string; text: string }[] = [];
+    const seen = new Set<string>();
+    const references: { name: string; text: string }[] = [];
     const visit = async (path: string) => {
       const found = await this.#get(path, budget);
       for (const { name, ...version } of found.references ?? []) {
@@ -164,7 +166,8 @@ export class RegistryClient {
     path: string,
     budget: { bytes: number; endMs: number },
   ): Promise<z.infer<typeof RegistryResponse>> {
-    const { http, url } = this.#access, isFirst = budget.bytes === SCHEMA_BYTES_MAX;
+    const { http, url } = this.#access;
+    const isFirst = budget.bytes === SCHEMA_BYTES_MAX;
     const timeoutMs = Math.max(1, Math.round(budget.endMs - this.#clock.nowMs()));
     const { status, text } = await http(`${url}/${path}`, { bytesMax: budget.bytes, timeoutMs })
       .catch((error) => {

@@ -170,14 +170,15 @@ export class SchemaCodec {
     { choice, part, topic }: { choice: SchemaChoice; part: Part; topic: string },
   ): Promise<Message[]> {
     const { messageName, subject = `${topic}-${part}`, version } = choice;
-    const schema = await this.registry.byVersion({ subject, version }, topic), { id } = schema;
+    const schema = await this.registry.byVersion({ subject, version }, topic);
+    const { id } = schema;
     if (id === null) {
       throw new UnavailableError(`the schema registry returned no id for ${subject}`);
     }
-    const encoded = [...messages],
-      left = messages.flatMap((message, index) =>
-        message[part] ? { index, payload: message[part] } : []
-      );
+    const encoded = [...messages];
+    const left = messages.flatMap((message, index) =>
+      message[part] ? { index, payload: message[part] } : []
+    );
     for (let bytes = 0; left.length > 0;) {
       const outcomes = await this.#convert(left, {
         operation: "encode",
@@ -188,7 +189,8 @@ export class SchemaCodec {
         topic,
       });
       for (const [i, { index }] of left.splice(0, outcomes.length).entries()) {
-        const outcome = outcomes[i]!, which = messages.length > 1 ? ` of message ${index + 1}` : "";
+        const outcome = outcomes[i]!;
+        const which = messages.length > 1 ? ` of message ${index + 1}` : "";
         if (typeof outcome !== "string") {
           throw new InvalidSettingError(
             `the ${part}${which} doesn't fit schema ${id} (${subject}): ${outcome.error}`,
@@ -270,8 +272,10 @@ export class SchemaCodec {
     let chars = 0;
     for (const [i, { result }] of jobs.splice(0, outcomes.length).entries()) {
       const outcome = outcomes[i]!;
-      if (typeof outcome === "string") chars += (result.json = outcome.toWellFormed()).length;
-      else result.error = `${outcome.error}`.toWellFormed();
+      if (typeof outcome === "string") {
+        result.json = outcome.toWellFormed();
+        chars += result.json.length;
+      } else result.error = `${outcome.error}`.toWellFormed();
     }
     return chars;
   }

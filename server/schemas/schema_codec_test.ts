@@ -7,7 +7,9 @@ const VALID = { key: null, value: Uint8Array.of(0, 0, 0, 0, 1, 2), headers: [] }
 
 /** Its sandbox fails for an input of more than 10 bytes. */
 function setUp(paths: Record<string, object>, latencyMs = 0) {
-  const clock = new SimClock(), crashes = { count: 0 }, { signal } = new AbortController();
+  const clock = new SimClock();
+  const crashes = { count: 0 };
+  const { signal } = new AbortController();
   const codec = new SchemaCodec({
     url: "",
     http: (path) => {

@@ -35,7 +35,8 @@ export function unframe(message: Content, part: Part): { id: string; payload: Ui
   const bytes = message[part];
   if (bytes === null) return null;
   const header = message.headers.findLast(({ name }) => name === HEADERS[part])?.value;
-  const head = header ?? bytes, end = header && head[0] === 1 ? GUID_END : NUMBER_END;
+  const head = header ?? bytes;
+  const end = header && head[0] === 1 ? GUID_END : NUMBER_END;
   if (head.length < end) return null;
   const number = head[1]! << 24 | head[2]! << 16 | head[3]! << 8 | head[4]!;
   if (end === NUMBER_END && (head[0] !== 0 || number <= 0)) return null;

@@ -7,7 +7,8 @@ function messageOf(value: string, header?: string) {
 }
 
 Deno.test("unframe() finds the id in the payload or in a header, which may have message indexes", () => {
-  const payload = Uint8Array.of(0, 0xff), guid = "00112233-4455-6677-8899-aabbccddeeff";
+  const payload = Uint8Array.of(0, 0xff);
+  const guid = "00112233-4455-6677-8899-aabbccddeeff";
   assert.deepEqual(unframe(messageOf("000000010200ff"), "value"), { id: "258", payload });
   assert.deepEqual(unframe(messageOf("00ff", "0000000007"), "value"), { id: "7", payload });
   assert.deepEqual(unframe(messageOf("ff", `01${guid.replaceAll("-", "")}00`), "value"), {

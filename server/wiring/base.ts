@@ -58,7 +58,8 @@ export function wireBase(
   later: () => { liveness: Liveness; availability: AvailabilityAnnouncer },
 ): Base {
   const { config, logger, memory, peers, raft, self, store, world } = deps;
-  const { id: nodeId, nodeEpoch } = self, { random, crc32c = crc32cByTables } = world;
+  const { id: nodeId, nodeEpoch } = self;
+  const { random, crc32c = crc32cByTables } = world;
   const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallClocksMs(), logger });
   const metadata = new Metadata({ ...deps, clock });
   const settings = new NodeSettings(config, metadata);

@@ -40,7 +40,9 @@ export function wireLiveness(base: Base, deps: LivenessDeps): LivenessLayer {
   const readOnly = readOnlyOf(base);
   const unavailableNodes = new UnavailableNodes(clock, timeouts.unusableMs);
   const availability = new AvailabilityAnnouncer(base);
-  store.onStalled = (resumed) => void availability.announceStalledDisk(resumed);
+  store.onStalled = (resumed) => {
+    void availability.announceStalledDisk(resumed);
+  };
   const liveness = new Liveness({
     ...readOnly,
     unavailableNodes,

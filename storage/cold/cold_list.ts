@@ -55,8 +55,10 @@ export class ColdBatch {
 
   /** Adds a record. `writeBody` encodes the log image. */
   add(writeBody: (out: ByteWriter) => void): void {
-    const { key, lengthBytes: listBytes, records } = this.#list, { out } = this;
-    const ordinal = records + this.places.length, offset = listBytes + out.lengthBytes;
+    const { key, lengthBytes: listBytes, records } = this.#list;
+    const { out } = this;
+    const ordinal = records + this.places.length;
+    const offset = listBytes + out.lengthBytes;
     const lengthBytes = encodeColdRecord(out, { key, ordinal, writeBody: () => writeBody(out) });
     this.places.push({ ordinal, offset, lengthBytes });
   }
@@ -199,7 +201,8 @@ class FileWindow {
 
   /** Returns a view of a range, or an empty view if the range extends past the end of the file. */
   async at(offset: number, length: number): Promise<Uint8Array> {
-    const end = offset + length, isInFile = end <= this.file.sizeBytes;
+    const end = offset + length;
+    const isInFile = end <= this.file.sizeBytes;
     if (isInFile && (offset < this.#start || end > this.#end)) await this.#read(offset, length);
     if (!isInFile || end > this.#end) return this.#buffer.subarray(0, 0);
     return this.#buffer.subarray(offset - this.#start, end - this.#start);
@@ -207,7 +210,8 @@ class FileWindow {
 
   async #read(fileOffset: number, lengthMin: number): Promise<void> {
     if (this.#buffer.length < lengthMin) this.#buffer = new Uint8Array(lengthMin);
-    const { file } = this, buffer = this.#buffer;
+    const { file } = this;
+    const buffer = this.#buffer;
     const length = Math.min(buffer.length, file.sizeBytes - fileOffset);
     const read = { file, fileOffset, buffer, bufferOffset: 0, length, got: 0 };
     await this.#disk.read([read]);

@@ -127,7 +127,8 @@ export class ColdLogs implements ColdStorage {
       if (generation !== found.list?.generation) this.#retire(() => disk.remove(name));
     }
     if (found.list === undefined) return;
-    const list = this.#list = await ColdList.open(disk, { end: found.list, key });
+    const list = await ColdList.open(disk, { end: found.list, key });
+    this.#list = list;
     for (const file of found.damaged) {
       list.damaged.add(file);
       logger.log("warn", "a copy of the sealed-log index is unusable; it will be rewritten", {
@@ -250,14 +251,20 @@ export class ColdLogs implements ColdStorage {
   }
 
   #setLive({ ordinal }: ColdLocation, isLive: boolean): void {
-    const bits = this.#bitsOf(ordinal + 1), at = bits.length - 1, bit = 1 << ordinal % 8;
+    const bits = this.#bitsOf(ordinal + 1);
+    const at = bits.length - 1;
+    const bit = 1 << ordinal % 8;
     bits[at] = isLive ? bits[at]! | bit : bits[at]! & ~bit;
   }
 
   /** Returns a view of the live bits of the first `records` records. */
   #bitsOf(records: number): Uint8Array {
-    const length = Math.ceil(records / 8), before = this.#live;
-    if (length > before.length) (this.#live = new Uint8Array(2 * length)).set(before);
+    const length = Math.ceil(records / 8);
+    const before = this.#live;
+    if (length > before.length) {
+      this.#live = new Uint8Array(2 * length);
+      this.#live.set(before);
+    }
     return this.#live.subarray(0, length);
   }
 
@@ -294,7 +301,8 @@ export class ColdLogs implements ColdStorage {
         if (!waiting.some((log) => this.#isReady(log))) return;
         await this.#rewrite(pause);
       }
-      const list = this.#list!, batch = new ColdBatch(list);
+      const list = this.#list!;
+      const batch = new ColdBatch(list);
       const logs = this.#encodeReady(waiting, batch);
       if (logs.length > 0) await this.#append(list, batch);
       for (const [index, { changes, log }] of logs.entries()) {
@@ -338,7 +346,8 @@ export class ColdLogs implements ColdStorage {
    * would leave a free range in memory that is too small for almost any log.
    */
   #fitExtents(log: LogState): void {
-    const { files } = this.#store, { tail } = log;
+    const { files } = this.#store;
+    const { tail } = log;
     if (tail === undefined) return;
     const { file, length, start } = tail.range;
     const keptBytes = Math.min(length, alignExtent(tail.usedBytes + TERMINATOR_BYTES));
@@ -377,21 +386,25 @@ export class ColdLogs implements ColdStorage {
   /** Returns whether a copy is corrupt, or dead records make up more than half of the list. */
   #isRewriteDue(): boolean {
     if (this.#list === null) return false;
-    const liveBytes = this.#liveBytes, deadBytes = this.#list.lengthBytes - liveBytes;
+    const liveBytes = this.#liveBytes;
+    const deadBytes = this.#list.lengthBytes - liveBytes;
     return this.#isDamaged || deadBytes > Math.max(liveBytes, this.#store.limits.coldDeadBytesMin);
   }
 
   /** Replaces the list with a new generation that contains only the live records. */
   async #rewrite(pause: () => Promise<void>): Promise<void> {
     const { clock, disk, files, key } = this.#store;
-    const generation = this.#nextGeneration++, old = this.#list;
-    const { found, total } = this.#losses, lost = found < total ? new LostSpace(files) : null;
+    const generation = this.#nextGeneration++;
+    const old = this.#list;
+    const { found, total } = this.#losses;
+    const lost = found < total ? new LostSpace(files) : null;
     let list: ColdList | null = null;
     try {
       list = await ColdList.create(disk, { generation, key });
       const places = await this.#copyRecords(list, { lost, pause });
       this.#live.fill(0);
-      this.#liveBytes = this.#count = 0;
+      this.#liveBytes = 0;
+      this.#count = 0;
       this.#cold = [];
       for (const [log, location] of places) {
         if (log.cold !== null) this.#registerCold(log, location);
@@ -428,7 +441,9 @@ export class ColdLogs implements ColdStorage {
     to: ColdList,
     { lost, pause }: { lost: LostSpace | null; pause: () => Promise<void> },
   ): Promise<Map<LogState, ColdLocation>> {
-    const from = this.#list, cursor = from?.cursor(), places = new Map<LogState, ColdLocation>();
+    const from = this.#list;
+    const cursor = from?.cursor();
+    const places = new Map<LogState, ColdLocation>();
     const logs = this.#cold.flatMap((log) => log ? { log, offset: log.cold!.offset } : []);
     let batch = new ColdBatch(to);
     for (const { log, offset } of logs) {
@@ -464,7 +479,8 @@ function encodedLog(log: LogState): Uint8Array {
 
 /** Returns the length of the free range after an extent if it is small relative to the extent or file, otherwise 0. */
 function smallGapAfter(extent: Extent): number {
-  const { file, length, start } = extent.range, end = start + length;
+  const { file, length, start } = extent.range;
+  const end = start + length;
   const restBytes = file.sizeBytes - end;
   // Without this case, nearly every file would keep a gap at its end and never become full.
   const isAtEnd = restBytes <= file.sizeBytes / FILE_END_DIVISOR;

@@ -70,7 +70,8 @@ class Bench {
   /** Simulates a power loss that drops all unsynced writes, and reopens the store. */
   async open(): Promise<void> {
     this.drive.crash("lost");
-    const random = new SeededRandom(++this.#starts), disk = this.#watch(this.drive.mount());
+    const random = new SeededRandom(++this.#starts);
+    const disk = this.#watch(this.drive.mount());
     this.store = await this.settle(
       openLogStore({ disk, clock: this.clock, random }, { limits: LIMITS }),
     );
@@ -144,12 +145,13 @@ class Bench {
     this.afterCheckpoint = () => {
       if (!isDone()) return;
       this.afterCheckpoint = () => {};
-      const kill = this.#beforeCheckpoint = () => {
+      const kill = () => {
         timer.cancel();
         this.#beforeCheckpoint = () => {};
         this.drive.kill();
         killed.resolve(true);
       };
+      this.#beforeCheckpoint = kill;
       // Stop after this checkpoint's follow-up work, and before the next checkpoint.
       const timer = this.clock.after(1, kill);
     };
@@ -187,7 +189,8 @@ class Bench {
 }
 
 Deno.test("Log.seal() removes a log from checkpoints and memory, and retains its records", async () => {
-  const bench = await Bench.withCold("a"), { checkpointBytes } = bench.store.stats;
+  const bench = await Bench.withCold("a");
+  const { checkpointBytes } = bench.store.stats;
   const names = ["b", "c", "d", "e", "f"];
   for (const name of names) await bench.append(name, 12);
   await bench.freeze(...names);
@@ -205,10 +208,14 @@ Deno.test("A cold log releases the end of its last extent only when neither chec
   const bench = await Bench.withCold();
   await bench.append("a", 5);
   await bench.settle(bench.log("a").syncToExtents());
-  const tail = bench.log("a").tail!, { file, length, start } = tail.range, isFree: boolean[] = [];
+  const tail = bench.log("a").tail!;
+  const { file, length, start } = tail.range;
+  const isFree: boolean[] = [];
   assert.ok(length - tail.usedBytes > 8 * KIB, "it has a rest");
   const look = () => isFree.push(file.free.overlaps(start + length - 1, start + length));
-  bench.afterCheckpoint = () => void (bench.store.stats.coldLogs > 0 && look());
+  bench.afterCheckpoint = () => {
+    if (bench.store.stats.coldLogs > 0) look();
+  };
   await bench.freeze("a");
   look();
   assert.deepEqual(isFree, [false, false, true]);
@@ -249,7 +256,8 @@ Deno.test("A checkpoint omits a log only when its cold record is durable", async
 });
 
 Deno.test("A sealed log stays in the checkpoint while there is no space for the cold list", async () => {
-  const bench = await Bench.withCold("a"), outcomes: boolean[] = [];
+  const bench = await Bench.withCold("a");
+  const outcomes: boolean[] = [];
   bench.store.observeColdList((writing) =>
     writing.then(() => outcomes.push(true), () => outcomes.push(false))
   );
@@ -357,7 +365,8 @@ Deno.test("A sealed log becomes cold only when the deleted data in its extents i
 });
 
 Deno.test("The cold list is rewritten when half is dead, and the old one is retained for the older checkpoint", async () => {
-  const bench = await Bench.withCold("a", "b", "c", "d"), before = bench.coldFiles;
+  const bench = await Bench.withCold("a", "b", "c", "d");
+  const before = bench.coldFiles;
   for (const name of ["a", "b", "c"]) await bench.settle(bench.delete(name));
   await bench.killAfterCheckpoint(() => bench.coldFiles.length > 2);
   bench.corruptNewerCheckpoint();
@@ -380,7 +389,8 @@ Deno.test("The cold list survives corruption in one copy of each record, and is 
     },
   ];
   for (const damage of damages) {
-    const bench = await Bench.withCold("a", "b", "c"), before = bench.coldFiles;
+    const bench = await Bench.withCold("a", "b", "c");
+    const before = bench.coldFiles;
     bench.drive.kill();
     damage(bench.drive, before);
     assert.match((await bench.verify()).badIndex ?? "", /^cold-/);
@@ -408,7 +418,8 @@ Deno.test("Recovery drops and erases only the log whose cold record is corrupt i
 });
 
 Deno.test("A store refuses to open, and changes nothing, if a cold record's corruption may be transient", async () => {
-  const bench = await Bench.withCold("a", "b", "c"), { coldFiles: [a, b], drive } = bench;
+  const bench = await Bench.withCold("a", "b", "c");
+  const { coldFiles: [a, b], drive } = bench;
   const content = () => drive.names().map((name) => drive.copyFile(name));
   const mustRefuse = async () => {
     const before = content();
@@ -429,7 +440,8 @@ Deno.test("A store refuses to open, and changes nothing, if a cold record's corr
 });
 
 Deno.test("A store refuses to open if more cold records are corrupt than fit into one block", async () => {
-  const bench = await Bench.withCold(), names = Array.from({ length: 65 }, (_, i) => `${i}`);
+  const bench = await Bench.withCold();
+  const names = Array.from({ length: 65 }, (_, i) => `${i}`);
   for (const name of names) await bench.append(name, 1, 60);
   await bench.freeze(...names);
   for (const name of names) bench.corruptRecord(name);
@@ -451,7 +463,8 @@ Deno.test("A store refuses to open without a file that contains only cold logs",
 Deno.test("An entire cold log is reported as corrupt while its record is unreadable", async () => {
   const bench = await Bench.withCold("a", "b");
   await bench.open();
-  const log = bench.log("a"), read = () => bench.settle(log.read(0, { maxBytes: 1 }));
+  const log = bench.log("a");
+  const read = () => bench.settle(log.read(0, { maxBytes: 1 }));
   bench.corruptRecord("a");
   await assert.rejects(read(), CorruptionError);
   assert.deepEqual(log.damage.map((range) => [range.firstPosition, range.endPosition]), [[0, 7]]);
@@ -505,7 +518,8 @@ Deno.test("The space of a deleted cold log is freed and erased, even if its reco
 });
 
 Deno.test("A checkpoint does not visit cold logs", async () => {
-  const bench = await Bench.withCold("a"), { cold } = bench.log("a");
+  const bench = await Bench.withCold("a");
+  const { cold } = bench.log("a");
   let looks = 0;
   Object.defineProperty(bench.log("a"), "cold", { get: () => (looks++, cold) });
   await bench.append("b", 7);
@@ -526,7 +540,8 @@ Deno.test("A checkpoint contains only the new log if a cold log of the same name
 });
 
 Deno.test("An idle store retries a failed rewrite of the cold list, and reports its success", async () => {
-  const bench = await Bench.withCold("a", "b", "c", "d"), outcomes: boolean[] = [];
+  const bench = await Bench.withCold("a", "b", "c", "d");
+  const outcomes: boolean[] = [];
   bench.store.observeColdList((writing) =>
     writing.then(() => outcomes.push(true), () => outcomes.push(false))
   );

@@ -109,7 +109,8 @@ export class FoundColdLogs {
   async #scan(list: ColdList, logs: LogImage[]): Promise<void> {
     const cursor = list.cursor();
     // The next expected ordinal, and the offset at which its record should start.
-    let nextOrdinal = 0, nextOffset = 0;
+    let nextOrdinal = 0;
+    let nextOffset = 0;
     const skipTo = (ordinal: number) => {
       for (let error; nextOrdinal < ordinal; nextOrdinal++) {
         if (isLiveRecord(this.#image!, nextOrdinal)) {
@@ -131,14 +132,18 @@ export class FoundColdLogs {
         logs.push(log);
       }
       nextOrdinal = ordinal + 1;
-      nextOffset = offset += record.length;
+      offset += record.length;
+      nextOffset = offset;
     }
     skipTo(list.records);
   }
 
   readonly #markOccupied = (fileNumber: number, start: number, sizeBytes: number): void => {
     let space = this.#occupied.get(fileNumber);
-    if (space === undefined) this.#occupied.set(fileNumber, space = new FreeSpace(0));
+    if (space === undefined) {
+      space = new FreeSpace(0);
+      this.#occupied.set(fileNumber, space);
+    }
     space.release(start, start + alignExtent(sizeBytes));
   };
 

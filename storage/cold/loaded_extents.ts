@@ -33,7 +33,10 @@ export class LoadedExtents {
    */
   load(log: LogState): Promise<void> | undefined {
     assert(log.users > 0, "a log is pinned before its extents are loaded");
-    if (!log.isUnloaded) return void this.add(log);
+    if (!log.isUnloaded) {
+      this.add(log);
+      return;
+    }
     let loading = this.#loading.get(log);
     if (loading === undefined) {
       loading = this.#load(log).finally(() => this.#loading.delete(log));

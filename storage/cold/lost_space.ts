@@ -40,7 +40,8 @@ export class LostSpace {
   /** Removes the lost ranges from the cold space and returns them. ⛔ Excludes logs that have since become warm. */
   take(): ByteRange[] {
     return [...this.#unreferenced].flatMap(([number, space]) => {
-      const file = this.#files.get(number), spans = [...space.intersection(file.cold)];
+      const file = this.#files.get(number);
+      const spans = [...space.intersection(file.cold)];
       for (const { length, start } of spans) file.cold.remove(start, start + length);
       return spans.map((span) => ({ file, ...span }));
     });

@@ -30,10 +30,13 @@ export class LatencyBuckets {
 
   snapshot(): LatencyHistogram {
     let count = 0;
-    const buckets = BOUNDS_MS.map((latencyMsMax, index) => ({
-      latencyMsMax,
-      count: count += this.#counts[index]!,
-    }));
+    const buckets = BOUNDS_MS.map((latencyMsMax, index) => {
+      count += this.#counts[index]!;
+      return {
+        latencyMsMax,
+        count: count,
+      };
+    });
     return { buckets, count, sumMs: this.#sumMs };
   }
 }

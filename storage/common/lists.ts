@@ -28,7 +28,10 @@ export class ReusedList<Item> {
 
   clear(): void {
     const { items } = this;
-    if (items.length > REUSED_LENGTH_MAX) items.length = this.length = 0;
+    if (items.length > REUSED_LENGTH_MAX) {
+      items.length = 0;
+      this.length = 0;
+    }
     while (this.length > 0) items[--this.length] = null;
   }
 }

@@ -115,7 +115,8 @@ export class RecordBatchBuilder implements RecordBatch {
   /** A view of the records so far. Valid until the next `add` or `clear`. */
   get bytes(): Uint8Array {
     if (this.#bytes?.length === this.#length) return this.#bytes;
-    return this.#bytes = this.#buffer.subarray(0, this.#length);
+    this.#bytes = this.#buffer.subarray(0, this.#length);
+    return this.#bytes;
   }
   get count(): number {
     return this.#count;
@@ -211,7 +212,8 @@ export class RecordBatchBuilder implements RecordBatch {
   /** Removes all records, but retains the buffer. */
   clear(): void {
     this.#length = 0;
-    this.#count = this.#entryCount = 0;
+    this.#count = 0;
+    this.#entryCount = 0;
   }
 
   /** Returns a batch that owns a copy of the bytes. */
@@ -276,7 +278,8 @@ export class RecordReader {
     this.end = this.start + (word & LENGTH_MASK);
     assertLocal(this.end <= this.bytes.length, "truncated record");
     this.isControl = kind === Kind.Control;
-    this.isBatch = this.isBlank = false;
+    this.isBatch = false;
+    this.isBlank = false;
     this.positions = 1;
     if (kind !== Kind.Batch) return true;
     assertLocal(this.start + BATCH_PREFIX_BYTES <= this.end, "truncated batch prefix");
@@ -331,7 +334,10 @@ export interface RecordCounts {
 
 /** Counts encoded records. Returns `null` if a header is invalid or the last record is incomplete. */
 export function countRecords(bytes: Uint8Array): RecordCounts | null {
-  let at = 0, count = 0, entryCount = 0, payloadBytes = 0;
+  let at = 0;
+  let count = 0;
+  let entryCount = 0;
+  let payloadBytes = 0;
   while (at < bytes.length) {
     if (at + RECORD_HEADER_BYTES > bytes.length) return null;
     const word = getU32(bytes, at);
@@ -358,7 +364,8 @@ export function peekRecord(
   at: number,
 ): { payload: Uint8Array; offsets: number; end: number } | null {
   if (at + RECORD_HEADER_BYTES > bytes.length) return null;
-  const word = getU32(bytes, at), end = at + RECORD_HEADER_BYTES + (word & LENGTH_MASK);
+  const word = getU32(bytes, at);
+  const end = at + RECORD_HEADER_BYTES + (word & LENGTH_MASK);
   if (word >>> KIND_SHIFT === Kind.Entry || end > bytes.length) return null;
   const reader = new RecordReader(bytes.subarray(at, end));
   if (countRecords(reader.bytes) === null) return null;
@@ -394,7 +401,8 @@ export function splitRecords(
   if (positions === count) return { before: records, after: NO_RECORDS };
   if (positions === 0) return { before: NO_RECORDS, after: records };
   const reader = new RecordReader(bytes);
-  let at = 0, offsets = 0;
+  let at = 0;
+  let offsets = 0;
   while (at < positions && reader.next()) {
     at += reader.positions;
     offsets += reader.offsets;

@@ -6,7 +6,9 @@ class HandClock {
   atMs = 0;
   tasks: (() => void)[] = [];
   readonly nowMs = () => this.atMs;
-  readonly soon = (task: () => void) => void this.tasks.push(task);
+  readonly soon = (task: () => void) => {
+    this.tasks.push(task);
+  };
 
   async turn(tookMs: number): Promise<void> {
     this.atMs += tookMs;

@@ -11,7 +11,8 @@ for (const disableUring of [true, false]) {
   Deno.test(`DescriptorPool closes only synced files, and reopens them (${backend})`, async () => {
     const directory = await Deno.makeTempDir({ prefix: "walrus_descriptors_" });
     for (const name of NAMES) Deno.writeTextFileSync(`${directory}/${name}`, `..${name}`);
-    const disk = await openDisk({ directory, disableUring }), files: OpenFile[] = [];
+    const disk = await openDisk({ directory, disableUring });
+    const files: OpenFile[] = [];
     const transfer = (file: DiskFile, buffer: Uint8Array) => (
       { file, fileOffset: 0, buffer, bufferOffset: 0, length: buffer.length, got: 0 }
     );

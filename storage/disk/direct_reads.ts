@@ -28,8 +28,8 @@ export function directReaderOf(
   const spare: Uint8Array[] = [];
   let isDirect = true;
   const readFile: ReadFile = async (name, range) => {
-    const flags = isDirect ? fs.constants.O_DIRECT : 0,
-      blocks = spare.pop() ?? newBuffer(READ_BYTES);
+    const flags = isDirect ? fs.constants.O_DIRECT : 0;
+    const blocks = spare.pop() ?? newBuffer(READ_BYTES);
     let fd = -1;
     try {
       fd = fs.openSync(`${directory}/${name}`, fs.constants.O_RDONLY | flags);
@@ -53,7 +53,8 @@ async function readBlocks(
 ): Promise<number> {
   let done = 0;
   while (done < into.length) {
-    const lead = (fileOffset + done) % DIRECT_BLOCK_BYTES, end = lead + into.length - done;
+    const lead = (fileOffset + done) % DIRECT_BLOCK_BYTES;
+    const end = lead + into.length - done;
     const length = Math.min(
       Math.ceil(end / DIRECT_BLOCK_BYTES) * DIRECT_BLOCK_BYTES,
       blocks.length,

@@ -16,7 +16,8 @@ for (const skew of [0, 1]) {
         const bytes = new Uint8Array(FILE_BYTES).map((_, at) => at % modulus);
         Deno.writeFileSync(`${folder}/file`, bytes);
         await Promise.all(RANGES.map(async ([fileOffset = 0, length = 0]) => {
-          const into = new Uint8Array(length), got = await readFile("file", { fileOffset, into });
+          const into = new Uint8Array(length);
+          const got = await readFile("file", { fileOffset, into });
           assert.deepEqual(into.subarray(0, got), bytes.subarray(fileOffset, fileOffset + length));
         }));
       }

@@ -154,7 +154,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       const reads: DiskRead[] = [];
       try {
         for (const name of names.slice(from, from + FILES_PER_BATCH)) {
-          const file = this.#openReadOnly(name), bufferOffset = reads.length * tailBytes;
+          const file = this.#openReadOnly(name);
+          const bufferOffset = reads.length * tailBytes;
           const fileOffset = Math.max(0, file.sizeBytes - tailBytes);
           reads.push({ file, fileOffset, buffer, bufferOffset, length: tailBytes, got: 0 });
         }
@@ -176,7 +177,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   #openReadOnly(name: string): OpenFile {
     checkName(name);
     try {
-      const path = this.#path(name), { blocks, size: sizeBytes } = fs.statSync(path);
+      const path = this.#path(name);
+      const { blocks, size: sizeBytes } = fs.statSync(path);
       const isSparse = (blocks ?? Infinity) * STAT_BLOCK_BYTES < sizeBytes;
       const handle = fs.openSync(path, fs.constants.O_RDONLY);
       return new OpenFile(name, { handle, isSparse, sizeBytes });

@@ -146,7 +146,8 @@ function testDisks(what: string, check: (disk: Disk, place: Place) => Promise<vo
 }
 
 testDisks("punches a hole that reads as zeroes, and fills it again", async (disk) => {
-  const file = await disk.open("data", { create: true }), block = DIRECT_BLOCK_BYTES;
+  const file = await disk.open("data", { create: true });
+  const block = DIRECT_BLOCK_BYTES;
   await disk.allocate(file, 3 * block);
   const expected = new Uint8Array(3 * block).fill(7);
   await disk.commit([writeOf(file, 0, expected.slice())], [file]);

@@ -356,7 +356,8 @@ for (const [backend, call, error] of REJECTED_CALLS) {
     ignore: whyNoRing !== null,
     fn: () =>
       inTemporaryDirectory(async (directory) => {
-        const strace = ["-e", `trace=${call}`], when = call === "io_setup" ? "1+" : "1+2";
+        const strace = ["-e", `trace=${call}`];
+        const when = call === "io_setup" ? "1+" : "1+2";
         strace.push("-e", `inject=${call}:error=${error}:when=${when}`);
         const traced = await runTraced(directory, { backend, writes: 3, strace });
         assert.deepEqual([traced.backend, ...traced.outcomes], [backend, ...ALL_DONE]);
@@ -551,7 +552,10 @@ async function whileChildrenStart(isOver: () => Promise<boolean>): Promise<void>
 
 async function unmount(directory: string): Promise<void> {
   let last = { ok: false, text: "" };
-  await whileChildrenStart(async () => (last = await run("umount", directory)).ok);
+  await whileChildrenStart(async () => {
+    last = await run("umount", directory);
+    return last.ok;
+  });
   if (last.ok) return;
   await run("umount", "--lazy", directory); // Reports this error instead of the cleanup's.
   throw new Error(`umount ${directory}: ${last.text}`);

@@ -47,7 +47,8 @@ class FaultyCalls {
   }
 
   #replace(owner: object, name: string, style: keyof typeof CALLS): void {
-    const calls = owner as Record<string, Call>, real = calls[name]!;
+    const calls = owner as Record<string, Call>;
+    const real = calls[name]!;
     this.#restores.push(() => calls[name] = real);
     calls[name] = (...args) => {
       const isClose = name.startsWith("close");
@@ -144,11 +145,15 @@ function namesIn(directory: string): string[] {
 /** Resizes a file from `from` to `to` bytes. A retry requests `retry` bytes, as a store does on a full disk. */
 function resizing({ from, retry, to }: { from: number; to: number; retry: number }) {
   return async (disk: Disk, directory: string): Promise<Operation> => {
-    const file = await disk.open("data", { create: true }), path = `${directory}/data`;
+    const file = await disk.open("data", { create: true });
+    const path = `${directory}/data`;
     if (from > 0) await disk.allocate(file, from, TAIL);
     let wanted: number | null = null;
     return {
-      run: () => disk.allocate(file, wanted = wanted === null ? to : retry, TAIL),
+      run: () => {
+        wanted = wanted === null ? to : retry;
+        return disk.allocate(file, wanted, TAIL);
+      },
       mustAgree: () => assert.equal(file.sizeBytes, Deno.statSync(path).size),
       mustBeDone() {
         const bytes = Deno.readFileSync(path);

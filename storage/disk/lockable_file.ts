@@ -58,7 +58,9 @@ async function openOnNode(path: string, isReadOnly: boolean): Promise<LockableFi
       if (code === "EAGAIN") return Promise.resolve(false);
       return Promise.reject(Object.assign(new Error(`flock failed with ${code}`), { code }));
     },
-    unlockSync: () => void flock(fd, LOCK_UN),
+    unlockSync: () => {
+      flock(fd, LOCK_UN);
+    },
     statSync: () => fs.fstatSync(fd),
     close: () => closeDescriptor(fd),
   };

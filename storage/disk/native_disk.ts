@@ -134,7 +134,9 @@ export class NativeDisk extends DirectoryDisk implements Disk {
     this.#addReader(options.readRing);
     const clock = {
       nowMs: () => performance.now(),
-      soon: (task: () => void) => void setImmediate(task),
+      soon: (task: () => void) => {
+        setImmediate(task);
+      },
     };
     const writer = options.isReadOnly || this.backend === "file" ? null : options.shim.openWriter();
     this.#inlineCommits = writer && new InlineCommits({ writer, watcher: options.watcher, clock });
@@ -156,11 +158,15 @@ export class NativeDisk extends DirectoryDisk implements Disk {
       return Promise.reject(error);
     }
     this.#inFlightWrites = writes;
-    if (opening === undefined) return this.#lastCommit = this.#commit(writes, syncs);
-    return this.#lastCommit = opening.then(() => this.#commit(writes, syncs), (error) => {
+    if (opening === undefined) {
+      this.#lastCommit = this.#commit(writes, syncs);
+      return this.#lastCommit;
+    }
+    this.#lastCommit = opening.then(() => this.#commit(writes, syncs), (error) => {
       this.#inFlightWrites = null;
       throw error;
     });
+    return this.#lastCommit;
   }
 
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
@@ -168,7 +174,10 @@ export class NativeDisk extends DirectoryDisk implements Disk {
     if (this.#inlineCommits === null || !this.#useDirect) return this.#runThreaded(writes, syncs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const isInline = this.#inlineCommits.start(writes, syncs, (outcome) => {
-      if (outcome === "repeat") return void this.#runThreaded(writes, syncs).then(resolve, reject);
+      if (outcome === "repeat") {
+        void this.#runThreaded(writes, syncs).then(resolve, reject);
+        return;
+      }
       this.#release(writes, syncs, outcome === "done");
       if (outcome === "done") return resolve();
       const { op, errno } = outcome;

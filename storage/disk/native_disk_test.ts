@@ -55,7 +55,12 @@ function newScene({ isWatched }: { isWatched: boolean }) {
   const commits = new InlineCommits({
     writer,
     watcher: isWatched ? watcher : null,
-    clock: { nowMs: () => 0, soon: (task) => void scheduler.push(task) },
+    clock: {
+      nowMs: () => 0,
+      soon: (task) => {
+        scheduler.push(task);
+      },
+    },
   });
   const outcomes: InlineOutcome[] = [];
   const start = (file: OpenFile, write = writeTo(file)) =>

@@ -55,7 +55,8 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
   try {
     if (!isReadOnly) await removeLeftovers(directory);
     const opened = await openShim(shimPath === undefined ? {} : { path: shimPath });
-    const diskOptions = { directory, isReadOnly, lock }, disabled = "io_uring is disabled";
+    const diskOptions = { directory, isReadOnly, lock };
+    const disabled = "io_uring is disabled";
     if (!opened.ok) {
       return new FileDisk({
         ...diskOptions,
@@ -63,7 +64,8 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
         reason: disableUring ? disabled : opened.reason,
       });
     }
-    const { shim } = opened, { prefersPageCache = false } = options;
+    const { shim } = opened;
+    const { prefersPageCache = false } = options;
     if (options.disableNativeIo) return new FileDisk({ ...diskOptions, shim, reason: disabled });
     const native = { ...diskOptions, prefersPageCache, shim, watcher };
     const rings = disableUring

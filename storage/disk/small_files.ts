@@ -88,7 +88,8 @@ export class SmallFiles {
     try {
       this.#owner.assertWritable();
       const { O_RDONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
-      const temporaryFd = fd = await openDescriptor(temporary, O_RDWR | O_CREAT | O_TRUNC);
+      const temporaryFd = await openDescriptor(temporary, O_RDWR | O_CREAT | O_TRUNC);
+      fd = temporaryFd;
       // Use `Deno.writeFile`, because `fs.write` would also run on this thread.
       if (!IS_NODE && bytes.length > INLINE_WRITE_BYTES_MAX) {
         await Deno.writeFile(temporary, bytes, { create: false });
@@ -96,7 +97,8 @@ export class SmallFiles {
       // A failure here loses nothing, because the old file still exists. Some file systems report ENOSPC only now.
       await settle((done) => fs.fsync(temporaryFd, done));
       // Open the directory before the rename. A failed sync is fatal, and EMFILE must not be mistaken for one.
-      const parent = directory = await openDescriptor(this.#directory, O_RDONLY);
+      const parent = await openDescriptor(this.#directory, O_RDONLY);
+      directory = parent;
       await fs.promises.rename(temporary, path);
       this.#setDescriptor(name, temporaryFd);
       fd = null;

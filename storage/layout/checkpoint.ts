@@ -136,7 +136,9 @@ const COLD_LIST = orNull(
   struct<ColdListImage>({ generation: u32, lengthBytes: u64, records: u32, live: byteString }),
 );
 /** Size of an encoded {@link EXTENT}, and the offsets of its start and size fields. */
-const EXTENT_BYTES = 69, EXTENT_START_AT = 4, EXTENT_SIZE_AT = 12;
+const EXTENT_BYTES = 69;
+const EXTENT_START_AT = 4;
+const EXTENT_SIZE_AT = 12;
 
 /** Decodes the output of {@link encodeLog}. @throws {MalformedError} */
 export function decodeLog(encoded: Uint8Array): LogImage {
@@ -148,7 +150,8 @@ export function decodeLogWithoutExtents(
   encoded: Uint8Array,
   onExtent: (fileNumber: number, start: number, sizeBytes: number) => void,
 ): LogImage {
-  const from = new ByteReader(encoded), head = LOG_WITHOUT_LISTS.read(from);
+  const from = new ByteReader(encoded);
+  const head = LOG_WITHOUT_LISTS.read(from);
   const extents = from.raw(from.u32() * EXTENT_BYTES);
   for (let at = 0; at < extents.length; at += EXTENT_BYTES) {
     const start = u64At(extents, at + EXTENT_START_AT);

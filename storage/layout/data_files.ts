@@ -252,7 +252,8 @@ export class DataFiles {
       const isFull = file.free.freeBytes + file.holes.freeBytes === 0 && !file.isUnused;
       if (isFull || !this.has(file)) this.#spaceCandidates.delete(file);
     }
-    return this.#withSpace = [...this.#spaceCandidates].sort((a, b) => a.number - b.number);
+    this.#withSpace = [...this.#spaceCandidates].sort((a, b) => a.number - b.number);
+    return this.#withSpace;
   }
 
   /** Returns the file with the given number, or a placeholder if it is missing. */
@@ -364,7 +365,8 @@ export class DataFiles {
 
   #unitsIn({ start, length }: Span): Span | null {
     const unit = this.#holeUnitBytes;
-    const from = Math.ceil(start / unit) * unit, to = Math.floor((start + length) / unit) * unit;
+    const from = Math.ceil(start / unit) * unit;
+    const to = Math.floor((start + length) / unit) * unit;
     return from < to ? { start: from, length: to - from } : null;
   }
 
@@ -373,7 +375,8 @@ export class DataFiles {
    * afterwards. Otherwise small holes could consume all released reserved space, and no checkpoint could be written.
    */
   async #fillHolesWithSpare(length: number): Promise<boolean> {
-    const disk = this.#writableDisk, spareRanges: ByteRange[] = [];
+    const disk = this.#writableDisk;
+    const spareRanges: ByteRange[] = [];
     let bytesMax = this.#limits.fileSpareBytes;
     try {
       for (const file of this.withSpace()) {
@@ -400,7 +403,8 @@ export class DataFiles {
 
   /** Fills the first holes that are large enough for a request of `length` bytes. Returns whether any were filled. */
   async #fillHoles(length: number): Promise<boolean> {
-    const { extentBytesMax } = this.#limits, unit = this.#holeUnitBytes;
+    const { extentBytesMax } = this.#limits;
+    const unit = this.#holeUnitBytes;
     const roundUpToUnit = (bytes: number) => Math.ceil(bytes / unit) * unit;
     // A log accepts a smaller extent than it requested, unless a single frame needs the full size.
     const lengthMin = length > extentBytesMax ? length : unit;
@@ -569,7 +573,8 @@ export class DataFiles {
 
   #add(file: DataFile): void {
     this.#byNumber.set(file.number, file);
-    file.free.onFree = file.holes.onFree = () => this.#trackSpace(file);
+    file.holes.onFree = () => this.#trackSpace(file);
+    file.free.onFree = file.holes.onFree;
     this.#trackSpace(file);
     this.#totalBytes += file.sizeBytes;
     this.#nextNumber = Math.max(this.#nextNumber, file.number + 1);

@@ -49,7 +49,8 @@ Deno.test("LogStore tries to create a file in advance once per second on a full 
   const clock = new SimClock();
   const random = new SeededRandom("ahead");
   const real = new SimDrive({ clock, random }).mount();
-  let isFull = false, refused = 0;
+  let isFull = false;
+  let refused = 0;
   const disk = withMethods(real, {
     allocate: (...asked) => {
       if (!isFull) return real.allocate(...asked);

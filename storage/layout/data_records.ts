@@ -65,7 +65,8 @@ export class DataRecords {
     if (position <= this.position) return this;
     const { bytes, count, entryCount, extentsSyncedPosition } = this;
     const reader = new RecordReader(bytes);
-    let at = this.position, offset = this.offset;
+    let at = this.position;
+    let offset = this.offset;
     while (at < position && reader.next()) {
       at += reader.positions;
       offset += reader.offsets;

@@ -150,8 +150,10 @@ export class Extent implements ExtentFields {
     this.journalEpoch = fields.journalEpoch;
     this.generation = fields.generation;
     this.first = fixedPoint(fields.first);
-    this.usedBytes = this.laidOutBytes = fields.usedBytes;
-    this.lastControl = this.laidOutControl = fields.lastControl;
+    this.laidOutBytes = fields.usedBytes;
+    this.usedBytes = this.laidOutBytes;
+    this.laidOutControl = fields.lastControl;
+    this.lastControl = this.laidOutControl;
     this.zeroedBytes = fields.sizeBytes;
   }
 

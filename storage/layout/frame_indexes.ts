@@ -49,7 +49,8 @@ export class FrameIndexes {
 
   /** Removes and returns the retained extent that matches the image, if any. */
   takeUnloaded(image: ExtentImage): Extent | undefined {
-    const key = keyOf(image), extent = this.#unloaded.get(key);
+    const key = keyOf(image);
+    const extent = this.#unloaded.get(key);
     this.#unloaded.delete(key);
     return extent;
   }

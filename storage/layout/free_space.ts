@@ -85,7 +85,10 @@ export class FreeSpace {
       index += rest.length;
     }
     // Release the arrays' memory, because most files of a large store are full.
-    if (this.#freeBytes === 0) this.#starts.length = this.#ends.length = 0;
+    if (this.#freeBytes === 0) {
+      this.#starts.length = 0;
+      this.#ends.length = 0;
+    }
   }
 
   /** Frees `[start, end)`. No part of it may already be free. */
@@ -143,7 +146,8 @@ export class FreeSpace {
 
   /** Avoids `splice`, which allocates, because startup inserts millions of ranges. */
   #insertAt(index: number, start: number, end: number): void {
-    const starts = this.#starts, ends = this.#ends;
+    const starts = this.#starts;
+    const ends = this.#ends;
     if (starts.length === 0) {
       // Growing an empty array allocates 17 slots, but the sets of most files hold only one range.
       this.#starts = [start];
@@ -159,7 +163,8 @@ export class FreeSpace {
   }
 
   #removeAt(index: number): void {
-    const starts = this.#starts, ends = this.#ends;
+    const starts = this.#starts;
+    const ends = this.#ends;
     for (let at = index + 1; at < starts.length; at++) {
       starts[at - 1] = starts[at]!;
       ends[at - 1] = ends[at]!;

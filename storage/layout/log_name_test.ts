@@ -64,7 +64,8 @@ Deno.test("LogStore recovers one log if it was deleted and recreated while a jou
   await first.close();
   drive.capacityBytes = drive.usedBytes;
   let onCheckpoint = () => {};
-  let checkpoints = -Infinity, commits = Infinity;
+  let checkpoints = -Infinity;
+  let commits = Infinity;
   const { promise: hung, resolve: onHung } = Promise.withResolvers<void>();
   const store = await open(drive, {
     wrap: (disk: Disk) =>

@@ -21,7 +21,8 @@ Deno.test("Walrus.readNext() works on a full disk, and frees space", async () =>
   const drive = newDrive({ capacityBytes: 60 * MIB });
   const appended = await fill(await openWalrusOn(drive));
   const walrus = await openWalrusOn(drive);
-  let read = 0, refused = 0;
+  let read = 0;
+  let refused = 0;
   while (read < appended && refused < 10) {
     await walrus.readNext("topic").then(() => read++, () => refused++);
   }

@@ -96,7 +96,9 @@ Deno.test("Walrus.readNext() skips no entry when a read is rejected while others
     const seen: string[] = [];
     const read = async () => {
       while (seen.length < texts.length) {
-        const text = await readText(walrus, "topic").catch((error) => void refused.push(error));
+        const text = await readText(walrus, "topic").catch((error) => {
+          refused.push(error);
+        });
         if (text === null) return;
         if (text !== undefined) seen.push(text);
       }

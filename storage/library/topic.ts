@@ -177,7 +177,8 @@ export class Topic {
   async #consume(
     { maxBytes, checkpoint }: { maxBytes: number | null; checkpoint: boolean },
   ): Promise<{ entries: Uint8Array[]; moved: Promise<void> | null }> {
-    let from: number, entries: Uint8Array[];
+    let from: number;
+    let entries: Uint8Array[];
     do {
       from = await this.next();
       entries = maxBytes === null
@@ -218,7 +219,8 @@ export class Topic {
       return null;
     }).then((found) => {
       const moved = found === null ? 0 : new ByteReader(found.payload).u64();
-      this.#readOffset = this.#durableOffset = Math.max(this.log.startOffset, moved);
+      this.#durableOffset = Math.max(this.log.startOffset, moved);
+      this.#readOffset = this.#durableOffset;
     }).catch((error) => {
       this.#loadingPosition = null;
       throw error;
@@ -246,7 +248,9 @@ export class Topic {
    */
   #undoRejected(): void {
     const { endPosition } = this.log;
-    for (let last; (last = this.#pendingUpdates.at(-1)) && last.position >= endPosition;) {
+    while (true) {
+      const last = this.#pendingUpdates.at(-1);
+      if (!last || last.position < endPosition) break;
       this.#readOffset = last.previousOffset;
       this.#pendingUpdates.pop();
     }

@@ -24,15 +24,18 @@ export function collectCached(
 ): ReadBuilder | null {
   // W4: the frames of the commit in flight are cached too, but that commit may still fail.
   const validEnd = log.extentsWritten.position;
-  const header = new FrameHeader(), isByOffset = target.measure === "offset";
-  let out: ReadBuilder | null = null, { position } = runs[0]!;
+  const header = new FrameHeader();
+  const isByOffset = target.measure === "offset";
+  let out: ReadBuilder | null = null;
+  let { position } = runs[0]!;
   for (const { chunk, end, position: runPosition, start } of runs) {
     if (runPosition !== position) break;
     for (let at = start; at < end && position < validEnd && !out?.isFull;) {
       decodeFrameHeader(chunk.view, at, header);
       const { bodyBytes, count, entryCount, firstOffset: offset, isContinued } = header;
       if ((isByOffset ? offset + entryCount : position + count) > target.at) {
-        const bodyStart = at + FRAME_HEADER_BYTES, first = { position, offset, payload: 0 };
+        const bodyStart = at + FRAME_HEADER_BYTES;
+        const first = { position, offset, payload: 0 };
         const body = chunk.bytes.subarray(bodyStart, bodyStart + bodyBytes);
         out ??= new ReadBuilder(
           isByOffset ? positionInBody(body, first, target.at) : target.at,

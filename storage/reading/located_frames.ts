@@ -30,7 +30,8 @@ export async function* readFrames(
   frames: LocatedFrames,
   deps: FrameReaderDeps,
 ): AsyncGenerator<ReadResult> {
-  const { fileName, from, to } = frames, cursor = cursorAt(frames, deps);
+  const { fileName, from, to } = frames;
+  const cursor = cursorAt(frames, deps);
   for (let position = from; position < to;) {
     const out = new ReadBuilder(position, { maxBytes: Infinity, maxRecords: to - position });
     while (cursor.at.position < to) {
@@ -51,7 +52,8 @@ export async function* readFrames(
 }
 
 function cursorAt(frames: LocatedFrames, deps: FrameReaderDeps): ExtentCursor {
-  const { at, endLocation, fileName: name, logId, location, salt } = frames, { window } = deps;
+  const { at, endLocation, fileName: name, logId, location, salt } = frames;
+  const { window } = deps;
   let last: { fileOffset: number; bytes: Uint8Array } = { fileOffset: 0, bytes: new Uint8Array(0) };
   const read = async (reads: readonly DiskRead[]) => {
     for (const read of reads) {

@@ -10,7 +10,8 @@ import {
 import { type SimulatedStore, simulatedStore } from "../../tests/helpers/storage/mod.ts";
 
 async function bytesAt({ random, store }: SimulatedStore, frames: LocatedFrames) {
-  const window = new Uint8Array(2 ** random.below(14)), parts = [];
+  const window = new Uint8Array(2 ** random.below(14));
+  const parts = [];
   let readBytes = 0;
   const readFile: typeof store.readFile = (name, range) => {
     readBytes += range.into.length;
@@ -35,7 +36,9 @@ async function filled({ clock, random, store }: SimulatedStore, name: string) {
 }
 
 Deno.test("readFrames() returns the same as Log.read() for any range of positions", async () => {
-  const site = await simulatedStore(), { clock, random } = site, log = await filled(site, "log");
+  const site = await simulatedStore();
+  const { clock, random } = site;
+  const log = await filled(site, "log");
   let located = 0;
   for (let from = 0; from < 100; from++) {
     const to = Math.min(100, from + 1 + random.below(30));
@@ -52,19 +55,21 @@ Deno.test("readFrames() returns the same as Log.read() for any range of position
 });
 
 Deno.test("readFrames() fails for a corrupt frame", async () => {
-  const site = await simulatedStore(), { clock, drive } = site;
+  const site = await simulatedStore();
+  const { clock, drive } = site;
   const frames = (await clock.settle((await filled(site, "log")).locate(0, 100)))!;
   drive.flipBit(frames.fileName, frames.start + frames.endLocation - 20, 0);
   await assert.rejects(clock.settle(bytesAt(site, frames)), UnreadableFramesError);
 });
 
 Deno.test("readFrames() fails when another log has reused the space with the same positions", async () => {
-  const site = await simulatedStore(), { clock, store } = site;
+  const site = await simulatedStore();
+  const { clock, store } = site;
   const frames = (await clock.settle((await filled(site, "first")).locate(0, 1)))!;
   await clock.settle(store.delete("first"));
   const other = (await clock.settle((await filled(site, "second")).locate(0, 1)))!;
   // Regardless of the actual allocation, these are the bytes that a stale read could encounter.
-  const { endLocation, fileName, start } = other,
-    late = { ...frames, endLocation, fileName, start };
+  const { endLocation, fileName, start } = other;
+  const late = { ...frames, endLocation, fileName, start };
   await assert.rejects(clock.settle(bytesAt(site, late)), UnreadableFramesError);
 });

@@ -126,7 +126,8 @@ export class LogReader {
         ? this.#cursor(log, { extent, point: null, moreBytes: 0 })
         : await this.#cursorAt(log, { measure: "position", at: from });
       const writtenEnd = Math.min(validEnd.position, log.extentsWritten.position);
-      const end = Math.min(to, writtenEnd), { generation, journalEpoch, start } = extent;
+      const end = Math.min(to, writtenEnd);
+      const { generation, journalEpoch, start } = extent;
       if (end <= from) throw new StaleRead();
       return {
         from,
@@ -155,7 +156,8 @@ export class LogReader {
       const frames = log.extents.map(({ lastControl }) => lastControl);
       for (let position of [...frames, journaled].reverse()) {
         if (skipsCorrupt && position >= 0 && position !== journaled) {
-          const index = log.extentAt(position), end = log.extentEnd(index).position;
+          const index = log.extentAt(position);
+          const end = log.extentEnd(index).position;
           position = await this.lastControlFrame(log, log.extents[index]!, end);
         }
         const found = position < 0 ? null : await this.#lastControlIn(log, position);
@@ -172,11 +174,13 @@ export class LogReader {
       if (range === undefined) {
         throw new OutOfRangeError(`Log ${log.name} has no corrupt range at position ${position}.`);
       }
-      const { fileOffset, first } = range, extent = log.extents[log.extentAt(position)];
+      const { fileOffset, first } = range;
+      const extent = log.extents[log.extentAt(position)];
       if (extent === undefined) {
         return { ...NO_CONTENT, first, next: range.next, isUnreadable: false };
       }
-      const location = fileOffset - extent.start, { key } = this.#store;
+      const location = fileOffset - extent.start;
+      const { key } = this.#store;
       const disk = new SalvageReader(this.#store.disk);
       const cursor = this.#cursor(log, {
         disk,
@@ -189,7 +193,8 @@ export class LogReader {
       const isUnreadable = disk.firstUnreadableOffset < extent.start + cursor.location;
       const all = cursor.loaded(location, cursor.location);
       if (all.length <= FRAME_HEADER_BYTES) return { ...NO_CONTENT, first, next, isUnreadable };
-      const frame = claimsOfHeader(all, key), bytes = all.subarray(FRAME_HEADER_BYTES);
+      const frame = claimsOfHeader(all, key);
+      const bytes = all.subarray(FRAME_HEADER_BYTES);
       // ⛔ A rejected frame with a valid checksum is stale: the disk has lost the write that replaced it.
       const isStale = frame.bodyBytes <= bytes.length &&
         key.crc(bytes, 0, frame.bodyBytes, frame.seed) === frame.checksum;

@@ -122,7 +122,9 @@ async function readAll(log: Log): Promise<number> {
 }
 
 Deno.test("LogStore never mistakes a failed read for corruption or for a log's end", async () => {
-  let tried = 0, failedOpenings = 0, failedReads = 0;
+  let tried = 0;
+  let failedOpenings = 0;
+  let failedReads = 0;
   for (let struck = true; struck; tried++) {
     const drive = newDrive();
     const first = await open(drive);
@@ -187,7 +189,8 @@ Deno.test("Log.read() limits the number of concurrent extent scans", async () =>
   let disk!: Disk;
   const store = await open(drive, { wrap: (mounted) => disk = mounted });
   const read = disk.read.bind(disk);
-  let reading = 0, most = 0;
+  let reading = 0;
+  let most = 0;
   disk.read = (reads) => {
     most = Math.max(most, ++reading);
     return read(reads).finally(() => reading--);

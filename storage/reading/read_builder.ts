@@ -39,7 +39,8 @@ export class ReadBuilder {
     position: number,
     { maxBytes, maxRecords = Infinity, wholeFrames = false }: ReadLimits,
   ) {
-    this.#position = this.#firstPosition = position;
+    this.#position = position;
+    this.#firstPosition = position;
     this.#maxBytes = maxBytes;
     this.#maxRecords = maxRecords;
     this.#wholeFrames = wholeFrames;
@@ -76,8 +77,8 @@ export class ReadBuilder {
 
   /** Returns the result as a copy: in `window` if it fits. As with a disk read, a header fits in front of it. */
   copyTo(window: Uint8Array | undefined): ReadResult {
-    const end = FRAME_HEADER_BYTES + this.#bytes,
-      fits = window !== undefined && end <= window.length;
+    const end = FRAME_HEADER_BYTES + this.#bytes;
+    const fits = window !== undefined && end <= window.length;
     const bytes = fits ? window.subarray(FRAME_HEADER_BYTES, end) : new Uint8Array(this.#bytes);
     let at = 0;
     for (const slice of this.#slices) {
@@ -112,10 +113,14 @@ export class ReadBuilder {
   ): void {
     const reader = new RecordReader(body);
     let { position, offset } = at;
-    let start = 0, count = 0, entryCount = 0, end = 0;
+    let start = 0;
+    let count = 0;
+    let entryCount = 0;
+    let end = 0;
     while (position + count < validEnd && reader.next()) {
       if (position + count + reader.positions <= this.#position) {
-        start = end = reader.end;
+        end = reader.end;
+        start = end;
         position += reader.positions;
         offset += reader.offsets;
         continue;

@@ -413,7 +413,8 @@ class Recovery {
     const data = this.journaled.get(log.id);
     if (data === undefined) return;
     let end = log.knownEnd.position;
-    let isCorrupt = false, isTruncated = false;
+    let isCorrupt = false;
+    let isTruncated = false;
     const retained: DataRecords[] = [];
     for (const [index, record] of data.entries()) {
       const { position, count } = record;

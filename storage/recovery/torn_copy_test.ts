@@ -110,7 +110,9 @@ Deno.test("Recovery reports a missing log end if it reads as zeroes", async () =
   const drive = await storeOf([SMALL, LARGE]);
   rot(drive, 1, { before: RECORD_HEADER_BYTES + FRAME_HEADER_BYTES, value: 0 });
   const logged: unknown[] = [];
-  const log = (_: string, __: string, fields?: unknown) => void logged.push(fields);
+  const log = (_: string, __: string, fields?: unknown) => {
+    logged.push(fields);
+  };
   const logger = { ...silentLogger, log };
   const again = await open(drive, { logger });
   assert.equal(again.get("log")!.certain, false);

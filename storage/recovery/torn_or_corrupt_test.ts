@@ -107,14 +107,17 @@ Deno.test("Recovery treats an unproven, corrupt last journal frame as torn, and 
 });
 
 Deno.test("Recovery reports a lost sector in the last journal frame, although it looks like an unfinished write", async () => {
-  const length = 2 * SECTOR_BYTES, drive = await unprovenStoreOf([SMALL, SMALL, length]);
+  const length = 2 * SECTOR_BYTES;
+  const drive = await unprovenStoreOf([SMALL, SMALL, length]);
   for (const name of drive.names()) {
-    const bytes = drive.copyFile(name), at = indexOf(bytes, new Uint8Array(length).fill(3), 0);
+    const bytes = drive.copyFile(name);
+    const at = indexOf(bytes, new Uint8Array(length).fill(3), 0);
     if (at < 0) continue;
     const sector = Math.floor((at + length - 1) / SECTOR_BYTES) * SECTOR_BYTES;
     drive.putFile(name, bytes.fill(0, sector, sector + SECTOR_BYTES));
   }
-  const store = await open(drive), { certain, endPosition } = store.get("log")!;
+  const store = await open(drive);
+  const { certain, endPosition } = store.get("log")!;
   assert.deepEqual(store.recovery.torn.map(({ log }) => log), ["catalog"]);
   assert.deepEqual([endPosition, certain], [2, false]);
 });

@@ -108,11 +108,13 @@ Deno.test("openLogStore() rewrites identical bytes, in several commits", async (
   const how = { durability: "none", limits: DEFAULT_LIMITS } as const;
   const store = await open(drive, how);
   const log = store.create("log");
-  const count = 40, lengthBytes = 100_000;
+  const count = 40;
+  const lengthBytes = 100_000;
   for (let index = 0; index < count; index++) await log.append(entry(index, lengthBytes));
   drive.kill();
   const before = new Map(drive.names().map((name) => [name, drive.copyFile(name)]));
-  let commits = 0, bytes = 0;
+  let commits = 0;
+  let bytes = 0;
   const opened = await open(drive, {
     ...how,
     wrap: (disk) =>

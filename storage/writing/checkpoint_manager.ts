@@ -302,9 +302,13 @@ export class CheckpointManager {
     // A commit syncs each file that it writes, so the next extents of all busy logs should share one.
     const wantedBytes = this.#options.layout.bypassingCount * 2 * limits.extentBytesMax;
     const growing = files.grow(limits.extentBytesMax, { wantedBytes }).then(
-      () => void (this.#growAheadAtMs = -Infinity),
+      () => {
+        this.#growAheadAtMs = -Infinity;
+      },
       // If the disk is full, the append that needs the space reports it.
-      () => void (this.#growAheadAtMs = clock.nowMs() + GROW_AHEAD_RETRY_MS),
+      () => {
+        this.#growAheadAtMs = clock.nowMs() + GROW_AHEAD_RETRY_MS;
+      },
     );
     this.#background = this.#background.then(() => growing);
   }
@@ -416,7 +420,8 @@ export class CheckpointManager {
     if (cycle !== null && cycle.releases.length > 0) this.freeReleased(cycle);
     // ⛔ Do not use the journal's current tail, because the copied records may span several extents.
     this.#checkpointTail = startTail;
-    this.#olderStart = this.#newerStart = { ...NO_REPLAY_START, serial };
+    this.#newerStart = { ...NO_REPLAY_START, serial };
+    this.#olderStart = this.#newerStart;
     this.#resetCheckpointCounters();
   }
 
@@ -461,7 +466,8 @@ export class CheckpointManager {
     const logs = [...records.logs];
     if (logs.length === 0) return;
     layout.begin();
-    const data: JournalData[] = layout.data = [];
+    const data: JournalData[] = [];
+    layout.data = data;
     for (const log of logs) {
       for (const frame = records.framesOf(log); frame.next();) {
         data.push({ log, position: frame.position, offset: frame.offset, parts: [{ ...frame }] });

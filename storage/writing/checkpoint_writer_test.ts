@@ -170,7 +170,8 @@ Deno.test("A store survives the deletion of a log whose append waits for a new j
   for (let turns = 1; turns < 100; turns += 3) {
     const drive = newDrive();
     const store = await open(drive);
-    const log = store.create("log"), entry = batchOf(new Uint8Array(20));
+    const log = store.create("log");
+    const entry = batchOf(new Uint8Array(20));
     await log.append(entry);
     drive.fail({ op: "write", code: "NoSpace", times: 100 });
     await assert.rejects(log.append(entry), DiskFullError);

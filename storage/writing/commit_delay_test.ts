@@ -11,7 +11,8 @@ const APPENDS = 100;
 
 /** Runs clients that append again some time after each response. Returns the commit count and mean latency. */
 async function run({ bytes, thinkMs }: { bytes: number; thinkMs: (client: number) => number }) {
-  const clock = new SimClock(), random = new SeededRandom(1);
+  const clock = new SimClock();
+  const random = new SeededRandom(1);
   const plain = new SimDrive({ clock, random }).mount();
   const commit: Disk["commit"] = (writes, syncs) =>
     sleep(clock, COMMIT_MS).then(() => plain.commit(writes, syncs));

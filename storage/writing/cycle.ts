@@ -163,7 +163,8 @@ export class Cycle {
   }
 
   #resolve(index: number): void {
-    const log = this.#logs.items[index], position = this.#positions.items[index]!;
+    const log = this.#logs.items[index];
+    const position = this.#positions.items[index]!;
     if (!log) return;
     assert(
       position < (log.durability === "each" ? log.durablePosition : log.writtenPosition),
@@ -190,7 +191,8 @@ export class Cycle {
     this.pendingBytes -= bodyBytesOf(log.stagedFrames);
     // Move the last log into the vacated slot.
     const last = this.dirty.at(-1)!;
-    this.dirty[last.dirtyIndex = index] = last;
+    last.dirtyIndex = index;
+    this.dirty[last.dirtyIndex] = last;
     this.dirty.pop();
     log.dirtyIndex = -1;
     log.stagedFrames = NO_STAGED_FRAMES;
@@ -214,9 +216,13 @@ export class Cycle {
     if (this.movingToExtents.size > 0) this.movingToExtents.clear();
     this.mustSync = false;
     this.needsProvenEnd = false;
-    this.hasNewExtents = this.hasRejectedRecords = false;
-    this.moveBytes = this.pendingBytes = 0;
-    this.isAnySynced = this.isDurable = this.isRejected = false;
+    this.hasNewExtents = false;
+    this.hasRejectedRecords = false;
+    this.moveBytes = 0;
+    this.pendingBytes = 0;
+    this.isAnySynced = false;
+    this.isDurable = false;
+    this.isRejected = false;
   }
 }
 
@@ -298,7 +304,8 @@ export class CycleLayout {
     const { bypassCycleBytesMin, bypassLogBytesMin } = this.#store.limits;
     const { dirty, isAnySynced, pendingBytes } = cycle;
     if (this.#isSingleLog || !isAnySynced || pendingBytes < bypassCycleBytesMin) return 0;
-    let count = 0, busyBytes = 0;
+    let count = 0;
+    let busyBytes = 0;
     for (let index = 0; index < dirty.length; index++) {
       const bytes = bodyBytesOf(cycle.stagedFramesAt(index));
       if (bytes < bypassLogBytesMin) continue;
@@ -311,7 +318,8 @@ export class CycleLayout {
   /** Whether a log writes to its extents through the tail cache. */
   #bypassesJournal(cycle: Cycle, index: number): boolean {
     if (this.bypassingCount === 0) return false;
-    const { limits, tails } = this.#store, bytes = bodyBytesOf(cycle.stagedFramesAt(index));
+    const { limits, tails } = this.#store;
+    const bytes = bodyBytesOf(cycle.stagedFramesAt(index));
     return bytes >= limits.bypassLogBytesMin &&
       tails.hasCapacityFor(cycle.dirty[index]!.journaledOnlyBytes + bytes);
   }
@@ -320,7 +328,8 @@ export class CycleLayout {
   #layOutFrom(cycle: Cycle, first: number): Promise<void> | undefined {
     for (let index = first; index < cycle.dirty.length; index++) {
       const log = cycle.dirty[index]!;
-      const isCached = this.#bypassesJournal(cycle, index), { records, staging } = cycle;
+      const isCached = this.#bypassesJournal(cycle, index);
+      const { records, staging } = cycle;
       const placed = (isCached || this.#writesToExtents(cycle, index)) &&
         this.#placer.tryPlace(log, cycle.stagedFramesAt(index), { isCached, records, staging });
       if (typeof placed !== "boolean") return this.#layOutAfter(placed, { cycle, index });
@@ -343,7 +352,8 @@ export class CycleLayout {
 
   /** A log that was not placed in its extents writes to the journal. */
   #recordPlacement(cycle: Cycle, { index, isPlaced }: { index: number; isPlaced: boolean }): void {
-    const log = cycle.dirty[index]!, parts = cycle.stagedFramesAt(index);
+    const log = cycle.dirty[index]!;
+    const parts = cycle.stagedFramesAt(index);
     if (isPlaced) {
       if (!log.writesToExtents) cycle.records.push(writtenRecord(log));
     } else if (fitsJournalRecord(parts)) {
@@ -378,7 +388,9 @@ export class CycleLayout {
     this.journalMoved = records.length > 0 || this.data.length > 0;
     if (!this.journalMoved) return undefined;
     const options = { hasAppends: dirty.length + this.data.length > 0 };
-    const layOut = () => void (this.journaled = this.#journal.layOut(records, this.data, options));
+    const layOut = () => {
+      this.journaled = this.#journal.layOut(records, this.data, options);
+    };
     return this.#placer.tryLayOut(layOut) ? undefined : this.#placer.layOutOrGrow(layOut);
   }
 

@@ -151,7 +151,8 @@ export class Eraser {
       await checkpoints.finishRemovals();
       this.#cannotReturnSpace = !this.#canPunch;
     } catch (error) {
-      this.#isNeeded = this.#cannotReturnSpace = true;
+      this.#isNeeded = true;
+      this.#cannotReturnSpace = true;
       throw error;
     } finally {
       this.#buffers = null;
@@ -170,7 +171,8 @@ export class Eraser {
 
   /** Advances both checkpoints past the last deletion. On a busy store, this has usually happened already. */
   async #advanceCheckpoints(): Promise<void> {
-    const { checkpoints } = this.#options, serial = this.#deletedAtSerial;
+    const { checkpoints } = this.#options;
+    const serial = this.#deletedAtSerial;
     while (checkpoints.olderSerial <= serial) {
       this.#stop.signal.throwIfAborted();
       await checkpoints.writeNow();
@@ -179,8 +181,10 @@ export class Eraser {
 
   /** Erases the currently stale ranges. Ranges freed later wait for the next pass, so a pass finishes under load. */
   async #eraseStale(): Promise<void> {
-    const { checkpoints, commit, journal } = this.#options, { files } = this.#store;
-    const obsolete = checkpoints.obsoleteJournal, { hasLostSpace } = this.#options.cold;
+    const { checkpoints, commit, journal } = this.#options;
+    const { files } = this.#store;
+    const obsolete = checkpoints.obsoleteJournal;
+    const { hasLostSpace } = this.#options.cold;
     if (obsolete !== null) markStale({ ...obsolete.extent.range, length: obsolete.bytes });
     for (const file of files.all()) file.beginErasure();
     const isDone = () => [...files.all()].every(({ erasing }) => erasing.freeBytes === 0);
@@ -236,7 +240,8 @@ export class Eraser {
 
   /** Punches the parts of a range that are still in `source`. Parts that cannot be punched become free space. */
   async #punch({ file, start, length }: ByteRange, source: FreeSpace): Promise<void> {
-    const { checkpoints, commit } = this.#options, { clock, disk, files } = this.#store;
+    const { checkpoints, commit } = this.#options;
+    const { clock, disk, files } = this.#store;
     for (let at = start; at < start + length;) {
       if (!this.#canPunch && source === file.free) return;
       const within = { from: at, to: start + length, bytesMax: PUNCH_BYTES_MAX };

@@ -59,7 +59,8 @@ class Bench {
   /** Simulates a power loss that drops all unsynced writes, and reopens the store. */
   async open(wrap = (disk: Disk, _: Bench) => disk): Promise<void> {
     this.drive.crash("lost");
-    const random = new SeededRandom(++this.#starts), disk = wrap(this.drive.mount(), this);
+    const random = new SeededRandom(++this.#starts);
+    const disk = wrap(this.drive.mount(), this);
     const world = { disk, clock: this.clock, random };
     this.store = await this.clock.settle(openLogStore(world, { limits: LIMITS }));
   }
@@ -165,7 +166,8 @@ Deno.test("LogStore.erase() removes a truncated tail", async () => {
 });
 
 Deno.test("LogStore.erase() retains a tail whose truncation is not durable yet", async () => {
-  const bench = await Bench.start(), { clock } = bench;
+  const bench = await Bench.start();
+  const { clock } = bench;
   /** Blocks the next matching call until the test releases it. */
   let matches = (_read: DiskRead | null) => false;
   const held: (() => void)[] = [];

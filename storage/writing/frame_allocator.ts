@@ -200,7 +200,8 @@ export class FrameAllocator {
       "a journal epoch never writes to the extents of an earlier one",
     );
     if (hasSlowAssertions()) {
-      const { cold, free, holes } = extent.file, start = extent.start + location;
+      const { cold, free, holes } = extent.file;
+      const start = extent.start + location;
       assert(!holes.overlaps(start, start + bytes), "E4: no frame is written to a punched range");
       assert(
         !free.overlaps(start, start + bytes) && !cold.overlaps(start, start + bytes),

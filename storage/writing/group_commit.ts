@@ -235,7 +235,8 @@ export class GroupCommit {
   stop(): void {
     this.#syncTimer?.cancel();
     this.#stallTimer?.cancel();
-    this.#syncTimer = this.#stallTimer = null;
+    this.#syncTimer = null;
+    this.#stallTimer = null;
   }
 
   /** Syncs all files with unsynced writes. Must be called between cycles. */
@@ -257,7 +258,10 @@ export class GroupCommit {
    */
   syncWritten(): Promise<void> {
     if (this.#syncingWritten !== null) return this.#syncingWritten.then(() => this.syncWritten());
-    const syncing = this.#syncWritten(), clear = () => void (this.#syncingWritten = null);
+    const syncing = this.#syncWritten();
+    const clear = () => {
+      this.#syncingWritten = null;
+    };
     this.#syncingWritten = syncing.then(clear, clear);
     return syncing;
   }
@@ -279,7 +283,8 @@ export class GroupCommit {
       if (file.writes === writes[index]) file.isDirty = false;
     }
     for (let index = 0; index < logs.length; index++) {
-      const log = logs[index]!, position = positions[index]!;
+      const log = logs[index]!;
+      const position = positions[index]!;
       if (log.changes !== changes[index] || log.extentsSyncedPosition >= position) continue;
       log.extentsSyncedPosition = position;
       if (log === this.#journal || log.writtenPosition > position) continue;

@@ -165,7 +165,8 @@ export class Journal {
   #frameFor(frames: PlannedFrame[], bytes: number): PlannedFrame {
     let last = frames.at(-1);
     if (last === undefined || last.bodyBytes + bytes > this.#store.limits.frameBytesTarget) {
-      frames.push(last = { bodyBytes: 0, records: [], dataCount: 0 });
+      last = { bodyBytes: 0, records: [], dataCount: 0 };
+      frames.push(last);
     }
     last.bodyBytes += bytes;
     return last;
@@ -257,8 +258,11 @@ export class Journal {
 
   #writeData({ log, offset, parts, position }: JournalData, chunk: Chunk, at: number): DataRecord {
     const record = this.#record;
-    let end = record.bodyStart = at + RECORD_HEADER_BYTES + DATA_RECORD_BYTES;
-    record.count = record.entryCount = record.payloadBytes = 0;
+    let end = at + RECORD_HEADER_BYTES + DATA_RECORD_BYTES;
+    record.bodyStart = end;
+    record.count = 0;
+    record.entryCount = 0;
+    record.payloadBytes = 0;
     for (const part of parts) {
       chunk.copy(end, part.chunk, part.bodyStart, part.end);
       end += part.end - part.bodyStart;

@@ -79,8 +79,10 @@ export class JournalBuffer {
    * called between cycles. It modifies a copy, because journaled records may still reference the buffer.
    */
   erase(from: number, to: number): void {
-    const lead = this.#end % DIRECT_BLOCK_BYTES, blockLocation = this.#location - lead;
-    const start = Math.max(0, from - blockLocation), end = Math.min(lead, to - blockLocation);
+    const lead = this.#end % DIRECT_BLOCK_BYTES;
+    const blockLocation = this.#location - lead;
+    const start = Math.max(0, from - blockLocation);
+    const end = Math.min(lead, to - blockLocation);
     if (this.#chunk === null || start >= end) return;
     this.#nextChunk(DIRECT_BLOCK_BYTES + TERMINATOR_BYTES, []);
     this.#chunk.bytes.fill(0, start, end);
@@ -113,6 +115,7 @@ export class JournalBuffer {
   #release(): void {
     if (this.#chunk !== null) this.#retired.push(this.#chunk);
     this.#chunk = null;
-    this.#end = this.#dirtyFrom = 0;
+    this.#end = 0;
+    this.#dirtyFrom = 0;
   }
 }

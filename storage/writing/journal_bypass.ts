@@ -53,6 +53,7 @@ export class JournalBypass {
 
   #switch(): void {
     this.isActive = !this.isActive;
-    this.#commits = this.#excessMs = 0;
+    this.#commits = 0;
+    this.#excessMs = 0;
   }
 }

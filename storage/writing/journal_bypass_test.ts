@@ -5,7 +5,8 @@ const COMMITS = 20_000;
 
 /** Runs commits that take 1 ms with the journal. Returns their mean duration, and the fraction that bypassed it. */
 function run(bypass: JournalBypass, bypassMs: (commit: number) => number) {
-  let totalMs = 0, bypassed = 0;
+  let totalMs = 0;
+  let bypassed = 0;
   for (let commit = 0; commit < COMMITS; commit++) {
     const durationMs = bypass.isActive ? bypassMs(commit) : 1;
     bypassed += Number(bypass.isActive);

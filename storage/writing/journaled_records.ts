@@ -14,7 +14,13 @@ import { type LogState, NO_FRAME } from "./log_state.ts";
 import { type BufferedRecords, Chunk, type ChunkPool } from "./staging.ts";
 
 /** Column indexes of a row, and the number of columns. */
-const PREVIOUS = 0, START = 1, END = 2, COUNT = 3, ENTRIES = 4, PAYLOAD = 5, FIELDS = 6;
+const PREVIOUS = 0;
+const START = 1;
+const END = 2;
+const COUNT = 3;
+const ENTRIES = 4;
+const PAYLOAD = 5;
+const FIELDS = 6;
 /** Number of low bits in a frame number that select the row. The high bits select the block. */
 const ROW_BITS = 10;
 /** Rows per block. Not `2 ** ROW_BITS`, which V8 treats as a double, so that each log would box its frame number. */
@@ -64,7 +70,8 @@ export class JournaledFrames implements BufferedRecords {
     this.#remaining = remaining;
     this.position = position;
     this.offset = offset;
-    this.count = this.entryCount = 0;
+    this.count = 0;
+    this.entryCount = 0;
   }
 
   /** Advances to the next frame. Returns false at the end. */

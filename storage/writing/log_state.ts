@@ -104,13 +104,19 @@ export class LogState {
     this.durability = image.durability ?? durability;
     this.isUncertain = image.isUncertain;
     this.cold = image.cold ?? null;
-    this.isSealed = this.isUnloaded = this.cold !== null;
+    this.isUnloaded = this.cold !== null;
+    this.isSealed = this.isUnloaded;
     this.start = fixedPoint(image.start);
     const { offset, payload, position } = image.knownEnd;
     this.extentsWritten = { position, offset, payload };
-    this.endPosition = this.writtenPosition = this.durablePosition = position;
-    this.endOffset = this.writtenOffset = this.durableOffset = offset;
-    this.endPayload = this.writtenPayload = payload;
+    this.endPosition = position;
+    this.writtenPosition = position;
+    this.durablePosition = position;
+    this.endOffset = offset;
+    this.writtenOffset = offset;
+    this.durableOffset = offset;
+    this.endPayload = payload;
+    this.writtenPayload = payload;
     this.extentsSyncedPosition = position;
     this.damaged = image.damage.length === 0 ? NO_CORRUPT_RANGES : image.damage;
     this.extents = this.isUnloaded

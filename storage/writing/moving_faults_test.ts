@@ -105,7 +105,8 @@ Deno.test("LogStore fails immediately if a sync fails during a move", async () =
 
 Deno.test("LogStore does not busy-loop on writing extent records on a full disk", async () => {
   const drive = newDrive();
-  let moves = 0, opened = 0;
+  let moves = 0;
+  let opened = 0;
   const wrap = (disk: Disk) =>
     withMethods(disk, {
       write: async (writes) => {
@@ -235,7 +236,8 @@ async function cutAndCrash(index: number, commits: number): Promise<void> {
       commit: async (writes, syncs) => {
         if (commitsLeft < Infinity) void appendTo(busy.slice(3), 40);
         if (commitsLeft-- > 0) {
-          await (committing = disk.commit(writes, syncs));
+          committing = disk.commit(writes, syncs);
+          await committing;
           for (let turn = 0; turn < 20; turn++) await undefined;
           return;
         }

@@ -69,7 +69,8 @@ Deno.test("Filled holes leave space for checkpoints when the reserve is released
     reserve: { ...RESERVE, bytes: 120 * KIB, aheadBytes: { min: 32 * KIB, max: 32 * KIB } },
   };
   for (const headroomBytes of [100 * KIB, 110 * KIB]) {
-    const clock = new SimClock(), random = new SeededRandom("spare");
+    const clock = new SimClock();
+    const random = new SeededRandom("spare");
     const drive = new SimDrive({ clock, random, latencyMs: { min: 0.1, max: 0.1 } });
     const open = () => clock.settle(openLogStore({ disk: drive.mount(), clock, random }, options));
     let store = await open();
@@ -209,7 +210,8 @@ Deno.test("The smallest data file leaves space for a restart and a deletion", as
     reserve: { ...RESERVE, bytes: 120 * KIB, aheadBytes: { min: 32 * KIB, max: 32 * KIB } },
   };
   for (let headroomBytes = 100 * KIB; headroomBytes < 140 * KIB; headroomBytes += 5 * KIB) {
-    const clock = new SimClock(), random = new SeededRandom("r");
+    const clock = new SimClock();
+    const random = new SeededRandom("r");
     const drive = new SimDrive({ clock, random, latencyMs: { min: 0.1, max: 0.1 } });
     const open = () => clock.settle(openLogStore({ disk: drive.mount(), clock, random }, options));
     let store = await open();
@@ -236,7 +238,8 @@ Deno.test("The smallest data file leaves space for a restart and a deletion", as
 });
 
 Deno.test("The reserve grows with the checkpoint, so a restart on a full disk can delete", async () => {
-  const clock = new SimClock(), random = new SeededRandom("reserve");
+  const clock = new SimClock();
+  const random = new SeededRandom("reserve");
   const drive = new SimDrive({ clock, random });
   const reserve = { ...RESERVE, aheadBytes: { min: 16 * KIB, max: 16 * KIB } };
   const limits = { ...TINY_LIMITS, checkpointEveryBytes: 2 ** 30 };
@@ -253,8 +256,8 @@ Deno.test("The reserve grows with the checkpoint, so a restart on a full disk ca
   drive.capacityBytes = drive.usedBytes;
 
   store = await open();
-  const critical = store.create("critical"),
-    append = () => clock.settle(critical.append(batchOf(record)));
+  const critical = store.create("critical");
+  const append = () => clock.settle(critical.append(batchOf(record)));
   // The first append runs out of space, which releases the reserve.
   await assert.doesNotReject(append().catch(append));
   await clock.settle(store.delete("other"));
@@ -263,7 +266,8 @@ Deno.test("The reserve grows with the checkpoint, so a restart on a full disk ca
 Deno.test("The reserve grows with the critical logs, and rejects other appends if it cannot", async () => {
   const reserve = { ...RESERVE, aheadBytes: { min: 16 * KIB, max: 16 * KIB } };
   const { clock, drive, store } = await simulatedStore("reserve", { reserve });
-  const critical = store.create("critical"), other = store.create("other");
+  const critical = store.create("critical");
+  const other = store.create("other");
   const grow = async () => {
     for (let i = 0; i < 50; i++) {
       await clock.runFor(1000);
@@ -280,7 +284,8 @@ Deno.test("The reserve grows with the critical logs, and rejects other appends i
 });
 
 Deno.test("The cold list does not use a released reserve, so a restart on a full disk can delete", async () => {
-  const clock = new SimClock(), random = new SeededRandom("reserve");
+  const clock = new SimClock();
+  const random = new SeededRandom("reserve");
   const drive = new SimDrive({ clock, random });
   const reserve = { ...RESERVE, aheadBytes: { min: 16 * KIB, max: 16 * KIB } };
   const limits = { ...TINY_LIMITS, checkpointEveryBytes: 2 ** 30 };

@@ -62,7 +62,8 @@ export class SingleLogWrites {
    * terminating zeroes. ⛔ Their buffers must contain no other live data.
    */
   widen(log: LogState, writes: readonly DiskWrite[]): void {
-    const extent = log.tail!, write = writes.at(-1)!;
+    const extent = log.tail!;
+    const write = writes.at(-1)!;
     const { buffer, bufferOffset, fileOffset, length } = write;
     const startBytes = fileOffset - extent.start;
     const prefix = startBytes % DIRECT_BLOCK_BYTES;

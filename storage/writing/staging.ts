@@ -46,7 +46,8 @@ export class Chunk implements FrameBuffer {
     if (end - start > SHORT_BYTES) {
       return this.bytes.set(source.bytes.subarray(start, end), at);
     }
-    const to = this.view, from = source.view;
+    const to = this.view;
+    const from = source.view;
     // V8 optimizes this loop so that it allocates no BigInts.
     for (; start + 8 <= end; start += 8, at += 8) {
       to.setBigInt64(at, from.getBigInt64(start, true), true);
@@ -144,8 +145,11 @@ export class StagedFrame {
     this.chunk = chunk;
     this.start = start;
     this.end = start + FRAME_HEADER_BYTES;
-    this.count = this.entryCount = this.payloadBytes = 0;
-    this.isContinued = this.ownsBlock = false;
+    this.count = 0;
+    this.entryCount = 0;
+    this.payloadBytes = 0;
+    this.isContinued = false;
+    this.ownsBlock = false;
   }
 
   get bodyBytes(): number {
@@ -251,7 +255,8 @@ export class Staging {
   /** Closes the newest frame to further appends. */
   closeOpen(): void {
     this.#close();
-    this.#openFrame = this.#openOwner = null;
+    this.#openFrame = null;
+    this.#openOwner = null;
     // The next frame may belong to another log, so leave space for the terminating zeroes.
     if (this.#chunk !== null) this.#chunk.used += TERMINATOR_BYTES;
   }
@@ -292,19 +297,25 @@ export class Staging {
   clear(): void {
     for (const chunk of this.chunks) this.#pool.release(chunk);
     emptyList(this.chunks);
-    this.#chunk = this.#openFrame = this.#openOwner = null;
+    this.#chunk = null;
+    this.#openFrame = null;
+    this.#openOwner = null;
     this.#lead = -1;
   }
 
   /** Splits a large batch into several frames, so that reading one record doesn't checksum the entire batch. */
   #addLarge(owner: FrameOwner, { bytes }: RecordBatch): void {
     const reader = new RecordReader(bytes);
-    let start = 0, end = 0, count = 0, entryCount = 0;
+    let start = 0;
+    let end = 0;
+    let count = 0;
+    let entryCount = 0;
     const flush = (isContinued: boolean) => {
       const part = { bytes: bytes.subarray(start, end), count, entryCount };
       this.addPart(owner, { ...part, payloadBytes: payloadBytesOf(part)!, isContinued });
       start = end;
-      count = entryCount = 0;
+      count = 0;
+      entryCount = 0;
     };
     while (reader.next()) {
       if (count > 0 && !this.#isOneFrame(reader.end - start, count + reader.positions)) flush(true);
@@ -389,7 +400,8 @@ export class Staging {
     next.references++;
     next.used = lead;
     this.chunks.push(next);
-    return this.#chunk = next;
+    this.#chunk = next;
+    return next;
   }
 
   #join(first: StagedFrame, second: StagedFrame): StagedFrame {

@@ -96,7 +96,8 @@ export class TailCache {
     if (this.#ring.length === 0) return;
     const nowMs = this.#deps.clock.nowMs();
     if (this.#cycleBytes > 0) this.#usedMs = nowMs;
-    this.#cycleBuffers = this.#cycleBytes = 0;
+    this.#cycleBuffers = 0;
+    this.#cycleBytes = 0;
     if (nowMs - this.#usedMs < IDLE_MS_MAX) return;
     this.#ring = [];
     this.#runs.clear();
@@ -118,7 +119,8 @@ export class TailCache {
     if (this.#cycleBuffers + this.#buffersFor(frames) >= this.#ring.length) return false;
     let run: CachedRun | null = null;
     for (const frame of frames) {
-      const { bodyBytes, chunk, start } = frame.staged, length = frameBytes(bodyBytes);
+      const { bodyBytes, chunk, start } = frame.staged;
+      const length = frameBytes(bodyBytes);
       const isSameExtent = run?.extent === frame.extent;
       if (run === null || !isSameExtent || run.end + length + TERMINATOR_BYTES > tailBufferBytes) {
         if (run !== null) this.#write(run, { list, isContinued: isSameExtent });
@@ -148,7 +150,9 @@ export class TailCache {
   #startRun(log: LogState, { extent, location, staged }: PlacedFrame): CachedRun {
     const lead = location % DIRECT_BLOCK_BYTES;
     const { chunk, logs } = this.#bufferFor(lead + frameBytes(staged.bodyBytes) + TERMINATOR_BYTES);
-    const runs = this.#runs.get(log) ?? [], previous = runs.at(-1), start = chunk.used + lead;
+    const runs = this.#runs.get(log) ?? [];
+    const previous = runs.at(-1);
+    const start = chunk.used + lead;
     let knownStart = start;
     // ⛔ W1: other writes may have extended the log since its previous run.
     if (previous?.extent === extent && previous.origin + previous.end === location) {
@@ -204,7 +208,8 @@ export class TailCache {
   /** Allocates the ring in one piece, so that the disk can place it in huge pages. */
   #allocate(): void {
     const { clock, disk, limits: { tailBufferBytes: bytes, tailCacheBytes } } = this.#deps;
-    const length = Math.floor(tailCacheBytes / bytes), memory = disk.newBuffer(length * bytes);
+    const length = Math.floor(tailCacheBytes / bytes);
+    const memory = disk.newBuffer(length * bytes);
     this.#ring = Array.from({ length }, (_, index) => (
       { chunk: new Chunk(memory.subarray(index * bytes, (index + 1) * bytes)), logs: [] }
     ));
@@ -214,9 +219,12 @@ export class TailCache {
   /** Returns an upper bound of the number of buffers that the frames would start. */
   #buffersFor(frames: readonly PlacedFrame[]): number {
     const { tailBufferBytes } = this.#deps.limits;
-    let count = 0, { used } = this.#ring.at(-1)!.chunk, previous: Extent | null = null;
+    let count = 0;
+    let { used } = this.#ring.at(-1)!.chunk;
+    let previous: Extent | null = null;
     for (const { extent, staged } of frames) {
-      const length = frameBytes(staged.bodyBytes), paddedLength = length + PADDING_BYTES_MAX;
+      const length = frameBytes(staged.bodyBytes);
+      const paddedLength = length + PADDING_BYTES_MAX;
       if (paddedLength > tailBufferBytes) return Infinity;
       used += extent === previous ? length : paddedLength;
       previous = extent;

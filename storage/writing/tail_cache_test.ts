@@ -50,7 +50,8 @@ class Scene {
   }
 
   async open(): Promise<void> {
-    const { clock, limits, random } = this, mounted = this.drive.mount();
+    const { clock, limits, random } = this;
+    const mounted = this.drive.mount();
     const disk: Disk = withMethods(mounted, {
       commit: async (writes, syncs) => {
         this.writes.push(...writes);
@@ -62,7 +63,8 @@ class Scene {
       write: (writes) => (this.writes.push(...writes), mounted.write(writes)),
       read: (reads) => (this.reads++, mounted.read(reads)),
     });
-    const store = this.store = await openLogStore({ clock, disk, random }, { limits });
+    const store = await openLogStore({ clock, disk, random }, { limits });
+    this.store = store;
     this.logs = this.acknowledged.map((_, index) =>
       store.get(`${index}`) ?? store.create(`${index}`)
     );
@@ -71,7 +73,8 @@ class Scene {
   /** Appends `count` payloads to each log, in one commit. */
   async commit(bytes: number | (() => number), count = 1): Promise<void> {
     await Promise.all(Array.from({ length: count * this.logs.length }, async (_, at) => {
-      const index = at % this.logs.length, length = typeof bytes === "number" ? bytes : bytes();
+      const index = at % this.logs.length;
+      const length = typeof bytes === "number" ? bytes : bytes();
       const payload = new Uint8Array(length).fill(1 + this.#serial++ % 255);
       await this.logs[index]!.append(batchOf(payload));
       this.acknowledged[index]!.push(payload);
@@ -107,7 +110,8 @@ async function run(
   await scene.clock.settle((async () => {
     await scene.open();
     for (let round = 0; round < 4; round++) await scene.commit(5000);
-    scene.reads = scene.writes.length = 0;
+    scene.reads = 0;
+    scene.writes.length = 0;
     await steps(scene);
     await scene.check();
     await scene.cutPower();
@@ -140,8 +144,8 @@ Deno.test("Busy logs are written once in whole blocks, and their tails are read 
 for (const seed of testSeeds(3)) {
   Deno.test(`Busy logs survive power cuts with torn sectors (seed ${seed})`, () =>
     run(async (scene) => {
-      const { clock, random } = scene,
-        bytes = () => random.below(random.pick([1500, 6000, 30_000]));
+      const { clock, random } = scene;
+      const bytes = () => random.below(random.pick([1500, 6000, 30_000]));
       for (let cut = 0; cut < 3; cut++) {
         for (let round = 0; round < 20; round++) await scene.commit(bytes, 1 + random.below(2));
         await scene.check();

@@ -24,7 +24,10 @@ export class Copies {
 
   add(topic: string, copy: string): void {
     const [place, attempt, intent] = copy.split(" ") as [string, string, string];
-    if (intent !== "commit") return void this.failures.push(`${topic} exposes the aborted ${copy}`);
+    if (intent !== "commit") {
+      this.failures.push(`${topic} exposes the aborted ${copy}`);
+      return;
+    }
     for (const [name, attempts] of this.#attempts) {
       const known = attempts.get(place);
       if (known === undefined || (name !== topic && known === attempt)) continue;

@@ -82,8 +82,10 @@ Deno.test("The backup stays intact after a wrong bucket name, expired objects or
     const [bucket, other] = [`${folder}/bucket`, `${folder}/other`];
     for (const path of [bucket, other]) await Deno.mkdir(path);
     await withCluster({ ...SETTINGS, WALRUS_BUCKET: `file://${bucket}` }, async (running) => {
-      const step = stepsOf(t), operator = operatorOf(running);
-      const [node] = running.nodes as [LocalNode], { dataDir, environment } = node.options;
+      const step = stepsOf(t);
+      const operator = operatorOf(running);
+      const [node] = running.nodes as [LocalNode];
+      const { dataDir, environment } = node.options;
       const restart = async (path: string, meanwhile: () => unknown = () => {}) => {
         await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
         await meanwhile();
@@ -203,8 +205,10 @@ Deno.test({
     let refusal: number | null = 403;
     const listen = { hostname: "127.0.0.1", port: 0, onListen() {} };
     await using proxy = Deno.serve(listen, async (request) => {
-      const { headers, method } = request, { pathname, search } = new URL(request.url);
-      const bytes = await request.bytes(), body = /PUT|POST/.test(method) ? bytes : null;
+      const { headers, method } = request;
+      const { pathname, search } = new URL(request.url);
+      const bytes = await request.bytes();
+      const body = /PUT|POST/.test(method) ? bytes : null;
       if (refusal === null) {
         return fetch(s3.endpoint + pathname + search, { headers, method, body });
       }
@@ -238,7 +242,8 @@ Deno.test({
 
 Deno.test("walrus restore suggests the last complete restore point if the newest one is missing an object", () =>
   inFolder(async (folder) => {
-    const bucket = `${folder}/bucket`, from = ["--bucket", `file://${bucket}`];
+    const bucket = `${folder}/bucket`;
+    const from = ["--bucket", `file://${bucket}`];
     await Deno.mkdir(bucket);
     let before: string[] = [];
     await withCluster(

@@ -34,7 +34,8 @@ export async function fetchValues(
   { offset, query = "" }: { offset: number; query?: string },
 ): Promise<{ status: number; values: string[] }> {
   const response = await fetch(`${urlOf(port, name)}&offset=${offset}${query && "&"}${query}`);
-  const bytes = await response.bytes(), decoder = new TextDecoder();
+  const bytes = await response.bytes();
+  const decoder = new TextDecoder();
   const messages = response.ok
     ? [...batchesIn(bytes)].flatMap((batch) => [...readMessages(batch)]).filter((each) =>
       each.offset >= offset

@@ -19,7 +19,8 @@ async function startupLog(flags: readonly string[]): Promise<string> {
   await using node = serve(flags);
   let log = "";
   for await (const text of node.stderr.pipeThrough(new TextDecoderStream())) {
-    if ((log += text).includes("Ready in")) break;
+    log += text;
+    if (log.includes("Ready in")) break;
   }
   return log;
 }

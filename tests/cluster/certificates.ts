@@ -37,7 +37,8 @@ export async function makeCertificates(folder: string): Promise<Certificates> {
 
 /** Creates a self-signed certificate for 127.0.0.1 with `CA:TRUE`, as `openssl req -x509` does by default. */
 export async function makeSelfSigned(path: string): Promise<Omit<Certificates, "authority">> {
-  const certificate = `${path}.crt`, key = `${path}.key`;
+  const certificate = `${path}.crt`;
+  const key = `${path}.key`;
   const files = ["-subj", "/CN=store", "-keyout", key, "-out", certificate];
   await openssl("req", "-x509", ...NEW_KEY, ...files, "-addext", "subjectAltName=IP:127.0.0.1");
   return { certificate, key };
@@ -48,7 +49,9 @@ export async function makeClientCertificate(
   issuer: string,
   { days = 2, extension = "", subject }: { subject: string; days?: number; extension?: string },
 ): Promise<Omit<Certificates, "authority">> {
-  const path = `${issuer}-${crypto.randomUUID()}`, certificate = `${path}.crt`, key = `${path}.key`;
+  const path = `${issuer}-${crypto.randomUUID()}`;
+  const certificate = `${path}.crt`;
+  const key = `${path}.key`;
   await Deno.writeTextFile(`${path}.ext`, `basicConstraints=CA:FALSE\n${extension}\n`);
   await openssl(
     "req",

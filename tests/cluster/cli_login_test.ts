@@ -29,7 +29,8 @@ async function submitForms(url: string, authority: string, fields: Record<string
     for (const line of response.headers.getSetCookie()) {
       cookies.set(line.split("=")[0]!, line.split(";")[0]!);
     }
-    const page = await response.text(), location = response.headers.get("location");
+    const page = await response.text();
+    const location = response.headers.get("location");
     const next = location ?? /<form[^>]* action="(.*?)"/.exec(page)?.[1];
     if (!next || body?.has("abort")) return;
     const hidden = [...page.matchAll(/"hidden" name="(\w+)" value="(.*?)"/g)].map((match) =>
@@ -51,7 +52,8 @@ Deno.test("The CLI logs in with certificates and with single sign-on", (t) =>
     await using resources = new AsyncDisposableStack();
     const { authority, certificate, key } = await makeCertificates(folder);
     const sso = await makeCertificates(await Deno.makeTempDir({ dir: folder }));
-    let isDisabled = false, refreshes = 0;
+    let isDisabled = false;
+    let refreshes = 0;
     const provider = resources.use(
       await OidcProvider.start({
         audience: "walrus",
@@ -85,15 +87,20 @@ Deno.test("The CLI logs in with certificates and with single sign-on", (t) =>
       WALRUS_OIDC_SCOPES: "offline_access",
     };
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
-    const dataDir = `${folder}/data`, logins = `${folder}/walrus/logins`;
+    const dataDir = `${folder}/data`;
+    const logins = `${folder}/walrus/logins`;
     const node = new LocalNode({ nodeId: 1, dataDir, raftPort, clientPort, environment });
     node.start();
-    resources.defer(async () => void await node.stop({ timeoutMs: STOP_TIMEOUT_MS }));
+    resources.defer(async () => {
+      await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
+    });
     await node.ready({ timeoutMs: READY_TIMEOUT_MS });
     const start = (words: string) =>
       resources.adopt(
         startCommand(words, { ...ofNode, WALRUS_ADDR: node.clientAddress, XDG_STATE_HOME: folder }),
-        ({ child }) => void child.kill("SIGKILL"),
+        ({ child }) => {
+          child.kill("SIGKILL");
+        },
       );
     const resultOf = async (run: ReturnType<typeof start>) => `${await run.code} ${run.text}`;
     const cli = (words: string) => resultOf(start(`cli --timeout 2m ${words}`));
@@ -114,8 +121,8 @@ Deno.test("The CLI logs in with certificates and with single sign-on", (t) =>
       Deno.writeTextFile(file(), JSON.stringify({ ...JSON.parse(read(file())), ...values }));
     const billing = await makeClientCertificate(`${folder}/ca`, { subject: "/CN=billing" });
     const asBilling = `--client-cert ${billing.certificate} --client-key ${billing.key}`;
-    const asAnn = /^0 user +oidc:ann\nmethod +token/,
-      ended = /^1 .*has ended: run walrus cli login again/;
+    const asAnn = /^0 user +oidc:ann\nmethod +token/;
+    const ended = /^1 .*has ended: run walrus cli login again/;
 
     await t.step("a client certificate is a login, but the node's variables are not", async () => {
       assert.match(await cli("whoami"), /^1 user +not logged in\n.*walrus cli login/);
@@ -186,7 +193,8 @@ Deno.test("The CLI logs in with certificates and with single sign-on", (t) =>
     });
     await t.step("logout also ends a copy of the login", async () => {
       await change({ refreshDueMs: 0 });
-      const path = file(), copy = read(path);
+      const path = file();
+      const copy = read(path);
       assert.equal(await cli("logout"), "0 OK\n");
       assert.match(await cli("whoami"), /not logged in/);
       await Deno.writeTextFile(path, copy);

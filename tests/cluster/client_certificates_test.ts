@@ -90,7 +90,8 @@ async function setUp(config: Partial<ClientCertificateConfig> = {}) {
 
 test("Only a valid certificate logs in, also on a resumed session", async () => {
   await using site = await setUp();
-  const { folder, http, issue, twin } = site, subject = "/O=Shop Ltd/CN=billing";
+  const { folder, http, issue, twin } = site;
+  const subject = "/O=Shop Ltd/CN=billing";
   const good = await issue(subject);
   await makeSelfSigned(`${folder}/foreign`);
   const invalid: [string, Client, ...string[]][] = [
@@ -108,8 +109,8 @@ test("Only a valid certificate logs in, also on a resumed session", async () => 
     ],
   ];
   for (const version of ["-tls1_2", "-tls1_3"]) {
-    const save = [version, "-sess_out", `${folder}/session`],
-      resume = [version, "-sess_in", `${folder}/session`];
+    const save = [version, "-sess_out", `${folder}/session`];
+    const resume = [version, "-sess_in", `${folder}/session`];
     assert.match(await http(good, { flags: save }), /"user":"CN=billing,O=Shop Ltd"/);
     assert.match(await http(null, { flags: resume }), /Reused.*"user":"CN=billing,O=Shop Ltd"/s);
     for (const [name, client, ...chain] of invalid) {
@@ -139,7 +140,8 @@ test("Only a valid certificate logs in, also on a resumed session", async () => 
 
 test("A required certificate is needed for all but health probes, and has no other principal's name", async () => {
   await using site = await setUp({ isRequired: true, field: "cn" });
-  const { http, issue, node } = site, line = "GET /v1/topics";
+  const { http, issue, node } = site;
+  const line = "GET /v1/topics";
   assert.match(await http(null, { header: PASSWORD }), /certificate is required/);
   assert.match(await site.open(null, "\x0b\0\0\0AUTH sesame"), /certificate is required/);
   assert.match(await http(null, { line: "GET /ready" }), /HTTP.1.1 200/);
@@ -163,9 +165,10 @@ test("A required certificate is needed for all but health probes, and has no oth
 
 test("The removal of a CA ends its connections and sessions", async () => {
   await using site = await setUp();
-  const { folder, http, node, trust, twin } = site, session = `${folder}/session`;
-  const old = await site.issue("/CN=old"),
-    next = await makeClientCertificate(`${twin}/ca`, { subject: "/CN=next" });
+  const { folder, http, node, trust, twin } = site;
+  const session = `${folder}/session`;
+  const old = await site.issue("/CN=old");
+  const next = await makeClientCertificate(`${twin}/ca`, { subject: "/CN=next" });
   await node.broker.users.alterAcls("CN=old", {
     add: [{ operation: "alter", resource: "cluster", name: "", isPrefix: false }],
   });
@@ -183,8 +186,11 @@ test("The removal of a CA ends its connections and sessions", async () => {
 
 test("A runtime that hides a resumption or an invalid chain lets nobody in", async () => {
   await using site = await setUp();
-  const { prototype } = TLSSocket, { isSessionReused } = prototype;
-  site.defer(() => void (prototype.isSessionReused = isSessionReused));
+  const { prototype } = TLSSocket;
+  const { isSessionReused } = prototype;
+  site.defer(() => {
+    prototype.isSessionReused = isSessionReused;
+  });
   const hideError = function (this: TLSSocket) {
     Object.defineProperty(Reflect.get(this, "_handle"), "verifyError", {
       value: () => "",
@@ -223,7 +229,8 @@ test("namesIn() returns the names as Kafka does", async () => {
 
 test("Until the upgrade is finalized, a client with a certificate can use its password", async () => {
   await using site = await setUp({ isRequired: true });
-  const { metadata } = site.node.inspect(), client = await site.issue("/CN=billing");
+  const { metadata } = site.node.inspect();
+  const client = await site.issue("/CN=billing");
   await until("certificates are enabled", () => metadata.users.hasExternalLogins);
   Object.assign(metadata, { format: 1 }).users.hasExternalLogins = false;
   // The invalid frame ends the connection.

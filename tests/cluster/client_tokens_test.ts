@@ -24,9 +24,9 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
     await using resources = new AsyncDisposableStack();
     const issuer = resources.use(await serveTestIssuer());
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
-    const dataDir = `${folder}/data`,
-      tokenFile = `${folder}/token`,
-      password = `${folder}/password`;
+    const dataDir = `${folder}/data`;
+    const tokenFile = `${folder}/token`;
+    const password = `${folder}/password`;
     await Deno.writeTextFile(password, "open sesame");
     const environment = {
       WALRUS_OIDC_ISSUER: issuer.url,
@@ -37,12 +37,16 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
     const access = { password: "open sesame" };
     const node = new LocalNode({ nodeId: 1, dataDir, raftPort, clientPort, environment, access });
     node.start();
-    resources.defer(async () => void await node.stop({ timeoutMs: STOP_TIMEOUT_MS }));
+    resources.defer(async () => {
+      await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
+    });
     await node.ready({ timeoutMs: READY_TIMEOUT_MS });
     const walrus = (words: string, env = {}) =>
       resources.adopt(
         startCommand(words, { WALRUS_ADDR: node.clientAddress, ...env }),
-        ({ child }) => void child.kill("SIGKILL"),
+        ({ child }) => {
+          child.kill("SIGKILL");
+        },
       );
     const cli = async (words: string, env = {}) => {
       const run = walrus(`cli ${words}`, env);
@@ -57,7 +61,8 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
       await Deno.writeTextFile(`${tokenFile}.new`, `${await sign(seconds)}\n`);
       await Deno.rename(`${tokenFile}.new`, tokenFile);
     };
-    const owner = { WALRUS_PASSWORD_FILE: password }, fromFile = { WALRUS_TOKEN_FILE: tokenFile };
+    const owner = { WALRUS_PASSWORD_FILE: password };
+    const fromFile = { WALRUS_TOKEN_FILE: tokenFile };
 
     await t.step("whoami describes each login, and a flag overrides the environment", async () => {
       const token = { WALRUS_TOKEN: await sign(3600) };
@@ -92,12 +97,13 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
         let isDown = false;
         const token = () =>
           isDown ? Promise.reject(new Error("provider down")) : sign(LIFETIME_SECONDS);
-        const writer = await connect({ token }), reader = await connect({ tokenFile });
+        const writer = await connect({ token });
+        const reader = await connect({ tokenFile });
         await writer.register("t");
         const loops = [reader.tail("t", { from: "earliest", group: "g" }), reader.queue("t", "q")]
           .map(collect);
-        const tail = walrus("cli tail t --from earliest", fromFile),
-          shell = walrus("cli", fromFile);
+        const tail = walrus("cli tail t --from earliest", fromFile);
+        const shell = walrus("cli", fromFile);
         const bench = (flags: string) =>
           walrus(`bench --connections 1 --depth 2 ${flags}`, fromFile);
         const benches = ["--tail", "--batch 2 --rate 50"].map((flags) =>

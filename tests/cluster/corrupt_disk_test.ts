@@ -223,8 +223,8 @@ Deno.test("A node with a corrupt journal refuses to start, and the steps in its 
 Deno.test("The runbook for lost messages gives up one message that is corrupt on all nodes, and nothing else", async () => {
   await inFolder((folder) =>
     withCluster({ ...ENVIRONMENT, WALRUS_AUDIT_LOG: `${folder}/audit` }, async (running) => {
-      const ports = running.clientPorts,
-        main = fileURLToPath(new URL("../../main.ts", import.meta.url));
+      const ports = running.clientPorts;
+      const main = fileURLToPath(new URL("../../main.ts", import.meta.url));
       const run = async (line: string) => {
         const args = [
           "run",

@@ -55,15 +55,18 @@ Deno.test("Delayed messages don't block others, are never delivered early, and s
     }
     await put([0]);
     const leader = nodes[(await client.state("mails")).leader_node - 1]!;
-    const beforeMiB = await memoryMiB(leader, "VmRSS"), startMs = Date.now();
+    const beforeMiB = await memoryMiB(leader, "VmRSS");
+    const startMs = Date.now();
     let first: Jobs["jobs"] = [];
     while (first.length === 0) first = await take();
-    const passedMs = Date.now() - startMs, afterMiB = await memoryMiB(leader, "VmRSS");
+    const passedMs = Date.now() - startMs;
+    const afterMiB = await memoryMiB(leader, "VmRSS");
     assert.deepEqual(first.map(({ offset }) => offset), [later]);
     await accept(first);
 
     // Mix them with later jobs in one delay list, so that the new leader must load them from it.
-    const fromMs = Date.now() + 2000, killMs = fromMs + SOON_MS / 2;
+    const fromMs = Date.now() + 2000;
+    const killMs = fromMs + SOON_MS / 2;
     const soon = () => fromMs + Math.floor(Math.random() * SOON_MS);
     await Promise.all(
       Array.from(

@@ -61,7 +61,8 @@ function append(port: number, topic: string, message: { key: string; value: stri
 Deno.test("No file contains a value that was removed by topic deletion, retention or a tombstone", async () => {
   const bucket = await Deno.makeTempDir({ prefix: "walrus-bucket-" });
   await withCluster({ ...QUICK, WALRUS_BUCKET: `file://${bucket}` }, async (running) => {
-    const port = running.clientPorts[0]!, all = [...ERASED, "kept"];
+    const port = running.clientPorts[0]!;
+    const all = [...ERASED, "kept"];
     const folders = [...running.nodes.map(({ options }) => options.dataDir), bucket];
     const register = (line: string) =>
       until(line, async () => await requestOnce(port, `REGISTER ${line}`) === "OK");

@@ -62,7 +62,8 @@ interface Point {
 }
 
 async function backUp(running: UpgradedCluster, load: UpgradeLoad): Promise<Point> {
-  const inputs = [...load.inputs], at = await nextRestorePoint(running);
+  const inputs = [...load.inputs];
+  const at = await nextRestorePoint(running);
   return { inputs, args: ["restore", "--bucket", running.bucket.url, "--at", at] };
 }
 
@@ -86,10 +87,12 @@ function restore(
 }
 
 Deno.test("A cluster under load is upgraded, rolled back, upgraded again and finalized", async (t) => {
-  const step = stepsOf(t), next = writeNextBuild();
+  const step = stepsOf(t);
+  const next = writeNextBuild();
   await withClusterOf(WORKING_TREE, async (running) => {
     const [first, second, third] = running.nodes as [LocalNode, LocalNode, LocalNode];
-    let before: Point, after: Point;
+    let before: Point;
+    let after: Point;
     await underLoad({ ...running, clientRoot: WORKING_TREE }, async (load) => {
       await step("an older node prevents the finalization", async () => {
         await load.roll(next, [first, second]);

@@ -51,7 +51,8 @@ async function follow(
   });
   assert.equal(response.headers.get("content-type"), "text/event-stream");
   const messages: Message[] = [];
-  let text = "", id = "";
+  let text = "";
+  let id = "";
   for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
     const events = (text + chunk).split("\n\n");
     text = events.pop()!;
@@ -163,7 +164,8 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
     );
 
     await step("A message keeps its timestamp, and a retry must not change it", async () => {
-      const path = "/v1/topics/dated/messages", timestamp = "2020-01-02T03:04:05.678Z";
+      const path = "/v1/topics/dated/messages";
+      const timestamp = "2020-01-02T03:04:05.678Z";
       const post = async (timestamp: string) => {
         const body = [{ value: "now", timestamp: null }, { value: "old", timestamp }];
         return (await ask(one, path, { body, headers: { "idempotency-key": "dated" } })).status;
@@ -176,7 +178,8 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
     });
 
     await step("One invalid timestamp or key stores nothing in any partition", async () => {
-      const settings = { "cleanup.policy": "compact" }, path = "/v1/topics/strict/messages";
+      const settings = { "cleanup.policy": "compact" };
+      const path = "/v1/topics/strict/messages";
       await ask(one, "/v1/topics", { body: { name: "strict", partitions: 2, settings } });
       const post = async (fields: object) => {
         const body = [{ partition: 0, key: "k", value: "a" }, {

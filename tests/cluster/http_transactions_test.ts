@@ -194,7 +194,8 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
     await step("transaction() writes nothing if its function throws", async () => {
       let kept!: Transaction;
       const failing = client.transaction((transaction) => {
-        (kept = transaction).put("copies", "never");
+        kept = transaction;
+        kept.put("copies", "never");
         return transaction.read("orders");
       });
       await assert.rejects(failing, /requires a group/);

@@ -25,7 +25,8 @@ const PASSWORD = "a-password-that-is-never-stored";
 
 /** Whether the inter-node port accepts a new node with these keys. */
 async function isAdmitted(port: number, keys: NodeKeys): Promise<boolean> {
-  const here = { host: "127.0.0.1", port: 1 }, timeoutMs = 60_000;
+  const here = { host: "127.0.0.1", port: 1 };
+  const timeoutMs = 60_000;
   const connection = await new RealNetwork().connect({ ...here, port }, { timeoutMs });
   const self = {
     clusterId: NO_CLUSTER,
@@ -78,7 +79,8 @@ async function testLeak(folder: string, hasPassword: boolean): Promise<void> {
     return `${folder}/${name}`;
   };
   Deno.mkdirSync(`${folder}/bucket`);
-  const bucket = new DirectoryStore(`${folder}/bucket`), passwordFile = write("password", PASSWORD);
+  const bucket = new DirectoryStore(`${folder}/bucket`);
+  const passwordFile = write("password", PASSWORD);
   const environment = {
     WALRUS_BUCKET: bucket.url,
     WALRUS_BACKUP_INTERVAL_MS: "1000",
@@ -93,7 +95,8 @@ async function testLeak(folder: string, hasPassword: boolean): Promise<void> {
   };
   const access = { user: "@token", password: await issuer.token() };
   await withCluster(environment, async (running) => {
-    const node = running.nodes[0]!, { clientPort, dataDir, raftPort } = node.options;
+    const node = running.nodes[0]!;
+    const { clientPort, dataDir, raftPort } = node.options;
     const cli = async (words: string) => {
       const { code, error } = await walrus(["cli", "--data-dir", dataDir, ...words.split(" ")]);
       assert.equal(code, 0, error);
@@ -118,9 +121,10 @@ async function testLeak(folder: string, hasPassword: boolean): Promise<void> {
     await cli("nodes rotate-secret");
     await nextRestorePoint({ ...running, bucket });
 
-    const { nodeKey, secret = "" } = identity(), ownerToken = readOwnerToken(dataDir);
-    const ownerCookie = await cookieOf("", ownerToken),
-      userCookie = await cookieOf("alice", PASSWORD);
+    const { nodeKey, secret = "" } = identity();
+    const ownerToken = readOwnerToken(dataDir);
+    const ownerCookie = await cookieOf("", ownerToken);
+    const userCookie = await cookieOf("alice", PASSWORD);
     const signOn = await new SignJWT({ name: "oidc:ann", groups: [], aud: "session" })
       .setExpirationTime("30m").setProtectedHeader({ alg: "HS256" })
       .sign(createHash("sha256").update(`sign-on oidc ${issuer.url} ${secret}`).digest());
@@ -145,7 +149,8 @@ async function testLeak(folder: string, hasPassword: boolean): Promise<void> {
     ]);
 
     await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
-    const disk = contentsOf(dataDir), backup = contentsOf(`${folder}/bucket`);
+    const disk = contentsOf(dataDir);
+    const backup = contentsOf(`${folder}/bucket`);
     assert.ok(disk.includes(`${folder}/mirror`) && backup.includes(`${folder}/mirror`));
     const { serverKey } = (await new Passwords([PASSWORD]).keys())[0]!;
     for (const value of [PASSWORD, Buffer.from(serverKey), serverKey.toHex()]) {

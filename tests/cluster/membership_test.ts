@@ -105,7 +105,9 @@ Deno.test("A node from another cluster is rejected, and both sides log the reaso
       ...options,
       environment: environment ?? {},
       dataDir: `${options.dataDir}-foreign`,
-      onLine: (line: string) => void lines.push(line),
+      onLine: (line: string) => {
+        lines.push(line);
+      },
     };
     // Bootstraps the other cluster on different ports. On node 3's ports it would discover node 3's cluster.
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];

@@ -102,7 +102,8 @@ async function followChanges({ assertCopied, onKafka }: MirrorSite): Promise<voi
 
 async function killBothSides(site: MirrorSite): Promise<void> {
   const { assertCopied, kafka, onKafka, walrus } = site;
-  let rounds = 0, isWriting = true;
+  let rounds = 0;
+  let isWriting = true;
   const write = async () => {
     for (; isWriting; rounds++) {
       const codec = CODECS[rounds % CODECS.length];

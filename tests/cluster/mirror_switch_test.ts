@@ -106,7 +106,8 @@ Deno.test("A Kafka Streams application keeps its state", () =>
     await operator.run("mirror pause");
     await until("Streams has deleted records that the copy lacks", async () => {
       await count(kafka);
-      const source = await rangesIn(kafka), copied = await rangesIn(cluster);
+      const source = await rangesIn(kafka);
+      const copied = await rangesIn(cluster);
       return source.every(([start], at) => start! > copied[at]![1]!);
     });
     await first.stop();

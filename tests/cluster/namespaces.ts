@@ -177,7 +177,11 @@ class Relay {
   }
 
   async #acceptAll(): Promise<void> {
-    for (let client; (client = await this.#listener.accept()) !== null;) this.#relay(client);
+    while (true) {
+      const client = await this.#listener.accept();
+      if (client === null) break;
+      this.#relay(client);
+    }
   }
 
   async #relay(client: Connection): Promise<void> {
@@ -201,7 +205,9 @@ class Relay {
 
 async function copy(from: Connection, to: Connection): Promise<void> {
   const chunk = new Uint8Array(64 * 1024);
-  for (let count; (count = await from.read(chunk)) !== null;) {
+  while (true) {
+    const count = await from.read(chunk);
+    if (count === null) break;
     await to.write(chunk.subarray(0, count));
   }
 }

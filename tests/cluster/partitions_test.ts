@@ -72,7 +72,11 @@ Deno.test("A topic with several partitions", async (t) => {
         const expected = KEYS * ROUNDS + 3 * writers.length;
         const taken: string[] = [];
         const reader = await RawClient.connect(clientPorts[0]!);
-        for (let answer; (answer = await reader.ask("GET orders")) !== "EMPTY";) taken.push(answer);
+        while (true) {
+          const answer = await reader.ask("GET orders");
+          if (answer === "EMPTY") break;
+          taken.push(answer);
+        }
         reader.close();
         assert.equal(taken.length, expected);
         for (const port of clientPorts) {

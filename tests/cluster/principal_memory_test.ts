@@ -44,7 +44,8 @@ Deno.test("100,000 principals with a default quota and an audit log leave the he
       }));
       return (await heapBytesOf(running))[0]!;
     };
-    const before = await heapAfter(WARM_UP), after = await heapAfter(WARM_UP + PRINCIPALS);
+    const before = await heapAfter(WARM_UP);
+    const after = await heapAfter(WARM_UP + PRINCIPALS);
     await test.step(`from ${before} to ${after} bytes`, () =>
       assert.ok(after - before < GROWTH_BYTES_MAX));
   }, { nodes: 1, script: HEAP_MEASURED.script, access: { password: "a long cluster password" } });

@@ -35,7 +35,8 @@ function promtool(args: readonly string[], input = ""): void {
 
 /** Starts a Prometheus that scrapes the targets and evaluates the alerts every second. */
 async function startPrometheus(folder: string, targets: readonly string[]) {
-  const address = `127.0.0.1:${findFreePorts(1)[0]}`, file = `${folder}/prometheus.json`;
+  const address = `127.0.0.1:${findFreePorts(1)[0]}`;
+  const file = `${folder}/prometheus.json`;
   const config = {
     global: { scrape_interval: "1s", evaluation_interval: "1s" },
     rule_files: [`${FILES}/alerts.yaml`],

@@ -113,7 +113,8 @@ class Clients {
   async #handle(client: WalrusClient, holds: readonly Delivery[]): Promise<void> {
     const say = async (action: string, some = holds, { isLate = false } = {}) => {
       if (some.length === 0) return;
-      const requestedMs = nowMs(), receipts = some.map(({ receipt }) => receipt);
+      const requestedMs = nowMs();
+      const receipts = some.map(({ receipt }) => receipt);
       const answer = await client.http<JobResults>(`POST ${PATH}/${action}`, { receipts })
         .catch(() => null);
       for (const [index, hold] of some.entries()) {
@@ -158,7 +159,8 @@ async function kill({ clientPorts, nodes }: RunningCluster, victim: number, hist
     });
     return all;
   };
-  const before = await states(), fromMs = nowMs();
+  const before = await states();
+  const fromMs = nowMs();
   await nodes[victim - 1]!.kill();
   const toMs = nowMs();
   for (const [partition, { segment_leaders: leaders }] of (await states()).entries()) {
@@ -214,7 +216,8 @@ async function untilEmpty(client: WalrusClient): Promise<QueueDetails> {
 }
 
 async function deadLetters(client: WalrusClient): Promise<string[]> {
-  const topic = "dlq.mails.senders", jobs: string[] = [];
+  const topic = "dlq.mails.senders";
+  const jobs: string[] = [];
   const next = (await client.offsets(topic))[0]!.lastStableOffset;
   for await (const { offset, value } of client.tail(topic, { from: "earliest" })) {
     jobs.push(new TextDecoder().decode(value!));
@@ -233,7 +236,8 @@ Deno.test("Every job completes although workers crash, hang and acknowledge late
       "share.record.lock.duration.ms": LEASE_MS,
     };
     await client.http(`PUT ${PATH}`, { settings });
-    const clients = new Clients(running.clientPorts), { history } = clients;
+    const clients = new Clients(running.clientPorts);
+    const { history } = clients;
     using _ = watchStalls(running, history);
     try {
       await injectFaults(running, clients, client);

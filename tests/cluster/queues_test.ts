@@ -79,7 +79,8 @@ Deno.test("client.queue().each() completes every job while nodes are killed", as
     });
     const done = new Set<string>();
     const ending = new AbortController();
-    let turn = 0, sent = 0;
+    let turn = 0;
+    let sent = 0;
     const working = client.queue("mails", "senders", { signal: ending.signal, onError() {} }).each(
       async (job) => {
         if (++turn % 7 === 0) throw new Error("it fails");

@@ -26,8 +26,8 @@ function linesOf(bytes: Uint8Array): Uint8Array[] {
 }
 
 function findFiles(): LinesOfFile[] {
-  const logs = realLogFiles(),
-    paths = logs.length > 0 ? logs : filesIn(fileURLToPath(SOURCES), ".ts");
+  const logs = realLogFiles();
+  const paths = logs.length > 0 ? logs : filesIn(fileURLToPath(SOURCES), ".ts");
   return paths.map((path) => ({
     topic: path.split("/").at(-1)!,
     lines: linesOf(Deno.readFileSync(path)),

@@ -139,7 +139,8 @@ async function loseAndRestore(
   store: ObjectStore,
   environment: Record<string, string> = {},
 ): Promise<void> {
-  const step = stepsOf(t), from = ["--bucket", store.url];
+  const step = stepsOf(t);
+  const from = ["--bucket", store.url];
   const bucket = { ...environment, WALRUS_BUCKET: store.url };
   const run = (...args: string[]) => walrus([...args, ...from], bucket);
   const newest = async () => {
@@ -163,7 +164,8 @@ async function loseAndRestore(
     const old = await connect(running, { timeoutMs: 30_000 });
     await prepare(old, running);
     const load = new Load(old);
-    let lostMs = 0, beforeMistake: string[] = [];
+    let lostMs = 0;
+    let beforeMistake: string[] = [];
     try {
       // On a busy host, a restore point can start before the first acknowledgement.
       await until(
@@ -202,7 +204,8 @@ async function loseAndRestore(
         const copy = ["restore", "--topic", "orders", "--as", "copy", ...into, ...beforeMistake];
         const copying = await run(...copy);
         assert.equal(copying.code, 0, copying.error);
-        const copied = await readAll(old, "copy/2"), atMs = Date.parse(beforeMistake[1]!);
+        const copied = await readAll(old, "copy/2");
+        const atMs = Date.parse(beforeMistake[1]!);
         const acknowledged = load.endAt("orders/2", atMs);
         assert.ok(
           copied.length > 0 && copied.length <= acknowledged + 10,
@@ -238,7 +241,8 @@ async function loseAndRestore(
     await step(`Messages are restored as of ${lostMs - startMs} ms before the loss`, async () => {
       for (const name of PARTITIONS) {
         const partition = name === "orders" ? "orders/0" : name;
-        const messages = await readAll(client, partition), { length } = messages;
+        const messages = await readAll(client, partition);
+        const { length } = messages;
         const promised = load.endAt(name, Math.max(startMs - 1, IS_LONG ? lostMs - WINDOW_MS : 0));
         assert.ok(promised > 10 && length >= promised, `${name} has ${length} of ${promised}`);
         for (const [offset, message] of messages.entries()) {

@@ -62,7 +62,8 @@ Deno.test("A cluster with TLS is upgraded while a client writes", () =>
 Deno.test("A single node can be rolled back from a newer format until the finalization", async () => {
   const next = writeNextBuild();
   await withCluster({}, async (running) => {
-    const node = running.nodes[0]!, values: string[] = [];
+    const node = running.nodes[0]!;
+    const values: string[] = [];
     await using client = await WalrusClient.connect(node.clientAddress, LONG_TIMEOUT);
     const setLabel = () => client.http("PUT /v1/cluster/label", { label: "new" });
     const writeAndRun = async (root: string) => {

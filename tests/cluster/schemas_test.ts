@@ -44,7 +44,8 @@ Deno.test("A node with a schema registry", ({ step }) =>
       };
       for (const topic of ["orders", "hostile", "binary"]) await client.register(topic);
       // The long name makes the JSON much larger than the message.
-      const name = "n".repeat(2000), numbers = Array.from({ length: 1500 }, (_, i) => i);
+      const name = "n".repeat(2000);
+      const numbers = Array.from({ length: 1500 }, (_, i) => i);
       const order = registry.add(
         "orders-value",
         avroRecord("Order", { user: avroRecord("User", { id: "long" }), [name]: "null" }),
@@ -241,7 +242,8 @@ Deno.test("A node with a schema registry", ({ step }) =>
       await step(
         "doesn't flood the registry, and keeps its schemas when that is down",
         async () => {
-          const before = registry.requests.length, startMs = performance.now();
+          const before = registry.requests.length;
+          const startMs = performance.now();
           await client.produce("binary", numbers.map((i) => Uint8Array.of(0, 0, 1, i >> 8, i)));
           assert.equal((await search("binary", "field=a=1")).undecoded, numbers.length);
           assert.ok(registry.requests.length - before <= 11 + (performance.now() - startMs) / 1000);

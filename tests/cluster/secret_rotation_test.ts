@@ -7,7 +7,8 @@ import { until, withCluster } from "./mod.ts";
 Deno.test("After a node is removed, check warns about the password that it had until it is rotated", async () => {
   const folder = await Deno.makeTempDir();
   await using _cleanup = { [Symbol.asyncDispose]: () => Deno.remove(folder, { recursive: true }) };
-  const path = `${folder}/password`, access = { password: "kept by clients" };
+  const path = `${folder}/password`;
+  const access = { password: "kept by clients" };
   await Deno.writeTextFile(path, `${access.password}\n`);
   await withCluster({ WALRUS_CLUSTER_PASSWORD_FILE: path }, async ({ nodes }) => {
     const [first, second] = nodes;

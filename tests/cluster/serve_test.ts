@@ -133,7 +133,9 @@ Deno.test("SIGTERM stops a node that is waiting to join a cluster, with code 0",
   await inFolder(async (folder) => {
     const [raftPort, clientPort, joinPort] = findFreePorts(3) as [number, number, number];
     const lines: string[] = [];
-    const onLine = (line: string) => void lines.push(line);
+    const onLine = (line: string) => {
+      lines.push(line);
+    };
     const ports = { raftPort, clientPort, joinPort };
     const node = new LocalNode({ nodeId: 2, dataDir: `${folder}/data`, ...ports, onLine });
     node.start();

@@ -120,7 +120,8 @@ Deno.test("With eighty producers and six consumers, each message is delivered on
     const consumed = await Promise.all(consumers);
     assert.deepEqual([load.errors, load.reconnects], [[], 0]);
     for (const [index, topic] of TOPICS.entries()) {
-      const attempts = history.ofTopic(topic), ofTopic = consumed[index]!;
+      const attempts = history.ofTopic(topic);
+      const ofTopic = consumed[index]!;
       assert.deepEqual(await drainTopic(topic, ports), []);
       // Each message was delivered to one consumer.
       assert.deepEqual(ofTopic.flat().sort(), attempts.map(({ value }) => value).sort());

@@ -20,7 +20,8 @@ class DurableFiles {
     if (content.length < end) {
       const grown = new Uint8Array(2 * end);
       grown.set(content);
-      this.#files.set(file, content = grown);
+      content = grown;
+      this.#files.set(file, content);
     }
     content.set(bytes, offset);
     return content.subarray(Math.max(0, offset - ID_BYTES_MAX), end + ID_BYTES_MAX);

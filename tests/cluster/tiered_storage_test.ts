@@ -46,7 +46,8 @@ async function thereAndBack(
   running: RunningCluster,
   removeFolder?: (id: string) => Promise<void>,
 ): Promise<void> {
-  const step = stepsOf(t), [port, second, third] = running.clientPorts as [number, number, number];
+  const step = stepsOf(t);
+  const [port, second, third] = running.clientPorts as [number, number, number];
   let middleMs = 0;
   await step("segments are offloaded", async () => {
     const settings = `partitions=${PARTITIONS} segment.bytes=1500000 local.retention.bytes=0`;

@@ -153,7 +153,9 @@ class Clients {
 
   async #withClient(work: (client: WalrusClient) => Promise<void>): Promise<void> {
     const client = await WalrusClient.connect(this.#addresses);
-    this.#ending.signal.addEventListener("abort", () => void client.close());
+    this.#ending.signal.addEventListener("abort", () => {
+      void client.close();
+    });
     await work(client).catch((error) => this.#ending.signal.aborted || this.#errors.push(error));
     await client.close();
   }
@@ -210,7 +212,8 @@ class Clients {
   }
 
   #read(topic: string, reader: keyof Clients["seen"]): Promise<void> {
-    const { signal } = this.#reading, seen = this.seen[reader];
+    const { signal } = this.#reading;
+    const seen = this.seen[reader];
     return this.#withClient(async (client) => {
       for await (const { value } of client.tail(topic, { from: "earliest", signal })) {
         seen.add(topic, new TextDecoder().decode(value!));
@@ -383,7 +386,8 @@ async function copyUnderFaults(
   const classes = await Deno.makeTempDir({ prefix: "walrus-test-" });
   await mustRun("javac", "-cp", KAFKA_JARS, "-d", classes, clientSource("Copier.java"));
   const clients = new Clients(running.cluster.addresses, classes);
-  let places: string[], waitMs: number;
+  let places: string[];
+  let waitMs: number;
   try {
     await clients.untilCommitted("at first");
     await injectFaults(running, { clients, faults });

@@ -27,14 +27,20 @@ const LOST = "<lost-message>";
 function damage({ options: { dataDir } }: LocalNode): void {
   for (const { name } of Deno.readDirSync(dataDir)) {
     if (!name.startsWith("data-")) continue;
-    const path = `${dataDir}/${name}`, bytes = Buffer.from(Deno.readFileSync(path));
-    for (let at; (at = bytes.indexOf(LOST)) >= 0;) bytes[at]! ^= 1;
+    const path = `${dataDir}/${name}`;
+    const bytes = Buffer.from(Deno.readFileSync(path));
+    while (true) {
+      const at = bytes.indexOf(LOST);
+      if (at < 0) break;
+      bytes[at]! ^= 1;
+    }
     Deno.writeFileSync(path, bytes);
   }
 }
 
 Deno.test("New features ask for the finalization, and don't prevent a rollback to 0.1.0", async (t) => {
-  const step = stepsOf(t), release = exportRelease(FIRST_RELEASE);
+  const step = stepsOf(t);
+  const release = exportRelease(FIRST_RELEASE);
   await using issuer = await serveTestIssuer();
   const token = { WALRUS_TOKEN: await issuer.token() };
   const newSettings = {
@@ -43,7 +49,8 @@ Deno.test("New features ask for the finalization, and don't prevent a rollback t
     WALRUS_OFFSETS_RETENTION_MINUTES: "20000",
   };
   await withCluster({}, async ({ nodes, restart }) => {
-    const node = nodes[0]!, { clientPort, dataDir, environment } = node.options;
+    const node = nodes[0]!;
+    const { clientPort, dataDir, environment } = node.options;
     const cli = async (words: string, login = {}) => {
       const { code, error, out } = await walrus([
         "cli",

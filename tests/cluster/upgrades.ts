@@ -123,17 +123,24 @@ export async function underLoad(
   await using client = await Client.connect(addresses, LONG_TIMEOUT);
   await client.register("input");
   for (const topic of OUTPUTS) await client.register(topic, { partitions: 2 });
-  const inputs: string[] = [], jobs: string[] = [], errors: unknown[] = [];
-  const onError = (error: unknown) => void errors.push(error);
+  const inputs: string[] = [];
+  const jobs: string[] = [];
+  const errors: unknown[] = [];
+  const onError = (error: unknown) => {
+    errors.push(error);
+  };
   // Tests with the last release's client also restart its nodes. A 0.2.0 node disconnects transactional producers at
   // once, which can hang librdkafka (see `KafkaSession.mustLinger`). Remove the setting after the next release.
   const settings = clientRoot === WORKING_TREE ? [] : ["metadata.recovery.strategy=none"];
   await using kafka = startKafkaClients(addresses, { onError, settings });
   const { history, load } = await loadTopics(clientPorts, ["text"], { pauseMs: FEED_MS });
-  const feeding = new AbortController(), working = new AbortController();
+  const feeding = new AbortController();
+  const working = new AbortController();
   const fed = feed(client, { inputs, signal: feeding.signal }).catch(onError);
   const worked = client.queue("input", "workers", { onError, signal: working.signal })
-    .each(({ value }) => void jobs.push(new TextDecoder().decode(value!))).catch(onError);
+    .each(({ value }) => {
+      jobs.push(new TextDecoder().decode(value!));
+    }).catch(onError);
   const untilProcessed = async (count: number, puts: number) => {
     const isDone = () =>
       Math.min(kafka.copies.count, jobs.length) >= count && history.count("ok") >= puts;
@@ -180,7 +187,8 @@ function startKafkaClients(
   addresses: string,
   { onError, settings }: { onError: (error: string) => void; settings: readonly string[] },
 ) {
-  const copies = new Copies(OUTPUTS), outcomes = new Map<string, "committed" | "aborted">();
+  const copies = new Copies(OUTPUTS);
+  const outcomes = new Map<string, "committed" | "aborted">();
   const copy = ["copy", "copier", `${TRANSACTION_TIMEOUT_MS}`, ...settings];
   const programs = [copy, ["read"]].map((args) =>
     startProgram(
@@ -192,6 +200,8 @@ function startKafkaClients(
       },
     )
   );
-  const kill = async () => void await Promise.all(programs.map((each) => each.kill("SIGKILL")));
+  const kill = async () => {
+    await Promise.all(programs.map((each) => each.kill("SIGKILL")));
+  };
   return { copies, outcomes, [Symbol.asyncDispose]: kill };
 }

@@ -23,7 +23,10 @@ async function statusOf({ clientAddress }: LocalNode, headers = {}): Promise<num
 async function assertOpen(nodes: readonly LocalNode[]): Promise<void> {
   for (const node of nodes) {
     let status = 0;
-    await until("the topic is available", async () => (status = await statusOf(node)) !== 503);
+    await until("the topic is available", async () => {
+      status = await statusOf(node);
+      return status !== 503;
+    });
     assert.equal(status, 200);
   }
 }
@@ -49,7 +52,8 @@ Deno.test("Clients that 0.2.0 admitted through * keep their access in an upgrade
   const release = exportRelease(RELEASE);
   return inFolder((folder) =>
     withClusterOf(release, async (running) => {
-      const { bucket, cluster, nodes, restart } = running, first = nodes[0]!;
+      const { bucket, cluster, nodes, restart } = running;
+      const first = nodes[0]!;
       await Deno.writeTextFile(`${folder}/password`, "sesame");
       const addAlice = `users add alice --yes --new-password-file ${folder}/password`;
       for (

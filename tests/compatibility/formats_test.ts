@@ -14,7 +14,8 @@ const advice =
   'version: see "Change a format" in docs/internals/upgrades.md. If you only renamed or moved a binary codec or ' +
   "one of its fields, add it to RENAMED in tests/compatibility/differences.ts.";
 
-const versions = frozenVersions(), last = versions.at(-1)!;
+const versions = frozenVersions();
+const last = versions.at(-1)!;
 
 for (const version of versions) {
   const { format, samples, vectors } = readFrozen(version, "formats");
@@ -77,7 +78,8 @@ Deno.test("Each codec that is new since the last release can be frozen", async (
 });
 
 Deno.test("Samples reveal swapped, added and differently written fields, and changed enums", () => {
-  const fields = { a: u32, b: u32, kind: oneOf(["x", "y", "z"]) }, codec = codecOf(struct(fields));
+  const fields = { a: u32, b: u32, kind: oneOf(["x", "y", "z"]) };
+  const codec = codecOf(struct(fields));
   const { unknownEnums, valid } = requireSamples("example", codec);
   assert.deepEqual(sampleChanges(codec, valid), []);
   const changed = [

@@ -8,7 +8,8 @@ const REMOVED: readonly string[] = [];
 const names = await publicNames();
 
 Deno.test("Each stable name of the last release still exists, and is still stable", () => {
-  const version = frozenVersions().at(-1)!, known = new Set([...names, ...REMOVED]);
+  const version = frozenVersions().at(-1)!;
+  const known = new Set([...names, ...REMOVED]);
   const advice = "Keep the old name, at least as an alias. If its deprecation period has ended " +
     "(docs/reference/compatibility.md), add it to REMOVED in tests/compatibility/public_names_test.ts.";
   return requireCompatible(

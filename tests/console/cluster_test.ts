@@ -76,7 +76,8 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   },
 
   "leads from a disk that fills to its runbook and the largest topic": async ({ folder, page }) => {
-    const { bavail, bsize } = statfsSync(`${folder}/3`), ballast = `${folder}/3/.ballast`;
+    const { bavail, bsize } = statfsSync(`${folder}/3`);
+    const ballast = `${folder}/3/.ballast`;
     await mustRun("fallocate", "-l", `${bavail * bsize - 30e6}`, ballast);
     await follow(page, "Topics");
     await follow(page, /^Node 3 has only \d+ MB of free disk space/);
@@ -104,7 +105,8 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   },
 
   "offers a reader no other action, and shows quotas to a superuser": async ({ nodes, page }) => {
-    const { clientAddress, options: { dataDir } } = nodes[0]!, password = readOwnerToken(dataDir);
+    const { clientAddress, options: { dataDir } } = nodes[0]!;
+    const password = readOwnerToken(dataDir);
     await using owner = await WalrusClient.connect(clientAddress, { ...LONG_TIMEOUT, password });
     const grant = (operation: string, resource: string, name = "*") =>
       owner.http("POST /v1/users/rita/acls", { add: [{ operation, resource, name }] });
@@ -160,7 +162,8 @@ function diagnose(t: Deno.TestContext, folder: string): Promise<void> {
   const bucket = { WALRUS_BUCKET: `file://${folder}/bucket`, WALRUS_BACKUP_INTERVAL_MS: "1000" };
   return withCluster(bucket, (running) =>
     withBrowser(async (browser) => {
-      const address = `127.0.0.1:${running.clientPorts[0]}`, step = stepsOf(t);
+      const address = `127.0.0.1:${running.clientPorts[0]}`;
+      const step = stepsOf(t);
       await using client = await WalrusClient.connect(address, LONG_TIMEOUT);
       for (const topic of ["audit", "orders"]) await client.register(topic);
       await client.produce("orders", Array(1000).fill("an order"));

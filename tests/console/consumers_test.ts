@@ -256,7 +256,8 @@ Deno.test({
   fn: (t) =>
     withCluster({}, ({ clientPorts: ports }) =>
       withBrowser(async (browser) => {
-        const step = stepsOf(t), consumers = new Map<string, Program>();
+        const step = stepsOf(t);
+        const consumers = new Map<string, Program>();
         await using client = await WalrusClient.connect(`127.0.0.1:${ports[0]}`, LONG_TIMEOUT);
         const page = await browser.open(`http://127.0.0.1:${ports[0]}/`);
         try {

@@ -77,7 +77,8 @@ async function useMessages(
   { nodes }: RunningCluster,
   browser: TestBrowser,
 ): Promise<void> {
-  const step = stepsOf(t), { clientAddress, options: { dataDir } } = nodes[0]!;
+  const step = stepsOf(t);
+  const { clientAddress, options: { dataDir } } = nodes[0]!;
   await using client = await WalrusClient.connect(clientAddress, {
     ...LONG_TIMEOUT,
     password: readOwnerToken(dataDir),
@@ -88,7 +89,8 @@ async function useMessages(
   for (const each of [page, clipboard]) {
     await each.context().grantPermissions(["clipboard-read", "clipboard-write"]);
   }
-  const dialog = page.getByRole("dialog"), details = page.getByRole("complementary");
+  const dialog = page.getByRole("dialog");
+  const details = page.getByRole("complementary");
   const result = page.getByRole("group", { name: "Result" });
   const button = (name: string, parent: Pick<Locator, "getByRole"> = page) =>
     parent.getByRole("button", { name, exact: true });

@@ -44,9 +44,11 @@ Deno.test({
     inFolder(async (folder) => {
       await run("python3", "-m", "venv", folder);
       await run(`${folder}/bin/pip`, "install", "-q", ...PACKAGES);
-      const port = findFreePorts(1)[0]!, registry = `http://127.0.0.1:${port}`;
+      const port = findFreePorts(1)[0]!;
+      const registry = `http://127.0.0.1:${port}`;
       await withCluster({ WALRUS_SCHEMA_REGISTRY: registry }, async ({ nodes: [node] }) => {
-        const addresses = node!.clientAddress, url = `http://${addresses}/`;
+        const addresses = node!.clientAddress;
+        const url = `http://${addresses}/`;
         await using _karapace = startKarapace({ addresses }, port);
         await until("Karapace has a primary", async () =>
           (await (await fetch(`${registry}/master_available`)).json()).master_available);
@@ -82,9 +84,9 @@ Deno.test({
 });
 
 async function useConsole(browser: TestBrowser, url: string): Promise<void> {
-  const page = await browser.open(url),
-    dialog = page.getByRole("dialog"),
-    details = page.getByRole("complementary", { name: "Message" });
+  const page = await browser.open(url);
+  const dialog = page.getByRole("dialog");
+  const details = page.getByRole("complementary", { name: "Message" });
   const row = (hasText: string) => page.getByRole("row").filter({ hasText });
   for (const topic of ["protobuf", "json", "avro"]) {
     await page.goto(`${url}#/topics/${topic}`);

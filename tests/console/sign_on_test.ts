@@ -34,7 +34,8 @@ Deno.test({
       (path) => Deno.remove(path, { recursive: true }),
     );
     // The provider is on 127.0.0.1, so its callback comes from another site.
-    const port = findFreePorts(1)[0]!, url = `http://localhost:${port}/walrus/`;
+    const port = findFreePorts(1)[0]!;
+    const url = `http://localhost:${port}/walrus/`;
     const people = new Set(["ann"]);
     await using provider = await startProvider(url, people);
     await Deno.writeTextFile(`${folder}/secret`, CLIENT_SECRET);
@@ -140,8 +141,8 @@ async function signOn(page: Page, url: string): Promise<void> {
 /** Runs sign-ons outside the browser, with its session at the provider. */
 async function attack(page: Page, url: string): Promise<void> {
   const get = async (target: string, cookie = "") => {
-    const response = await fetch(target, { redirect: "manual", headers: { cookie } }),
-      { headers } = response;
+    const response = await fetch(target, { redirect: "manual", headers: { cookie } });
+    const { headers } = response;
     return {
       text: await response.text(),
       location: headers.get("location")!,

@@ -94,7 +94,8 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   },
 
   "trims a topic by time, and empties it with the keyboard": async (scene) => {
-    const { page } = scene, trim = page.getByRole("button", { name: "Trim or empty" });
+    const { page } = scene;
+    const trim = page.getByRole("button", { name: "Trim or empty" });
     await open(scene, "orders");
     await trim.click();
     await page.getByText("Before a time").click();
@@ -200,7 +201,8 @@ Deno.test({
       const bucket = { WALRUS_BUCKET: `file://${folder}`, WALRUS_BACKUP_INTERVAL_MS: "1000" };
       return withCluster(bucket, ({ clientPorts }) =>
         withBrowser(async (browser) => {
-          const port = clientPorts[0]!, step = stepsOf(t);
+          const port = clientPorts[0]!;
+          const step = stepsOf(t);
           await using client = await WalrusClient.connect(`127.0.0.1:${port}`, LONG_TIMEOUT);
           const page = await browser.open(`http://127.0.0.1:${port}/`);
           for (const [name, task] of Object.entries(TASKS)) {

@@ -57,8 +57,10 @@ export async function findTargets(folder: string): Promise<Target[]> {
 
 async function logTargets(folder: string): Promise<Target[]> {
   const disk = await openDisk({ directory: `${folder}/data`, isReadOnly: true });
-  const crc = disk.crc32c, limits = DEFAULT_LIMITS;
-  const checkpoint = (await readCheckpoint(disk, crc))!, files = await DataFiles.open(disk, limits);
+  const crc = disk.crc32c;
+  const limits = DEFAULT_LIMITS;
+  const checkpoint = (await readCheckpoint(disk, crc))!;
+  const files = await DataFiles.open(disk, limits);
   const world = { disk, crc, limits, clock: new RealClock(), logger: silentLogger, bootId: "" };
   const { logs } = (await recover(checkpoint, files, world)).image;
   await checkpoint.cold.makeWarm(logs.filter(({ cold }) => cold !== undefined));
@@ -90,7 +92,8 @@ function fileTargets(folder: string): Target[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" }).sort().flatMap(
     (path): Target[] => {
       const { isFile, size } = Deno.lstatSync(`${folder}/${path}`);
-      const [top, name, objectKind] = path.split("/"), file = { path, start: 0, lengthBytes: size };
+      const [top, name, objectKind] = path.split("/");
+      const file = { path, start: 0, lengthBytes: size };
       if (!isFile || name === undefined || name.startsWith(".")) return [];
       if (top === "bucket") {
         return [{

@@ -54,7 +54,8 @@ type CaseRunner = (number: number) => Promise<Result | null>;
 const VARIED_KINDS = /^(topic|journal)/;
 
 async function openTemplate(folder: string, variant: Variant): Promise<Template> {
-  const path = `${folder}/${variant.name}`, contentsPath = `${path}/contents.json`;
+  const path = `${folder}/${variant.name}`;
+  const contentsPath = `${path}/contents.json`;
   if (!existsSync(contentsPath)) {
     rmSync(path, { recursive: true, force: true });
     await Deno.writeTextFile(contentsPath, JSON.stringify(await buildTemplate(path, variant)));
@@ -67,7 +68,8 @@ async function runCase(
   { folder, seed, templates }: Sweep,
   { kind, number }: { kind: string; number: number },
 ): Promise<string> {
-  const random = new SeededRandom(`${seed}/${number}`), startMs = performance.now();
+  const random = new SeededRandom(`${seed}/${number}`);
+  const startMs = performance.now();
   const isOfKind = (target: Target) => target.kind === kind;
   const template = random.pick(templates.filter(({ targets }) => targets.some(isOfKind)));
   const site = new Site(`${folder}/case-${number}`, template);

@@ -43,7 +43,8 @@ export class Operator {
   async start({ prefersDirectory }: { prefersDirectory: boolean }): Promise<void> {
     const site = this.#site;
     if (await site.start()) return;
-    const text = site.lines.join("\n"), steps = text.split(/^\d\. /m).slice(1);
+    const text = site.lines.join("\n");
+    const steps = text.split(/^\d\. /m).slice(1);
     assert.ok(!/internal error|^\s+at /m.test(text), `the start crashed: ${text}`);
     assert.ok(steps.length > 0, `a refused start has no remedy: ${site.lines.at(-1)}`);
     const fromDirectory = /walrus restore --from-dir \S+/.exec(text)?.[0];

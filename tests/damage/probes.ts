@@ -80,7 +80,9 @@ export class Probes {
   }
 
   async #appendLast(topic: string): Promise<Verdict> {
-    const site = this.#site, what = `produce to ${topic}`, message = { key: LAST, value: LAST };
+    const site = this.#site;
+    const what = `produce to ${topic}`;
+    const message = { key: LAST, value: LAST };
     const isTransactional = topic === "transactional";
     const offset = await this.#retry(what, async () => {
       const producer = await initProducer(site, isTransactional ? "alternating" : null);
@@ -103,7 +105,9 @@ export class Probes {
 
   /** A retry of an acknowledged batch must not append it again, unless it was lost. */
   async #retryLastBatch(): Promise<Verdict> {
-    const topic = "idempotent", written = this.#contents.topics[topic]!, last = written.at(-1)!;
+    const topic = "idempotent";
+    const written = this.#contents.topics[topic]!;
+    const last = written.at(-1)!;
     const producer = this.#contents.producers.idempotent;
     producer.sequence--;
     const offset = await this.#retry(
@@ -122,7 +126,9 @@ export class Probes {
 
   /** Commits one open transaction, and aborts the other. */
   async #endTransactions(): Promise<Verdict> {
-    const site = this.#site, operator = this.#operator, { producers, topics } = this.#contents;
+    const site = this.#site;
+    const operator = this.#operator;
+    const { producers, topics } = this.#contents;
     await this.#retry("abort", () => initProducer(site, "abandoned"));
     const isFenced = null ===
       await this.#retry(
@@ -148,7 +154,8 @@ export class Probes {
       >(`GET /topics/plain/offsets?group=${group}`);
       return partitions[0]!.committedOffset;
     };
-    const before = await this.#retry(group, read), commits = this.#contents.commits[group]!;
+    const before = await this.#retry(group, read);
+    const commits = this.#contents.commits[group]!;
     await this.#retry(group, () => commitOffset(this.#site, { group, offset: 1 }));
     const after = await this.#retry(group, read);
     return () => {
@@ -182,7 +189,8 @@ export class Probes {
   }
 
   async #acceptJobs(): Promise<string[]> {
-    const jobs = await acquire(this.#site, 100), receipts = jobs.map(({ receipt }) => receipt);
+    const jobs = await acquire(this.#site, 100);
+    const receipts = jobs.map(({ receipt }) => receipt);
     if (jobs.length > 0) {
       await this.#retry("accept", () => this.#site.http(`POST ${QUEUE}/accept`, { receipts }));
     }

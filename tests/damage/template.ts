@@ -162,7 +162,8 @@ async function createContents(site: Site, { hasBucket }: Variant): Promise<Conte
 async function addClusterRecords(folder: string): Promise<void> {
   const disk = await openDisk({ directory: `${folder}/data` });
   const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
-  const fences = await Fences.open(store), counters = await RollbackCounterLog.open(store);
+  const fences = await Fences.open(store);
+  const counters = await RollbackCounterLog.open(store);
   for (const segment of [1, 2]) {
     await fences.add({ partition: "plain", segment });
     await counters.write(new Map());
@@ -239,7 +240,8 @@ class Workload {
   /** One producer alternates between commits and aborts. Two others start halfway, and stay open. */
   async #runTransactions(): Promise<void> {
     const { abandoned, alternating, open } = this.contents.producers;
-    const topic = "transactional", committed = this.#round % 2 === 0;
+    const topic = "transactional";
+    const committed = this.#round % 2 === 0;
     for (let i = 0; i < 2; i++) {
       await this.#append(topic, { producer: alternating, ...!committed && { state: "aborted" } });
       await this.#append(topic);
@@ -255,7 +257,8 @@ class Workload {
     await this.#append("jobs");
     await this.#append("jobs", this.#round % 2 === 0 ? { state: "delayed" } : {});
     await until("a job is acknowledged", async () => {
-      const [job] = await acquire(this.#site, 1), isRejected = this.#round % 4 === 0;
+      const [job] = await acquire(this.#site, 1);
+      const isRejected = this.#round % 4 === 0;
       if (job === undefined) return false;
       await this.#site.http(`POST ${QUEUE}/${isRejected ? "reject" : "accept"}`, {
         receipts: [job.receipt],

@@ -23,14 +23,16 @@ export async function runTrial(
   site: Site,
   { contents, prefersDirectory }: { contents: Contents; prefersDirectory: boolean },
 ): Promise<typeof OUTCOMES[number]> {
-  const operator = new Operator(site), stop = new AbortController();
+  const operator = new Operator(site);
+  const stop = new AbortController();
   const probes = new Probes(site, { contents, operator, signal: stop.signal });
   const attendTo = async (work: Promise<Verdict[]>) => {
     let isDone = false;
     work.catch(() => {}).then(() => isDone = true);
     for (const endMs = performance.now() + STUCK_MS;; await pause(POLL_MS)) {
       assert.ok(site.node.isRunning, `the node exited: ${site.lines.slice(-5).join("\n")}`);
-      const isHealthy = await operator.attend(), isLate = performance.now() > endMs;
+      const isHealthy = await operator.attend();
+      const isLate = performance.now() > endMs;
       if (!isLate && !(isHealthy && isDone)) continue;
       const { success, text } = await site.shell("walrus cli check");
       if (success && isDone) break;

@@ -123,7 +123,8 @@ Deno.test("limits.md has the limits that the code has", () => {
 });
 
 Deno.test("memory.md has the memory pools that the code has", () => {
-  const mib = 1024 ** 2, clock = new SimClock();
+  const mib = 1024 ** 2;
+  const clock = new SimClock();
   const budgets = [256, 512, 1024, 4096].map((total) => new MemoryBudget(clock, total * mib));
   const expected = budgets[0]!.pools.map(({ pool: name }, row) => [
     `\`${name}\``,

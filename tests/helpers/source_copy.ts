@@ -37,7 +37,8 @@ export interface CopyOptions {
  */
 export function copySource(root: string, { edits = [], paths, to }: CopyOptions): void {
   for (const file of paths.flatMap((path) => filesIn(root, path))) {
-    const source = readFileSync(`${root}/${file}`), target = `${to}/${file}`;
+    const source = readFileSync(`${root}/${file}`);
+    const target = `${to}/${file}`;
     const bytes = edits.filter((edit) => edit.file === file).reduce<Buffer>(applyEdit, source);
     if (existsSync(target) && bytes.equals(readFileSync(target))) continue;
     Deno.mkdirSync(dirname(target), { recursive: true });

@@ -9,6 +9,8 @@ export async function visited<T>(
   source: { list(visit: (item: T) => void): Promise<void> },
 ): Promise<T[]> {
   const items: T[] = [];
-  await source.list((item) => void items.push(item));
+  await source.list((item) => {
+    items.push(item);
+  });
   return items;
 }

@@ -64,7 +64,8 @@ export function noSilentTruncation(context: Deno.lint.RuleContext): Deno.lint.Li
   };
   return {
     CallExpression(node) {
-      const name = lastNameOf(node.callee), value = node.arguments[1];
+      const name = lastNameOf(node.callee);
+      const value = node.arguments[1];
       if (!SETTER.test(name) || value === undefined || value.type === "Literal") return;
       if (value.type === "CallExpression" && CONVERSION.test(lastNameOf(value.callee))) return;
       report(node, `${name}()`);

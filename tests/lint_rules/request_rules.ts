@@ -32,7 +32,8 @@ const GUARD = "server/protocols/connection_guard.ts";
 export function containedRequests(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   const path = context.filename;
   if (isTestCode(path) || path === GUARD) return {};
-  const isRequestCode = REQUEST_CODE.test(path), isSession = SESSION_CODE.test(path);
+  const isRequestCode = REQUEST_CODE.test(path);
+  const isSession = SESSION_CODE.test(path);
   if (!isRequestCode && !HELPERS.test(path)) return {};
   const report = (node: Node, message: string) => context.report({ node, message });
   const asyncNames = asyncNamesIn(context.sourceCode.text);

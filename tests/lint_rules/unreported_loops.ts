@@ -86,12 +86,20 @@ export function unreportedLoops({ path, text }: SourceFile): string[] {
   if (!CHECKED.test(path) || !path.endsWith(".ts") || isTestCode(path) || !WAITS.test(text)) {
     return [];
   }
-  const units: Unit[] = [], loops: Deno.lint.Range[] = [], timers: Deno.lint.Range[] = [];
+  const units: Unit[] = [];
+  const loops: Deno.lint.Range[] = [];
+  const timers: Deno.lint.Range[] = [];
   const textOf = (range: Deno.lint.Range) => text.slice(...range);
-  const onLoop = ({ range }: Deno.lint.Node) => void loops.push(range);
+  const onLoop = ({ range }: Deno.lint.Node) => {
+    loops.push(range);
+  };
   const create = (): Deno.lint.LintVisitor => ({
-    MethodDefinition: ({ key, range }) => void units.push({ name: textOf(key.range), range }),
-    FunctionDeclaration: ({ id, range }) => void units.push({ name: id?.name ?? "", range }),
+    MethodDefinition: ({ key, range }) => {
+      units.push({ name: textOf(key.range), range });
+    },
+    FunctionDeclaration: ({ id, range }) => {
+      units.push({ name: id?.name ?? "", range });
+    },
     ForStatement: onLoop,
     WhileStatement: onLoop,
     DoWhileStatement: onLoop,

@@ -16,8 +16,12 @@ import { sendHttp } from "../sim/clients/http_client.ts";
 import { SimKafkaClient } from "../sim/clients/kafka_client.ts";
 import { SmallNode } from "../sim/memory/small_node.ts";
 
-const MINUTE_MS = 60_000, DAY_MS = 24 * 60 * MINUTE_MS, MIB = 1024 * 1024;
-const DAYS = 30, PARTITIONS = 3, FLINK_PARALLELISM = 16;
+const MINUTE_MS = 60_000;
+const DAY_MS = 24 * 60 * MINUTE_MS;
+const MIB = 1024 * 1024;
+const DAYS = 30;
+const PARTITIONS = 3;
+const FLINK_PARALLELISM = 16;
 /** Tests per run, each with a topic. Metadata remembers the last 10,000 deleted names, which takes them a week. */
 const TESTS = 10;
 /** Interval between the runs of each application. */
@@ -26,7 +30,8 @@ const RUN_MS = 10 * MINUTE_MS;
 const GROWTH_MAX = 1.2;
 
 const small = await SmallNode.start(1, 512 * MIB, { monitorCheckMs: 60 * MINUTE_MS });
-const { clock, node } = small, broker = node.broker as ClusterBroker;
+const { clock, node } = small;
+const broker = node.broker as ClusterBroker;
 const settings = { "retention.ms": `${DAY_MS}`, "segment.ms": `${DAY_MS}` };
 await clock.settle(broker.createTopic("orders", { partitions: PARTITIONS, settings }));
 await clock.settle(broker.groups.coordinator());
@@ -121,7 +126,8 @@ const APPLICATIONS: Readonly<Record<string, (name: string) => Promise<unknown>>>
 
 function measure(): Record<string, number> {
   Reflect.get(globalThis, "gc")();
-  const { memory, metadata } = node.inspect(), { table } = broker.committedOffsets;
+  const { memory, metadata } = node.inspect();
+  const { table } = broker.committedOffsets;
   const pools = memory.pools.filter(({ pool }) =>
     ["groups", "producers", "transactional_ids"].includes(pool)
   );

@@ -23,7 +23,9 @@ Deno.test.beforeAll(async () => {
   await project.run(`npm install --ignore-scripts --no-audit ./first/*.tgz ${TOOLS}`);
   cpSync(`${import.meta.dirname}/programs`, project.folder, { recursive: true });
 });
-Deno.test.beforeEach(async () => void await project.run("rm -rf log walrus-data"));
+Deno.test.beforeEach(async () => {
+  await project.run("rm -rf log walrus-data");
+});
 Deno.test.afterAll(() => Deno.remove(project.folder, { recursive: true }));
 
 async function build(folder: string): Promise<void> {
@@ -35,7 +37,8 @@ async function build(folder: string): Promise<void> {
 
 /** Returns a page's first program, with imports from the package, and the output that the page shows for it. */
 function exampleIn(page: string): { source: string; output: string | undefined } {
-  const blocks = blocksIn(page), index = blocks.findIndex(({ language }) => language === "ts");
+  const blocks = blocksIn(page);
+  const index = blocks.findIndex(({ language }) => language === "ts");
   return {
     source: blocks[index]!.text.replace(/"\.(\/client)?\/mod\.ts"/, `"${LIBRARY_PACKAGE}$1"`),
     output: blocks.slice(index).find(({ kind }) => kind === "output")?.text.trim(),
@@ -163,7 +166,8 @@ Deno.test("npx starts nodes on free ports, and the README's commands work", asyn
   const address = await node.waitFor(READY);
   assert.notEqual(await other.waitFor(READY), address);
   assert.doesNotMatch(node.output, /failed to load the shim/);
-  const blocks = blocksIn("README.md"), index = blocks.findIndex(({ kind }) => kind === "output");
+  const blocks = blocksIn("README.md");
+  const index = blocks.findIndex(({ kind }) => kind === "output");
   const commands = blocks[index - 1]!.text.replaceAll(/^npx .* task -q/gm, "walrus");
   const output = await project.run(`export WALRUS_ADDR=${address}\n${commands}`);
   assert.equal(output, blocks[index]!.text.trim());
@@ -220,7 +224,8 @@ for (const file of ["start_process.js", "start_container.js"]) {
       console.log("started at", address);`,
     );
     await using program = project.start(`node ${file}`);
-    const address = await program.waitFor(/started at (\S+)\n/), kcat = `kcat -b ${address}`;
+    const address = await program.waitFor(/started at (\S+)\n/);
+    const kcat = `kcat -b ${address}`;
     assert.deepEqual(JSON.parse(await project.run(`${kcat} -LJ`)).brokers, [{
       id: 1,
       name: address,

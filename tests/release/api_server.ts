@@ -22,7 +22,8 @@ export async function startApiServer(
         .spawn(),
     );
   };
-  const token = crypto.randomUUID(), etcd = `http://127.0.0.1:${etcdPort}`;
+  const token = crypto.randomUUID();
+  const etcd = `http://127.0.0.1:${etcdPort}`;
   await shell(folder, `openssl genrsa -out key; echo ${token},admin,1,system:masters >tokens`);
   await spawn("etcd", [
     `--listen-client-urls=${etcd}`,

@@ -59,7 +59,8 @@ Deno.test("The chart's probes, Job, metrics and CLI work if certificates are req
     await shell(folder, "mkdir auth tls metrics clients tools");
     for (const name of ["tls", "clients"]) await makeCertificates(`${folder}/${name}`);
     const issue = (subject: string) => makeClientCertificate(`${folder}/clients/ca`, { subject });
-    const tools = await issue("/CN=tools"), billing = await issue("/O=Shop, Ltd/CN=billing");
+    const tools = await issue("/CN=tools");
+    const billing = await issue("/O=Shop, Ltd/CN=billing");
     await shell(
       folder,
       `mv tls/{node,tls}.crt; mv tls/{node,tls}.key; mv ${tools.certificate} tools/tls.crt; mv ${tools.key} tools/tls.key
@@ -79,7 +80,9 @@ Deno.test("The chart's probes, Job, metrics and CLI work if certificates are req
       environment,
     });
     node.start();
-    resources.defer(async () => void await node.stop({ timeoutMs: STOP_TIMEOUT_MS }));
+    resources.defer(async () => {
+      await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
+    });
     await node.ready({ timeoutMs: READY_TIMEOUT_MS });
     const { args, program } = launchOptions(undefined);
     const run = (script: string, env: object) =>

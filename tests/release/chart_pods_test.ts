@@ -126,7 +126,8 @@ class Site {
   async #startBucket(resources: AsyncDisposableStack): Promise<string> {
     const { endpoint } = resources.use(await startS3Server());
     const proxy = createServer((incoming, outgoing) => {
-      const { headers, method, url = "" } = incoming, fault = this.fault?.(url.split("?")[0]!);
+      const { headers, method, url = "" } = incoming;
+      const fault = this.fault?.(url.split("?")[0]!);
       if (fault === "reset") return incoming.socket.destroy();
       if (fault === "hang") return;
       const path = fault === "missing" ? "/backups/missing" : url;
@@ -146,7 +147,8 @@ class Site {
 Deno.test("The chart's pods survive the loss of their volumes", (t) =>
   inFolder(async (folder) => {
     await using resources = new AsyncDisposableStack();
-    const site = new Site(folder), { pods } = site;
+    const site = new Site(folder);
+    const { pods } = site;
     await site.prepare(resources);
     // Each step needs the state of the previous one.
     const step = async (name: string, work: () => Promise<void>) =>

@@ -125,7 +125,8 @@ Deno.test("The chart rejects invalid values, and names them", () =>
 
 Deno.test("The chart renders the same objects each time, and a restore or scaling restarts no pod", () =>
   inFolder(async (folder) => {
-    const values = PRODUCTION_VALUES, first = await render(folder, { values });
+    const values = PRODUCTION_VALUES;
+    const first = await render(folder, { values });
     assert.deepEqual(await render(folder, { values }), first);
     const changed = await render(folder, {
       values: { ...values, replicas: 4, restore: OTHER.restore },
@@ -139,8 +140,8 @@ Deno.test("The chart renders the same objects each time, and a restore or scalin
 Deno.test("The chart applies labels, annotations, probes and listen hosts", () =>
   inFolder(async (folder) => {
     const objects = await render(folder, { values: OTHER });
-    const node = objectOf(objects, "StatefulSet").spec.template,
-      job = objectOf(objects, "Job").spec.template;
+    const node = objectOf(objects, "StatefulSet").spec.template;
+    const job = objectOf(objects, "Job").spec.template;
     for (const { metadata } of [...objects, node]) {
       assert.deepEqual([metadata.labels.unit, metadata.annotations.unit], ["c", "c"]);
     }
@@ -379,7 +380,9 @@ Deno.test("Nodes with the chart's variables join, pass their probes, and accept 
         access: { password: "sesame" },
       });
       node.start();
-      processes.defer(async () => void await node.stop({ timeoutMs: STOP_TIMEOUT_MS }));
+      processes.defer(async () => {
+        await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
+      });
       await node.ready({ timeoutMs: READY_TIMEOUT_MS });
       for (const { httpGet: { path } } of [livenessProbe, readinessProbe]) {
         await until(`${path} succeeds`, async () => {

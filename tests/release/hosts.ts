@@ -63,9 +63,12 @@ export class Hosts implements AsyncDisposable {
 
   /** Attaches an empty disk to a host, and returns its device. */
   async attachDisk(id: number): Promise<string> {
-    const image = crypto.randomUUID(), folder = this.#folder;
+    const image = crypto.randomUUID();
+    const folder = this.#folder;
     const device = await shell(folder, `truncate -s 3G ${image}; losetup --find --show ${image}`);
-    this.#resources.defer(async () => void await shell(folder, `losetup --detach ${device}`));
+    this.#resources.defer(async () => {
+      await shell(folder, `losetup --detach ${device}`);
+    });
     await this.exec(
       id,
       `mknod ${device} b ${await shell(folder, `stat -c '0x%t 0x%T' ${device}`)}`,

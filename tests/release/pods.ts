@@ -46,7 +46,8 @@ export class Pods implements AsyncDisposable {
       );
       this.#holders.push(pid);
     }
-    const bridge = `nsenter --net -t ${this.#holders[0]} ip`, device = `walrus${Deno.pid}`;
+    const bridge = `nsenter --net -t ${this.#holders[0]} ip`;
+    const device = `walrus${Deno.pid}`;
     await shell(this.#folder, `${bridge} link add switch up type bridge`);
     for (const [id, pid] of [Deno.pid, ...this.#holders.slice(1)].entries()) {
       await shell(
@@ -152,7 +153,8 @@ export class Pods implements AsyncDisposable {
   }
 
   #environmentOf(id: number): string[] {
-    const [{ env, envFrom = [] }] = this.#specOf(id).containers, all: Record<string, string> = {};
+    const [{ env, envFrom = [] }] = this.#specOf(id).containers;
+    const all: Record<string, string> = {};
     const fields: Record<string, string> = {
       "metadata.labels['apps.kubernetes.io/pod-index']": `${id}`,
       "metadata.labels['topology.kubernetes.io/zone']": this.#specOf(id).topologySpreadConstraints
@@ -185,8 +187,8 @@ export class Pods implements AsyncDisposable {
       this.objects,
       "StatefulSet",
     );
-    const hosts = `${this.#folder}/${id}/hosts`,
-      mounts = [{ source: hosts, destination: "/etc/hosts" }];
+    const hosts = `${this.#folder}/${id}/hosts`;
+    const mounts = [{ source: hosts, destination: "/etc/hosts" }];
     await Deno.writeTextFile(
       hosts,
       hostsFile(IDS.map((id) => `${name}-${id}.${serviceName}.${namespace}.svc`)) +

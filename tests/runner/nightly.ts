@@ -272,7 +272,8 @@ function allCrashesStep(scenario: string): Step {
 
 /** Each part has two shards, which run concurrently. */
 function bugPart(part: number): Part {
-  const shards = 2 * BUG_PARTS, step = fileStep(PLANTED_BUGS_FILE);
+  const shards = 2 * BUG_PARTS;
+  const step = fileStep(PLANTED_BUGS_FILE);
   const shardStep = (shard: number): Step => ({
     ...step,
     name: `planted bugs, shard ${shard + 1} of ${shards}`,

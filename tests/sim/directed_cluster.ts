@@ -74,8 +74,8 @@ export function directedCluster(
   options: DirectedClusterOptions = {},
 ): DirectedCluster {
   const { nodes = 3, onBytes = (_machine, _remote, bytes) => bytes } = options;
-  const { clock = new SimClock(), hostPrefix = "n" } = options.beside ?? {},
-    firstHost = `${hostPrefix}1`;
+  const { clock = new SimClock(), hostPrefix = "n" } = options.beside ?? {};
+  const firstHost = `${hostPrefix}1`;
   const random = new SeededRandom(seed);
   const network = options.beside?.network ?? new SimNetwork(clock, random.fork("network"), {
     latencyMsMin: 0.1,

@@ -158,8 +158,10 @@ export class Machine {
     if (this.state === "stopping") this.#isStartedAgain = true;
     if (this.state !== "off") return;
     const { bucket, clock, network, random, shape, transcript } = this.#in;
-    const gate = this.#gate = new Gate(clock);
-    const start = ++this.#starts, { build } = this;
+    const gate = new Gate(clock);
+    this.#gate = gate;
+    const start = ++this.#starts;
+    const { build } = this;
     this.state = "starting";
     this.#uncertain = null;
     transcript.add(this.host, `start ${start}`);
@@ -299,7 +301,8 @@ export class Machine {
   }
 
   #config(): NodeConfig {
-    const { shape } = this.#in, movesEagerly = shape.moveBytesPerSecond !== undefined;
+    const { shape } = this.#in;
+    const movesEagerly = shape.moveBytesPerSecond !== undefined;
     return {
       nodeId: this.nodeId,
       raft: { host: this.host, port: RAFT_PORT },

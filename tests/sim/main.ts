@@ -120,7 +120,8 @@ function exitWith(message: string): never {
 /** Parses `7` or `1..100`. */
 function seedsOf(text: string): [number, number] {
   const [, first, last] = /^(-?\d+)(?:\.\.(-?\d+))?$/.exec(text) ?? [];
-  const from = Number(first), to = Number(last ?? first);
+  const from = Number(first);
+  const to = Number(last ?? first);
   if (Number.isSafeInteger(from) && Number.isSafeInteger(to) && from <= to) return [from, to];
   return exitWith(`"${text}" is no seed (like 7) and no range of seeds (like 1..100)`);
 }
@@ -151,7 +152,8 @@ async function runHere(): Promise<Outcome> {
   const totals: Record<string, number> = {};
   const failed: number[] = [];
   const refusals = values.outside ? "noted" : "fails";
-  let seeds = 0, refused = 0;
+  let seeds = 0;
+  let refused = 0;
   for (let seed = from; seed <= to; seed++) {
     const onLine = values.trace ? (line: string) => console.log(line) : undefined;
     const result = await simulate({ seed, scenario, refusals, ...(onLine && { onLine }) });
@@ -214,7 +216,8 @@ async function findPlantedBugs(which: string): Promise<number> {
   for (const name of names) {
     const seedsMax = Number(values["bug-seeds"]);
     const options = { isThorough: values.outside, ...(seedsMax > 0 && { seedsMax }) };
-    const finding = await copy.find(name, options), { inside, outside } = finding;
+    const finding = await copy.find(name, options);
+    const { inside, outside } = finding;
     findings.push(finding);
     console.log(`${name}: ${describeFinding(finding)}`);
     console.log(`  by the specification: ${inside ? `seed ${inside.seed}, ${inside.why}` : "not"}`);

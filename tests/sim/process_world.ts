@@ -151,7 +151,8 @@ export class ProcessClock implements Clock {
     const { ownMs, baseMs } = this.#changed;
     const nowMs = ownMs + (this.#base.nowMs() - baseMs) * this.#rate;
     this.#looks = 5 * this.#looks + 3 & 15;
-    return this.#seenMs = Math.max(nowMs, this.#seenMs + POLL_MS * (1 + this.#looks));
+    this.#seenMs = Math.max(nowMs, this.#seenMs + POLL_MS * (1 + this.#looks));
+    return this.#seenMs;
   }
 
   wallMs(): number {

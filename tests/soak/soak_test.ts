@@ -87,7 +87,8 @@ async function runAll(
   workloads: readonly Workload[],
   connect: () => Promise<WalrusClient>,
 ): Promise<string[]> {
-  const ending = new AbortController(), timer = setTimeout(() => ending.abort(), MINUTES * 60_000);
+  const ending = new AbortController();
+  const timer = setTimeout(() => ending.abort(), MINUTES * 60_000);
   const all = workloads.map((run) => run(connect, ending.signal));
   try {
     return await Promise.all(all);
@@ -110,7 +111,8 @@ async function assertHealthy(client: WalrusClient, { logOf, nodes }: RunningClus
 
 async function soak(t: Deno.TestContext, folder: string): Promise<void> {
   const { authority, certificate, key } = await makeCertificates(folder);
-  const bucket = `${folder}/bucket`, usage = new Usage();
+  const bucket = `${folder}/bucket`;
+  const usage = new Usage();
   await Deno.mkdir(bucket);
   await Deno.writeTextFile(`${folder}/password`, PASSWORD, { mode: 0o600 });
   const access = { password: PASSWORD, tls: { authority: await Deno.readTextFile(authority) } };

@@ -29,7 +29,8 @@ async function repeat(
   { everyMs = TICK_MS, signal }: { everyMs?: number; signal: AbortSignal },
   step: (round: number) => Promise<unknown>,
 ): Promise<number> {
-  let succeeded = 0, succeededMs = Date.now();
+  let succeeded = 0;
+  let succeededMs = Date.now();
   for (let round = 0; !signal.aborted; round++) {
     try {
       await step(round);
@@ -51,7 +52,9 @@ async function deliver(
     read: (onNumber: (number: number) => void, signal: AbortSignal) => Promise<unknown>;
   },
 ): Promise<number> {
-  const written = new Set<number>(), seen = new Set<number>(), reading = new AbortController();
+  const written = new Set<number>();
+  const seen = new Set<number>();
+  const reading = new AbortController();
   const writeAll = async () => {
     await repeat({ signal }, (round) => write(round).then(() => written.add(round)));
     await until("all messages are delivered", () => written.isSubsetOf(seen));
@@ -101,7 +104,8 @@ const lines: Workload = async (connect, signal) => {
 /** A compacted topic. Each key must end with its last acknowledged value, or a later one. */
 const table: Workload = async (connect, signal) => {
   await using client = await connect();
-  const acknowledged = new Map<number, number>(), stored = new Map<number, number>();
+  const acknowledged = new Map<number, number>();
+  const stored = new Map<number, number>();
   const count = await repeat({ signal }, async (round) => {
     // Every second key is written only once, so it must survive all compactions.
     const keys = Array.from({ length: KEYS_PER_TICK }, (_, i) => (round * KEYS_PER_TICK + i) % KEYS)

@@ -44,7 +44,8 @@ function differenceTable(settings: readonly Setting[]): string {
   const cell = (text: string) =>
     text === LONG_MAX ? "unlimited" : text === "" ? "none" : code(text);
   const rows = settings.flatMap((setting) => {
-    const { clusterDefault, kafka, name } = setting, own = defaultTextOf(setting);
+    const { clusterDefault, kafka, name } = setting;
+    const own = defaultTextOf(setting);
     if (!kafka || (kafka.default === own && kafka.difference === undefined)) return [];
     return [[
       [name, ...clusterDefault ? [clusterDefault] : []].map(code).join(", "),

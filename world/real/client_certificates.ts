@@ -62,7 +62,8 @@ export class ClientAuthorities {
     try {
       const leaf = socket.getPeerX509Certificate();
       if (!leaf) return null;
-      const expiryMs = this.#verify(socket, leaf), verified = this.#verified;
+      const expiryMs = this.#verify(socket, leaf);
+      const verified = this.#verified;
       const isStale = () => verified.isWithdrawn || Date.now() >= expiryMs;
       if (isStale()) {
         return { problem: "its chain has expired, or the trusted CAs have just changed" };
@@ -75,8 +76,8 @@ export class ClientAuthorities {
 
   /** Returns the expiry of a valid certificate, in Unix milliseconds. Throws for any other. */
   #verify(socket: TLSSocket, leaf: X509Certificate): number {
-    const { fingerprint256: fingerprint, issuerCertificate: issuer = leaf } = leaf,
-      { expiriesMs } = this.#verified;
+    const { fingerprint256: fingerprint, issuerCertificate: issuer = leaf } = leaf;
+    const { expiriesMs } = this.#verified;
     if (this.#isResumed(socket)) return expiriesMs.get(fingerprint) ?? 0;
     // Unchecked cast: the handle is internal. If it changes, this throws, and the certificate is refused.
     const error = (socket as unknown as { _handle: { verifyError(): unknown } })._handle

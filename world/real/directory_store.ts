@@ -146,7 +146,11 @@ export class DirectoryStore implements ObjectStore {
     const memory = new Uint8Array(COPY_CHUNK_BYTES);
     const read = () => this.#withStoreErrors("read", from, () => file.read(memory));
     async function* chunks() {
-      for (let count; (count = await read()) !== null;) yield memory.subarray(0, count);
+      while (true) {
+        const count = await read();
+        if (count === null) break;
+        yield memory.subarray(0, count);
+      }
     }
     // ⛔ A hard link may point to a private file of this node. The link's creator must not be able to read the copy.
     const mode = (nlink ?? 1) > 1 ? OWNER_MODE : FILE_MODE;
@@ -202,7 +206,8 @@ export class DirectoryStore implements ObjectStore {
       for await (const chunk of body instanceof Uint8Array ? [body] : body) {
         await this.#withStoreErrors("write", name, async () => {
           for (let at = 0; at < chunk.length;) at += await file.write(chunk.subarray(at));
-          if ((unsyncedBytes += chunk.length) < SYNC_EVERY_BYTES) return;
+          unsyncedBytes += chunk.length;
+          if (unsyncedBytes < SYNC_EVERY_BYTES) return;
           unsyncedBytes = 0;
           await file.syncData();
         });

@@ -50,7 +50,8 @@ Deno.test("DirectoryStore removes only temporary files left by a crash", () =>
 
 Deno.test("DirectoryStore does not write to the mount point of an unmounted disk", () =>
   inFolder(async (path) => {
-    const writer = new DirectoryStore(path), reader = new DirectoryStore(path);
+    const writer = new DirectoryStore(path);
+    const reader = new DirectoryStore(path);
     await writer.put("c/first", new Uint8Array(1));
     await reader.head("c/first");
     await Deno.rename(`${path}/c`, `${path}/.away`);
@@ -65,7 +66,8 @@ Deno.test("DirectoryStore does not write to the mount point of an unmounted disk
 
 Deno.test("DirectoryStore treats a missing directory as deleted if another one still exists", () =>
   inFolder(async (path) => {
-    const writer = new DirectoryStore(path), reader = new DirectoryStore(path);
+    const writer = new DirectoryStore(path);
+    const reader = new DirectoryStore(path);
     await writer.put("old/first", new Uint8Array(1));
     await reader.head("old/first");
     // The bucket is emptied, and the backup moves to a new directory.
@@ -78,7 +80,8 @@ Deno.test("DirectoryStore treats a missing directory as deleted if another one s
 
 /** A bucket, and an outside directory with a file that no call may read, modify or delete. */
 async function besideSecret(path: string) {
-  const bucket = `${path}/bucket`, outside = `${path}/outside`;
+  const bucket = `${path}/bucket`;
+  const outside = `${path}/outside`;
   for (const folder of [bucket, outside]) await Deno.mkdir(folder);
   await Deno.writeTextFile(`${outside}/${SECRET}`, "secret");
   await Deno.utime(`${outside}/${SECRET}`, 1000, 1000);
@@ -164,7 +167,8 @@ Deno.test({
   fn: () =>
     inFolder(async (path) => {
       const { assertUntouched, bucket, outside, store } = await besideSecret(path);
-      const name = `a/${SECRET}`, { openDirectory } = PinnedDirectory.prototype;
+      const name = `a/${SECRET}`;
+      const { openDirectory } = PinnedDirectory.prototype;
       const calls = [
         async () => assert.deepEqual((await store.get(name, WHOLE)).bytes, ONE),
         async () => assert.equal((await store.head(name))!.lengthBytes, 1),

@@ -131,7 +131,10 @@ export class Transport {
       outgoing.once("close", () => signal.removeEventListener("abort", onAbort));
       outgoing.on("error", (error) => reject(signal.aborted ? signal.reason : error));
       const writeFrom = (at: number) => {
-        if (at >= body.length) return void outgoing.end();
+        if (at >= body.length) {
+          outgoing.end();
+          return;
+        }
         onProgress?.();
         outgoing.write(body.subarray(at, at + CHUNK_BYTES), (error) => {
           if (!error) writeFrom(at + CHUNK_BYTES);
@@ -152,7 +155,8 @@ export function reasonOf(error: unknown): string {
 }
 
 async function responseOf(incoming: IncomingMessage, method: string): Promise<Response> {
-  const status = incoming.statusCode!, headers = new Headers();
+  const status = incoming.statusCode!;
+  const headers = new Headers();
   for (const [name, value] of Object.entries(incoming.headers)) headers.set(name, `${value}`);
   if (method === "HEAD" || status === 204 || status === 304) {
     await incoming.toArray(); // reading to the end frees the connection for reuse
@@ -168,7 +172,9 @@ async function responseOf(incoming: IncomingMessage, method: string): Promise<Re
       stream.close();
       stream.byobRequest?.respond(0);
     },
-    cancel: () => void incoming.destroy(),
+    cancel: () => {
+      incoming.destroy();
+    },
   });
   return new Response(body, { headers, status });
 }

@@ -44,7 +44,8 @@ export class LazyTimers {
   }
 
   readonly #armAll = (): void => {
-    const timers = this.#unarmed, nowMs = this.#clock.nowMs();
+    const timers = this.#unarmed;
+    const nowMs = this.#clock.nowMs();
     this.#unarmed = [];
     for (const timer of timers) {
       if (timer.task !== null) {

@@ -3,7 +3,9 @@ import { SimClock } from "../../tests/sim/world/mod.ts";
 import { LazyTimers } from "./lazy_timers.ts";
 
 Deno.test("LazyTimers runs each task on time, unless it is cancelled before or after it is armed", async () => {
-  const clock = new SimClock(), timers = new LazyTimers(clock), ran: number[] = [];
+  const clock = new SimClock();
+  const timers = new LazyTimers(clock);
+  const ran: number[] = [];
   const startMs = clock.nowMs();
   const after = (ms: number) => timers.after(ms, () => ran.push(clock.nowMs() - startMs));
   for (const ms of [5, 1000, 3000]) after(ms);

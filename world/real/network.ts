@@ -79,8 +79,8 @@ export class RealNetwork implements Network {
   /** Sets the TLS settings for new connections. @throws if the identity is invalid. The old settings then remain. */
   replaceTls(tls: TlsSettings): void {
     assertLocal(this.#tls !== null, "TLS cannot be enabled at run time");
-    const { clientAuthorities, identity } = tls,
-      forNodes = { secureContext: secureContextOf(identity!) };
+    const { clientAuthorities, identity } = tls;
+    const forNodes = { secureContext: secureContextOf(identity!) };
     const forClients = clientAuthorities === undefined ? forNodes : {
       secureContext: secureContextOf(identity!, clientAuthorities),
       clients: new ClientAuthorities(clientAuthorities, this.#contexts?.forClients.clients ?? null),

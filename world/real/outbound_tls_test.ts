@@ -8,8 +8,10 @@ const test = testThatNeeds("openssl");
 
 test("RealNetwork.connectTls() verifies both identities, and ignores the node's own settings", () =>
   inFolder(async (folder) => {
-    const files = await makeCertificates(folder), read = Deno.readTextFileSync;
-    const foreign = await makeSelfSigned(`${folder}/foreign`), encrypted = `${folder}/encrypted`;
+    const files = await makeCertificates(folder);
+    const read = Deno.readTextFileSync;
+    const foreign = await makeSelfSigned(`${folder}/foreign`);
+    const encrypted = `${folder}/encrypted`;
     await openssl(
       "pkcs8",
       "-topk8",
@@ -20,15 +22,20 @@ test("RealNetwork.connectTls() verifies both identities, and ignores the node's 
       "-passout",
       "pass:sesame",
     );
-    const authorities = [read(files.authority)], certificate = read(files.certificate);
+    const authorities = [read(files.authority)];
+    const certificate = read(files.certificate);
     const network = new RealNetwork({
       authorities,
       identity: { certificate, key: read(files.key) },
     });
-    const listener = await network.listen({ host: "127.0.0.1", port: 0 }),
-      accepted: Connection[] = [];
+    const listener = await network.listen({ host: "127.0.0.1", port: 0 });
+    const accepted: Connection[] = [];
     const accepting = (async () => {
-      for (let each; (each = await listener.accept()) !== null;) accepted.push(each);
+      while (true) {
+        const each = await listener.accept();
+        if (each === null) break;
+        accepted.push(each);
+      }
     })();
     const outcome = (changes: Partial<OutboundTls>, host = "127.0.0.1") => {
       const tls = {

@@ -38,7 +38,9 @@ async function seen(connection: Connection): Promise<[remote: string, rest: stri
   const client = await new ProxiedListener(listenerOf([connection]), proxies).accept();
   const rest: string[] = [];
   const into = new Uint8Array(7);
-  for (let count; (count = await client!.read(into)) !== null;) {
+  while (true) {
+    const count = await client!.read(into);
+    if (count === null) break;
     rest.push(textOf(into.subarray(0, count)));
   }
   return [client!.remote, rest.join("")];

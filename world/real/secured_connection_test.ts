@@ -32,7 +32,11 @@ async function withTls(
 async function readAll(connection: Pick<Connection, "read">): Promise<Uint8Array> {
   const all = new Uint8Array(LARGE_BYTES + 1);
   let filled = 0;
-  for (let count; (count = await connection.read(all.subarray(filled))) !== null;) filled += count;
+  while (true) {
+    const count = await connection.read(all.subarray(filled));
+    if (count === null) break;
+    filled += count;
+  }
   return all.subarray(0, filled);
 }
 
@@ -42,7 +46,9 @@ async function helloOf(network: RealNetwork): Promise<Uint8Array> {
   let hello = new Uint8Array(0);
   const accepted: Connection[] = [];
   const reading = (async () => {
-    for (let server; (server = await silent.accept()) !== null;) {
+    while (true) {
+      const server = await silent.accept();
+      if (server === null) break;
       accepted.push(server);
       const bytes = new Uint8Array(16 * 1024);
       const count = await server.read(bytes);
@@ -239,7 +245,11 @@ test("RealNetwork with TLS serves an established connection during a flood of in
       }
     };
     (async () => {
-      for (let server; (server = await listener.accept()) !== null;) echo(server);
+      while (true) {
+        const server = await listener.accept();
+        if (server === null) break;
+        echo(server);
+      }
     })();
     const client = await network.connect(listener.address, SOON);
     const { port } = listener.address;

@@ -47,7 +47,10 @@ export class ServerClock extends RealClock {
   }
 
   override soon(task: () => void): void {
-    if (this.#deferredTasks !== null) return void this.#deferredTasks.push(task);
+    if (this.#deferredTasks !== null) {
+      this.#deferredTasks.push(task);
+      return;
+    }
     this.#isBusy = true;
     const nowMs = this.nowMs();
     if (this.#roundStartMs === null) {

@@ -189,7 +189,8 @@ export class SocketConnection implements Connection {
   /** Moves unread bytes to the buffer of the pending read. */
   #fill(): void {
     while (this.#chunks.length > 0 && this.wantedBytes > 0) {
-      const chunk = this.#chunks[0]!, at = this.#chunkAt;
+      const chunk = this.#chunks[0]!;
+      const at = this.#chunkAt;
       const count = Math.min(chunk.length - at, this.wantedBytes);
       const part = count === chunk.length ? chunk : chunk.subarray(at, at + count);
       this.#into!.set(part, this.#filledBytes);

@@ -41,7 +41,8 @@ export const put: Row = {
 export const get: Row = {
   title: "GET of 726 B on 64 connections, with 16 in flight on each",
   async load(turn) {
-    const { keep, seconds, server } = turn, port = server.ports[0]!;
+    const { keep, seconds, server } = turn;
+    const port = server.ports[0]!;
     const protocol = new WalrusProtocol(`${TOPIC}-0`);
     await protocol.prepare(port);
     await generate({ ...turn, keep() {} }, { protocol, connections: 256, group: 16 });

@@ -85,7 +85,9 @@ export function replay(partitions: number, options: Omit<Options, "hasTls">): Ro
     compared: [VALUES.rate, VALUES.cpu],
     ...options,
     async prepare({ java, seconds, server }) {
-      const producers = 2, consumers = 0, replicas = server.ports.length;
+      const producers = 2;
+      const consumers = 0;
+      const replicas = server.ports.length;
       await java.ask(
         server,
         "open",
@@ -106,7 +108,8 @@ export function replay(partitions: number, options: Omit<Options, "hasTls">): Ro
 }
 
 async function produceAndConsume(turn: Turn, rate: number): Promise<void> {
-  const { dir, java, keep, seconds, server } = turn, nodes = server.ports.length;
+  const { dir, java, keep, seconds, server } = turn;
+  const nodes = server.ports.length;
   const messagesMax = Math.floor(turn.diskBytesPerSecondMax * seconds / nodes / VALUE_BYTES);
   const run = () => java.ask(server, "run", rate, seconds, messagesMax);
   if (turn.round === 0) return await warmUp(turn, run);
@@ -128,10 +131,12 @@ async function warmUp(turn: Turn, run: () => Promise<unknown>): Promise<void> {
 
 /** Records the rate and the resource usage. Returns the response of `run`, which starts with messages and seconds. */
 async function measure(turn: Turn, run: () => Promise<number[]>): Promise<number[]> {
-  const { keep, server } = turn, nodes = server.ports.length;
+  const { keep, server } = turn;
+  const nodes = server.ports.length;
   const compilerUs = () => server.pids.flatMap(jvmCompilersOf).reduce((sum, { us }) => sum + us, 0);
   const before = { collections: server.fullCollections!(), compilerUs: compilerUs() };
-  const { mib, result, us } = await metered(turn, run), [count, elapsed] = result;
+  const { mib, result, us } = await metered(turn, run);
+  const [count, elapsed] = result;
   keep(VALUES.seconds, elapsed!);
   keep(VALUES.rate, count! / elapsed!);
   // A long-running broker compiles almost nothing, so this time does not count against Kafka.

@@ -30,7 +30,8 @@ export const producer: Row = {
   goals: { "messages/s ÷ kafka": ["≥", 1] },
   prepare: ({ server }) => protocol().prepare(server.ports[0]!),
   async load(turn) {
-    const { counts, java, keep, server } = turn, count = counts.of(TOPIC);
+    const { counts, java, keep, server } = turn;
+    const count = counts.of(TOPIC);
     const ask = () => java.ask(server, TOPIC, "produce", count, MESSAGE_BYTES);
     const { mib, result: [perSecond, p99Ms], us } = await metered(turn, ask);
     counts.note(TOPIC, perSecond!);
@@ -59,7 +60,8 @@ export const consumer: Row = {
   async load(turn) {
     const { java, keep, seconds, server } = turn;
     const count = Math.ceil(seconds * READ_MESSAGES_PER_SECOND);
-    let allSeconds = 0, joinedSeconds = 0;
+    let allSeconds = 0;
+    let joinedSeconds = 0;
     const { mib, us } = await metered(turn, async () => {
       for (let done = 0; done < CONSUMERS; done++) {
         const [perSecond, afterJoining, read] = await java.ask(server, TOPIC, "consume", count);

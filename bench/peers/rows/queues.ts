@@ -23,7 +23,8 @@ export function sharesBy(each: number): Row {
     goals: { "messages/s ÷ kafka": ["≥", 2] },
     prepare: ({ server }) => createTopic(server, { name: TOPIC, partitions: PARTITIONS }),
     async load(turn) {
-      const { counts, java, keep, server } = turn, count = counts.of(TOPIC);
+      const { counts, java, keep, server } = turn;
+      const count = counts.of(TOPIC);
       const ask = (step: string) => java.ask(server, TOPIC, each, step, count);
       await ask("fill");
       await runProgram("sync", []); // otherwise Kafka's writeback overlaps with a measurement

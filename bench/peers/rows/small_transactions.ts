@@ -41,7 +41,9 @@ export async function runSmallLoad(load: SmallLoad): Promise<Float64Array> {
     const timesMs: number[] = [];
     const endMs = performance.now() + load.seconds * 1000;
     await Promise.all(producers.map(async (write) => {
-      for (let startMs; (startMs = performance.now()) < endMs;) {
+      while (true) {
+        const startMs = performance.now();
+        if (startMs >= endMs) break;
         await write();
         timesMs.push(performance.now() - startMs);
       }

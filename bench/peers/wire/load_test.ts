@@ -54,7 +54,9 @@ async function loadServer(
     const requestBytes = protocol.request(new Uint8Array(SIZE_BYTES), number).length;
     let unanswered = 0;
     const into = new Uint8Array(65536);
-    for (let count; (count = await connection.read(into)) !== null;) {
+    while (true) {
+      const count = await connection.read(into);
+      if (count === null) break;
       unanswered += count;
       for (; unanswered >= requestBytes; unanswered -= requestBytes) {
         if (++requests > responsesMax) continue;
@@ -135,14 +137,18 @@ Deno.test({
   fn: async () => {
     using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     // The requests differ in size, and more of them are in flight than fit in a socket buffer.
-    const protocol = new PartitionsProtocol("t", 11), response = CASES[0]![2];
+    const protocol = new PartitionsProtocol("t", 11);
+    const response = CASES[0]![2];
     const plan = { ...PLAN, connections: 2, group: 20, sizeBytes: 300_000 };
     const ran = runLoad(tools.load, protocol, { ...plan, ports: [listener.addr.port] });
     const connections = [await listener.accept(), await listener.accept()];
     const names = await Promise.all(connections.map(async (connection) => {
       using _ = connection;
-      const reader = new FrameReader(), names: string[] = [];
-      for (let count; (count = await connection.read(reader.space())) !== null;) {
+      const reader = new FrameReader();
+      const names: string[] = [];
+      while (true) {
+        const count = await connection.read(reader.space());
+        if (count === null) break;
         for (reader.filled(count); reader.next() === "frame"; await connection.write(response)) {
           const head = reader.bytes.subarray(reader.start, reader.start + 10);
           names.push(new TextDecoder().decode(head).split(" ")[1]!);

@@ -146,12 +146,15 @@ export function kafka(
       await using stack = new AsyncDisposableStack();
       stack.defer(() => Deno.remove(folder, { recursive: true }));
       const tls = hasTls ? await makeCertificates(folder) : undefined;
-      const ports = findFreePorts(2 * nodes), controllerPorts = ports.splice(nodes);
-      const version = kafkaVersion(tools.kafka), classes = ["-cp", `${tools.kafka}/*`];
+      const ports = findFreePorts(2 * nodes);
+      const controllerPorts = ports.splice(nodes);
+      const version = kafkaVersion(tools.kafka);
+      const classes = ["-cp", `${tools.kafka}/*`];
       const clusterId = btoa(folder.slice(-16)).replaceAll("=", "").slice(0, 22);
       // A broker listens only when a majority of the controllers is running.
       const starts = ports.map(async (port, id) => {
-        const own = `${folder}/${id}`, file = `${own}/server.properties`;
+        const own = `${folder}/${id}`;
+        const file = `${own}/server.properties`;
         const properties = kafkaProperties({ id, port, controllerPorts, tls });
         await Deno.mkdir(own);
         await Deno.writeTextFile(
@@ -175,7 +178,8 @@ export function kafka(
       });
       // If one broker fails, the stack must contain the others.
       await Promise.allSettled(starts);
-      const pids = (await Promise.all(starts)).flat(), running = stack.move();
+      const pids = (await Promise.all(starts)).flat();
+      const running = stack.move();
       const gcLogs = ports.map((_, id) => `${folder}/${id}/gc.log`);
       return {
         version,
@@ -197,7 +201,8 @@ export function kafkaProperties({ id, port, controllerPorts, tls }: {
   controllerPorts: readonly number[];
   tls: Certificates | undefined;
 }): string[] {
-  const nodes = controllerPorts.length, majority = Math.floor(nodes / 2) + 1;
+  const nodes = controllerPorts.length;
+  const majority = Math.floor(nodes / 2) + 1;
   const pem = (path: string) => Deno.readTextFileSync(path).replaceAll("\n", "\\n");
   return [
     "process.roles=broker,controller",

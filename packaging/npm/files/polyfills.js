@@ -6,7 +6,8 @@ function provide(owner, name, value) {
 }
 
 provide(Promise, "withResolvers", function () {
-  let resolve, reject;
+  let resolve;
+  let reject;
   const promise = new this((...settlers) => [resolve, reject] = settlers);
   return { promise, resolve, reject };
 });

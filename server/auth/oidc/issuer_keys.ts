@@ -78,9 +78,10 @@ export class IssuerKeys {
     return () => {
       if (seen === this.#keys) return isWithdrawn;
       seen = this.#keys!;
-      return isWithdrawn ||= !used.every(({ n, x }) =>
+      isWithdrawn ||= !used.every(({ n, x }) =>
         seen.keys.some((key) => key.n === n && key.x === x)
       );
+      return isWithdrawn;
     };
   }
 
@@ -113,9 +114,11 @@ export class IssuerKeys {
   }
 
   async #fetch(): Promise<void> {
-    const { clock, job } = this.#deps, { config, requests } = this.provider;
+    const { clock, job } = this.#deps;
+    const { config, requests } = this.provider;
     const awaited = this.#awaited;
-    this.#awaited = this.#timer = null;
+    this.#awaited = null;
+    this.#timer = null;
     await job.run(async () => {
       const json = await this.provider.fetchKeys().then(publicKeysOf).catch((error) => {
         this.#isFresh = false;
@@ -147,7 +150,8 @@ export class IssuerKeys {
   async #store(json: string): Promise<void> {
     if (this.#isStoring) return;
     this.#isStoring = true;
-    const { job, metadata } = this.#deps, { name } = this.provider.config;
+    const { job, metadata } = this.#deps;
+    const { name } = this.provider.config;
     await metadata.propose({ kind: "putIssuerKeys", name, source: this.#source, json })
       .catch((error) => job.failed(error, name));
     this.#isStoring = false;

@@ -81,7 +81,8 @@ export class SignOn {
 
   /** Returns the provider's login page, and the token that {@link finish} needs. */
   async begin(page: string): Promise<{ location: string; flowToken: string; state: string }> {
-    const { random } = this.#deps, { clientId, scopes } = this.#config;
+    const { random } = this.#deps;
+    const { clientId, scopes } = this.#config;
     const flow: Flow = {
       page,
       nonce: random.uuid(),
@@ -145,8 +146,8 @@ export class SignOn {
       sessionToken,
     );
     if (session === null) return null;
-    const { claims: { displayName, exp, groups, missingGroupsClaim, name }, isRevoked } = session,
-      endMs = exp! * 1000;
+    const { claims: { displayName, exp, groups, missingGroupsClaim, name }, isRevoked } = session;
+    const endMs = exp! * 1000;
     const { clockSkewMs, name: issuer } = this.#deps.keys.provider.config;
     // ⛔ Accept only what `finish()` can issue, so that a leaked key can't pose as a local user.
     const isValid = name.startsWith(`${issuer}:`) &&
@@ -162,7 +163,8 @@ export class SignOn {
     { flow, network }: { flow: Flow; network: string },
   ): Promise<string> {
     const server = await this.#server();
-    const { clock, keys: { provider } } = this.#deps, { clientId, secretFile } = this.#config;
+    const { clock, keys: { provider } } = this.#deps;
+    const { clientId, secretFile } = this.#config;
     const own = this.#exchanges.filter((each) => each === network);
     if (this.#exchanges.length >= EXCHANGES_MAX || own.length >= NETWORK_EXCHANGES_MAX) {
       throw new UnavailableError("too many sign-ons are in progress: retry");
@@ -218,7 +220,8 @@ export class SignOn {
 
   /** Discovery shares the schedule of the keys, so that strangers can't flood the provider. */
   async #server(): Promise<oauth.AuthorizationServer> {
-    const { keys } = this.#deps, { provider } = keys;
+    const { keys } = this.#deps;
+    const { provider } = keys;
     if (provider.discovery === null) await keys.refresh();
     if (provider.discovery !== null) return provider.discovery as oauth.AuthorizationServer;
     throw new UnavailableError(
@@ -257,7 +260,8 @@ export class SignOn {
   /** Returns one key for each cluster password. The first signs and all verify, as in the handshake between nodes. */
   async #cookieKeys(): Promise<CookieKey[]> {
     const { clusterSecret, keys, passwords } = this.#deps;
-    const secret = clusterSecret(), { name, url } = keys.provider.config;
+    const secret = clusterSecret();
+    const { name, url } = keys.provider.config;
     if (secret === "") throw new UnavailableError("the node has not joined a cluster yet: retry");
     const keyOf = (material: string, isRemoved = () => false): CookieKey => ({
       bytes: Uint8Array.fromHex(

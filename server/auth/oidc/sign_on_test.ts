@@ -5,7 +5,8 @@ import { Passwords } from "../../common/mod.ts";
 import { SignOn, type SignOnDeps } from "./sign_on.ts";
 
 Deno.test("SignOn.finish() serves other hosts while one floods it with invented codes", async () => {
-  const url = "https://id.test", answer = Promise.withResolvers<object>();
+  const url = "https://id.test";
+  const answer = Promise.withResolvers<object>();
   let sent = Promise.withResolvers<string>();
   const provider = {
     config: { name: "oidc", url },
@@ -46,7 +47,9 @@ function setUp(
   texts: string[],
   { groups = ["group:oidc:devs"], name = "oidc:ann", sessionMs = 60_000 } = {},
 ) {
-  const url = "https://id.test", passwords = new Passwords(texts), identity = { secret: "a" };
+  const url = "https://id.test";
+  const passwords = new Passwords(texts);
+  const identity = { secret: "a" };
   let idToken = "";
   const provider = {
     config: { name: "oidc", url, clockSkewMs: 5000 },
@@ -85,7 +88,8 @@ function setUp(
 }
 
 Deno.test("SignOn accepts the cookies of each cluster password in the file, and no others", async () => {
-  const behind = setUp(["old", "new"]), node = setUp(["new", "old"]);
+  const behind = setUp(["old", "new"]);
+  const node = setUp(["new", "old"]);
   const older = await node.signOn.resume(await behind.logIn(node.signOn));
   const newer = await node.signOn.resume(await node.logIn(behind.signOn));
   assert.equal(older!.isRevoked!(), false);
@@ -99,7 +103,8 @@ Deno.test("SignOn accepts the cookies of each cluster password in the file, and 
 
 Deno.test("A rotation of the cluster secret ends sign-ons, sessions and their open requests", async () => {
   for (const texts of [[], ["password"]]) {
-    const node = setUp(texts), token = await node.logIn();
+    const node = setUp(texts);
+    const token = await node.logIn();
     const session = await node.signOn.resume(token);
     node.identity.secret = "b";
     assert.ok(session!.isRevoked!());

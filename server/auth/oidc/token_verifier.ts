@@ -68,7 +68,8 @@ export class TokenVerifier {
       new IssuerKeys(new Provider(config, deps), { ...deps, job })
     );
     for (const keys of this.#issuers) {
-      const { config } = keys.provider, { signOn } = config;
+      const { config } = keys.provider;
+      const { signOn } = config;
       if (signOn === undefined) continue;
       const verifyIdToken = (token: string) =>
         this.#verify(token, { issuers: [keys], audience: signOn.clientId });

@@ -104,7 +104,8 @@ export class LocalCatchUp {
   }
 
   async start(): Promise<void> {
-    const { clock, registered } = this.#deps, registration = registered();
+    const { clock, registered } = this.#deps;
+    const registration = registered();
     while (!await withLimit(clock, CATCH_UP_BACKOFF.maxMs, registration)) {
       if (this.#isStopped) return;
       this.#checkStall();
@@ -159,9 +160,13 @@ export class LocalCatchUp {
   }
 
   async #removeCaughtUp(): Promise<void> {
-    const { clock } = this.#deps, partitions = new Set<string>();
+    const { clock } = this.#deps;
+    const partitions = new Set<string>();
     await clock.scheduler.forEach(this.#pending, (replica) => {
-      if (this.#measure(replica) === "lagging") return void partitions.add(replica.partition);
+      if (this.#measure(replica) === "lagging") {
+        partitions.add(replica.partition);
+        return;
+      }
       this.#pending.delete(replica);
       this.#progressMs = clock.nowMs();
     });
@@ -191,7 +196,8 @@ export class LocalCatchUp {
 
   /** Compares a replica with its target, and records any progress. */
   #measure(replica: PendingReplica): "lagging" | "done" {
-    const { clock, nodeId, replicas, store } = this.#deps, info = this.#infoOf(replica);
+    const { clock, nodeId, replicas, store } = this.#deps;
+    const info = this.#infoOf(replica);
     if (this.#isStopped) return "lagging"; // the store may be closed
     // The segment was deleted, offloaded or moved, or there is no other replica to copy from.
     if (!info?.replicas.includes(nodeId) || info.replicas.length === 1) return "done";

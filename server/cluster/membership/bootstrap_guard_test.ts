@@ -21,7 +21,9 @@ async function madeAfterMs(
   const identity = { clusterId: null, isBootstrapNode: false } as Identity;
   const logger = {
     ...silentLogger,
-    log: (level: string, text: string) => void (level === "warn" && logged.push(text)),
+    log: (level: string, text: string) => {
+      if (level === "warn") logged.push(text);
+    },
   };
   const { signal } = new AbortController();
   const parts = { logger, random: new SeededRandom(1), signal };

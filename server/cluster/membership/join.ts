@@ -261,7 +261,8 @@ export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<Joi
     const { voters, learners } = raft.status.config;
     return [...voters, ...learners].includes(node.id);
   };
-  const { clusterId, random, secret } = cluster, { generation } = secret;
+  const { clusterId, random, secret } = cluster;
+  const { generation } = secret;
   const { publicKey = "" } = node;
   // An invalid key in metadata would make every rotation fail.
   if (!isPublicKey(publicKey)) throw new RejectedError(`node ${node.id} has no valid public key`);

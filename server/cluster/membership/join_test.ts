@@ -49,7 +49,10 @@ function setUp(members: number[], registered: NodeInfo[], visit: Error = refusal
   const nodes = new Map(registered.map((node) => [node.id, node]));
   const raft = fake<RaftNode>({
     status: { config: { voters: members, learners: [] } },
-    addLearner: (id: number) => Promise.resolve(void done.push(`add learner ${id}`)),
+    addLearner: (id: number) => {
+      done.push(`add learner ${id}`);
+      return Promise.resolve();
+    },
   });
   const metadata = fake<Metadata>({
     state: { nodes },
@@ -96,7 +99,9 @@ Deno.test("admitNewNode() rejects a new directory while its id is still a Raft m
 Deno.test("admitNewNode() rejects a new directory whose id became a Raft member during the address check", async () => {
   const members = [1, 2];
   const { done, admitNewNode, visited } = setUp(members, []);
-  visited.then = () => void members.push(3);
+  visited.then = () => {
+    members.push(3);
+  };
   await assert.rejects(admitNewNode(nodeOf("b")), UnavailableError);
   assert.deepEqual(done, []);
 });
@@ -124,8 +129,9 @@ Deno.test("requestJoin() warns after a few seconds of rejections, and keeps retr
   const clock = new SimClock();
   const end = new AbortController();
   const lines: string[] = [];
-  const log: Logger["log"] = (level, _message, fields) =>
-    void lines.push(`${level} ${fields?.reason}`);
+  const log: Logger["log"] = (level, _message, fields) => {
+    lines.push(`${level} ${fields?.reason}`);
+  };
   const parts = {
     clock,
     signal: end.signal,
@@ -142,8 +148,9 @@ Deno.test("requestJoin() logs the error from each address", async () => {
   const clock = new SimClock();
   const end = new AbortController();
   const lines: string[] = [];
-  const log: Logger["log"] = (level, _message, fields) =>
-    void lines.push(`${level} ${fields?.reason}`);
+  const log: Logger["log"] = (level, _message, fields) => {
+    lines.push(`${level} ${fields?.reason}`);
+  };
   const callAddress = ({ host }: { host: string }) => Promise.reject(new Error(host));
   const parts = {
     clock,
@@ -184,7 +191,9 @@ Deno.test("logExistingMembership() warns if a node with --join has a cluster of 
   const peer = { id: 1, host: "db1", port: 6000 };
   const warningsOf = (peers: typeof peer[], to: typeof join | null) => {
     const lines: string[] = [];
-    const log: Logger["log"] = (level, message) => void (level === "warn" && lines.push(message));
+    const log: Logger["log"] = (level, message) => {
+      if (level === "warn") lines.push(message);
+    };
     logExistingMembership({ ...silentLogger, log }, { clusterId: "c", peers }, to);
     return lines.join();
   };

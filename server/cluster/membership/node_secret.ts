@@ -67,7 +67,8 @@ export class NodeSecret implements RotatingSecret {
    * its private key, and receives the rotation again from its Raft log or in a handshake.
    */
   learn(rotation: Uint8Array): void {
-    const { identity } = this.#file, { generation, secret } = this;
+    const { identity } = this.#file;
+    const { generation, secret } = this;
     if (secret === "") return;
     const { current, previous } = identity.nodeKey;
     const privateKeys = previous === null ? [current] : [current, previous];
@@ -86,7 +87,8 @@ export class NodeSecret implements RotatingSecret {
    * new key must be durable before it is registered.
    */
   async renewKey(random: Random): Promise<void> {
-    const { identity } = this.#file, before = identity.nodeKey;
+    const { identity } = this.#file;
+    const before = identity.nodeKey;
     if (!before.isRegistered) return;
     identity.nodeKey = { current: newKey(random), previous: before.current, isRegistered: false };
     try {

@@ -9,7 +9,12 @@ function setUp() {
   const addresses = new PeerAddresses(fake<PeerAddressesDeps>({
     identityFile: { identity: { nodeId: 1, peers: [] } },
     identitySaver: { save: () => {} },
-    peers: { setAddress: () => {}, remove: (id: number) => void removed.push(id) },
+    peers: {
+      setAddress: () => {},
+      remove: (id: number) => {
+        removed.push(id);
+      },
+    },
     nodeEpoch: "epoch",
   }));
   const nodeOf = (id: number) =>

@@ -108,7 +108,8 @@ export function sealSecret(
   secret: string,
   { random, recipients }: { recipients: readonly string[]; random: Pick<Random, "nextU32"> },
 ): SealedSecret {
-  const own = newKey(random), sender = publicKeyOf(own);
+  const own = newKey(random);
+  const sender = publicKeyOf(own);
   const boxes = recipients.map((recipient) => {
     const key = keyFrom(sharedBytes(own, recipient), `box ${sender} ${recipient}`);
     return { recipient, box: encrypt(key, ENCODER.encode(secret), NOTHING) };

@@ -54,8 +54,8 @@ Deno.test("openRotation() rejects a rotation forged with an earlier secret", () 
 });
 
 Deno.test("openRotation() rejects a rotation that is modified or truncated at any byte", () => {
-  const rotation = rotationTo("s1", ["s0"]),
-    own = { generation: 0, secret: "s0", privateKeys: [member] };
+  const rotation = rotationTo("s1", ["s0"]);
+  const own = { generation: 0, secret: "s0", privateKeys: [member] };
   for (let at = 0; at < rotation.length; at += 3) {
     assert.equal(openRotation(rotation.with(at, rotation[at]! ^ 1), own), null);
     assert.equal(openRotation(rotation.subarray(0, at), own), null);

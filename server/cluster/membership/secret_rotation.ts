@@ -153,7 +153,8 @@ export class SecretRotation {
       exposedPasswords: passwords.filter((each) => isDue || exposedPasswords.includes(each)),
     };
     const recipients = [...nodes.values()].map(({ publicKey = "" }) => publicKey);
-    const next = newKey(random), generation = secret.generation + 1;
+    const next = newKey(random);
+    const generation = secret.generation + 1;
     const sealed = sealSecret(next, { recipients, random });
     const rotation = encodeRotation(next, { generation, sealed, history });
     await metadata.propose({ kind: "rotateSecret", generation, recipients, rotation });

@@ -27,7 +27,10 @@ export class UnavailableNodes {
    * announcements have no effect.
    */
   record(nodeId: number, nodeEpoch: string): void {
-    if (nodeEpoch === NO_NODE_EPOCH) return void this.#announced.delete(nodeId);
+    if (nodeEpoch === NO_NODE_EPOCH) {
+      this.#announced.delete(nodeId);
+      return;
+    }
     if (this.#announced.get(nodeId)?.nodeEpoch === nodeEpoch) return;
     this.#announced.set(nodeId, { nodeEpoch, sinceMs: this.#clock.nowMs() });
   }

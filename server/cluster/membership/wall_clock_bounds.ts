@@ -37,7 +37,8 @@ export class WallClockBounds {
     this.#clock = clock;
     this.#logger = logger;
     const nowMs = clock.nowMs();
-    this.#offsets = this.#previousOffsets = rangeOf(clock.wallMs() - nowMs);
+    this.#previousOffsets = rangeOf(clock.wallMs() - nowMs);
+    this.#offsets = this.#previousOffsets;
     this.#periodEndMs = nowMs + PERIOD_MS;
   }
 

@@ -9,7 +9,12 @@ const DAY_MS = 24 * HOUR_MS;
 function newDate() {
   const clock = new SimClock();
   const logged: string[] = [];
-  const logger = { ...silentLogger, log: (level: string) => void logged.push(level) };
+  const logger = {
+    ...silentLogger,
+    log: (level: string) => {
+      logged.push(level);
+    },
+  };
   const date = new WallClockBounds(clock, logger);
   /** Start and end of the range, relative to the current wall-clock time. */
   const around = () => {

@@ -66,7 +66,9 @@ export class DiskHealth {
   /** Takes a sample. @param isBusy Whether the event loop is delayed, which would add to the measured latency. */
   tick(isBusy: boolean): Pick<HealthReport, "commitMs" | "hasReadErrors"> {
     const { payloadBytes: bytes, commitLatency: { count, sumMs } } = this.#store.stats;
-    const tick = this.#ticks++, before = this.#before, commits = count - before.count;
+    const tick = this.#ticks++;
+    const before = this.#before;
+    const commits = count - before.count;
     this.#isWriting = commits > 0;
     if (commits > 0) this.#before = { count, sumMs, bytes };
     if (commits > 0 && !isBusy) {
@@ -81,8 +83,9 @@ export class DiskHealth {
       );
       if (!isLoaded) this.#samples.push(...Array.from({ length }, () => ({ tick, latencyMs })));
     }
-    const samples = this.#samples = this.#samples.filter((each) => tick - each.tick < WINDOW_TICKS)
+    const samples = this.#samples.filter((each) => tick - each.tick < WINDOW_TICKS)
       .slice(-SAMPLES);
+    this.#samples = samples;
     this.#errors = this.#errors.filter((each) => tick - each.tick < WINDOW_TICKS);
     const latenciesMs = samples.map(({ latencyMs }) => latencyMs);
     const isSlow = (latencyMs: number) => latencyMs > SLOW_DISK.latencyMs;

@@ -166,7 +166,8 @@ export class FailureDetector {
     const closedProcess = this.#processWithClosedPort(node);
     const outage = this.#outageOf(node);
     if (closedProcess === null || outage.confirmingVoters !== null) return;
-    const confirmingVoters = outage.confirmingVoters = new Set<number>();
+    const confirmingVoters = new Set<number>();
+    outage.confirmingVoters = confirmingVoters;
     const count = (voter: number) => {
       const wasDown = this.#hasMajority(node, outage);
       confirmingVoters.add(voter);

@@ -69,7 +69,8 @@ export class LeaderBalancer {
     const isGone = (id: number) => liveness.isLost(id) || liveness.isLongUnavailable(id);
     const fingerprint = [...nodes.values()]
       .map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isGone(id)}`).join();
-    const last = this.#lastPlan, hasChanged = fingerprint !== this.#fingerprint;
+    const last = this.#lastPlan;
+    const hasChanged = fingerprint !== this.#fingerprint;
     if (hasChanged) this.#reverts = 0;
     else if (last?.wasReverted) this.#reverts = Math.min(this.#reverts + 1, DOUBLINGS_MAX);
     if (hasChanged || draining.size > 0 || last?.wasReverted) this.#stableSinceMs = nowMs;
@@ -90,7 +91,7 @@ export class LeaderBalancer {
     const isCrossTopic = last?.isWithinTopics === false &&
       nowMs - this.#overloadedSinceMs >= afterMs;
     const movesMax = MOVES_PER_CHECK;
-    return this.#lastPlan = new LeaderMoves({
+    this.#lastPlan = new LeaderMoves({
       node,
       available,
       leaders,
@@ -98,6 +99,7 @@ export class LeaderBalancer {
       isCrossTopic,
       movesMax,
     });
+    return this.#lastPlan;
   }
 
   /** Returns the number of partitions that each node leads, as Kafka clients see it. */

@@ -148,7 +148,8 @@ export class LeaderMoves {
    * partition. Kafka clients see no change. A topic that has gained partitions no longer rotates, so it always returns.
    */
   #returnToAdvertised(partition: PartitionInfo, advertised: number): number | null {
-    const { leads } = this.#deps, available = this.#leaders;
+    const { leads } = this.#deps;
+    const available = this.#leaders;
     if (!available.includes(advertised)) return null;
     const mustReturn = partition.topic.partitions.length > 1 ||
       (this.#leadsMost(advertised, leads) && isOverloadedLeader(advertised, { available, leads }));

@@ -187,7 +187,10 @@ Deno.test("RaftLeadership steps down when a peer rejects this node, at a limited
   const heirs: number[] = [];
   const raft = {
     status: { role: "leader" as const, config: { voters: [1, 2] } },
-    transferLeadership: (id: number) => Promise.resolve(void heirs.push(id)),
+    transferLeadership: (id: number) => {
+      heirs.push(id);
+      return Promise.resolve();
+    },
   };
   const leadership = new RaftLeadership({
     nodeId: 1,

@@ -200,8 +200,8 @@ export class NodeHealth {
   }
 
   #maybeSchedule(): void {
-    const { clock, onImpaired, timeouts: { failoverMs } } = this.#deps,
-      dueMs = clock.nowMs() + failoverMs;
+    const { clock, onImpaired, timeouts: { failoverMs } } = this.#deps;
+    const dueMs = clock.nowMs() + failoverMs;
     if (!this.#isRunning || this.#links.size === 0) return;
     this.#timer ??= clock.after(failoverMs, () => {
       this.#timer = null;
@@ -220,12 +220,13 @@ export class NodeHealth {
 
   /** Updates this node's report, and the verdicts. */
   #judge(): void {
-    const { logger, metadata, nodeId, peers, timeouts } = this.#deps,
-      { nodes } = metadata(),
-      now = this.#ticks;
+    const { logger, metadata, nodeId, peers, timeouts } = this.#deps;
+    const { nodes } = metadata();
+    const now = this.#ticks;
     for (const id of this.#links.keys()) if (!nodes.has(id)) this.#links.delete(id);
     for (const id of nodes.keys()) {
-      const nodeEpoch = peers.helloOf(id)?.nodeEpoch, link = this.#links.get(id);
+      const nodeEpoch = peers.helloOf(id)?.nodeEpoch;
+      const link = this.#links.get(id);
       if (id !== nodeId && (!link || link.nodeEpoch !== nodeEpoch)) {
         this.#links.set(id, new Link(nodeEpoch));
       }
@@ -271,16 +272,17 @@ export class NodeHealth {
   }
 
   #verdictsOf(reports: ReadonlyMap<number, HealthReport>): Map<number, string> {
-    const certain = findImpaired(reports, false), all = findImpaired(reports, true);
+    const certain = findImpaired(reports, false);
+    const all = findImpaired(reports, true);
     const nodes = [...all.keys()].filter((id) => !certain.has(id)).sort().join();
     if (nodes !== this.#tie.nodes) this.#tie = { nodes, since: this.#ticks };
     return this.#ticks - this.#tie.since >= TIE_TICKS ? all : certain;
   }
 
   async #probe(peer: number, link: Link): Promise<void> {
-    const { clock, nodeId, peers, timeouts } = this.#deps,
-      since = this.#ticks,
-      startMs = clock.nowMs();
+    const { clock, nodeId, peers, timeouts } = this.#deps;
+    const since = this.#ticks;
+    const startMs = clock.nowMs();
     const largeEveryTicks = LARGE_EVERY_TICKS[this.disk.isWriting ? "writing" : "idle"];
     const isSuspect = link.failingSince < Infinity || this.#suspects.has(peer) ||
       this.#suspects.has(nodeId);

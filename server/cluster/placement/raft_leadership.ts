@@ -41,7 +41,8 @@ export class RaftLeadership {
 
   /** Gives up leadership because this node is impaired. A transfer fails if the log can't reach the other node. */
   async yield(): Promise<void> {
-    const { leaderNodes, nodeId, raft } = this.#deps, { voters } = raft.status.config;
+    const { leaderNodes, nodeId, raft } = this.#deps;
+    const { voters } = raft.status.config;
     const others = leaderNodes().filter((id) => id !== nodeId && voters.includes(id));
     // Without their own majority, the others could only elect this node again.
     await this.transfer().catch(() => 2 * others.length > voters.length && raft.resign());

@@ -70,7 +70,8 @@ export class Topology {
   ) {
     const numbers = new Map<string, number>();
     const numberOf = (name: string) => numbers.getOrInsert(name, numbers.size);
-    let sumBytes = 0, reported = 0;
+    let sumBytes = 0;
+    let reported = 0;
     for (const { id, machine: name, zone } of nodes) {
       // Zone names cannot contain a slash, so these keys do not collide with them.
       const host = numberOf(name === undefined ? `/${id}` : `${zone ?? ""}//${name}`);
@@ -197,7 +198,8 @@ export class Topology {
     { candidates, replicas }: { replicas: readonly number[]; candidates: readonly number[] },
   ): { from: number; to: number } | null {
     const outside = candidates.filter((id) => !replicas.includes(id));
-    let best = null, bestGain = 0;
+    let best = null;
+    let bestGain = 0;
     for (const from of replicas) {
       const staying = replicas.filter((id) => id !== from);
       const [to] = this.targets(key, { staying, candidates: outside });

@@ -95,7 +95,9 @@ Deno.test("Topology.misplacement() returns a reason only if a move can fix it", 
 });
 
 Deno.test("Topology.choose() gives each node replicas in proportion to the size of its volume", () => {
-  const sizes = [1e12, 2e12, 5e12], counts = [0, 0, 0], candidates = [1, 2, 3];
+  const sizes = [1e12, 2e12, 5e12];
+  const counts = [0, 0, 0];
+  const candidates = [1, 2, 3];
   const topology = new Topology(
     candidates.map((id) => ({ id })),
     (id) => ({ sizeBytes: sizes[id - 1]!, freeBytes: 1e12 }),

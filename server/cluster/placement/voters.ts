@@ -29,7 +29,8 @@ const DOMAINS_MIN = 3;
 export function chooseVoters(topology: Topology, candidates: readonly number[]): number[] {
   const zoneOf = (id: number) => topology.zoneOf(id);
   const hostOf = (id: number) => topology.hostOf(id);
-  const left = [...candidates], voters: number[] = [];
+  const left = [...candidates];
+  const voters: number[] = [];
   while (left.length > 0 && voters.length < MAX_VOTERS) {
     const costs = left.map((id) =>
       MAX_VOTERS * countInDomain(id, voters, zoneOf) + countInDomain(id, voters, hostOf)

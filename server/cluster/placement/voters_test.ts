@@ -29,7 +29,8 @@ Deno.test("chooseVoters() keeps its choice regardless of which voter is the lead
   fc.assert(
     fc.property(fc.array(place, { minLength: 1, maxLength: 14 }), (places) => {
       const nodes = places.map((each, i) => ({ ...each, id: i + 1 }));
-      const topology = new Topology(nodes), ids = nodes.map(({ id }) => id);
+      const topology = new Topology(nodes);
+      const ids = nodes.map(({ id }) => id);
       const voters = chooseVoters(topology, ids).sort((a, b) => a - b);
       for (const leader of voters) {
         const again = chooseVoters(topology, [...new Set([leader, ...voters, ...ids])]);

@@ -28,7 +28,8 @@ export interface ErasureDeps {
 
 /** Starts the job, and returns a function that stops it. The job is local, so it also runs without a quorum. */
 export function startErasure(deps: ErasureDeps): () => void {
-  const { clock, jobs, store } = deps, intervalMs = CHECKS_PER_PASS * deps.checkIntervalMs;
+  const { clock, jobs, store } = deps;
+  const intervalMs = CHECKS_PER_PASS * deps.checkIntervalMs;
   const job = jobs.register({
     name: "erasure",
     impact: "deleted messages remain in the data files",

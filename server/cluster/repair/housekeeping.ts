@@ -153,7 +153,8 @@ export class Housekeeping {
   /** Returns a predicate, valid for one event loop turn, for whether `Topology` would place the next segment better. */
   #respreadTest(): (partition: PartitionInfo, replicas: readonly number[]) => boolean {
     const { liveness, placer } = this.#deps;
-    const topology = placer.topology(), available = liveness.availableNodes();
+    const topology = placer.topology();
+    const available = liveness.availableNodes();
     const results = new Map<readonly number[], Misplacement | null>();
     const misplacementOf = (set: readonly number[]) => topology.misplacement(set, available);
     return (partition, replicas) => {

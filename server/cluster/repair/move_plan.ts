@@ -206,7 +206,8 @@ export class MovePlan {
     if (this.#freeRatioOf(to) < TARGET_FREE_RATIO_MIN) return false;
     if (this.#isLowOnSpace(from)) return true;
     if (this.#forPlacement.length > 0) return false;
-    const load = this.#loadOf(from), gap = load - this.#loadOf(to);
+    const load = this.#loadOf(from);
+    const gap = load - this.#loadOf(to);
     if (this.#deps.isBalancing || this.#forSpace.length > 0) return gap > IMBALANCE.end * load;
     return gap > IMBALANCE.begin * load &&
       gap * this.#sizes.get(from)! >= this.#deps.imbalanceBytesMin;

@@ -34,7 +34,8 @@ const holdings = (state: MetadataState) => [...state.nodes.keys()].map((id) => h
 
 /** Applies plans until no move is left, and returns the number of moves. Asserts that none reduces the zone count. */
 function rebalance(state: MetadataState, volumeOf?: (node: number) => Volume): number {
-  const nodes = [...state.nodes.keys()], partition = state.partitions.get("t")!;
+  const nodes = [...state.nodes.keys()];
+  const partition = state.partitions.get("t")!;
   for (let moves = 0, isBalancing = false;;) {
     const topology = new Topology(state.nodes.values(), volumeOf);
     const parts = { topology, sources: nodes, targets: nodes, isBalancing, imbalanceBytesMin: 0 };
@@ -77,7 +78,8 @@ Deno.test("MovePlan never reduces the number of zones, reaches the maximum, and 
   });
   const zones = fc.constantFrom("abcccc", "aabbcc", "aaaaab", "abcdef");
   fc.assert(fc.property(zones, sets, (zones, sets) => {
-    const state = stateWith(zones, sets), topology = new Topology(state.nodes.values());
+    const state = stateWith(zones, sets);
+    const topology = new Topology(state.nodes.values());
     rebalance(state);
     for (const { replicas } of sealedOf(state)) {
       assert.equal(zoneCount(topology, replicas), Math.min(3, new Set(zones).size));
@@ -94,7 +96,8 @@ Deno.test("MovePlan doesn't empty the only node of a zone, however full it is", 
 Deno.test("MovePlan weights nodes by volume size, and relieves one that is low on space", () => {
   const state = stateWith("aa", Array(90).fill([1]));
   const volumes = (otherBytes: number) => (node: number) => {
-    const sizeBytes = node * 100 * GB, usedBytes = heldBy(state, node) * GB;
+    const sizeBytes = node * 100 * GB;
+    const usedBytes = heldBy(state, node) * GB;
     return { sizeBytes, freeBytes: sizeBytes - usedBytes - (node === 1 ? otherBytes : 0) };
   };
   rebalance(state, volumes(0));

@@ -10,12 +10,12 @@ import { startRaftLogRepair } from "./raft_log_repair.ts";
 
 /** Returns a running node whose log has a corrupt frame. */
 async function setUp() {
-  const clock = new SimClock(),
-    random = new SeededRandom(1),
-    drive = new SimDrive({ clock, random });
+  const clock = new SimClock();
+  const random = new SeededRandom(1);
+  const drive = new SimDrive({ clock, random });
   const open = async () => {
-    const store = await openLogStore({ disk: drive.mount(), clock, random }),
-      stateMachine = new ListMachine();
+    const store = await openLogStore({ disk: drive.mount(), clock, random });
+    const stateMachine = new ListMachine();
     const raft = await RaftNode.open({
       id: 1,
       store,
@@ -52,7 +52,8 @@ Deno.test("RaftNode.open() gives advice for corruption that the store's recovery
 
 Deno.test("startRaftLogRepair() fails until the node can restart", async () => {
   for (const isClean of [true, false]) {
-    const { clock, node, open } = await setUp(), jobs = silentJobs(clock);
+    const { clock, node, open } = await setUp();
+    const jobs = silentJobs(clock);
     await assert.rejects(
       clock.settle(node.store.get(RAFT_LOG_NAME)!.read(0, { maxBytes: 1000 })),
       CorruptionError,

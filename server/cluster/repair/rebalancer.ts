@@ -113,7 +113,8 @@ export class Rebalancer {
   reset(): void {
     this.#queue = [];
     this.#failures.clear();
-    this.#planning = this.#movesSinceLogged = null;
+    this.#planning = null;
+    this.#movesSinceLogged = null;
     this.#membership = { text: "", sinceMs: 0 };
     this.#isBalancing = false;
     this.#stats = { misplacedSegments: 0, imbalance: 0 };
@@ -161,7 +162,8 @@ export class Rebalancer {
   /** Records the result of a move. After a failure, its target receives no more moves until the next plan. */
   ended(step: CopyStep, { isDone }: { isDone: boolean }): void {
     const { clock, everyMs } = this.#deps;
-    const subject = segmentSubject(step), attempts = this.#failures.get(subject)?.attempts ?? 0;
+    const subject = segmentSubject(step);
+    const attempts = this.#failures.get(subject)?.attempts ?? 0;
     this.#running--;
     this.#failures.delete(subject);
     if (isDone) {
@@ -195,14 +197,16 @@ export class Rebalancer {
   }
 
   #sources(): number[] {
-    const { draining, nodes } = this.#deps.metadata.state, { isLive } = this.#deps.view();
+    const { draining, nodes } = this.#deps.metadata.state;
+    const { isLive } = this.#deps.view();
     return [...nodes.keys()].filter((id) => isLive(id) && !draining.has(id));
   }
 
   /** Builds a plan in one or two scans of all segments, yielding to the event loop. */
   async #plan(): Promise<void> {
     const { availableNodes, bounds, clock, everyMs, moveBytesPerSecond, view } = this.#deps;
-    const planning = this.#planning = {};
+    const planning = {};
+    this.#planning = planning;
     // Set this first, so that the next plan is also delayed if this one fails or is abandoned.
     this.#nextPlanMs = clock.nowMs() + everyMs;
     try {

@@ -221,7 +221,9 @@ export class Repair {
   /** Fills the free slots, first with repairs and then with moves. */
   #startSteps(): void {
     if (!this.#isActive) return;
-    const { clock, metadata } = this.#deps, slots = this.#slots, view = this.#view();
+    const { clock, metadata } = this.#deps;
+    const slots = this.#slots;
+    const view = this.#view();
     const isRunning = (target: Pick<RepairStep, "partition" | "segment">) =>
       this.#running.has(segmentSubject(target));
     for (const list of this.#lists) {
@@ -282,7 +284,8 @@ export class Repair {
 
   /** Removes draining nodes that have no replicas: demotes them, removes them from metadata, and then from Raft. */
   async #removeDrained(): Promise<void> {
-    const { metadata } = this.#deps, job = this.#removalJob;
+    const { metadata } = this.#deps;
+    const job = this.#removalJob;
     this.#isRemoving = true;
     await job.run(() => this.#removeUnregistered());
     job.retain((subject) => [...metadata.state.draining].some((id) => subject === `node ${id}`));

@@ -106,7 +106,8 @@ export class RepairList {
   ): void {
     const suspects = this.#suspect(partition);
     const last = suspects.failures.get(segment) ?? { attempts: 0, count: 0 };
-    const count = last.count + 1, notBeforeMs = nowMs + BACKOFF.delayMs(count, random);
+    const count = last.count + 1;
+    const notBeforeMs = nowMs + BACKOFF.delayMs(count, random);
     const attempts = last.attempts + (isSlow ? 0 : 1);
     const resumesAt = isSlow ? node : undefined;
     suspects.failures.set(segment, { attempts, count, notBeforeMs, resumesAt });
@@ -149,14 +150,17 @@ export class RepairList {
       return [];
     }
     this.#maybeSuspectAll(state, view);
-    const steps: RepairStep[] = [], retries: RepairStep[] = [];
+    const steps: RepairStep[] = [];
+    const retries: RepairStep[] = [];
     const admit = (step: RepairStep) => {
       if (steps.length >= limit || !slots.admits(step)) return false;
       slots.occupy(step);
       steps.push(step);
       return true;
     };
-    let checks = 0, healthy = 0, blocked = 0;
+    let checks = 0;
+    let healthy = 0;
+    let blocked = 0;
     const isAtLimit = () =>
       steps.length >= limit || checks > CHECKS_MAX || blocked > BLOCKED_MAX.inAll;
     const waiting: [string, Suspects][] = [];

@@ -60,7 +60,8 @@ Deno.test("stepFor() copies from a live node to another when a replica is lost",
 
 Deno.test("stepFor() copies from the same zone, then from the bucket, then from another zone", () => {
   const state = stateWith({ nodes: 4, replicas: [1, 2, 3], factor: 3 });
-  const partition = state.partitions.get("t")!, segment = partition.segments[0]!;
+  const partition = state.partitions.get("t")!;
+  const segment = partition.segments[0]!;
   for (const [id, zone] of [..."abcc"].entries()) state.nodes.get(id + 1)!.zone = zone;
   segment.stored = "cluster";
   const sources = (bucket: RepairView["bucket"]) =>
@@ -277,8 +278,10 @@ Deno.test("RepairList.steps() retries with another source, and then with another
 
 Deno.test("stepFor() replaces a lost replica within its zone, even if another node is idle", () => {
   const state = stateWith({ nodes: 6, replicas: [1, 2, 3], factor: 3 });
-  const partition = state.partitions.get("t")!, [segment] = partition.segments;
-  const view = viewOf({ lost: [3], zones: "abcabc" }), slots = new NodeSlots();
+  const partition = state.partitions.get("t")!;
+  const [segment] = partition.segments;
+  const view = viewOf({ lost: [3], zones: "abcabc" });
+  const slots = new NodeSlots();
   for (let copies = 0; copies < 3; copies++) {
     const step = stepFor(state, { partition, segment, wanted: 3, slots }, view)!;
     assert.deepEqual([step.node, slots.admits(step)], [6, copies < 2]);
@@ -288,7 +291,8 @@ Deno.test("stepFor() replaces a lost replica within its zone, even if another no
 
 Deno.test("stepFor() never drops a surplus replica that is the only one in its zone", () => {
   const state = stateWith({ nodes: 4, replicas: [1, 2, 3, 4], factor: 3 });
-  const partition = state.partitions.get("t")!, [segment] = partition.segments;
+  const partition = state.partitions.get("t")!;
+  const [segment] = partition.segments;
   const dropped = (replaces: number) =>
     stepFor(state, { partition, segment, wanted: 3, replaces }, viewOf({ zones: "aabc" }))!.node;
   assert.deepEqual([dropped(1), dropped(2)], [1, 2]);

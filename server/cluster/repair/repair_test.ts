@@ -177,7 +177,10 @@ Deno.test("Repair does not remove a Raft member that is missing only from stale 
     raft: fake<RaftNode>({
       isLeader: true,
       status: { config: { voters: [1, 2], learners: [3, 4] } },
-      removeNode: (id: number) => Promise.resolve(void removed.push(id)),
+      removeNode: (id: number) => {
+        removed.push(id);
+        return Promise.resolve();
+      },
     }),
     metadata: fake<Metadata>({
       state,
@@ -233,7 +236,12 @@ Deno.test("Repair warns only once about a node on which all copies fail", async 
     assert.ok(state.apply(sealing(segments[0]!.number, LENGTH, seal), []).ok);
   }
   const levels: string[] = [];
-  const logger = { ...silentLogger, log: (level: string) => void levels.push(level) };
+  const logger = {
+    ...silentLogger,
+    log: (level: string) => {
+      levels.push(level);
+    },
+  };
   const digest = () => Promise.resolve(WHOLE);
   const repair = repairAt(clock, state, { lost: [3], digest, logger });
   await clock.runFor(90_000);
@@ -244,7 +252,8 @@ Deno.test("Repair warns only once about a node on which all copies fail", async 
 });
 
 Deno.test("Repair moves a segment to a third zone: it adds the copy, and then drops", async () => {
-  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  const clock = new SimClock();
+  const { state, replicas } = inZones("aabc");
   const events: string[] = [];
   const repair = repairAt(clock, state, {
     ...MOVING,
@@ -262,14 +271,17 @@ Deno.test("Repair moves a segment to a third zone: it adds the copy, and then dr
 });
 
 Deno.test("Repair adds no copy that differs from its source, and reports the failed move", async () => {
-  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  const clock = new SimClock();
+  const { state, replicas } = inZones("aabc");
   const warnings: unknown[] = [];
   const repair = repairAt(clock, state, {
     ...MOVING,
     digest: (node) => Promise.resolve(node === 4 ? { ...WHOLE, checksum: 8 } : WHOLE),
     logger: {
       ...silentLogger,
-      log: (level, _, fields) => void (level === "warn" && warnings.push(fields?.job)),
+      log: (level, _, fields) => {
+        if (level === "warn") warnings.push(fields?.job);
+      },
     },
   });
   await clock.runFor(120_000);
@@ -278,7 +290,8 @@ Deno.test("Repair adds no copy that differs from its source, and reports the fai
 });
 
 Deno.test("Repair drops a healthy replica only when all others are complete", async () => {
-  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  const clock = new SimClock();
+  const { state, replicas } = inZones("aabc");
   let third = NOTHING;
   const digest = (node: number) => Promise.resolve(node === 3 ? third : WHOLE);
   const repair = repairAt(clock, state, { ...MOVING, digest });
@@ -291,7 +304,8 @@ Deno.test("Repair drops a healthy replica only when all others are complete", as
 });
 
 Deno.test("Repair doesn't rely on a copy's digests after another change of the segment", async () => {
-  const clock = new SimClock(), { state, replicas } = inZones("aaaa");
+  const clock = new SimClock();
+  const { state, replicas } = inZones("aaaa");
   let old = WHOLE;
   const repair = repairAt(clock, state, {
     lost: [3],
@@ -322,7 +336,8 @@ function onOneNode(segments: number): MetadataState {
 }
 
 Deno.test("Repair keeps the only replica if the copy was deleted before its addition", async () => {
-  const clock = new SimClock(), state = onOneNode(1);
+  const clock = new SimClock();
+  const state = onOneNode(1);
   state.partitions.get("t")!.assigned = [2];
   let copy = WHOLE;
   const repair = repairAt(clock, state, {
@@ -337,7 +352,9 @@ Deno.test("Repair keeps the only replica if the copy was deleted before its addi
 });
 
 Deno.test("Repair moves other segments while some moves fail persistently", async () => {
-  const clock = new SimClock(), state = onOneNode(21), partition = state.partitions.get("t")!;
+  const clock = new SimClock();
+  const state = onOneNode(21);
+  const partition = state.partitions.get("t")!;
   partition.assigned = [2];
   const repair = repairAt(clock, state, {
     ...MOVING,
@@ -350,14 +367,20 @@ Deno.test("Repair moves other segments while some moves fail persistently", asyn
 });
 
 Deno.test("Repair reports which replica prevents a drop, and why", async () => {
-  const clock = new SimClock(), reasons = new Set<unknown>();
+  const clock = new SimClock();
+  const reasons = new Set<unknown>();
   const repair = repairAt(clock, fourHolders(), {
     lost: [4],
     digest: (node) =>
       node === 3
         ? Promise.reject(new Error("a frame is corrupt"))
         : Promise.resolve(node === 2 ? NOTHING : WHOLE),
-    logger: { ...silentLogger, log: (_level, _text, fields) => void reasons.add(fields?.reason) },
+    logger: {
+      ...silentLogger,
+      log: (_level, _text, fields) => {
+        reasons.add(fields?.reason);
+      },
+    },
   });
   await clock.runFor(LOOK_MS);
   repair.stop();
@@ -365,7 +388,8 @@ Deno.test("Repair reports which replica prevents a drop, and why", async () => {
 });
 
 Deno.test("Repair throttles a move, and cancels it when its segment needs repair", async () => {
-  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  const clock = new SimClock();
+  const { state, replicas } = inZones("aabc");
   const lost: number[] = [];
   let position = 0;
   const repair = repairAt(clock, state, {
@@ -384,7 +408,8 @@ Deno.test("Repair throttles a move, and cancels it when its segment needs repair
 
 Deno.test("Repair waits an hour for an unresponsive zone, unless only one replica is live", async () => {
   const replicasAfter = async (ms: number, lost: number[]) => {
-    const clock = new SimClock(), { state, replicas } = inZones("abcabc");
+    const clock = new SimClock();
+    const { state, replicas } = inZones("abcabc");
     const repair = repairAt(clock, state, { lost, copySlice: copyAll });
     await clock.runFor(ms);
     repair.stop();
@@ -397,7 +422,8 @@ Deno.test("Repair waits an hour for an unresponsive zone, unless only one replic
 });
 
 Deno.test("Repair follows a topic's replication factor, up and down, and keeps the zones", async () => {
-  const clock = new SimClock(), { state, replicas } = inZones("abcabc");
+  const clock = new SimClock();
+  const { state, replicas } = inZones("abcabc");
   const repair = repairAt(clock, state, MOVING);
   const zonesAfter = async (replicationFactor: number) => {
     const { topicEpoch, reassignments: expectedReassignments } = state.topics.get("t")!;
@@ -449,7 +475,8 @@ function raiseFactor(state: MetadataState, replicationFactor: number): void {
 const copyGb: RepairLink["copySlice"] = () => Promise.resolve({ position: LENGTH, bytes: GB });
 
 Deno.test("Repair replaces a removed replica while moves are paused, even after a raised factor", async () => {
-  const clock = new SimClock(), { state, heldBy } = withSegments("aaaa", [[1, 2], [1, 2]]);
+  const clock = new SimClock();
+  const { state, heldBy } = withSegments("aaaa", [[1, 2], [1, 2]]);
   raiseFactor(state, 3);
   // The first segment reaches the new factor, and then loses that replica.
   for (const [expectedChanges, kind] of (["addReplica", "dropReplica"] as const).entries()) {
@@ -469,7 +496,8 @@ Deno.test("Repair replaces a removed replica while moves are paused, even after 
 
 Deno.test("Repair leaves free space on the target, reports why it waits, and resumes later", async () => {
   for (const [lost, copies] of [[[3], 3], [[2, 3], 6]] as const) {
-    const clock = new SimClock(), reasons = new Set<unknown>();
+    const clock = new SimClock();
+    const reasons = new Set<unknown>();
     const { state, heldBy } = withSegments("aaaa", Array(10).fill([1, 2, 3]));
     let volumeOf = volumesWith(50, 50, 50, 8.5);
     const repair = repairAt(clock, state, {
@@ -478,7 +506,9 @@ Deno.test("Repair leaves free space on the target, reports why it waits, and res
       volumeOf: (node) => volumeOf(node),
       logger: {
         ...silentLogger,
-        log: (level, _, fields) => void (level === "warn" && reasons.add(fields?.reason)),
+        log: (level, _, fields) => {
+          if (level === "warn") reasons.add(fields?.reason);
+        },
       },
     });
     await clock.runFor(120_000);
@@ -492,7 +522,8 @@ Deno.test("Repair leaves free space on the target, reports why it waits, and res
 });
 
 Deno.test("Repair copies to another zone if the node in the best zone has no free space", async () => {
-  const clock = new SimClock(), { state, heldBy } = withSegments("abcca", [[1, 2, 3]]);
+  const clock = new SimClock();
+  const { state, heldBy } = withSegments("abcca", [[1, 2, 3]]);
   const volumeOf = volumesWith(50, 50, 50, 4, 50);
   const repair = repairAt(clock, state, { lost: [3], copySlice: copyGb, volumeOf });
   await clock.runFor(LOOK_MS);
@@ -501,7 +532,8 @@ Deno.test("Repair copies to another zone if the node in the best zone has no fre
 });
 
 Deno.test("Repair copies segments with one replica left first", async () => {
-  const clock = new SimClock(), copied: number[] = [];
+  const clock = new SimClock();
+  const copied: number[] = [];
   const { state, heldBy } = withSegments("aaaaa", [...Array(50).fill([1, 2, 4]), [1, 4, 5]]);
   const repair = repairAt(clock, state, {
     lost: [4, 5],
@@ -513,7 +545,8 @@ Deno.test("Repair copies segments with one replica left first", async () => {
 });
 
 Deno.test("Repair throttles copies for a raised replication factor until a replica is lost", async () => {
-  const clock = new SimClock(), { state, heldBy } = withSegments("aaa", Array(20).fill([1, 2]));
+  const clock = new SimClock();
+  const { state, heldBy } = withSegments("aaa", Array(20).fill([1, 2]));
   raiseFactor(state, 3);
   const lost: number[] = [];
   let rate = 0;
@@ -549,7 +582,9 @@ Deno.test("Repair relieves a nearly full node while other segments move to a sec
 });
 
 Deno.test("Repair enforces a very low rate without long delays between slices", async () => {
-  const clock = new SimClock(), state = onOneNode(2), callsMs: number[] = [];
+  const clock = new SimClock();
+  const state = onOneNode(2);
+  const callsMs: number[] = [];
   state.partitions.get("t")!.assigned = [2];
   const repair = repairAt(clock, state, {
     ...MOVING,

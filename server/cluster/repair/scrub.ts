@@ -122,7 +122,8 @@ export class Scrub {
   /** Starts the scrub, which runs until {@link stop}. With a rate of 0, it only follows up on other reads. */
   start(): void {
     this.#deps.store.onDamage = (log, kind) => {
-      const target = parseSegmentLogName(log.name), suspects = this.#suspects[kind];
+      const target = parseSegmentLogName(log.name);
+      const suspects = this.#suspects[kind];
       if (kind === "unreadable") {
         const isSoleReplica = target !== null && this.#deps.isSoleReplica(target);
         this.#deps.onReadError?.(log.name, { isSoleReplica });
@@ -146,7 +147,8 @@ export class Scrub {
 
   /** Starts the repair of a corrupt replica, and persists the finding. */
   async #report(log: Log, target: SegmentTarget): Promise<void> {
-    const { logger, onCorruption, store } = this.#deps, { file, fileOffset } = log.damage.at(-1)!;
+    const { logger, onCorruption, store } = this.#deps;
+    const { file, fileOffset } = log.damage.at(-1)!;
     await this.#wait(0); // The store is in the middle of the read.
     this.progress.corrupt++;
     logger.log("warn", "found a corrupt frame in a segment", { ...target, file, fileOffset });
@@ -157,7 +159,8 @@ export class Scrub {
   /** Rereads a replica after an I/O error. If the error persists, the store records the sector as corrupt. */
   async #confirm(log: Log, target: SegmentTarget): Promise<void> {
     await this.#wait(this.#deps.isSoleReplica(target) ? SOLE_LOST_AFTER_MS : LOST_AFTER_MS);
-    const limits = { maxBytes: READ_BYTES, treatsLostAsCorrupt: true }, end = log.endPosition;
+    const limits = { maxBytes: READ_BYTES, treatsLostAsCorrupt: true };
+    const end = log.endPosition;
     for (
       let position = log.startPosition, count = 1;
       count > 0 && position < end;
@@ -259,7 +262,8 @@ export class Scrub {
   async #throttle(bytes: number): Promise<void> {
     this.#job.progressed();
     this.progress.bytes += bytes;
-    const charged = Math.max(bytes, CHARGED_BYTES_MIN), nowMs = this.#deps.clock.nowMs();
+    const charged = Math.max(bytes, CHARGED_BYTES_MIN);
+    const nowMs = this.#deps.clock.nowMs();
     this.#updateRate();
     const chargedMs = charged / this.progress.bytesPerSecond * 1000;
     // Credit the time spent reading. Otherwise a high rate could never be reached.

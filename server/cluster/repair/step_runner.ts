@@ -164,7 +164,8 @@ export class StepRunner {
     { onProgress, sealed }: { sealed: Sealed; onProgress: () => void },
   ): Promise<TimedSlice | null> {
     const { clock, isActive, link, moveBytesPerSecond } = this.#deps;
-    const { from, kind, node } = step, { end, target } = sealed;
+    const { from, kind, node } = step;
+    const { end, target } = sealed;
     const isPaced = isThrottled(step);
     if (step.isThrottled && moveBytesPerSecond(node) === 0) {
       throw new CopyPostponedError(
@@ -191,7 +192,8 @@ export class StepRunner {
       }
       lastPosition = position;
       if (!isPaced) continue;
-      const untilMs = clock.nowMs() + SLICE_GAP_MS_MAX, isInGap = () => clock.nowMs() < untilMs;
+      const untilMs = clock.nowMs() + SLICE_GAP_MS_MAX;
+      const isInGap = () => clock.nowMs() < untilMs;
       await this.#throttle(step, { ...slice, onProgress, isWanted: () => isInGap() && isWanted() });
       const paidBytes = moveBytesPerSecond(node) * (clock.nowMs() - startMs) / 1000;
       debtBytes = isInGap() ? 0 : Math.max(0, slice.bytes - paidBytes);
@@ -205,7 +207,8 @@ export class StepRunner {
    * @throws {CopyPostponedError}
    */
   #reserveSpace(step: CopyStep): void {
-    const { state } = this.#deps.metadata, view = this.#deps.view();
+    const { state } = this.#deps.metadata;
+    const view = this.#deps.view();
     const volume = view.topology.volumeOf(step.node);
     if (volume === undefined) return;
     const segment = segmentOf(state.partitions.get(step.partition)!, step.segment)!;
@@ -305,8 +308,12 @@ export class StepRunner {
     if (completeDigests().length < needed) {
       const query = (id: number) =>
         link.digest(id, target).then(
-          (digest) => void digests.set(id, digest),
-          (error) => void errors.set(id, error.message),
+          (digest) => {
+            digests.set(id, digest);
+          },
+          (error) => {
+            errors.set(id, error.message);
+          },
         );
       await Promise.all(survivors.filter((id) => !digests.has(id)).map(query));
     }
@@ -328,7 +335,8 @@ export class StepRunner {
 
   /** Returns the step that repair would now plan for the same segment. */
   #nextStep(step: CopyStep): RepairStep | null {
-    const { state } = this.#deps.metadata, view = this.#deps.view();
+    const { state } = this.#deps.metadata;
+    const view = this.#deps.view();
     const partition = state.partitions.get(step.partition)!;
     const segment = segmentOf(partition, step.segment);
     const wanted = targetReplicas(state, partition, view);

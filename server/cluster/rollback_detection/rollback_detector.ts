@@ -154,7 +154,8 @@ export class RollbackDetector {
    */
   async #maybeWrite({ clock, isRemoved }: RollbackDetectorDeps): Promise<void> {
     const previous = this.#appendsSeen;
-    const appendCount = this.#appendsSeen = this.#store.stats.appends - this.#log.appends;
+    const appendCount = this.#store.stats.appends - this.#log.appends;
+    this.#appendsSeen = appendCount;
     const isDue = appendCount !== this.#appendsCovered;
     if (!isDue && !(this.#hasUnsaved && clock.nowMs() - this.#savedMs >= SAVE_EVERY_MS)) return;
     for (const incarnation of this.#peerCounters.keys()) {

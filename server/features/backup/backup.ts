@@ -179,7 +179,8 @@ export class Backup {
 
   /** The backup status, from metadata and from the Raft leader's latest report. */
   get status(): BackupStatus {
-    const prefix = this.#refreshPrefix(), { clock, metadata } = this.context;
+    const prefix = this.#refreshPrefix();
+    const { clock, metadata } = this.context;
     const { conflict, damage, missing } = metadata.state.backup;
     const ageOf = (ms: number | null) => Math.round(clock.nowMs() - (ms ?? this.#startedMs));
     return {
@@ -215,7 +216,8 @@ export class Backup {
     if (this.#prefix !== null) this.#startedMs = this.context.clock.nowMs();
     this.#prefix = prefix;
     this.#status = INITIAL_STATUS;
-    this.#backedUpMs = this.#verifiedMs = null;
+    this.#backedUpMs = null;
+    this.#verifiedMs = null;
     this.#wasPrefixEmpty = false;
   }
 
@@ -324,7 +326,8 @@ export class Backup {
   /** Handles an appointment by starting, renewing or stopping this node's planner. */
   #handleAppointment(appointment: Appointment): AppointmentResponse {
     const { planner, status, sweepsAtOnce, tenure, wasUnshared } = appointment;
-    const { clock, nodeId, raft } = this.context, uploader = this.#uploader;
+    const { clock, nodeId, raft } = this.context;
+    const uploader = this.#uploader;
     const prefix = this.#refreshPrefix();
     if (!raft.isLeader && appointment.prefix === prefix) this.#updateStatus(status);
     this.#wasUnshared = wasUnshared;

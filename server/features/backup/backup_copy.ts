@@ -26,7 +26,8 @@ export class BackupCopy {
     source: BackupSource,
     { partition, segment }: { partition: PartitionInfo; segment: SegmentInfo },
   ) {
-    const id = segmentIdOf(partition, segment), { length, sha256, stored } = segment;
+    const id = segmentIdOf(partition, segment);
+    const { length, sha256, stored } = segment;
     this.#source = source;
     this.#wanted = { id, stored, sha256, position: 0, end: length ?? Number.MAX_SAFE_INTEGER };
     this.#records = new BackupRecords(source, {
@@ -49,8 +50,8 @@ export class BackupCopy {
   async read(position: number): Promise<IntactRecords> {
     const parts = this.#parts ??= (await this.#records.objectParts(this.#wanted)).reverse();
     for (;;) {
-      const part = parts.pop(),
-        next = part ? part.block.position + part.block.count : this.#wanted.end;
+      const part = parts.pop();
+      const next = part ? part.block.position + part.block.count : this.#wanted.end;
       if (part !== undefined && next <= position) continue;
       // ⛔ As in a restore, a block is lost only if it is missing or corrupt twice.
       const run = part && (await this.#readBlock(part) ?? await this.#readBlock(part));

@@ -192,7 +192,8 @@ export class BackupRecords {
     if (this.#tailListings.times === 0) await this.#listTails();
     await forEachConcurrently(all, async (wanted) => {
       if (this.#objectsOf(wanted).some(isReadable)) return;
-      const chunks = this.#chunksOf(wanted.id), last = chunks.cover(wanted, this.#isUsable).at(-1);
+      const chunks = this.#chunksOf(wanted.id);
+      const last = chunks.cover(wanted, this.#isUsable).at(-1);
       if ((last === undefined ? 0 : chunks.toOf(last)) >= wanted.end) return;
       if ((await this.objectParts(wanted)).length > 0) return;
       this.#throwIfArchived(wanted);
@@ -236,7 +237,8 @@ export class BackupRecords {
       return { wanted, chunks, rows: chunks.cover(wanted, this.#isUsable).reverse() };
     });
     const count = covers.reduce((sum, { rows }) => sum + rows.length, 0);
-    const { length } = this.#objects, step = Math.ceil(length * SPAN_BATCH_SIZE / count);
+    const { length } = this.#objects;
+    const step = Math.ceil(length * SPAN_BATCH_SIZE / count);
     for (let first = 0; first < length; first += step) {
       const next = covers.map(({ chunks, rows, wanted }) => {
         const spans: Span[] = [];
@@ -279,7 +281,8 @@ export class BackupRecords {
 
   /** Lists the tail objects, and indexes the new ones. */
   async #listTails(): Promise<void> {
-    const { clusterId, store } = this.#backup, indexed = new Set(this.#objects);
+    const { clusterId, store } = this.#backup;
+    const indexed = new Set(this.#objects);
     this.#tailListings = { times: this.#tailListings.times + 1, lost: this.#unusableCount };
     const listed = await Array.fromAsync(listObjects(store, `${clusterId}/tail/`));
     listed.sort((a, b) => a.modifiedMs - b.modifiedMs);
@@ -291,7 +294,8 @@ export class BackupRecords {
       this.#chunks.getOrInsertComputed(segmentSubject(id), () => new TailChunks()).add(span);
     };
     await forEachConcurrently(added, async (object) => {
-      const rank = this.#objects.push(object) - 1, name = parseTailName(object);
+      const rank = this.#objects.push(object) - 1;
+      const name = parseTailName(object);
       if (name === null) return;
       if (name.kind === "pieces") return add(name.chunk, { ...name.chunk, rank, block: null });
       const read = () => readTailIndex(this.#backup, object);
@@ -308,15 +312,18 @@ export class BackupRecords {
     sink: RecordSink<W>,
     requestsMax: number,
   ): Promise<void> {
-    const requests = requestsFor(reads), inFlight: Promise<PlacedRecords[] | null>[] = [];
+    const requests = requestsFor(reads);
+    const inFlight: Promise<PlacedRecords[] | null>[] = [];
     for (const [index, request] of requests.entries()) {
       for (const next of requests.slice(index + inFlight.length, index + requestsMax)) {
-        const { object } = next[0]!, blocks = next.map(({ block }) => block);
+        const { object } = next[0]!;
+        const blocks = next.map(({ block }) => block);
         inFlight.push(this.#unlessLost(object, () => readBlocks(this.#backup, object, blocks)));
         inFlight.at(-1)!.catch(() => {});
       }
       for (const [at, records] of (await inFlight.shift() ?? []).entries()) {
-        const { wanted } = request[at]!, next = nextRecords(wanted, records);
+        const { wanted } = request[at]!;
+        const next = nextRecords(wanted, records);
         if (next === null) continue;
         wanted.position += next.count;
         await sink(wanted, next);
@@ -359,7 +366,8 @@ function partsOf<W extends Wanted>(wanted: W, object: string, blocks: readonly B
 function requestsFor<W>(reads: readonly Part<W>[]): Part<W>[][] {
   const requests: Part<W>[][] = [];
   for (const item of reads) {
-    const last = requests.at(-1), { at, lengthBytes } = item.block;
+    const last = requests.at(-1);
+    const { at, lengthBytes } = item.block;
     const fits = last?.[0]?.object === item.object && at > last.at(-1)!.block.at &&
       at + lengthBytes - last[0]!.block.at <= REQUEST_BYTES;
     if (fits) last.push(item);
@@ -372,7 +380,9 @@ function requestsFor<W>(reads: readonly Part<W>[]): Part<W>[][] {
 function nextRecords({ end, position }: Wanted, block: PlacedRecords): PlacedRecords | null {
   if (block.firstPosition === position && position + block.count <= end) return block;
   const reader = new RecordReader(block.bytes);
-  let { firstOffset, firstPosition } = block, count = 0, entryCount = 0;
+  let { firstOffset, firstPosition } = block;
+  let count = 0;
+  let entryCount = 0;
   while (firstPosition < position && reader.next()) {
     firstPosition += reader.positions;
     firstOffset += reader.offsets;

@@ -137,11 +137,12 @@ function reportFailure(
   { partition, reason, segment }: Stored & { reason: string },
   use: () => unknown,
 ): UnavailableError {
-  const { name } = partition, { number, stored } = segment;
+  const { name } = partition;
+  const { number, stored } = segment;
   const isCurrent = () => {
     const now = shared.metadata().partitions.get(name);
-    const range = now && foldedRangeOf(now, number),
-      entry = range ?? (now && segmentOf(now, number));
+    const range = now && foldedRangeOf(now, number);
+    const entry = range ?? (now && segmentOf(now, number));
     // A folded range has the digest of its manifest, not that of the segment.
     const isSame = range === undefined || isFolded(segment)
       ? entry?.sha256 === segment.sha256
@@ -188,7 +189,8 @@ class BucketLog implements StoredLog {
     this.#object = storedObjectOf(stored);
     this.#isNonBlocking = isNonBlocking;
     this.endOffset = stored.segment.count!;
-    this.endPosition = this.durablePosition = stored.segment.length!;
+    this.durablePosition = stored.segment.length!;
+    this.endPosition = this.durablePosition;
   }
 
   sync(): Promise<void> {
@@ -250,8 +252,10 @@ class BucketLog implements StoredLog {
   #read(object: IndexedObject, location: SegmentLocation, limits: ReadLimits): ReadResult {
     const number = blockAt(object.blocks, location);
     const { blocks, window } = this.#window(object, number);
-    const from = blocks[number - window.start]!, { bytes: last } = blocks.at(-1)!;
-    const { buffer, byteOffset } = from.bytes, endAt = last.byteOffset + last.length;
+    const from = blocks[number - window.start]!;
+    const { bytes: last } = blocks.at(-1)!;
+    const { buffer, byteOffset } = from.bytes;
+    const endAt = last.byteOffset + last.length;
     const bytes = new Uint8Array(buffer, byteOffset, endAt - byteOffset);
     const read = sliceRecords({ ...from, bytes }, location, limits);
     // A single-record read is rarely followed by another in the same window.
@@ -272,12 +276,14 @@ class BucketLog implements StoredLog {
   ): void {
     const { readEnds, source } = this.#shared;
     let { segment } = this.#stored;
-    const { partition } = this.#stored, start = segment.baseOffset + firstOffset;
+    const { partition } = this.#stored;
+    const start = segment.baseOffset + firstOffset;
     const sequentialBytes = readEnds.get(`${partition.name} ${start}`) ?? 0;
     readEnds.set(`${partition.name} ${start + entryCount}`, sequentialBytes + bytes.length);
     let budgetBytes = Math.min(READ_AHEAD_FACTOR * sequentialBytes, READ_AHEAD_BYTES_MAX);
     for (; budgetBytes > 0 && segment.stored !== null; block = 0) {
-      const index = source.index(storedObjectOf({ partition, segment })), object = index?.value;
+      const index = source.index(storedObjectOf({ partition, segment }));
+      const object = index?.value;
       if (!object) {
         index?.arrival.then(() =>
           index.value?.blocks[0] && source.window(index.value, 0, "prefetch")
@@ -299,7 +305,8 @@ class BucketLog implements StoredLog {
 
   /** Returns the segment at `offset`, or `undefined` while its manifest is being downloaded. */
   #segmentAhead(offset: number): SegmentInfo | undefined {
-    const { partition } = this.#stored, range = segmentAt(partition, offset);
+    const { partition } = this.#stored;
+    const range = segmentAt(partition, offset);
     if (!isFolded(range)) return range;
     const manifest = this.#shared.source.manifest(manifestObjectOf({ partition, range }))?.value;
     return manifest?.segmentsOf(range).at(offset);

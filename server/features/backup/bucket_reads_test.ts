@@ -23,7 +23,8 @@ const MIB = 1024 * 1024;
 
 /** Control records, and batches of 1 to 9 messages whose timestamps equal their offsets. */
 function recordsOf(bytes: number): RecordBatchBuilder {
-  const random = new SeededRandom("records"), records = new RecordBatchBuilder();
+  const random = new SeededRandom("records");
+  const records = new RecordBatchBuilder();
   while (records.lengthBytes < bytes) {
     const value = new Uint8Array(Math.ceil(random.between(0, 100_000))).fill(records.count);
     const messages = Math.ceil(random.between(0, 9));
@@ -38,8 +39,11 @@ async function setUp(
   bytes: number,
   { segments = 1, crc32c = (() => 0) as typeof crc32cByTables } = {},
 ) {
-  const clock = new SimClock(), bucket = new SimBucket({ clock }), store = bucket.store();
-  const records = recordsOf(bytes), { count: length, entryCount: count } = records;
+  const clock = new SimClock();
+  const bucket = new SimBucket({ clock });
+  const store = bucket.store();
+  const records = recordsOf(bytes);
+  const { count: length, entryCount: count } = records;
   const numbers = Array.from({ length: segments }, (_, i) => i + 1);
   const state = stateAfter([
     registration(1),
@@ -77,7 +81,8 @@ async function setUp(
 
 Deno.test("A log in the bucket returns each record by position, offset and timestamp", async () => {
   const { clock, open, records } = await setUp(3 * MIB);
-  const log = open(), reader = new RecordReader(records.bytes);
+  const log = open();
+  const reader = new RecordReader(records.bytes);
   let lastControl = null;
   for (
     let position = 0, offset = 0;
@@ -190,8 +195,8 @@ Deno.test("verifiedIndex() detects a changed byte by the store's checksum or by 
 });
 
 Deno.test("joinCrc32c() returns the checksum of the concatenation", () => {
-  const { bytes } = recordsOf(1),
-    sum = (start: number, end: number) => crc32cByTables(bytes, start, end, 0);
+  const { bytes } = recordsOf(1);
+  const sum = (start: number, end: number) => crc32cByTables(bytes, start, end, 0);
   for (const at of [0, 1, 7, bytes.length]) {
     assert.equal(
       joinCrc32c(sum(0, at), sum(at, bytes.length), bytes.length - at),

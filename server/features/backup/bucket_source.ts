@@ -93,7 +93,8 @@ export class BucketSource {
     read: () => Promise<Index>,
   ): CachedRange<Index> | null {
     // The cast is safe, because an object's name determines its type.
-    const kind = INDEXES as RangeKind<Index>, cached = this.#cache.find(kind, key);
+    const kind = INDEXES as RangeKind<Index>;
+    const cached = this.#cache.find(kind, key);
     if (cached?.value) this.#cache.touch(cached);
     if (cached !== null || this.#indexLoads >= INDEX_LOADS_MAX) return cached;
     const load = () => {
@@ -113,7 +114,8 @@ export class BucketSource {
     const find = (block: number) => this.#cache.find(this.#windows, key, block);
     const cached = find(start);
     if (cached !== null) return cached;
-    let end = start + 1, bytes = blocks[start]!.lengthBytes;
+    let end = start + 1;
+    let bytes = blocks[start]!.lengthBytes;
     while (priority === "prefetch" && bytes < WINDOW_BYTES && end < blocks.length && !find(end)) {
       bytes += blocks[end++]!.lengthBytes;
     }
@@ -130,9 +132,9 @@ export class BucketSource {
    */
   requireLoaded<Value>(range: CachedRange<Value> | null): Value {
     if (range === null) {
-      this.#spaceRetry ??= sleep(this.#clock, SPACE_RETRY_MS).then(() =>
-        void (this.#spaceRetry = null)
-      );
+      this.#spaceRetry ??= sleep(this.#clock, SPACE_RETRY_MS).then(() => {
+        this.#spaceRetry = null;
+      });
       throw new WouldBlockError(this.#spaceRetry);
     }
     if (range.value !== null) return range.value;

@@ -58,11 +58,13 @@ export class Claims {
   async requirePrefixOwnership(): Promise<boolean> {
     const { prefix, metadata } = this.#context;
     await this.requireNoConflict();
-    let recorded = this.#recordedNames(), listed = await this.#list(recorded);
+    let recorded = this.#recordedNames();
+    let listed = await this.#list(recorded);
     if (listed.every((name) => recorded.includes(name))) return listed.length > 0;
     // The unknown claim may be from another planner of this cluster, so refresh metadata before and after listing.
     await metadata.refresh();
-    listed = await this.#list(recorded = this.#recordedNames());
+    recorded = this.#recordedNames();
+    listed = await this.#list(recorded);
     await metadata.refresh();
     const ownClaims = new Set([...recorded, ...this.#recordedNames()]);
     const foreign = listed.findLast((name) => !ownClaims.has(name));
@@ -77,7 +79,8 @@ export class Claims {
 
   /** @throws {RejectedError} if metadata records a conflict. Closes the prefix first, to stop the other cluster. */
   async requireNoConflict(): Promise<void> {
-    const { prefix } = this.#context, { conflict } = this.#history;
+    const { prefix } = this.#context;
+    const { conflict } = this.#history;
     if (conflict === null) return;
     if (!this.#isClosed) await this.#put(closedObjectName(prefix));
     this.#isClosed = true;
@@ -92,7 +95,8 @@ export class Claims {
   async #claim(): Promise<void> {
     const { clusterId, prefix, metadata, random } = this.#context;
     await this.requireNoConflict();
-    const { claimCount, suffix, unclosed } = this.#history, previous = this.#recordedNames().at(-1);
+    const { claimCount, suffix, unclosed } = this.#history;
+    const previous = this.#recordedNames().at(-1);
     // ⛔ Close the old prefixes. Otherwise a clone could claim one and delete segments that are not copied yet.
     for (const old of unclosed) await this.#put(closedObjectName(clusterId + old));
     // Write the previous claim first. Otherwise attempts during an outage would evict all written claims from metadata.
@@ -118,7 +122,8 @@ export class Claims {
 
   /** Lists the claims from the oldest known one onward. A bucket that denies deletes accumulates years of claims. */
   async #list(recorded: readonly string[]): Promise<string[]> {
-    const { prefix, store } = this.#context, claimsPrefix = `${prefix}/claims/`;
+    const { prefix, store } = this.#context;
+    const claimsPrefix = `${prefix}/claims/`;
     const page = await store.list(claimsPrefix, {
       after: recorded[0]?.replace(/-\w+$/, "") ?? claimsPrefix,
     });
@@ -134,7 +139,8 @@ export class Claims {
 
   /** Returns the object names of the claims in metadata, oldest first. */
   #recordedNames(): string[] {
-    const { claimCount, tokens } = this.#history, first = claimCount - tokens.length + 1;
+    const { claimCount, tokens } = this.#history;
+    const first = claimCount - tokens.length + 1;
     const { prefix } = this.#context;
     return tokens.map((token, at) => claimObjectName(prefix, { number: first + at, token }));
   }

@@ -184,10 +184,13 @@ export class DataObjectWriter {
 
   /** Indexes the next records of the object. Within a segment or chunk, they must follow the previous ones. */
   add({ bytes, firstOffset, firstPosition }: Omit<ReadResult, "isContinued">): void {
-    const reader = new RecordReader(bytes), crc32c = this.#crc32c;
-    let position = firstPosition, offset = firstOffset;
+    const reader = new RecordReader(bytes);
+    const crc32c = this.#crc32c;
+    let position = firstPosition;
+    let offset = firstOffset;
     while (reader.end < bytes.length) {
-      const block = this.#openBlock(position, offset), start = reader.end;
+      const block = this.#openBlock(position, offset);
+      const start = reader.end;
       while (block.lengthBytes + reader.end - start < this.#blockBytes && reader.next()) {
         position += reader.positions;
         offset += reader.offsets;
@@ -254,14 +257,17 @@ export async function readSegmentIndex(
   source: ObjectSource,
   { name, sha256: expected }: SegmentObject,
 ): Promise<SegmentIndex> {
-  const encoded = await readIndex(source, name), sha256 = sha256Of(encoded);
+  const encoded = await readIndex(source, name);
+  const sha256 = sha256Of(encoded);
   if (expected !== null && sha256 !== expected) {
     throw new ReplacedObjectError(
       `The object ${name} was replaced: its SHA-256 differs from the one in the cluster's metadata.`,
     );
   }
   const blocks = decodeIndex(BLOCKS, { name, encoded });
-  let position = 0, offset = 0, at = blocks[0]?.at;
+  let position = 0;
+  let offset = 0;
+  let at = blocks[0]?.at;
   for (const block of blocks) {
     validateBlock(name, block);
     if (block.position !== position || block.offset !== offset || block.at !== at) {
@@ -339,7 +345,8 @@ export async function readBlocks(
   name: string,
   blocks: readonly (Block | SegmentBlock)[],
 ): Promise<ReadResult[]> {
-  const start = blocks[0]!.at, last = blocks.at(-1)!;
+  const start = blocks[0]!.at;
+  const last = blocks.at(-1)!;
   const { bytes: all } = await source.store.get(name, {
     start,
     length: last.at + last.lengthBytes - start,

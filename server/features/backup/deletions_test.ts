@@ -6,13 +6,17 @@ import { SCAN_LIMIT } from "./scan_store.ts";
 function make(mustBeAllowed = () => Promise.resolve()) {
   const batches: (readonly string[])[] = [];
   const store = {
-    deleteMany: (names: readonly string[]) => Promise.resolve(void batches.push(names)),
+    deleteMany: (names: readonly string[]) => {
+      batches.push(names);
+      return Promise.resolve();
+    },
   };
   return { batches, deletions: new Deletions(store, mustBeAllowed) };
 }
 
 Deno.test("Deletions sends each name once, in full batches", async () => {
-  const { batches, deletions } = make(), names = Array.from({ length: 2500 }, (_, n) => `${n}`);
+  const { batches, deletions } = make();
+  const names = Array.from({ length: 2500 }, (_, n) => `${n}`);
   await forEachConcurrently(names, (name) => deletions.add(name), SCAN_LIMIT);
   await deletions.flush();
   await deletions.flush();

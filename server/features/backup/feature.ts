@@ -106,7 +106,8 @@ export function openBucket(
 /** Creates the backup and tiered storage of a node. */
 export function backupFeature(context: BackupNeeds, bucket: Bucket | undefined): BackupFeature {
   if (bucket === undefined) return withoutBucket(context);
-  const { settings } = context, { buildObject, code, failedReads, guard, objects } = bucket;
+  const { settings } = context;
+  const { buildObject, code, failedReads, guard, objects } = bucket;
   const backup = new code.Backup({
     ...context,
     ...objects,
@@ -117,13 +118,15 @@ export function backupFeature(context: BackupNeeds, bucket: Bucket | undefined):
     sharingProblem: () => guard.notSharedReason,
   });
   const tiers = new code.Tiers(backup.context);
-  let listing: ReturnType<BackupCalls["restorePoints"]>, expiryMs = -Infinity;
+  let listing: ReturnType<BackupCalls["restorePoints"]>;
+  let expiryMs = -Infinity;
   const restorePoints = () => {
     if (context.clock.nowMs() < expiryMs) return listing;
     expiryMs = Infinity;
-    return listing = code.listRestorePoints(objects.store, backup.status.prefix).catch((error) => {
+    listing = code.listRestorePoints(objects.store, backup.status.prefix).catch((error) => {
       throw new UnavailableError(`failed to list the restore points: ${errorMessage(error)}`);
     }).finally(() => expiryMs = context.clock.nowMs() + LISTING_MS);
+    return listing;
   };
   return {
     calls: { moveBackup: () => moveBackup(context), restorePoints },

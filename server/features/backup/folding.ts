@@ -72,8 +72,10 @@ export class Folding {
       run.every(({ replicas, stored }) => replicas.length === 0 && stored === prefix),
       "only segments that are offloaded to the current prefix are folded",
     );
-    const sequence = (partition.foldCount ?? 0) + 1, entries = withAborts(partition, run);
-    const bytes = await this.#encode(partition, { run, entries }), sha256 = sha256Of(bytes);
+    const sequence = (partition.foldCount ?? 0) + 1;
+    const entries = withAborts(partition, run);
+    const bytes = await this.#encode(partition, { run, entries });
+    const sha256 = sha256Of(bytes);
     const { topicEpoch, name: partitionName } = partition;
     const id = { partition: partitionName, sequence, sha256 };
     const name = manifestObjectName(prefix, { ...id, topicEpoch });
@@ -142,7 +144,8 @@ export class Folding {
 
   /** Evaluates retention with the first entry replaced by `first`. Returns 0 if this node is no longer the leader. */
   #firstRetained(partition: PartitionInfo, first: readonly SegmentInfo[]): number {
-    const { clock, segments } = this.#context, led = segments.leaderSegment(partition.name);
+    const { clock, segments } = this.#context;
+    const led = segments.leaderSegment(partition.name);
     if (led === undefined) return 0;
     const promotedEnd = promotedEndOf(this.#context.metadata.state, partition);
     const view = { ...openSizeOf(led), promotedEnd, wallMs: clock.earliestWallMs() };
@@ -196,7 +199,8 @@ export class Folding {
   }
 
   async #find(entryOf: (partition: PartitionInfo) => SegmentInfo | undefined): Promise<Due[]> {
-    const { clock, metadata, segments } = this.#context, found: Due[] = [];
+    const { clock, metadata, segments } = this.#context;
+    const found: Due[] = [];
     await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
       if (partition.segments.length === 1 || segments.leaderSegment(partition.name) === undefined) {
         return;
@@ -219,7 +223,8 @@ export function nextRunOf(
     isFoldable: (entry: SegmentInfo) => boolean;
   },
 ): SegmentInfo[] | null {
-  let run: SegmentInfo[] = [], count = 0;
+  let run: SegmentInfo[] = [];
+  let count = 0;
   // The open segment is never foldable, so it terminates the last run.
   for (const entry of entries) {
     const canFold = isFoldable(entry);

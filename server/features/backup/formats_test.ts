@@ -39,7 +39,8 @@ const UNCHECKED = { name: "o", sha256: null };
 
 function sourceOf(object: Uint8Array): ObjectSource {
   const get = (name: string, range: ObjectRange) => {
-    const lengthBytes = object.length, { start, end } = resolveRange(range, { name, lengthBytes });
+    const lengthBytes = object.length;
+    const { start, end } = resolveRange(range, { name, lengthBytes });
     return Promise.resolve({ bytes: object.slice(start, end), lengthBytes });
   };
   return { crc32c, store: { get } };
@@ -144,7 +145,8 @@ Deno.test("a restore point above the size limit is reported as corrupt without b
 });
 
 Deno.test("a tail object's index can be larger than the first read", async () => {
-  const writer = new DataObjectWriter(null, crc32c), parts = [writer.start];
+  const writer = new DataObjectWriter(null, crc32c);
+  const parts = [writer.start];
   for (let i = 0; i < 2000; i++) {
     const records = new RecordBatchBuilder(16);
     records.add(Uint8Array.of(i % 256));

@@ -257,7 +257,8 @@ export class BucketGuard {
     const { clock, everyMs } = this.#deps;
     this.#refreshPrefix();
     if (clock.nowMs() < this.#identityCheck.endMs) return this.#identityCheck.done;
-    const check = this.#identityCheck = { done: this.#verifyIdentity(), endMs: Infinity };
+    const check = { done: this.#verifyIdentity(), endMs: Infinity };
+    this.#identityCheck = check;
     check.done.then(() => RECHECK_CYCLES, () => FIRST_BACKOFF_CYCLES)
       .then((cycles) => check.endMs = clock.nowMs() + cycles * everyMs);
     return check.done;
@@ -312,7 +313,9 @@ export class BucketGuard {
   #scheduleCheck(delayMs: number): void {
     if (this.#state !== "idle") return;
     this.#timer?.cancel();
-    this.#timer = this.#deps.clock.after(Math.max(0, delayMs), () => void this.#check());
+    this.#timer = this.#deps.clock.after(Math.max(0, delayMs), () => {
+      void this.#check();
+    });
   }
 
   #nextBackoffMs(): number {
@@ -367,8 +370,10 @@ export class BucketGuard {
 
   /** Tests each operation, and writes this node's marker object. Returns warnings that do not stop the backup. */
   async #probeOperations(): Promise<string[]> {
-    const { self, store } = this.#deps, prefix = this.#prefix;
-    const name = probeObjectName(prefix, self), scratch = `${name}-test`;
+    const { self, store } = this.#deps;
+    const prefix = this.#prefix;
+    const name = probeObjectName(prefix, self);
+    const scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
     await store.put(scratch, bytes).catch(async (error) => {
       // Some object stores report an exceeded quota as access denied. Reads still succeed in that case.
@@ -400,7 +405,8 @@ export class BucketGuard {
   }
 
   async #findPeerMarkers(): Promise<void> {
-    const { clock, logger, self, store } = this.#deps, prefix = this.#prefix;
+    const { clock, logger, self, store } = this.#deps;
+    const prefix = this.#prefix;
     let isAnyNew = false;
     for (const { id, nodeEpoch } of this.#unconfirmedPeers()) {
       const checkedMs = clock.nowMs();

@@ -17,14 +17,16 @@ const ONE = new Uint8Array(1);
 
 /** Two nodes of the cluster `c`, which has one sealed segment. */
 function setUp() {
-  const clock = new SimClock(), bucket = new SimBucket({ clock });
+  const clock = new SimClock();
+  const bucket = new SimBucket({ clock });
   const state = stateAfter([
     registration(1),
     registration(2),
     creation([1]),
     sealing(1, 1, { expectedNodeEpoch: "r1", nextReplicas: [1] }),
   ]);
-  const lines: string[] = [], dead = new Set<number>();
+  const lines: string[] = [];
+  const dead = new Set<number>();
   const logger: Logger = { ...silentLogger, log: (level, text) => lines.push(`${level} ${text}`) };
   const start = (id: number, store: ObjectStore = bucket.store()) => {
     const guard = new BucketGuard({
@@ -63,7 +65,8 @@ Deno.test("BucketGuard logs once that the bucket is available, and is then idle 
 
 Deno.test("BucketGuard detects a node with a different bucket, including after that node restarts", async () => {
   const { bucket, clock, dead, lines, start, state } = setUp();
-  const guard = start(1), shared = start(2);
+  const guard = start(1);
+  const shared = start(2);
   await clock.runFor(MINUTE_MS);
   shared.stop();
   state.nodes.set(2, { ...state.nodes.get(2)!, nodeEpoch: "r3" });

@@ -125,7 +125,8 @@ export class Inspector {
       if (found !== checksum) findings.objects.push(name);
     }
     const sample = new Sample(this.#context, this.#corrupt);
-    const tails = await this.#listTails(sample), listed = await this.#listSegments(sample);
+    const tails = await this.#listTails(sample);
+    const listed = await this.#listSegments(sample);
     const absent = await this.#listRanges(sample);
     await this.#readSample(sample);
     await this.#indexTails(tails);
@@ -146,7 +147,8 @@ export class Inspector {
     const { prefix, store } = this.#context;
     const tails = new Map<string, string | null>([...this.unlisted].map((name) => [name, null]));
     for await (const object of listObjects(store, `${prefix}/tail/`)) {
-      const { name } = object, version = versionOf(object);
+      const { name } = object;
+      const version = versionOf(object);
       this.unlisted.delete(name);
       tails.delete(name);
       if (object.isArchived || parseTailName(name) === null) continue;
@@ -161,7 +163,8 @@ export class Inspector {
   /** Returns the segments whose objects are listed. After a restore or a move, some are under previous prefixes. */
   async #listSegments(sample: Sample): Promise<WeakSet<SegmentInfo>> {
     const { clock, prefix: own, metadata, store } = this.#context;
-    const prefixes = new Set([own]), listed = new WeakSet<SegmentInfo>();
+    const prefixes = new Set([own]);
+    const listed = new WeakSet<SegmentInfo>();
     await clock.scheduler.forEach(
       metadata.state.partitions.values(),
       ({ segments }) => segments.forEach(({ stored }) => prefixes.add(stored ?? own)),
@@ -169,8 +172,8 @@ export class Inspector {
     for (const prefix of prefixes) {
       await listUnfolded({ store, prefix }, metadata.state.partitions.values(), (object) => {
         this.#signal.throwIfAborted();
-        const id = parseSegmentObjectName(object.name),
-          segment = id && segmentWith(metadata.state, id);
+        const id = parseSegmentObjectName(object.name);
+        const segment = id && segmentWith(metadata.state, id);
         if (!segment || (segment.stored ?? own) !== prefix || !isUsable(object, segment)) return;
         listed.add(segment);
         sample.offer(object.name);
@@ -193,8 +196,10 @@ export class Inspector {
   }
 
   async #absentOf(folded: Folded, sample: Sample): Promise<string[]> {
-    const { clock, store } = this.#context, { partition, range } = folded;
-    const prefix = range.stored!, absent: string[] = [];
+    const { clock, store } = this.#context;
+    const { partition, range } = folded;
+    const prefix = range.stored!;
+    const absent: string[] = [];
     const segments = await unlessUnusable(readRange(this.#context, folded));
     if (segments === null) return [manifestObjectOf(folded, prefix).name];
     const last = segments.withNumber(range.manifest.lastNumber)!;
@@ -211,10 +216,12 @@ export class Inspector {
 
   /** Reports the absent and corrupt objects that a folded range still references. */
   async #checkFolded(absent: readonly string[], { missing }: Findings): Promise<void> {
-    const { state } = this.#context.metadata, logs = new FoldedLogs(this.#context, state);
+    const { state } = this.#context.metadata;
+    const logs = new FoldedLogs(this.#context, state);
     for (const name of new Set([...absent, ...this.#corrupt.keys()])) {
       if (missing.length >= CORRUPT_OBJECTS_MAX) return;
-      const manifest = parseManifestName(name), id = parseSegmentObjectName(name);
+      const manifest = parseManifestName(name);
+      const id = parseSegmentObjectName(name);
       const prefix = manifest === null
         ? id && (await logs.find(id))?.stored
         : state.partitions.get(manifest.partition)?.segments
@@ -243,9 +250,11 @@ export class Inspector {
     { from, isListed }: { from: number | "any" | null; isListed: boolean },
   ): Promise<number> {
     this.#signal.throwIfAborted();
-    let at = 0, bytes = 0;
+    let at = 0;
+    let bytes = 0;
     try {
-      const blocks = await this.#blocksOf(name), runs = Math.ceil(blocks.length / BLOCKS_PER_READ);
+      const blocks = await this.#blocksOf(name);
+      const runs = Math.ceil(blocks.length / BLOCKS_PER_READ);
       at = from === "any" ? this.#context.random.below(runs || 1) * BLOCKS_PER_READ : from ?? 0;
       // Read a small object completely, because a shared tail object consists of many small blocks.
       const readsAll = from === null || lengthOf(blocks) <= SAMPLE_BYTES_MAX / 8;
@@ -297,7 +306,10 @@ export class Inspector {
       this.#signal.throwIfAborted();
       if (this.#indexed.has(name) || this.#corrupt.has(name)) return;
       const chunks = await unlessUnusable(readTailIndex(this.#context, name));
-      if (chunks === null) return void this.unlisted.delete(name);
+      if (chunks === null) {
+        this.unlisted.delete(name);
+        return;
+      }
       await this.#validateChunkName(name, chunks);
       const { state } = this.#context.metadata;
       for (const chunk of chunks) if (!state.isGone(chunk)) this.#coverage.add(chunkIdOf(chunk));
@@ -312,7 +324,8 @@ export class Inspector {
   async #validateChunkName(name: string, chunks: readonly Chunk[]): Promise<void> {
     const parsed = parseTailName(name);
     if (parsed?.kind !== "pieces") return;
-    const { from, partition, segment } = parsed.chunk, [first] = chunks;
+    const { from, partition, segment } = parsed.chunk;
+    const [first] = chunks;
     const isOwn = (chunk: Chunk) => chunk.partition === partition && chunk.segment === segment;
     if (first?.position === from && chunks.every(isOwn)) return;
     const evidence = `${name} lacks the log records of segment ${segment} of ${partition}`;
@@ -350,8 +363,8 @@ export class Inspector {
     await clock.scheduler.forEach(surveyed, async ({ info, segments }) => {
       const { bytes, second } = partitions.get(info.name)!;
       for (const segment of segments) {
-        const id = segmentIdOf(info, segment),
-          partition = metadata.state.partitions.get(info.name);
+        const id = segmentIdOf(info, segment);
+        const partition = metadata.state.partitions.get(info.name);
         // Skip a deleted segment, because the next restore point will not include it.
         const isCurrent = partition && segmentOf(partition, segment.number) === segment;
         if (!isCurrent || segment.number > second.segment || segment.stored !== null) continue;
@@ -401,7 +414,8 @@ class Sample {
 
   offer(name: string): void {
     if (this.#suspects.has(name)) this.listedSuspects.add(name);
-    const { names } = this, { random, sampleObjectsMax } = this.#context;
+    const { names } = this;
+    const { random, sampleObjectsMax } = this.#context;
     const at = random.below(++this.#offered);
     if (names.length < sampleObjectsMax) names.push(names[at] ?? name);
     if (at < names.length) names[at] = name;

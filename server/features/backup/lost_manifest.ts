@@ -40,7 +40,8 @@ export async function segmentsFromObjects(
   source: Source,
   folded: { partition: PartitionInfo; range: FoldedRange },
 ): Promise<UnfoldedSegment[]> {
-  const { partition, range } = folded, segments: UnfoldedSegment[] = [];
+  const { partition, range } = folded;
+  const segments: UnfoldedSegment[] = [];
   const { abortedFrom = Infinity } =
     partition.aborted.find(({ segment }) => segment === range.number) ?? {};
   let baseOffset = range.baseOffset;
@@ -104,8 +105,8 @@ async function abortedFromOf(
   // A control record has a position but no offset.
   const block = blocks.findLast(({ count, messageCount }) => count > messageCount);
   if (block === undefined) return null;
-  const [records] = await readBlocks(source, name, [block]),
-    reader = new RecordReader(records!.bytes);
+  const [records] = await readBlocks(source, name, [block]);
+  const reader = new RecordReader(records!.bytes);
   let last: Uint8Array | null = null;
   while (reader.next()) if (reader.isControl) last = reader.payload();
   return last && decodeControl(last).transactions.abortedFrom;

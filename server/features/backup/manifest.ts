@@ -83,15 +83,16 @@ export function manifestObjectOf(
   { partition: { topicEpoch, name: partition }, range }: Folded,
   prefix: string = range.stored!,
 ): ManifestObject {
-  const { manifest: { sequence } } = range, sha256 = range.sha256!;
+  const { manifest: { sequence } } = range;
+  const sha256 = range.sha256!;
   return { name: manifestObjectName(prefix, { partition, topicEpoch, sequence, sha256 }), sha256 };
 }
 
 /** Describes a missing object. Adds the offset range for a manifest, or returns `null` if it is no longer needed. */
 export function describeMissing(state: MetadataState, name: string): string | null {
-  const { partitions } = state,
-    id = parseManifestName(name),
-    segment = parseSegmentObjectName(name);
+  const { partitions } = state;
+  const id = parseManifestName(name);
+  const segment = parseSegmentObjectName(name);
   if (id === null) return segment !== null && state.isGone(segment) ? null : name;
   const range = partitions.get(id.partition)?.segments.find(({ sha256 }) => sha256 === id.sha256);
   if (range === undefined) return null;
@@ -174,7 +175,8 @@ export class Manifest {
   /** Returns the segments that remain in `range`. @throws {MalformedError} if the manifest does not match the range. */
   segmentsOf(range: FoldedRange): RangeSegments {
     const { baseOffset, count, manifest: { lastNumber, segmentCount }, number } = range;
-    const last = this.#rows - 1, first = this.#rows - segmentCount;
+    const last = this.#rows - 1;
+    const first = this.#rows - segmentCount;
     const matchesRange = first >= 0 && first <= last && this.#u32(first, AT.number) === number &&
       this.#u32(last, AT.number) === lastNumber && this.#u64(first, AT.baseOffset) === baseOffset &&
       this.#endOf(last) === baseOffset + count!;

@@ -42,8 +42,10 @@ export class MetadataLog {
       const commands = this.#commands;
       if (commands === null) return;
       commands.bytes += applied?.bytes.length ?? Infinity;
-      if (commands.bytes > COMMAND_BYTES_MAX) this.#snapshot = this.#commands = null;
-      else commands.list.push({ index: applied!.index, bytes: applied!.bytes.slice() });
+      if (commands.bytes > COMMAND_BYTES_MAX) {
+        this.#snapshot = null;
+        this.#commands = null;
+      } else commands.list.push({ index: applied!.index, bytes: applied!.bytes.slice() });
     });
   }
 
@@ -55,7 +57,9 @@ export class MetadataLog {
     if (current && current.budgetBytes > 0 && startMs - current.usedMs <= cycleMsMax) {
       return current;
     }
-    const commands = this.#commands = { list: [], bytes: 0 }, { index } = machine;
+    const commands = { list: [], bytes: 0 };
+    this.#commands = commands;
+    const { index } = machine;
     this.#snapshot = null;
     const encoded = await clock.scheduler.run(machine.encodeInSteps());
     const object = encodeSnapshotObject(encoded);

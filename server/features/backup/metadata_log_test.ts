@@ -9,7 +9,8 @@ import { encodeSnapshotObject } from "./restore_point.ts";
 
 /** Snapshots 1,000 partitions. The last one gets a new segment at each of the given number of yields. */
 async function pausesOfSnapshot(commands: number): Promise<number> {
-  const machine = new MetadataMachine(), { state } = machine;
+  const machine = new MetadataMachine();
+  const { state } = machine;
   const partitions = Array(1000).fill({ leader: 1, replicas: [1] });
   machine.apply(1, encodeCommand(creation([1], { partitions })));
   const partition = [...state.partitions.keys()].at(-1)!;
@@ -25,7 +26,8 @@ async function pausesOfSnapshot(commands: number): Promise<number> {
   };
   const scheduler = Object.assign(new SimClock().scheduler, { next });
   const context = { clock: { scheduler }, machine, metadata: { state } };
-  const log = new MetadataLog(fake<BackupContext>(context)), before = encodeSnapshot(state);
+  const log = new MetadataLog(fake<BackupContext>(context));
+  const before = encodeSnapshot(state);
   const snapshot = await log.begin(0);
   assert.equal(snapshot.index, 1);
   assert.deepEqual(snapshot.object, encodeSnapshotObject(before));

@@ -27,7 +27,8 @@ export async function moveBackup(
   await metadata.refresh();
   const previousPrefix = backupPrefixOf(metadata.state, clusterId);
   // The suffix is random because a clone of this cluster may move its backup too.
-  const newSuffix = `.${random.uuid().slice(-12)}`, prefix = clusterId + newSuffix;
+  const newSuffix = `.${random.uuid().slice(-12)}`;
+  const prefix = clusterId + newSuffix;
   const { suffix } = metadata.state.backup;
   await metadata.propose({ kind: "moveBackup", suffix, newSuffix });
   logger.log("info", "moved the backup to a new prefix", { previousPrefix, prefix });

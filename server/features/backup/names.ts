@@ -133,7 +133,8 @@ export function manifestObjectName(prefix: string, id: ManifestId): string {
 
 /** The inverse of {@link manifestObjectName}; `null` for any other name. */
 export function parseManifestName(name: string): ManifestId | null {
-  const match = MANIFEST_NAME.exec(name), parsed = parseSegmentPath(match);
+  const match = MANIFEST_NAME.exec(name);
+  const parsed = parseSegmentPath(match);
   if (parsed === null) return null;
   const { segment: sequence, ...partition } = parsed.id;
   return { ...partition, sequence, sha256: match![6]! };

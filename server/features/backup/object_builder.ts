@@ -66,7 +66,8 @@ export async function writeBody(
   { fingerprint, store, target }: { store: Writer; target: ObjectTarget; fingerprint: Fingerprint },
 ): Promise<void> {
   async function* withFingerprint() {
-    let lengthBytes = 0, checksum = 0;
+    let lengthBytes = 0;
+    let checksum = 0;
     for await (const bytes of body) {
       lengthBytes += bytes.length;
       checksum = getU32(bytes, bytes.length - 4);
@@ -105,7 +106,8 @@ async function* spreadReads(
   deps: Reader & FrameReaderDeps,
 ): AsyncGenerator<ReadResult> {
   const { clock } = deps;
-  let dueMs = clock.nowMs(), leftBytes = frames.lengthBytes;
+  let dueMs = clock.nowMs();
+  let leftBytes = frames.lengthBytes;
   for await (const read of readFrames(frames, deps)) {
     const bytes = Math.min(read.bytes.length, leftBytes);
     leftBytes -= bytes;

@@ -87,7 +87,8 @@ async function hasMatchingChecksum(
 ): Promise<boolean> {
   // Reading a small object back takes fewer requests than this check.
   if (head.crc32c === null || blocks.length <= BLOCKS_PER_READ) return false;
-  const start = blocks[0]!.at, end = blocks.at(-1)!.at + blocks.at(-1)!.lengthBytes;
+  const start = blocks[0]!.at;
+  const end = blocks.at(-1)!.at + blocks.at(-1)!.lengthBytes;
   if (end >= head.lengthBytes) return false;
   const { bytes: before } = await store.get(head.name, { start: 0, length: start });
   const { bytes: after } = await store.get(head.name, { last: head.lengthBytes - end });

@@ -129,9 +129,12 @@ export class Planner {
   constructor(context: PrefixContext, deps: PlannerDeps) {
     this.#context = context;
     this.#deps = deps;
-    const { everyMs, jobs, machine, metadata } = context, { signal } = this.#stop;
-    const claims = this.#claims = new Claims(context);
-    const uploads = this.#uploads = new Uploads(context, { claims, signal });
+    const { everyMs, jobs, machine, metadata } = context;
+    const { signal } = this.#stop;
+    const claims = new Claims(context);
+    this.#claims = claims;
+    const uploads = new Uploads(context, { claims, signal });
+    this.#uploads = uploads;
     this.#log = new MetadataLog(context);
     const nowMs = () => this.#bucketMs();
     const renew = () => {
@@ -178,7 +181,8 @@ export class Planner {
 
   /** The planner's status. `isNetworkIsolated` means that this node cannot reach the bucket. */
   get status(): PlannerStatus & { isNetworkIsolated: boolean } {
-    const nowMs = this.#context.clock.nowMs(), old = this.#inherited;
+    const nowMs = this.#context.clock.nowMs();
+    const old = this.#inherited;
     const currentMs = this.#currentMs ?? (old && nowMs >= old.reportFromMs ? old.currentMs : null);
     const { verifiedMs } = this.#verifier;
     return {
@@ -195,7 +199,8 @@ export class Planner {
   }
 
   async #run(): Promise<void> {
-    const { clock, everyMs, random } = this.#context, { signal } = this.#stop;
+    const { clock, everyMs, random } = this.#context;
+    const { signal } = this.#stop;
     const backoff = new Backoff({ minMs: RETRY_MS_MIN, maxMs: everyMs / 4 });
     for (let failures = 0; !signal.aborted;) {
       const cycleStartMs = clock.nowMs();
@@ -265,7 +270,8 @@ export class Planner {
     await this.#verifier.checkNewest();
     // An idle cluster writes nothing to the bucket.
     if (this.#isIdle && !this.#isRestorePointDue && await this.#isStillIdle()) {
-      return void await this.#claims.requirePrefixOwnership();
+      await this.#claims.requirePrefixOwnership();
+      return;
     }
     const startMs = await this.#bucketMs();
     this.#bucketFailures = 0;
@@ -292,7 +298,10 @@ export class Planner {
       await unlessUnusable(readRestorePoint(this.#context, listed.name));
     await this.#refreshMetadata();
     const isClaimed = await this.#claims.requirePrefixOwnership();
-    if (!restorePoint) return void (this.#newest = null);
+    if (!restorePoint) {
+      this.#newest = null;
+      return;
+    }
     // A claim precedes every restore point. Without one, the restore point's origin cannot be established.
     if (!isClaimed) throw await reportConflict(this.#context, `${listed!.name} has no claim`);
     for (const name of restorePoint.tails) {
@@ -341,7 +350,8 @@ export class Planner {
    */
   async #bucketMs(): Promise<number> {
     const { clock, logger, store } = this.#context;
-    const reportedMs = await store.nowMs(), limitMs = clock.wallMs() + CLOCK_SKEW_MS_MAX;
+    const reportedMs = await store.nowMs();
+    const limitMs = clock.wallMs() + CLOCK_SKEW_MS_MAX;
     if (reportedMs <= limitMs || (this.#newest?.timeMs ?? Infinity) > limitMs) {
       return Math.floor(reportedMs);
     }
@@ -491,7 +501,8 @@ export class Planner {
     const uploadsMax = surveyed.length + sealedUploadsMax;
     const covered = new Map<string, LogEnd>();
     const planned: { partition: Surveyed; uploads: Upload[] }[] = [];
-    let count = 0, bytes = 0;
+    let count = 0;
+    let bytes = 0;
     await clock.scheduler.forEach(surveyed, (partition) => {
       const uploads = this.#plan(partition, covered);
       if (uploads === null) {
@@ -505,7 +516,8 @@ export class Planner {
         upload.rank = partition.info.name === INTERNAL_OFFSETS_TOPIC ? -1 : rank;
       }
       bytes += ownBytes;
-      if ((count += uploads.length) <= uploadsMax) planned.push({ partition, uploads });
+      count += uploads.length;
+      if (count <= uploadsMax) planned.push({ partition, uploads });
     });
     this.#covered = covered;
     this.#backlogBytes = count > uploadsMax ? bytes : 0;
@@ -520,7 +532,8 @@ export class Planner {
     const purpose = { kind: "minutes" as const, timeMs, spreadMs: everyMs / 2, timeoutMs };
     await this.#uploads.run(this.#running, purpose);
     this.#uploads.tails.splice(0, this.#uploads.tails.length - TAILS_MAX);
-    const failingSinceMs: FailingSince = new Map(), partitions: RestorePointPartition[] = [];
+    const failingSinceMs: FailingSince = new Map();
+    const partitions: RestorePointPartition[] = [];
     let problem: string | undefined;
     await clock.scheduler.forEach(planned, ({ partition, uploads }) => {
       const result = this.#recordResults(partition, uploads, failingSinceMs);
@@ -534,7 +547,8 @@ export class Planner {
 
   /** Returns a partition's uploads, or `null` if the bucket is ahead of it. Adds the usable chunks to `covered`. */
   #plan(partition: Surveyed, covered: Map<string, LogEnd>): Upload[] | null {
-    const { info, segments } = partition, uploads: Upload[] = [];
+    const { info, segments } = partition;
+    const uploads: Upload[] = [];
     if (partition.isUnresponsive) partition.second = this.#uploadedEnd(partition, segments.at(-1)!);
     for (const segment of segments) {
       const from = this.#coveredOf(info.name, segment);
@@ -542,7 +556,8 @@ export class Planner {
       if (segment.number > partition.second.segment) continue;
       // A segment without replicas or object is a hole left by a restore.
       if (this.#uploads.hasObject(segment) || segment.replicas.length === 0) continue;
-      const to = endIn(partition, segment), bytes = to.bytes - from.bytes;
+      const to = endIn(partition, segment);
+      const bytes = to.bytes - from.bytes;
       if (to.position < from.position && segment.count === null) return null;
       if (to.position <= from.position) continue;
       // The segment object is needed eventually. Upload it now if a chunk would duplicate most of it.
@@ -561,8 +576,10 @@ export class Planner {
     failingSinceMs: FailingSince,
   ): RestorePointPartition | string {
     const { clock, metadata, silentMs } = this.#context;
-    const { topicEpoch, name } = partition.info, now = metadata.state.partitions.get(name);
-    let firstSegment = 0, failed: Upload | undefined;
+    const { topicEpoch, name } = partition.info;
+    const now = metadata.state.partitions.get(name);
+    let firstSegment = 0;
+    let failed: Upload | undefined;
     for (const upload of uploads) {
       const { isDone, isObject, segment } = upload;
       if (this.#uploads.hasObject(segment)) continue;

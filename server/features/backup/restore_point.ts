@@ -73,7 +73,8 @@ export function encodeRestorePoint(restorePoint: RestorePoint): Uint8Array {
   let next = "";
   for (const partition of restorePoint.partitions) {
     const { topicEpoch, first, isUnresponsive, name, second } = partition;
-    const hasName = name !== next, hasFirst = !isSameLogEnd(first, second);
+    const hasName = name !== next;
+    const hasFirst = !isSameLogEnd(first, second);
     writer.u8(
       (isUnresponsive ? IS_UNRESPONSIVE : 0) | (hasName ? HAS_NAME : 0) |
         (hasFirst ? HAS_FIRST : 0),
@@ -94,7 +95,8 @@ export async function readRestorePoint(
   objectName: string,
 ): Promise<RestorePoint> {
   const reader = await openPayload(source, { name: objectName, bytesMax: RESTORE_POINT_BYTES_MAX });
-  let name = "", topicEpoch = 0;
+  let name = "";
+  let topicEpoch = 0;
   const restorePoint = {
     ...HEAD.read(reader),
     partitions: readList(reader, () => {
@@ -102,7 +104,8 @@ export async function readRestorePoint(
       name = flags & HAS_NAME ? reader.string() : nameAfter(name);
       if (flags & HAS_NAME) topicEpoch = reader.u32();
       const second = readLogEnd(reader);
-      const bytes = readVarint(reader), firstSegment = readVarint(reader);
+      const bytes = readVarint(reader);
+      const firstSegment = readVarint(reader);
       const first = flags & HAS_FIRST ? readLogEnd(reader) : second;
       const isUnresponsive = (flags & IS_UNRESPONSIVE) !== 0;
       return { name, topicEpoch, first, second, bytes, firstSegment, isUnresponsive };

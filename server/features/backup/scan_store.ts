@@ -62,7 +62,8 @@ export class ScanStore {
         // Wait before the request. A page held during the delay would be promoted to the old generation.
         const delayMs = this.#nextPageMs - clock.nowMs();
         if (delayMs >= DELAY_MS_MIN) await sleep(clock, delayMs, signal);
-        const startMs = clock.nowMs(), page = await this.#read(() => store.list(prefix, options));
+        const startMs = clock.nowMs();
+        const page = await this.#read(() => store.list(prefix, options));
         const costMs = 1000 * page.objects.length / OBJECTS_PER_SECOND;
         this.#nextPageMs = Math.max(this.#nextPageMs, startMs) + costMs;
         return page;

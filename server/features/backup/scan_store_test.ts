@@ -7,7 +7,8 @@ const OBJECT = { name: "a", lengthBytes: 1, modifiedMs: 0, isArchived: false };
 
 /** A scan of a store that returns full pages. `fails` selects the failing requests by their 1-based number. */
 function scanOf(fails: (request: number) => boolean) {
-  const clock = new SimClock(), calls = { count: 0 };
+  const clock = new SimClock();
+  const calls = { count: 0 };
   const page = { objects: Array(PAGE_OBJECTS_MAX).fill(OBJECT), hasMore: true };
   const answering = <T>(result: T) => () =>
     fails(++calls.count)
@@ -38,7 +39,8 @@ function scanOf(fails: (request: number) => boolean) {
 }
 
 Deno.test("ScanStore lists 5,000 objects per second, and a small bucket without delay", async () => {
-  const { clock, list } = scanOf(() => false), beganMs = clock.nowMs();
+  const { clock, list } = scanOf(() => false);
+  const beganMs = clock.nowMs();
   await list(1);
   assert.equal(clock.nowMs(), beganMs);
   await list(50);

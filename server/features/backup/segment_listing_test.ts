@@ -11,7 +11,8 @@ const namesOf = (partition: string, length: number) =>
   });
 
 Deno.test("listUnfolded() skips the objects of other topics, which may be millions", async () => {
-  const counts = { a: 2, b: 3, c: 1500, d: 5000, e: 2, f: 5000 }, wanted = ["a", "c", "e"] as const;
+  const counts = { a: 2, b: 3, c: 1500, d: 5000, e: 2, f: 5000 };
+  const wanted = ["a", "c", "e"] as const;
   const names = Object.entries(counts).flatMap(([topic, count]) => namesOf(topic, count));
   let requests = 0;
   const list = (_: string, { after = "" } = {}) => {

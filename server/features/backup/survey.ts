@@ -171,12 +171,14 @@ export class Survey {
     timeoutMs: number,
   ): Promise<void> {
     const { clock, random, silentMs } = this.#context;
-    const deadlineMs = clock.nowMs() + timeoutMs, sinceMs = this.#unresponsiveSinceMs;
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    const sinceMs = this.#unresponsiveSinceMs;
     let pending = partitions.map((partition) => ({ partition, open: partition.segments.at(-1)! }));
     for (let failures = 1; pending.length > 0; failures++) {
       const ends = await this.#queryLeaders(pending);
       pending = pending.filter(({ open, partition }) => {
-        const { name } = partition.info, { number } = partition.segments.at(-1)!;
+        const { name } = partition.info;
+        const { number } = partition.segments.at(-1)!;
         // If the segment has been sealed meanwhile, the start of the next segment is a valid result.
         const end = ends.get(open) ??
           (number > open.number ? { ...NO_END, segment: number } : null);

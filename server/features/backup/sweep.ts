@@ -198,7 +198,8 @@ export class Sweeper {
   /** Uploads the ranges of open segments that no consolidated chunk covers. This also replaces lost tail objects. */
   async #consolidate(timeMs: number): Promise<boolean> {
     const { clock, metadata, sweepEveryMs } = this.#context;
-    const coverage = await this.#listConsolidated(), uploads: Upload[] = [];
+    const coverage = await this.#listConsolidated();
+    const uploads: Upload[] = [];
     await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
       const open = openSegmentOf(partition);
       if (!isBackedUp(partition.topic)) return;

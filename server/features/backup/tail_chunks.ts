@@ -49,7 +49,8 @@ export class TailChunks {
 
   spanOf(row: number): Span {
     const of = (field: number) => this.#numbers[row * ROW + field]!;
-    const from = of(1), to = of(2);
+    const from = of(1);
+    const to = of(2);
     const block = of(6) === 0 ? null : {
       position: from,
       count: to - from,
@@ -75,7 +76,8 @@ export class TailChunks {
     { end, position }: { position: number; end: number },
     isUsable: (rank: number) => boolean,
   ): number[] {
-    const rows = this.rows(isUsable), chosen: number[] = [];
+    const rows = this.rows(isUsable);
+    const chosen: number[] = [];
     for (let at = 0; position < end; position = this.toOf(chosen.at(-1)!)) {
       let best = -1;
       for (; at < rows.length && this.fromOf(rows[at]!) <= position; at++) {

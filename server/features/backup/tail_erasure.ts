@@ -37,7 +37,8 @@ export async function reduceTail(
   deps: TailErasureDeps,
   { kept, name }: { name: string; kept: readonly Chunk[] },
 ): Promise<boolean> {
-  const { store } = deps, copy = reducedTailName(name, kept.length);
+  const { store } = deps;
+  const copy = reducedTailName(name, kept.length);
   await store.put(copy, bodyOf(deps, { kept, name }));
   // ⛔ Verify the copy by reading it back, because it is about to become the only one.
   const copied = await readTailIndex(deps, copy);

@@ -9,8 +9,10 @@ const NAME = "id/tail/days/2026-12-22/100107000-n2-6f3a91c0-482";
 
 /** A bucket with one shared object. It has one record per partition, which contains the partition's name. */
 async function bucketWith(partitions: readonly string[], { repeats = 1 } = {}) {
-  const bucket = new SimBucket(), parts = { store: bucket.store(), crc32c };
-  const writer = new DataObjectWriter(null, crc32c), body = new ByteWriter().raw(writer.start);
+  const bucket = new SimBucket();
+  const parts = { store: bucket.store(), crc32c };
+  const writer = new DataObjectWriter(null, crc32c);
+  const body = new ByteWriter().raw(writer.start);
   for (const partition of partitions) {
     const { bytes, count, entryCount } = batchOf(
       new TextEncoder().encode(partition.repeat(repeats)),
@@ -25,9 +27,11 @@ async function bucketWith(partitions: readonly string[], { repeats = 1 } = {}) {
 
 Deno.test("reduceTail() keeps only the given chunks, with their positions", async () => {
   const { bucket, parts, chunks } = await bucketWith(["first", "secret", "last"]);
-  const kept = [chunks[0]!, chunks[2]!], records = await readBlocks(parts, NAME, kept);
+  const kept = [chunks[0]!, chunks[2]!];
+  const records = await readBlocks(parts, NAME, kept);
   assert.ok(await reduceTail(parts, { name: NAME, kept }));
-  const copy = `${NAME}-r2`, copied = await readTailIndex(parts, copy);
+  const copy = `${NAME}-r2`;
+  const copied = await readTailIndex(parts, copy);
   assert.deepEqual(bucket.names(), [copy]);
   assert.deepEqual(copied, kept.map((chunk, index) => ({ ...chunk, at: copied[index]!.at })));
   assert.deepEqual(await readBlocks(parts, copy, copied), records);
@@ -45,14 +49,17 @@ Deno.test("reduceTail() keeps the original until the bucket lists the copy", asy
 
 Deno.test("reduceTail() keeps the original if the copy is corrupt", async () => {
   const { bucket, parts, chunks } = await bucketWith(["kept", "secret"]);
-  bucket.onChange = ({ name }) => void (bucket.objects.get(name)!.bytes[chunks[0]!.at + 5]! ^= 1);
+  bucket.onChange = ({ name }) => {
+    bucket.objects.get(name)!.bytes[chunks[0]!.at + 5]! ^= 1;
+  };
   await assert.rejects(reduceTail(parts, { name: NAME, kept: chunks.slice(0, 1) }), MalformedError);
   assert.ok(bucket.objects.has(NAME));
 });
 
 Deno.test("reduceTail() reads a large object in small requests", async () => {
   const { bucket, parts, chunks } = await bucketWith([..."abcdefgh"], { repeats: 700_000 });
-  const kept = chunks.filter(({ partition }) => partition !== "d"), lengths: number[] = [];
+  const kept = chunks.filter(({ partition }) => partition !== "d");
+  const lengths: number[] = [];
   const get: typeof parts.store.get = async (name, range) => {
     const result = await parts.store.get(name, range);
     lengths.push(result.bytes.length);

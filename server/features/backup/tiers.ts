@@ -169,7 +169,8 @@ export class Tiers {
    * 3. In June, local retention expires, and the last replicas would be deleted.
    */
   async #offload(due: Due): Promise<void> {
-    const { clock, logger, metadata } = this.#context, prefix = this.#prefix;
+    const { clock, logger, metadata } = this.#context;
+    const prefix = this.#prefix;
     const { partition, segment } = due;
     const target = targetOf(partition.name, segment);
     if (isOffloaded(segment) || segment.stored !== prefix || metadata.state.isGone(target)) return;
@@ -262,8 +263,10 @@ export class Tiers {
 
   /** Copies an object to the current prefix. ⛔ The copy is verified, because the old prefix may then be deleted. */
   async #copy(due: Due, job: BackgroundJob): Promise<void> {
-    const { isRaftLeader, metadata } = this.#context, own = this.#prefix;
-    const { partition, segment } = due, { stored: prefix } = segment;
+    const { isRaftLeader, metadata } = this.#context;
+    const own = this.#prefix;
+    const { partition, segment } = due;
+    const { stored: prefix } = segment;
     if (!isRaftLeader() || prefix === null || prefix === own) return;
     if (isFolded(segment)) return await this.#copyRange({ partition, range: segment, own }, job);
     if (metadata.state.isGone(segmentIdOf(partition, segment))) return;
@@ -281,17 +284,20 @@ export class Tiers {
     { own, ...folded }: { partition: PartitionInfo; range: FoldedRange; own: string },
     job: BackgroundJob,
   ): Promise<void> {
-    const { isRaftLeader, metadata } = this.#context, { partition, range } = folded;
+    const { isRaftLeader, metadata } = this.#context;
+    const { partition, range } = folded;
     const isGone = (number: number) =>
       metadata.state.isGone({ partition: partition.name, segment: number });
     if (isGone(range.manifest.lastNumber)) return;
-    const { name } = manifestObjectOf(folded, own), failures: unknown[] = [];
+    const { name } = manifestObjectOf(folded, own);
+    const failures: unknown[] = [];
     const isFirstTry = !this.#copiedBefore.has(name);
     if (isFirstTry) this.#copiedBefore.set(name, 0);
     // The source may be missing if an earlier attempt has already copied it.
     await unlessUnusable(this.#context.store.copy(manifestObjectOf(folded).name, name));
     if (isFirstTry) return;
-    const segments = (await readRange(this.#context, folded, own)).all(), last = segments.at(-1);
+    const segments = (await readRange(this.#context, folded, own)).all();
+    const last = segments.at(-1);
     for (const segment of segments) {
       if (this.#isStopped || !isRaftLeader()) return;
       if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;
@@ -315,8 +321,10 @@ export class Tiers {
   }
 
   async #copySegment({ partition, segment }: Due, own: string): Promise<void> {
-    const id = segmentIdOf(partition, segment), name = segmentObjectName(own, id);
-    const { sha256, stored } = segment, { store } = this.#context;
+    const id = segmentIdOf(partition, segment);
+    const name = segmentObjectName(own, id);
+    const { sha256, stored } = segment;
+    const { store } = this.#context;
     // The source may be missing if an earlier attempt has already copied it.
     const copy = store.copy(segmentObjectName(stored!, id), name);
     const isCopied = await unlessUnusable(copy.then(() => true));

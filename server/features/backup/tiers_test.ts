@@ -10,7 +10,9 @@ import { Tiers } from "./tiers.ts";
 
 Deno.test("Tiers yields to the event loop between attempts that fail without I/O", async () => {
   /** Each attempt takes one millisecond. */
-  let attempts = 0, attemptsInTurn = 0, attemptsInTurnMax = 0;
+  let attempts = 0;
+  let attemptsInTurn = 0;
+  let attemptsInTurnMax = 0;
   const clock = new class extends SimClock {
     override nowMs(): number {
       return super.nowMs() + attempts;

@@ -97,7 +97,8 @@ export class Uploader {
   }
 
   async #upload(name: string, job: UploadJob, attempt: Attempt): Promise<UploadResult> {
-    const { blockBytes, buildObject } = this.#context, { failures } = attempt;
+    const { blockBytes, buildObject } = this.#context;
+    const { failures } = attempt;
     const header = job.object.kind === "segment" ? job.object.header : null;
     const write: Write = (target, fingerprint) =>
       buildObject(
@@ -180,7 +181,8 @@ export class Uploader {
 
   /** Yields the steps at the job's rate, in batches of about one block or one extent. */
   async *#throttledSteps(job: UploadJob, attempt: Attempt): AsyncGenerator<BuildStep[]> {
-    let steps: BuildStep[] = [], costBytes = 0;
+    let steps: BuildStep[] = [];
+    let costBytes = 0;
     for await (const step of this.#steps(job, attempt)) {
       steps.push(step);
       if ("chunkOf" in step) costBytes += RANGE_COST_BYTES;
@@ -251,7 +253,8 @@ export class Uploader {
   }
 
   async #sleepUntil(dueMs: number): Promise<void> {
-    const { clock } = this.#context, nowMs = clock.nowMs();
+    const { clock } = this.#context;
+    const nowMs = clock.nowMs();
     this.#signal.throwIfAborted();
     if (dueMs >= nowMs + 1) await sleep(clock, dueMs - nowMs, this.#signal);
     else await clock.scheduler.next("background");

@@ -257,8 +257,10 @@ export class Uploads {
     );
     const rateLimit = { key: `${purpose.kind} ${node}`, bytesPerSecond };
     const running = new Set<Promise<void>>();
-    let bufferedBytes = 0, failure: string | null = null;
-    const { clock } = this.#context, endMs = clock.nowMs() + (purpose.timeoutMs ?? Infinity);
+    let bufferedBytes = 0;
+    let failure: string | null = null;
+    const { clock } = this.#context;
+    const endMs = clock.nowMs() + (purpose.timeoutMs ?? Infinity);
     const ranks = [...Map.groupBy(uploads, ({ rank }) => rank)].sort(([a], [b]) => a - b);
     for (const group of ranks.values().flatMap(([, ofRank]) => this.#grouped(ofRank, purpose))) {
       const bytes = Math.min(bytesOf(group), BUFFER_BYTES);
@@ -291,9 +293,11 @@ export class Uploads {
    * before they have an object, and their chunks then remain for as long as their restore points.
    */
   *#grouped(uploads: readonly Upload[], { kind }: Purpose): Generator<Upload[]> {
-    const { sharedBytes } = this.#context, pieceBytes = this.#chunkBytesOf(kind);
+    const { sharedBytes } = this.#context;
+    const pieceBytes = this.#chunkBytesOf(kind);
     for (const isCompacted of [true, false]) {
-      let shared: Upload[] = [], bytes = 0;
+      let shared: Upload[] = [];
+      let bytes = 0;
       for (const upload of uploads) {
         if (upload.isCompacted !== isCompacted) continue;
         if (upload.isObject || upload.bytes >= pieceBytes) {
@@ -324,7 +328,10 @@ export class Uploads {
   ): Promise<void> {
     const first = group[0]!;
     if (kind === "segments") return await this.#store(node, first, rateLimit);
-    if (first.isObject) return void (first.isDone = await this.#putObject(node, first, rateLimit));
+    if (first.isObject) {
+      first.isDone = await this.#putObject(node, first, rateLimit);
+      return;
+    }
     const isShared = first.bytes < this.#chunkBytesOf(kind);
     const object = isShared ? { kind, timeMs } : { kind: "piece" as const };
     const { failures, name } = await this.#send(node, group, { object, rateLimit });
@@ -351,7 +358,10 @@ export class Uploads {
     const { range, segment } = upload;
     const partition = metadata.state.partitions.get(range.partition);
     const isCurrent = partition && segmentOf(partition, range.segment) === segment;
-    if (!isCurrent || segment.stored !== null) return void (upload.isDone = true);
+    if (!isCurrent || segment.stored !== null) {
+      upload.isDone = true;
+      return;
+    }
     upload.isDone = await this.#putObject(node, upload, rateLimit);
     if (!upload.isDone) return;
     this.#job.succeeded(segmentSubject(range));

@@ -91,7 +91,8 @@ export class Verifier {
 
   /** Starts a verification if one is due. Call it after each cycle. */
   async maybeVerify(): Promise<void> {
-    const { clock, everyMs, sweepEveryMs } = this.#context, point = this.#point;
+    const { clock, everyMs, sweepEveryMs } = this.#context;
+    const point = this.#point;
     if (point === null || point.indexBefore < this.#indexMin) return;
     if (this.#job.isRunning || clock.nowMs() < this.#dueMs) return;
     this.#dueMs = Infinity;
@@ -109,11 +110,12 @@ export class Verifier {
   }
 
   async #verify(point: VerificationTarget): Promise<void> {
-    const { clock, prefix, logger } = this.#context, startMs = clock.nowMs();
+    const { clock, prefix, logger } = this.#context;
+    const startMs = clock.nowMs();
     let findings = await this.inspector.inspect(point);
     if (corruptionText(findings, prefix) !== null) findings = await this.inspector.inspect(point);
-    const damage = corruptionText(findings, prefix),
-      missing = findings.missing.slice(0, LISTED_OBJECTS_MAX);
+    const damage = corruptionText(findings, prefix);
+    const missing = findings.missing.slice(0, LISTED_OBJECTS_MAX);
     const previous = historyOf(this.#context);
     if (missing.some((name) => !previous.missing.includes(name))) {
       logger.log("error", "objects without a local replica are missing from the bucket", {
@@ -137,7 +139,8 @@ export class Verifier {
     damage: string,
     missing = historyOf(this.#context).missing,
   ): Promise<void> {
-    const { logger, machine } = this.#context, recorded = historyOf(this.#context).damage;
+    const { logger, machine } = this.#context;
+    const recorded = historyOf(this.#context).damage;
     this.#indexMin = machine.index;
     if (recorded === null) {
       logger.log("warn", "the latest restore point is not restorable", { damage });
@@ -146,7 +149,8 @@ export class Verifier {
   }
 
   async #record(damage: string | null, missing: readonly string[]): Promise<void> {
-    const recorded = historyOf(this.#context), { suffix } = recorded;
+    const recorded = historyOf(this.#context);
+    const { suffix } = recorded;
     if (recorded.damage === damage && recorded.missing.join() === missing.join()) return;
     const command = {
       kind: "reportBackupCorruption" as const,
@@ -159,7 +163,8 @@ export class Verifier {
 
   /** Uploads the gaps, and marks the affected segments as not uploaded so that the next cycle uploads them. */
   async #repair({ gaps, stored }: Findings): Promise<void> {
-    const { everyMs, metadata } = this.#context, { nowMs, uploads } = this.#deps;
+    const { everyMs, metadata } = this.#context;
+    const { nowMs, uploads } = this.#deps;
     for (let at = 0; at < stored.length; at += COMMAND_SEGMENTS_MAX) {
       const segments = stored.slice(at, at + COMMAND_SEGMENTS_MAX).map((id) => ({
         ...id,
@@ -185,7 +190,8 @@ function corruptionText(
   prefix: string,
 ): string | null {
   if (replaced.length > 0) {
-    const names = replaced.slice(0, LISTED_OBJECTS_MAX), others = replaced.length - names.length;
+    const names = replaced.slice(0, LISTED_OBJECTS_MAX);
+    const others = replaced.length - names.length;
     return `replaced in the bucket: ${names.join(", ")}${
       others > 0 ? `, and ${others} more` : ""
     }` +

@@ -92,7 +92,8 @@ export class Cleaner {
   /** The first pass. Call it in offset order. Batches are indexed whole, so the last may exceed the memory limit. */
   index({ bytes, firstOffset }: StoredRecords): IndexResult {
     const records = new RecordReader(bytes);
-    let endOffset = firstOffset, isFull = false;
+    let endOffset = firstOffset;
+    let isFull = false;
     while (!isFull && records.next()) {
       if (records.isBatch) this.#indexBatch(records.payload(), endOffset);
       endOffset += records.offsets;
@@ -137,7 +138,10 @@ export class Cleaner {
     const records = new RecordReader(bytes);
     const out = new RecordBatchBuilder();
     let { gap, timestampMs } = end;
-    let offset = firstOffset, keyless = 0, hasRemovals = false, hasGapsOrTxns = false;
+    let offset = firstOffset;
+    let keyless = 0;
+    let hasRemovals = false;
+    let hasGapsOrTxns = false;
     let finalMarker: Uint8Array | null = null;
     const stays = (reader: BatchReader) => {
       if (!reader.hasKey) {

@@ -53,7 +53,8 @@ function mustBeWellFormed(bytes: Uint8Array, old: Uint8Array): number {
     const codec = before.isBatch ? decodeBatchHeader(before.payload()).codec : "";
     for (let i = 0; i < before.offsets; i++) codecs.set(offset++, codec);
   }
-  let offset = FIRST, largestMs = -1;
+  let offset = FIRST;
+  let largestMs = -1;
   for (; reader.next(); offset += reader.offsets) {
     if (reader.isBatch) {
       const batch = reader.payload();
@@ -116,7 +117,8 @@ Deno.test("Cleaner keeps exactly the latest message of each key, in non-transact
   );
   fc.assert(
     fc.property(log, fc.nat(60), (batches, purged) => {
-      const old = logOf(batches), all = messagesIn(old);
+      const old = logOf(batches);
+      const all = messagesIn(old);
       const isNewest = ({ key, offset }: Message) =>
         all.findLast((other) => other.key?.join() === key!.join())!.offset === offset;
       const left = (before: number) =>

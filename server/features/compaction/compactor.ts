@@ -165,7 +165,8 @@ export class Compactor {
   /** The compaction section of the node's status report. */
   get report(): CompactionReport {
     const { partitions } = this.#deps.metadata.state;
-    const waiting: CompactionReport["waiting"] = [], keyless: CompactionReport["keyless"] = [];
+    const waiting: CompactionReport["waiting"] = [];
+    const keyless: CompactionReport["keyless"] = [];
     for (const [partition, plan] of this.#plans) {
       const reason = waiting.length < REPORTED_MAX ? this.#blockedReason(partition, plan) : null;
       if (reason !== null) waiting.push({ partition, reason });
@@ -200,7 +201,8 @@ export class Compactor {
   /** Returns `null` if this node is not the leader, or the topic is not compacted and has no obsolete queue state. */
   #planOf(name: string): Plan | null {
     const { clock, queues, routes } = this.#deps;
-    const partition = routes.partitionNow(name), led = routes.segments.leaderSegment(name);
+    const partition = routes.partitionNow(name);
+    const led = routes.segments.leaderSegment(name);
     if (partition === undefined || led === undefined) return null;
     const compactsKeys = isCompacted(partition.topic);
     if (!compactsKeys && !partition.segments.some(({ stateBytes }) => stateBytes)) return null;

@@ -70,7 +70,9 @@ export class KeyMap {
 
   /** Returns the slot that contains the key, or the empty slot where it would be inserted. */
   #slotOf(bytes: Uint8Array, start: number, end: number): number {
-    const slots = this.#slots, entries = this.#entries, mask = slots.length - 1;
+    const slots = this.#slots;
+    const entries = this.#entries;
+    const mask = slots.length - 1;
     let hash = this.#seed;
     for (let i = start; i < end; i++) {
       hash = Math.imul(hash ^ bytes[i]!, 0x9e3779b1);

@@ -7,7 +7,8 @@ Deno.test("KeyMap behaves like a Map, including for keys that are prefixes of ot
   const writes = fc.array(fc.tuple(key, fc.maxSafeNat()), { size: "max", maxLength: 400 });
   fc.assert(
     fc.property(writes, key, fc.nat(), (writes, other, seed) => {
-      const keys = new KeyMap(seed), naive = new Map<string, number>();
+      const keys = new KeyMap(seed);
+      const naive = new Map<string, number>();
       for (const [key, offset] of writes) {
         keys.set(new Uint8Array([9, ...key, 9]), 1, 1 + key.length, offset);
         naive.set(key.join(), offset);
@@ -24,7 +25,8 @@ Deno.test("KeyMap behaves like a Map, including for keys that are prefixes of ot
 });
 
 Deno.test("KeyMap uses 20 to 28 bytes per key, plus the key's length", () => {
-  const keys = new KeyMap(1), key = new Uint8Array(16);
+  const keys = new KeyMap(1);
+  const key = new Uint8Array(16);
   for (let count = 1; count <= 5000; count++) {
     new DataView(key.buffer).setUint32(0, count);
     keys.set(key, 0, key.length, count);

@@ -118,7 +118,8 @@ export class NewLog {
         throw new Error("digest mismatch between the copy and its source");
       }
     });
-    const log = this.#log, isDeleted = this.#context.store.get(log.name) !== log;
+    const log = this.#log;
+    const isDeleted = this.#context.store.get(log.name) !== log;
     assert(
       isDeleted || log.durablePosition === log.endPosition,
       "a rewritten log is synced before it replaces a segment",

@@ -146,7 +146,8 @@ function readableEndOf(partition: PartitionInfo, view: PlanView, endMax: number)
 
 /** Returns the exclusive end offset up to which a run may rewrite segments, at most `endMax`. */
 export function cleanableEndOf(partition: PartitionInfo, view: PlanView, endMax: number): number {
-  const { highWatermark, lastStableOffset } = view, lastOffset = lastStableOffset - 1;
+  const { highWatermark, lastStableOffset } = view;
+  const lastOffset = lastStableOffset - 1;
   const readBefore = readableEndOf(partition, view, endMax);
   // If a transaction is open, the last readable offset may be an aborted record. Compaction would turn it into a gap,
   // so exclude its segment.

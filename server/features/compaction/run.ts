@@ -268,7 +268,8 @@ export class CompactionRun {
     await log.append(gap);
     const replicas = await log.finish();
     const { baseOffset, number: segment } = merged[0]!;
-    const { count } = log, timestampMsMax = end.timestampMs;
+    const { count } = log;
+    const timestampMsMax = end.timestampMs;
     const header = { ...this.#runId, segment, baseOffset, count, length: count, timestampMsMax };
     // ⛔ B2. Upload before the swap. Restore points reference only the latest generation of a segment, so without its
     // object they would have to end before this segment.

@@ -33,7 +33,8 @@ export type StatePlan = Pick<Plan, "cleanBefore" | "lastOffset" | "purgeBefore" 
 export function statePlanOf(partition: PartitionInfo, view: StatePlanView): StatePlan | null {
   const { segments } = partition;
   if (!segments.some(({ stateBytes }) => stateBytes)) return null;
-  const liveBytes = view.liveBytes(), cleanableEnd = cleanableEndOf(partition, view, Infinity);
+  const liveBytes = view.liveBytes();
+  const cleanableEnd = cleanableEndOf(partition, view, Infinity);
   // Metadata can drop a segment without messages only if a later segment has a queue state record.
   const bloated = segments.filter((segment) =>
     segment.stateBytes !== undefined && !isHole(segment) &&
@@ -65,9 +66,11 @@ function groupsOf(
 ): SegmentInfo[][] {
   const abortedFrom = new Map(aborted.map((each) => [each.segment, each.abortedFrom]));
   const groups: SegmentInfo[][] = [];
-  let neededFrom = Infinity, next: SegmentInfo | undefined;
+  let neededFrom = Infinity;
+  let next: SegmentInfo | undefined;
   for (let index = segments.length - 2; index >= 0; index--) {
-    const segment = segments[index]!, isAdjacent = next === segments[index + 1];
+    const segment = segments[index]!;
+    const isAdjacent = next === segments[index + 1];
     // ⛔ QS3. A rewrite drops the list of aborted transactions, so first remove their messages from earlier segments.
     const isNeeded = (bloated.has(segment) && segment.count! > 0) || endOf(segment) > neededFrom;
     // Merge with an earlier small output. Otherwise each run would add another small segment to metadata.

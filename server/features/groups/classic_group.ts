@@ -539,7 +539,8 @@ export class ClassicGroup implements Group {
   #becomeEmpty(): void {
     this.#state = "empty";
     this.#phaseEndsMs = Infinity;
-    this.#current.protocol = this.#current.leader = "";
+    this.#current.protocol = "";
+    this.#current.leader = "";
     this.#deps.save(this.record, () => {});
   }
 
@@ -561,7 +562,8 @@ export class ClassicGroup implements Group {
     for (const member of this.#members.values()) {
       member.assignment = byId.get(member.id)?.slice() ?? EMPTY;
     }
-    const generation = this.#savingGeneration = this.#current.generation;
+    const generation = this.#current.generation;
+    this.#savingGeneration = generation;
     this.#deps.save(this.record, (nowMs, error) => {
       if (this.#state !== "syncing" || this.#current.generation !== generation) return;
       this.#savingGeneration = -1;
@@ -741,7 +743,8 @@ function isWaiting({ joining, syncing }: Member): boolean {
 function rejectPending(member: Member, reason: Error): void {
   member.joining?.(reason);
   member.syncing?.(reason);
-  member.joining = member.syncing = null;
+  member.joining = null;
+  member.syncing = null;
 }
 
 /** @throws {GroupError} if the session timeout is out of range. */

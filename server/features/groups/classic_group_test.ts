@@ -157,7 +157,8 @@ function stableScene(): { scene: Scene; a: Joined; b: Joined; saved: SavedClassi
   const { memberId } = scene.joined("a");
   scene.join("b");
   scene.join("a", { memberId });
-  const a = scene.joined("a"), b = scene.joined("b");
+  const a = scene.joined("a");
+  const b = scene.joined("b");
   scene.sync("b", b);
   scene.sync("a", a);
   const saved = scene.store();
@@ -179,7 +180,8 @@ Deno.test("ClassicGroup sends assignments only after they are persisted", () => 
   assert.equal(scene.heartbeat(alone), "rebalancing");
   assert.equal(scene.responses.has("b"), false, "it waits for a");
   scene.join("a", { memberId: alone.memberId });
-  const a = scene.joined("a"), b = scene.joined("b");
+  const a = scene.joined("a");
+  const b = scene.joined("b");
   assert.deepEqual(a.members.map(({ metadata }) => textOf(metadata)), ["a", "b"]);
   assert.deepEqual([b.generation, b.leader, b.members], [2, a.memberId, []]);
   assert.equal(scene.commit(a), "rebalancing");
@@ -354,7 +356,8 @@ Deno.test("ClassicGroup issues an id to a new member, and waits for it to rejoin
     }
     return assert.fail("it must join again");
   };
-  const a = idOf("a"), b = idOf("b");
+  const a = idOf("a");
+  const b = idOf("b");
   scene.join("a", { memberId: a });
   assert.equal(scene.joined("a").members.length, 1, "the first rebalance waits only for its delay");
   scene.join("b", { memberId: b });
@@ -462,7 +465,8 @@ Deno.test("ClassicGroup persists no metadata above the record size limit, and re
 });
 
 Deno.test("ClassicGroup admits others after a member that lists a protocol twice", () => {
-  const scene = new Scene(), range = { name: "range", metadata: bytesOf("a") };
+  const scene = new Scene();
+  const range = { name: "range", metadata: bytesOf("a") };
   scene.join("a", { protocols: [range, range] });
   scene.join("b");
   assert.equal(scene.group.memberCount, 2);

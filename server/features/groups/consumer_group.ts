@@ -453,7 +453,8 @@ export class ConsumerGroup implements Group {
     const member = newMember(info);
     this.#addMember(member);
     this.#deps.onRebalance("joined", member);
-    this.#isUnsaved = this.#wasUsed = true;
+    this.#isUnsaved = true;
+    this.#wasUsed = true;
     return member;
   }
 
@@ -699,7 +700,8 @@ export class ConsumerGroup implements Group {
       }
       this.#members.remove(member);
     }
-    this.#isUnsaved = this.#isOutdated = true;
+    this.#isUnsaved = true;
+    this.#isOutdated = true;
     this.#maybeUpdateTarget(nowMs);
   }
 

@@ -653,7 +653,8 @@ export class GroupCoordinator implements GroupApi {
     const { owner = "", state: record } = this.#stored.get(groupId) ?? {};
     if (!record) return undefined;
     const state: SavedClassic | SavedConsumers = JSON.parse(record.metadata);
-    const deps = this.#groupDepsOf(groupId), nowMs = this.#deps.clock.nowMs();
+    const deps = this.#groupDepsOf(groupId);
+    const nowMs = this.#deps.clock.nowMs();
     const group = state.kind === "consumer"
       ? ConsumerGroup.restore(deps, state, nowMs)
       : ClassicGroup.restore(deps, state, nowMs);
@@ -748,7 +749,8 @@ export class GroupCoordinator implements GroupApi {
     const wait = group.kind === "consumer" &&
       this.#deps.storageQuotas.admit(quotaOwner, "state", "finish");
     if (wait) await wait;
-    const committedMs = entry.savedMs = this.#wallMs;
+    const committedMs = this.#wallMs;
+    entry.savedMs = committedMs;
     const commitMetadata = { leaderEpoch: -1, committedMs, metadata: state };
     const commit = { partition: GROUP_STATE, groupId, offset: 0, commitMetadata };
     await this.log.serve(() => {

@@ -478,7 +478,9 @@ Deno.test("GroupCoordinator counts computed assignments toward the memory for me
 });
 
 Deno.test("GroupCoordinator unloads an empty group, and drops it after a minute unless it has offsets", async () => {
-  const pair = new Pair(), { clock } = pair, { coordinator, table } = pair.nodes[0]!;
+  const pair = new Pair();
+  const { clock } = pair;
+  const { coordinator, table } = pair.nodes[0]!;
   for (const name of ["g", "probe"]) {
     const { memberId } = await clock.settle(coordinator.join(name, JOIN));
     await clock.settle(coordinator.leave(name, [{ memberId, instanceId: null }]));

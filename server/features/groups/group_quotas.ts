@@ -227,7 +227,8 @@ export class GroupQuotas {
   /** Counts and logs a request that a limit has rejected, because most Kafka responses carry only an error code. */
   onFailed(error: unknown, { caller, groupId }: { caller: string; groupId: string }): void {
     if (!(error instanceof GroupError && ["full", "tooLarge"].includes(error.problem))) return;
-    const { clock, logger } = this.#deps, user = this.ownerOf(groupId, caller);
+    const { clock, logger } = this.#deps;
+    const user = this.ownerOf(groupId, caller);
     this.#rejections++;
     if (!this.#logLimiter.admit(clock.nowMs(), user)) return;
     const fields = { user, group: groupId, reason: error.message };

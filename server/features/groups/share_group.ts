@@ -177,7 +177,8 @@ export class ShareGroup implements Group {
 
   get #memberIndexes(): Map<string, Map<Member, number>> {
     if (this.#indexes !== null) return this.#indexes;
-    const all = this.#indexes = new Map<string, Map<Member, number>>();
+    const all = new Map<string, Map<Member, number>>();
+    this.#indexes = all;
     for (const member of this.#members.values()) {
       for (const topic of new Set(member.topics)) {
         const indexes = all.getOrInsert(topic, new Map());
@@ -190,7 +191,8 @@ export class ShareGroup implements Group {
   /** Assigns every `stride`-th partition, starting at `first`. If members outnumber partitions, they share them. */
   #slicesOf(member: Member): { topic: SubscribedTopic; first: number; stride: number }[] {
     return [...new Set(member.topics)].flatMap((name) => {
-      const topic = this.#deps.topics.find(name), indexes = this.#memberIndexes.get(name)!;
+      const topic = this.#deps.topics.find(name);
+      const indexes = this.#memberIndexes.get(name)!;
       if (topic === undefined) return [];
       const stride = Math.min(indexes.size, topic.partitions);
       return [{ topic, first: indexes.get(member)! % stride, stride }];

@@ -99,7 +99,9 @@ Deno.test("TopicCatalog rejects an expression that is slow to compile without co
 Deno.test("TopicCatalog limits each user to a fair share of expressions, and evicts unused ones", async () => {
   const { catalog, clock } = scene([]);
   let count = 0;
-  const add = (user: string) => void catalog.prepare([`p${count++}`], user);
+  const add = (user: string) => {
+    void catalog.prepare([`p${count++}`], user);
+  };
   assert.throws(() => {
     while (count < 2000) add("mallory");
   }, /666 by this user, 666 of 1000 in total/);

@@ -41,7 +41,9 @@ import { addGap } from "../compaction/cleaner.ts";
 import type { SourceRecords } from "./source.ts";
 
 /** Positions of the fields that all of Kafka's message formats share. The length counts the bytes after it. */
-const LENGTH_AT = 8, LENGTH_END = 12, MAGIC_AT = 16;
+const LENGTH_AT = 8;
+const LENGTH_END = 12;
+const MAGIC_AT = 16;
 /** Maximum number of offsets in an append, excluding its last batch. A segment has at most 2^31. */
 const APPEND_OFFSETS_MAX = 2 ** 30;
 /** Maximum length of a gap. It costs a segment for each {@link APPEND_OFFSETS_MAX} offsets. */
@@ -101,9 +103,11 @@ export class CopiedRecords {
     fetched: SourceRecords,
     { skipsUnreadable }: { skipsUnreadable: boolean },
   ): Promise<void> {
-    const { crc32c, out } = this.#deps, aborts = new AbortFilter(fetched.aborted);
+    const { crc32c, out } = this.#deps;
+    const aborts = new AbortFilter(fetched.aborted);
     for await (const { batch, problem } of currentBatchesIn(fetched.records, this.#deps)) {
-      const offset = getInt64(batch, 0), header = intactBatchHeader(batch, crc32c);
+      const offset = getInt64(batch, 0);
+      const header = intactBatchHeader(batch, crc32c);
       if (out.lengthBytes > 0 && out.lengthBytes + batch.length > COPY_BYTES_MAX) return;
       // ⛔ MR3. The outcome of a later batch is not decided yet.
       if (offset >= fetched.lastStableOffset) return;
@@ -135,7 +139,8 @@ export class CopiedRecords {
 
   /** Completes the append, so that it has all offsets up to {@link end}. */
   finish(): RecordBatchBuilder {
-    const { crc32c, out } = this.#deps, { offset, timestampMs } = this.end;
+    const { crc32c, out } = this.#deps;
+    const { offset, timestampMs } = this.end;
     if (this.#firstOffset + out.entryCount === offset) return out;
     const marker = encodeGapMarker({ timestampMs, crc32c });
     this.#place(marker, offset - 1);
@@ -168,8 +173,8 @@ export class CopiedRecords {
 
   /** Returns a batch that starts and ends with a new message (C11), or `null` if there is none. */
   async #messagesOf(batch: Uint8Array, { baseOffset, lastOffsetDelta, recordCount }: BatchHeader) {
-    const { batchBytesMax, crc32c, decompression } = this.#deps,
-      first = this.end.offset - baseOffset;
+    const { batchBytesMax, crc32c, decompression } = this.#deps;
+    const first = this.end.offset - baseOffset;
     requireSize(batch, batchBytesMax);
     if (first <= 0 && recordCount > lastOffsetDelta) {
       return { bytes: plainBatch(batch, crc32c), start: 0, end: recordCount };
@@ -180,7 +185,8 @@ export class CopiedRecords {
       if (relativeOffset <= previous || relativeOffset > lastOffsetDelta) {
         throw new RecordBatchError("INVALID_RECORD", "its offsets are out of order");
       }
-      return (previous = relativeOffset) >= first;
+      previous = relativeOffset;
+      return previous >= first;
     };
     const startMs = decompression.nowMs();
     try {

@@ -20,7 +20,8 @@ import {
 import { CopiedRecords, copyEndOf } from "./copied_records.ts";
 import type { SourceRecords } from "./source.ts";
 
-const BASE = 2 ** 33, EPOCH = 5;
+const BASE = 2 ** 33;
+const EPOCH = 5;
 const PRODUCER = { producerId: 9n, producerEpoch: 0, baseSequence: 0 };
 const decompression = new DecompressionBudget(new RealClock());
 
@@ -58,7 +59,8 @@ async function copy(
     skipsUnreadable: false,
     ...fetched,
   });
-  const { bytes } = copied.finish(), offsets: number[] = [];
+  const { bytes } = copied.finish();
+  const offsets: number[] = [];
   for (const reader = new RecordReader(bytes); reader.next(); offset += reader.offsets) {
     if (reader.end === bytes.length) {
       assert.deepEqual(
@@ -85,11 +87,13 @@ Deno.test("CopiedRecords keeps exactly the committed messages of a Kafka log, at
     outcome: fc.constantFrom(null, true, false),
   });
   await fc.assert(fc.asyncProperty(fc.array(part), fc.nat(3), async (parts, skipped) => {
-    const batches = [], aborted = [], expected = [];
+    const batches = [];
+    const aborted = [];
+    const expected = [];
     let end = BASE;
     for (const { gap, kept, outcome } of parts) {
-      const first = end + gap,
-        offsets = [true, ...kept].flatMap((stays, at) => stays ? first + at : []);
+      const first = end + gap;
+      const offsets = [true, ...kept].flatMap((stays, at) => stays ? first + at : []);
       end = first + 1 + kept.length;
       batches.push(batchOf(offsets, { end, isTransactional: outcome !== null }));
       if (outcome === false) aborted.unshift({ ...PRODUCER, firstOffset: first });

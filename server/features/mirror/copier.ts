@@ -60,10 +60,11 @@ export class Copier {
     this.#name = spec.name;
     this.#isExcluded = excluderOf(spec);
     this.#startMs = clock.wallMs();
-    const rate = this.rate = new CopyRate(
+    const rate = new CopyRate(
       clock,
       () => spec.bytesPerSecond / metadata.state.nodes.size || Infinity,
     );
+    this.rate = rate;
     const isPaused = () => metadata.state.mirrors.get(spec.name)?.isPaused ?? true;
     this.#deps = {
       context,
@@ -77,7 +78,8 @@ export class Copier {
 
   /** Follows this node's leadership, and starts what is due. Call it several times a second. */
   tick(): void {
-    const { clock, routes, segments } = this.#deps.context, nowMs = clock.nowMs();
+    const { clock, routes, segments } = this.#deps.context;
+    const nowMs = clock.nowMs();
     for (const [name, { info, segment }] of this.copies) {
       if (segment.hasEnded || info.topic.mirror === undefined) this.copies.delete(name);
     }
@@ -162,7 +164,11 @@ export class Copier {
       this.copies.values().filter(({ source }) => source?.leader === broker).toArray();
     const fetcher = new Fetcher(this.#deps);
     this.#brokers.add(broker);
-    for (let copies; (copies = led()).length > 0;) await fetcher.round(copies);
+    while (true) {
+      const copies = led();
+      if (copies.length === 0) break;
+      await fetcher.round(copies);
+    }
     this.#brokers.delete(broker);
   }
 }

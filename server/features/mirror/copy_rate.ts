@@ -42,7 +42,8 @@ export class CopyRate {
   }
 
   add({ bytes, records }: { bytes: number; records: number }): void {
-    const atMs = this.#clock.nowMs(), { bytesPerSecond, recordsPerSecond } = this.recent;
+    const atMs = this.#clock.nowMs();
+    const { bytesPerSecond, recordsPerSecond } = this.recent;
     this.totalBytes += bytes;
     this.#dueMs = Math.max(this.#dueMs, atMs) + 1000 * bytes / this.#limit();
     this.#average = {

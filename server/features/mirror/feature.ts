@@ -37,9 +37,11 @@ export interface MirrorFeature extends Feature<{ readonly mirrors: Mirrors }> {
 
 /** Creates the feature, which runs the mirrors that metadata lists. */
 export function mirrorFeature(context: MirrorContext): MirrorFeature {
-  const { jobs, metadata, segments } = context, running = new Map<string, RunningMirror>();
+  const { jobs, metadata, segments } = context;
+  const running = new Map<string, RunningMirror>();
   // Until it has registered, the node replays old metadata.
-  let isActive = false, job: BackgroundJob | null = null;
+  let isActive = false;
+  let job: BackgroundJob | null = null;
   const reconcile = () => {
     const wanted = isActive ? metadata.state.mirrors : null;
     for (const [name, mirror] of running) {

@@ -70,7 +70,8 @@ export class Fetcher {
 
   /** Sends one fetch, and all that must precede it. Each failure is recorded in its partitions. */
   async round(copies: readonly PartitionCopy[]): Promise<void> {
-    const { context: { clock }, isPaused, rate } = this.#deps, startMs = clock.nowMs();
+    const { context: { clock }, isPaused, rate } = this.#deps;
+    const startMs = clock.nowMs();
     const all = copies.flatMap((copy) => {
       const { end: from, source } = copy;
       return from && source ? [{ copy, from, source, offset: copy.fetchOffset }] : [];
@@ -140,7 +141,9 @@ export class Fetcher {
     const maxBytes = Math.ceil(
       Math.min(this.#linkBytes, RESPONSE_MAX.fraction * pool.capacityBytes, rate.burstBytes),
     );
-    const reservations: Reservation[] = [], leases: BufferLease[] = [], commits: unknown[] = [];
+    const reservations: Reservation[] = [];
+    const leases: BufferLease[] = [];
+    const commits: unknown[] = [];
     let answeredMs = 0;
     const allocate = async (lengthBytes: number) => {
       if (lengthBytes > config.maxFrameBytes + RESPONSE_MAX.bytes) {
@@ -155,8 +158,8 @@ export class Fetcher {
       return leases.at(-1)!.bytes;
     };
     try {
-      const waitMs = this.#suspects.size > 0 ? 0 : WAIT_MS,
-        partitionMaxBytes = Math.min(maxBytes, COPY_BYTES_MAX);
+      const waitMs = this.#suspects.size > 0 ? 0 : WAIT_MS;
+      const partitionMaxBytes = Math.min(maxBytes, COPY_BYTES_MAX);
       const sentMs = clock.nowMs();
       const results = await source.fetch({
         partitions,
@@ -214,7 +217,8 @@ export class Fetcher {
     requested: Requested,
     fetched: SourceRecords,
   ): ReturnType<PartitionCopy["append"]> {
-    const { context: { clock }, rate } = this.#deps, { copy, from: { offset } } = requested;
+    const { context: { clock }, rate } = this.#deps;
+    const { copy, from: { offset } } = requested;
     return this.#append(requested, async (copied) => {
       await copied.add(fetched, { skipsUnreadable: copy.stop?.cause === "unreadable" });
       rate.add({ bytes: fetched.records.length, records: copied.end.offset - offset });
@@ -253,7 +257,8 @@ export class Fetcher {
 
   async #onOutOfRange(all: readonly Requested[]): Promise<void> {
     if (all.length === 0) return;
-    const { source } = this.#deps, partitions = all.map((each) => each.source);
+    const { source } = this.#deps;
+    const partitions = all.map((each) => each.source);
     const starts = await source.offsets(partitions, "logStartOffset");
     const ends = await source.offsets(partitions, "highWatermark");
     const ranges = starts.map((start, at) => {

@@ -96,7 +96,8 @@ export class MirrorAdmin implements Mirrors {
   }
 
   async start(spec: MirrorSpec): Promise<MirrorPlan> {
-    const { clock, metadata } = this.#context, plan = await this.#plan(spec, { isDryRun: false });
+    const { clock, metadata } = this.#context;
+    const plan = await this.#plan(spec, { isDryRun: false });
     const { clusterId, skipped: [skipped], topics } = plan;
     if (topics.length === 0 && skipped !== undefined && !metadata.state.mirrors.has(spec.name)) {
       throw new RejectedError(`no topic can be copied. For ${skipped.topic}: ${skipped.reason}`);
@@ -120,7 +121,8 @@ export class MirrorAdmin implements Mirrors {
     const { metadata } = this.#context;
     await metadata.refresh();
     if (metadata.state.mirrors.size === 0) return [];
-    const all = await this.#nodes.progress(), { state } = metadata;
+    const all = await this.#nodes.progress();
+    const { state } = metadata;
     return Array.from(
       state.mirrors,
       ([name, info]) => statusOf(info, { state, nodes: all.filter((each) => each.name === name) }),

@@ -43,7 +43,9 @@ const IMPLIED_CODES: readonly number[] = [
   OPERATION_CODES.describeConfigs,
   OPERATION_CODES.idempotentWrite,
 ];
-const LITERAL = 3, PREFIXED = 4, ALLOW = 3;
+const LITERAL = 3;
+const PREFIXED = 4;
+const ALLOW = 3;
 /** Above this number of deny rules for a user, each is taken to cover all. It bounds the comparisons. */
 const DENIES_MAX = 100;
 
@@ -70,8 +72,8 @@ export function mirroredAclsOf(acls: readonly SourceAcl[], format: number): Mirr
     principal === "User:*"
       ? [loginDenies]
       : [principal, "User:*"].map((each) => denies.get(each) ?? []);
-  const keys = new Set(allowed.map(keyOf)),
-    result: MirroredAcls = { byUser: new Map(), omitted: new Map() };
+  const keys = new Set(allowed.map(keyOf));
+  const result: MirroredAcls = { byUser: new Map(), omitted: new Map() };
   for (const acl of allowed) {
     if (format < EXACT_ACLS_FORMAT && IMPLIED_CODES.includes(acl.operation)) continue;
     const isDenied = deniesOf(acl.principal)
@@ -91,8 +93,8 @@ function bindingsOf(
   acl: SourceAcl,
   { allowed, format }: { allowed: ReadonlySet<string>; format: number },
 ): AclBinding[] | string {
-  const { host, operation: code, patternType, principal, resourceName } = acl,
-    resource = RESOURCES[acl.resourceType];
+  const { host, operation: code, patternType, principal, resourceName } = acl;
+  const resource = RESOURCES[acl.resourceType];
   const name = principal.startsWith("User:") ? principal.slice("User:".length) : "";
   if (name === KAFKA_ANONYMOUS) return "they would need no login here";
   if (name === EVERYONE && format < WILDCARD_LOGIN_FORMAT) {
@@ -143,7 +145,8 @@ function patternOf(
 
 /** Ignores hosts and operations, because one operation implies others. */
 function overlaps(first: SourceAcl, second: SourceAcl): boolean {
-  const a = patternOf(first), b = patternOf(second);
+  const a = patternOf(first);
+  const b = patternOf(second);
   return first.resourceType === second.resourceType &&
     (a.name === b.name || (a.isPrefix && b.name.startsWith(a.name)) ||
       (b.isPrefix && a.name.startsWith(b.name)));

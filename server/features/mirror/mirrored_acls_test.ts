@@ -12,7 +12,8 @@ const READ = {
   operation: 3,
   permissionType: 3,
 };
-const DENY = { permissionType: 2 }, PREFIX = { patternType: 4, resourceName: "lo" };
+const DENY = { permissionType: 2 };
+const PREFIX = { patternType: 4, resourceName: "lo" };
 
 function granted(...acls: Partial<SourceAcl>[]): string {
   const { byUser } = mirroredAclsOf(acls.map((acl) => ({ ...READ, ...acl })), 3);

@@ -208,12 +208,14 @@ export class PartitionCopy {
   }
 
   get lag(): MirrorLag {
-    const { clock } = this.#context, isFresh = clock.nowMs() - this.heardMs < FRESH_MS;
+    const { clock } = this.#context;
+    const isFresh = clock.nowMs() - this.heardMs < FRESH_MS;
     const lagRecords = isFresh ? Math.max(0, this.#sourceEnd - this.segment.highWatermark) : null;
     if (lagRecords === 0 && this.failure === null && !this.isStopped) {
       return { lagRecords, lagMs: 0 };
     }
-    const wallMs = clock.wallMs(), { timestampMs = -1 } = this.#end ?? {};
+    const wallMs = clock.wallMs();
+    const { timestampMs = -1 } = this.#end ?? {};
     const asOfMs = Math.max(this.#caughtUpMs, timestampMs <= wallMs ? timestampMs : 0) ||
       this.#createdMs;
     return { lagRecords, lagMs: Math.max(0, Math.round(wallMs - asOfMs)) };
@@ -324,7 +326,8 @@ export class PartitionCopy {
   }
 
   onMetadata(topic: SourceTopic): void {
-    const { index, topic: { mirror } } = this.info, partition = topic.partitions[index];
+    const { index, topic: { mirror } } = this.info;
+    const partition = topic.partitions[index];
     if (mirror === undefined) return;
     if (topic.error !== null) return this.fail(topic.error);
     if (isRecreated(mirror, topic)) {
@@ -413,9 +416,9 @@ export class PartitionCopy {
 
   /** Receives the offsets of a response, after its records were appended. */
   onFetched({ highWatermark, lastStableOffset, logStartOffset, records }: SourceRecords): void {
-    const { clock } = this.#context,
-      { failure } = this,
-      isAtEnd = (this.#end?.offset ?? -1) >= lastStableOffset;
+    const { clock } = this.#context;
+    const { failure } = this;
+    const isAtEnd = (this.#end?.offset ?? -1) >= lastStableOffset;
     this.onSourceEnd(highWatermark);
     // An append that fails again and again is one failure.
     if (this.pendingAppends > 0 || this.#end === null) this.failure = failure;
@@ -481,7 +484,8 @@ export class PartitionCopy {
   }
 
   #maybeTrim(offset: number): void {
-    const { broker, clock, routes } = this.#context, { info } = this;
+    const { broker, clock, routes } = this.#context;
+    const { info } = this;
     if (offset <= logStartOffsetOf(info) || clock.nowMs() - this.#trimmedMs < TRIM_INTERVAL_MS) {
       return;
     }

@@ -38,7 +38,8 @@ export async function planOf(
   context: MirrorContext,
   { isDryRun, source, spec }: { source: Source; spec: MirrorSpec; isDryRun: boolean },
 ): Promise<MirrorPlan> {
-  const sync = new TopicSync(context, { source, spec }), { broker, metadata } = context;
+  const sync = new TopicSync(context, { source, spec });
+  const { broker, metadata } = context;
   const { clusterId, topics: all } = await source.metadata(null);
   if (clusterId === context.clusterId) {
     throw new RejectedError(
@@ -50,7 +51,9 @@ export async function planOf(
   const byTopic = Map.groupBy(rows, ({ source }) => source.topic);
   let added = 0;
   const topics = described.flatMap(({ topic }) => {
-    const { name } = topic, own = byTopic.get(name) ?? [], partitions = own.length;
+    const { name } = topic;
+    const own = byTopic.get(name) ?? [];
+    const partitions = own.length;
     try {
       const failed = own.find(({ error }) => error !== null);
       if (failed !== undefined) throw new RejectedError(failed.error!);
@@ -99,12 +102,14 @@ export async function planOf(
 
 async function rowsOf(source: Source, partitions: readonly SourcePartition[]) {
   const starts = await source.offsets(partitions, "logStartOffset");
-  const ends = await source.offsets(partitions, "highWatermark"),
-    sizes = await source.sizes(partitions);
+  const ends = await source.offsets(partitions, "highWatermark");
+  const sizes = await source.sizes(partitions);
   const stables = await source.offsets(partitions, "lastStableOffset");
   const rows = partitions.map((partition, at) => {
     const stable = stables[at]!;
-    const start = starts[at]!, end = ends[at]!, offset = end.error === null ? end.offset : 0;
+    const start = starts[at]!;
+    const end = ends[at]!;
+    const offset = end.error === null ? end.offset : 0;
     const records = start.error === null ? Math.max(0, offset - start.offset) : 0;
     return {
       source: partition,
@@ -182,9 +187,9 @@ async function clientDifferences(
     ? aclDifferences(mirroredAclsOf(await source.acls() ?? [], format))
     : ["ACLs are copied only with --acls."];
   if (copiesAcls) texts.push("The Describe right on a topic or group also shows its settings.");
-  const groups = await source.groups().catch((error) =>
-    void texts.push(`Groups can't be listed now: ${error.message}.`)
-  );
+  const groups = await source.groups().catch((error) => {
+    texts.push(`Groups can't be listed now: ${error.message}.`);
+  });
   const shared =
     groups?.filter(({ protocolType }) => protocolType === "share").map(({ name }) => name) ?? [];
   if (shared.length > 0) texts.push(listing("Share groups and queues are not copied", shared).text);

@@ -98,7 +98,8 @@ function problemOf(
   { blockedMs, failure, info, overtakenMs, segment, stop, throttledMs }: PartitionCopy,
   { name, nowMs }: { name: string; nowMs: number },
 ): NodeProblem | null {
-  const topic = info.topic.name, recopy = commandOf(name, `recopy ${topic}`);
+  const topic = info.topic.name;
+  const recopy = commandOf(name, `recopy ${topic}`);
   if (stop?.isSkipping === false) {
     // Skipping a tombstone would keep a deleted key forever, while the source still has all current values.
     const advice = stop.cause === "compacted"
@@ -162,7 +163,8 @@ export function statusOf(
   }
   const topics = followed.map(
     ({ mirror, name, partitions: { length } }) => {
-      const parts = byTopic.get(name) ?? [], { lagMs, lagRecords } = totalLag(parts);
+      const parts = byTopic.get(name) ?? [];
+      const { lagMs, lagRecords } = totalLag(parts);
       return {
         name,
         partitions: length,

@@ -72,7 +72,8 @@ export class Promoter {
 
   /** @param groupSyncs Keeps an older pass over the groups from overwriting the last one. */
   async run(groupSyncs: SerialTasks): Promise<Promotion> {
-    const { clock, metadata } = this.#session.context, { isForced, name, topics } = this.#request;
+    const { clock, metadata } = this.#session.context;
+    const { isForced, name, topics } = this.#request;
     this.#select();
     const isDone = topics === null
       ? metadata.state.mirrors.get(name)!.isPromoted
@@ -109,7 +110,8 @@ export class Promoter {
 
   /** A repeated request omits what it has already promoted. */
   #select(): void {
-    const { state } = this.#session.context.metadata, { name, topics } = this.#request;
+    const { state } = this.#session.context.metadata;
+    const { name, topics } = this.#request;
     const { excluded, followed } = copiesOf(state, this.#session.spec);
     this.#excluded = topics === null ? excluded : [];
     this.#topics = topics === null ? followed : [...new Set(topics)].flatMap((each) => {
@@ -131,8 +133,8 @@ export class Promoter {
       return this.#object("the mirror is paused", `run ${commandOf(spec.name, "resume")}`);
     }
     const { partitions, updateSettings } = await this.#checkTopics();
-    const before = await source.offsets(partitions, "highWatermark"),
-      untilMs = clock.nowMs() + QUIET_MS;
+    const before = await source.offsets(partitions, "highWatermark");
+    const untilMs = clock.nowMs() + QUIET_MS;
     await updateSettings();
     const ends = new Map(partitions.map(({ index, topic }, at) => {
       const end = before[at]!;
@@ -142,11 +144,11 @@ export class Promoter {
     await this.#copyGroupsAndAcls({ waits: isCopied && !this.#request.isForced });
     this.#step = "the source's offsets";
     await sleep(clock, Math.max(0, untilMs - clock.nowMs()));
-    const stables = await source.offsets(partitions, "lastStableOffset"),
-      after = await source.offsets(partitions, "highWatermark");
+    const stables = await source.offsets(partitions, "lastStableOffset");
+    const after = await source.offsets(partitions, "highWatermark");
     for (const [at, partition] of partitions.entries()) {
-      const results = [before[at]!, stables[at]!, after[at]!],
-        name = `${partition.topic}/${partition.index}`;
+      const results = [before[at]!, stables[at]!, after[at]!];
+      const name = `${partition.topic}/${partition.index}`;
       const [first, stable, last] = results.map((each) => each.error === null ? each.offset : -1);
       const error = results.find((each) => each.error !== null)?.error;
       const copy = this.#ends.get(partitionName(partition.topic, partition.index));
@@ -215,8 +217,8 @@ export class Promoter {
   async #checkTopics(): Promise<
     { partitions: SourcePartition[]; updateSettings: () => Promise<void> }
   > {
-    const { context, source, spec } = this.#session,
-      sync = new TopicSync(context, { source, spec });
+    const { context, source, spec } = this.#session;
+    const sync = new TopicSync(context, { source, spec });
     const selected = sync.select((await source.metadata(this.#request.topics)).topics);
     await sync.update(selected.filter(sync.isIncomplete));
     if (!this.#isAbandoned) this.#select();
@@ -314,8 +316,8 @@ export class Promoter {
   }
 
   async #propose(): Promise<void> {
-    const { metadata, routes } = this.#session.context,
-      { isForced, name: mirror, topics: names } = this.#request;
+    const { metadata, routes } = this.#session.context;
+    const { isForced, name: mirror, topics: names } = this.#request;
     if (isForced) this.#select();
     const promoted = [...this.#topics, ...this.#excluded];
     if (this.#excluded.length > 0) {
@@ -349,8 +351,8 @@ export class Promoter {
 
   /** ⛔ MR7. Waits until each segment that was open at the promotion is drained by its leader, or sealed. */
   async #drain(topics: readonly string[]): Promise<void> {
-    const { context: { clock, metadata, routes }, nodes } = this.#session,
-      untilMs = clock.nowMs() + DRAIN_MS.max;
+    const { context: { clock, metadata, routes }, nodes } = this.#session;
+    const untilMs = clock.nowMs() + DRAIN_MS.max;
     const keyOf = (name: string) =>
       `${name} ${routes.partitionNow(name)?.segments.at(-1)?.number ?? 0}` as const;
     let open = topics.flatMap((topic) => metadata.state.topics.get(topic)?.partitions ?? []).map((

@@ -89,8 +89,8 @@ export class RunningMirror implements MirrorSession {
   }
 
   get progress(): NodeProgress {
-    const nowMs = this.context.clock.nowMs(),
-      progress = progressOf(this.copier, { name: this.spec.name, nowMs });
+    const nowMs = this.context.clock.nowMs();
+    const progress = progressOf(this.copier, { name: this.spec.name, nowMs });
     const own = this.#syncs.flatMap(({ failure, fineMs, problems }) =>
       problems.concat(failure ?? []).map((each) => ({ ...each, forMs: nowMs - fineMs }))
     );
@@ -100,8 +100,8 @@ export class RunningMirror implements MirrorSession {
   tick(): void {
     const { clock, isRaftLeader, metadata } = this.context;
     this.copier.tick();
-    const info = metadata.state.mirrors.get(this.spec.name),
-      isSyncing = isRaftLeader() && info?.isPaused === false;
+    const info = metadata.state.mirrors.get(this.spec.name);
+    const isSyncing = isRaftLeader() && info?.isPaused === false;
     for (const sync of this.#syncs) {
       if (!isSyncing || (info.isPromoted && sync !== this.#watch)) {
         sync.problems = [];
@@ -120,7 +120,8 @@ export class RunningMirror implements MirrorSession {
   }
 
   async #run(sync: Sync): Promise<void> {
-    const { clock } = this.context, startMs = clock.nowMs();
+    const { clock } = this.context;
+    const startMs = clock.nowMs();
     if (sync.failure === null && sync.problems.every(({ kind }) => kind === "waiting")) {
       sync.fineMs = startMs;
     }

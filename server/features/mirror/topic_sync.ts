@@ -51,8 +51,8 @@ export class TopicSync {
     const isExcluded = excluderOf(this.#spec);
     return topics.filter((topic) => {
       if (isExcluded(topic.name)) return false;
-      const { error, isInternal, name } = topic,
-        local = this.#context.metadata.state.topics.get(name);
+      const { error, isInternal, name } = topic;
+      const local = this.#context.metadata.state.topics.get(name);
       // The partitions report these faults.
       if (local?.mirror?.name === this.#spec.name) {
         return error === null && !isRecreated(local.mirror, topic);
@@ -121,9 +121,9 @@ export class TopicSync {
     { id: sourceId, name, partitions }: SourceTopic,
     { settings, startOffsets }: { settings: SettingChanges; startOffsets: number[] },
   ): Promise<void> {
-    const { broker, metadata } = this.#context,
-      { mirroredTopics } = broker(),
-      mirror = this.#spec.name;
+    const { broker, metadata } = this.#context;
+    const { mirroredTopics } = broker();
+    const mirror = this.#spec.name;
     if (startOffsets.length > 0) {
       const from = partitions.length - startOffsets.length;
       await mirroredTopics.addMirrored(name, { mirror, sourceId, from, settings, startOffsets });

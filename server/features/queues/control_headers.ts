@@ -53,7 +53,8 @@ export function isForOtherQueue([, , name, value]: Fields, queue: string): boole
 export function deliverAfterIn(fields: Fields, dateMs: number): number | string {
   let latestMs = 0;
   for (let index = 2; index < fields.length; index += 2) {
-    const name = fields[index], value = fields[index + 1];
+    const name = fields[index];
+    const value = fields[index + 1];
     if (name?.length !== DELIVER_AFTER_BYTES.length || !value) continue;
     if (!name.every((byte, at) => byte === DELIVER_AFTER_BYTES[at])) continue;
     const time = parseDeliverAfter(value, dateMs);

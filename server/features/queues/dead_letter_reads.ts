@@ -91,14 +91,16 @@ export class DeadLetterReads {
     offsets: readonly number[],
   ): Promise<{ messages: Message[]; end: number }> {
     const { decompression } = this.#routes;
-    const offset = offsets[0]!, endOffset = offsets.at(-1)! + 1;
+    const offset = offsets[0]!;
+    const endOffset = offsets.at(-1)! + 1;
     const count = endOffset - offset;
     const { bytes, firstOffset } = await readRecords(this.#routes, partition, { offset, count });
     this.#readBytes += bytes.length;
     this.#onGrowth(this.#readBytes + this.#decompressedBytes);
     const messages: Message[] = [];
     const records = new RecordReader(bytes);
-    let end = firstOffset, next = 0;
+    let end = firstOffset;
+    let next = 0;
     while (end < endOffset && this.#decompressedBytes < STEP_BYTES && records.next()) {
       const record = { bytes: bytes.subarray(records.recordStart, records.end), firstOffset: end };
       end += records.offsets;

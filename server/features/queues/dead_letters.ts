@@ -325,12 +325,14 @@ export async function findDeadLetters(
       };
       const numberOf = (name: string) =>
         /^\d{1,15}$/.test(textOf(name)) ? Number(textOf(name)) : null;
-      const offset = numberOf("offset"), partition = numberOf("partition");
+      const offset = numberOf("offset");
+      const partition = numberOf("partition");
       const isFromQueue = numberOf("queue.id") === queue.id && partition === (index ?? partition);
       if (!isFromQueue || offset === null || partition === null) return [];
       const copied = headers.filter(({ name }) => !name.startsWith(HEADER_PREFIX));
       const copy = key || value || copied.length > 0 ? { key, value, headers: copied } : null;
-      const attempts = numberOf("delivery.count") ?? 0, reason = textOf("message");
+      const attempts = numberOf("delivery.count") ?? 0;
+      const reason = textOf("message");
       return [{ deadLetterOffset, partition, offset, attempts, reason, timestampMs, copy }];
     },
   );

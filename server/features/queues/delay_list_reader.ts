@@ -114,7 +114,8 @@ export class DelayListReader {
 
   /** Moves due messages into runs and starts merges. Returns the maximum time until the next call, in milliseconds. */
   advance(at: CurrentTime): number {
-    const lists = this.#lists, { stored } = this.#state;
+    const lists = this.#lists;
+    const { stored } = this.#state;
     if (!this.#isListPending && this.needsList(at)) {
       this.#isListPending = true;
       this.#busyUntilMs = at.nowMs + BUSY_MS_MAX;
@@ -189,7 +190,8 @@ export class DelayListReader {
   }
 
   async #mergeAll(): Promise<void> {
-    const partition = this.#partition, { clock, delayJob, lists, random } = partition.deps;
+    const partition = this.#partition;
+    const { clock, delayJob, lists, random } = partition.deps;
     const subject = `${this.#subject}, merge`;
     this.#isMerging = true;
     for (let failures = 0; !this.#isClosed && this.#lists.toMerge().length > 0;) {
@@ -221,10 +223,12 @@ export class DelayListReader {
 
   /** Merges the lists that `choose` returns into one new list. */
   async #merge(choose: () => StoredList[]): Promise<void> {
-    const partition = this.#partition, lists = this.#lists;
+    const partition = this.#partition;
+    const lists = this.#lists;
     // Commit first, so that no append contains two merged lists.
     if (partition.hasUnsavedLists) await partition.commit();
-    const sources = choose(), writer = lists.newWriter();
+    const sources = choose();
+    const writer = lists.newWriter();
     const read = (list: StoredList, part: number) =>
       partition.deps.clock.scheduler.next("background").then(() => this.#read(list, part));
     await mergeLists(sources, { mark: this.#state.stored.mark, read, writer });

@@ -51,7 +51,8 @@ export class DelayLists {
 
   /** Whether enough messages are delayed to create a list, and the limits allow one. */
   needsList(at: CurrentTime): boolean {
-    const state = this.#state, { lists } = state.stored;
+    const state = this.#state;
+    const { lists } = state.stored;
     // When memory is low, even one delayed message would block new messages.
     const runsDelayed = state.pendingCount >= state.pendingMax ? 0 : this.#bounds.runsDelayed;
     if (state.unacquired <= runsDelayed || lists.length >= LISTS_MAX) return false;
@@ -109,7 +110,8 @@ export class DelayLists {
    * delivered, so that messages are delivered in due-time order.
    */
   get pullCount(): number {
-    const state = this.#state, { mark, runs } = state.stored;
+    const state = this.#state;
+    const { mark, runs } = state.stored;
     const hasUndelivered = runs.some(({ cause, dateMs }) =>
       cause === null && dateMs > 0 && dateMs <= mark.dateMs
     );
@@ -141,7 +143,8 @@ export class DelayLists {
       );
     }
     this.#state.admit({ first, end, attempts, dateMs, lease: null, cause: null });
-    list.head = stored.mark = { dateMs, first: end };
+    stored.mark = { dateMs, first: end };
+    list.head = stored.mark;
     list.left = Math.max(0, list.left - (end - first));
     if (list.left === 0) this.drop(list);
     return end - first;
@@ -157,7 +160,8 @@ export class DelayLists {
 
   /** Returns lists of similar remaining size to merge, or an empty array if there are too few. */
   toMerge(): StoredList[] {
-    const { lists } = this.#state.stored, { merged } = this.#bounds;
+    const { lists } = this.#state.stored;
+    const { merged } = this.#bounds;
     if (lists.length < merged) return [];
     const mergeable = lists.filter(({ part, parts }) => parts - part <= MERGED_PARTS_MAX)
       .sort((a, b) => a.left - b.left);
@@ -208,7 +212,10 @@ export async function mergeLists(
   const open = async (list: StoredList, from: number) => {
     for (let part = from; part < list.parts; part++) {
       const reader = await read(list, part);
-      if (reader?.seek(mark)) return void cursors.push({ list, part, reader });
+      if (reader?.seek(mark)) {
+        cursors.push({ list, part, reader });
+        return;
+      }
     }
   };
   for (const list of sources) await open(list, list.part);

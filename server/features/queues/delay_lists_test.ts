@@ -24,7 +24,9 @@ class Both {
   }
 
   delay(count: number, ms: number): void {
-    const first = this.state.stored.next, end = first + count, dateMs = this.dateMs + ms;
+    const first = this.state.stored.next;
+    const end = first + count;
+    const dateMs = this.dateMs + ms;
     this.state.pass({ first, end, messages: [{ first, end, dateMs }] });
     for (let offset = first; offset < end; offset++) this.dates.set(offset, dateMs);
     if (this.lists.needsList(this.at)) this.lists.addList(this.at);
@@ -36,7 +38,9 @@ class Both {
 
   /** Acknowledges all due messages, with a bounded number of steps in the delay lists. */
   work(steps: number): void {
-    for (let list; steps-- > 0 && (list = this.lists.next) && list.head.dateMs <= this.dateMs;) {
+    while (steps-- > 0) {
+      const list = this.lists.next;
+      if (!list || list.head.dateMs > this.dateMs) break;
       this.lists.pull(list, this.#read(list, list.part), 2);
     }
     for (const { dateMs, end, first } of [...this.state.stored.runs]) {
@@ -51,10 +55,12 @@ class Both {
 
   /** Starts a merge, or completes the one in progress. */
   async merge(): Promise<void> {
-    const end = this.#endMerge, { lists } = this;
+    const end = this.#endMerge;
+    const { lists } = this;
     this.#endMerge = null;
     if (end !== null) return end();
-    const sources = lists.toMerge(), writer = lists.newWriter();
+    const sources = lists.toMerge();
+    const writer = lists.newWriter();
     const read = (list: StoredList, part: number) => Promise.resolve(this.#read(list, part));
     await mergeLists(sources, { mark: this.state.stored.mark, read, writer });
     this.#endMerge = () => lists.replace(sources, writer);
@@ -81,7 +87,9 @@ const STEP = fc.oneof(
       .map(([count, ms]) => (both: Both) => both.delay(count, ms)),
   },
   fc.nat(8).map((steps) => (both: Both) => both.work(steps)),
-  fc.integer({ min: -10, max: 15 }).map((ms) => (both: Both) => void (both.dateMs += ms)),
+  fc.integer({ min: -10, max: 15 }).map((ms) => (both: Both) => {
+    both.dateMs += ms;
+  }),
   fc.constant((both: Both) => both.merge()),
   fc.nat(2).map((dice) => (both: Both) => dice === 0 ? both.changeLeader() : both.merge()),
 );
@@ -117,7 +125,8 @@ Deno.test("DelayLists creates no list beyond its limits", () => {
 });
 
 Deno.test("DelayListCache bounds the number of cached parts", () => {
-  const bytesMax = 1024 * 1024, node = new DelayListCache(bytesMax);
+  const bytesMax = 1024 * 1024;
+  const node = new DelayListCache(bytesMax);
   const length = bytesMax / node.bounds.partBytes + 1;
   const lists = Array.from({ length }, () => ({ part: 0 }) as StoredList);
   for (const list of lists) node.put(list, { part: 0, reader: null });

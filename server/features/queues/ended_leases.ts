@@ -38,7 +38,8 @@ export class EndedLeases {
 
   /** @param unknownBefore An earlier leader may have dead-lettered messages before this offset. */
   constructor(unknownBefore: number) {
-    this.#unknownBefore = this.#trackedEnd = unknownBefore;
+    this.#unknownBefore = unknownBefore;
+    this.#trackedEnd = unknownBefore;
   }
 
   /** Records a timely accept, but only if an older entry for the message could contradict it. */

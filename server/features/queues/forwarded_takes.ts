@@ -106,7 +106,8 @@ export class ForwardedTakes {
     node: number,
     { waitMs, wanted }: { wanted: LocalTakeRequest; waitMs: number | null },
   ): Promise<LocallyAcquired | null> {
-    const { clock, routes } = this.#deps, takeId = `${this.#idPrefix}${this.#nextId++}`;
+    const { clock, routes } = this.#deps;
+    const takeId = `${this.#idPrefix}${this.#nextId++}`;
     let response: LocallyAcquired | null = null;
     try {
       const call = TAKE_RPC.take.call(routes.peers, node, { ...wanted, takeId });
@@ -143,7 +144,8 @@ export class ForwardedTakes {
 
   /** Registers the request synchronously, because its cancellation may be the next RPC. */
   #serve(request: LocalTakeRequest, from: number): Promise<LocallyAcquired> {
-    const { id, quotaOwner, takeId = "" } = request, taking = this.#deps.leader.take(request);
+    const { id, quotaOwner, takeId = "" } = request;
+    const taking = this.#deps.leader.take(request);
     const served = this.#served.get(from) ?? new BoundedMap<string, ServedTake>(TAKES_MAX);
     const partitions = taking.then(({ acquired }) => {
       if (acquired.length === 0) served.delete(takeId);
@@ -154,9 +156,12 @@ export class ForwardedTakes {
   }
 
   async #releaseUndelivered(takeId: string, from: number): Promise<void> {
-    const { leader, topicOf } = this.#deps, served = this.#served.get(from)?.get(takeId);
+    const { leader, topicOf } = this.#deps;
+    const served = this.#served.get(from)?.get(takeId);
     if (served === undefined) return;
-    const { id, partitions, quotaOwner } = served, indexes = await partitions, topic = topicOf(id);
+    const { id, partitions, quotaOwner } = served;
+    const indexes = await partitions;
+    const topic = topicOf(id);
     if (topic === undefined) return;
     await Promise.all(indexes.map((index) => {
       const partition = partitionName(topic, index);

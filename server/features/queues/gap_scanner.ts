@@ -116,7 +116,8 @@ export class GapScanner {
   /** Schedules a scan for when the queue is idle. Call it when the partition has new data or the queue has advanced. */
   schedule(afterMs: number = IDLE_MS): void {
     if (this.#timer !== null || this.#isClosed) return;
-    const { stored } = this.#queue.state, { next } = stored;
+    const { stored } = this.#queue.state;
+    const { next } = stored;
     this.#timer = this.#partition.deps.clock.after(afterMs, async () => {
       this.#timer = null;
       if (stored.next !== next) this.schedule();
@@ -138,9 +139,12 @@ export class GapScanner {
   }
 
   async #scan(isForReport: boolean): Promise<boolean> {
-    const partition = this.#partition, { isUncommitted } = this.#queue.settings();
+    const partition = this.#partition;
+    const { isUncommitted } = this.#queue.settings();
     const { end } = partition.readableRange({ isUncommitted });
-    for (let first; (first = this.#advance(isUncommitted)) < end && !this.#isWindowFull;) {
+    while (true) {
+      const first = this.#advance(isUncommitted);
+      if (first >= end || this.#isWindowFull) break;
       const isTail = end - first <= TAIL_OFFSETS_MAX;
       // Half of the burst is reserved for reports.
       const reserveBytes = !isForReport ? BURST_BYTES / 2 : isTail ? -Infinity : 0;
@@ -169,7 +173,9 @@ export class GapScanner {
 
   /** Moves the window to the queue's position. Returns the first unscanned offset. */
   #advance(isUncommitted: boolean): number {
-    const partition = this.#partition, { state } = this.#queue, { stored } = state;
+    const partition = this.#partition;
+    const { state } = this.#queue;
+    const { stored } = state;
     const { first } = partition.readableRange();
     const { compaction } = partition.deps.routes.partitionNow(partition.name)!;
     const isSame = compaction === this.#scanInputs.compaction &&
@@ -211,7 +217,8 @@ export class GapScanner {
     // Q22: unreadable messages are not gaps. A take request counts them as lost; a gap would hide the loss.
     const found = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
     const gapsMax = this.#updateGapLimit();
-    let after = first, scannedEnd = end;
+    let after = first;
+    let scannedEnd = end;
     for (const span of [...found, { first: end, end }]) {
       if (span.first > end) break;
       if (span.first > after) this.#addGap({ first: after, end: span.first });

@@ -126,9 +126,11 @@ export class LeaderQueue {
     });
     const settings = () => this.#settings;
     const { endedLeases, gaps } = partition.deps.pendingMessageMemory;
-    const allowance = this.#gapAllowance = new SpanAllowance(gaps, info.owner);
+    const allowance = new SpanAllowance(gaps, info.owner);
+    this.#gapAllowance = allowance;
     this.gaps = new GapScanner(partition, { name: info.name, state, settings, allowance });
-    state.limitEndedLeases(this.#leaseAllowance = new SpanAllowance(endedLeases, info.owner));
+    this.#leaseAllowance = new SpanAllowance(endedLeases, info.owner);
+    state.limitEndedLeases(this.#leaseAllowance);
     this.gaps.schedule();
     this.#tick();
   }
@@ -149,7 +151,8 @@ export class LeaderQueue {
 
   /** Whether a take request may find a message now. */
   hasWork(): boolean {
-    const { end } = this.#partition.readableRange(this.#settings), at = this.#partition.now();
+    const { end } = this.#partition.readableRange(this.#settings);
+    const at = this.#partition.now();
     return this.#state.hasWork(end, at, this.#settings) || this.lists.isBusy(at);
   }
 
@@ -186,7 +189,9 @@ export class LeaderQueue {
 
   /** Acquires the messages of one read. Returns `null` if there is nothing to read, or the next batch doesn't fit. */
   async #takeOneRead(request: TimedTakeRequest, offsets: number): Promise<AcquiredMessages | null> {
-    const partition = this.#partition, state = this.#state, policy = this.#settings;
+    const partition = this.#partition;
+    const state = this.#state;
+    const policy = this.#settings;
     const { at: before, end } = this.#update();
     const next = state.nextToRead(end, before, policy);
     if (next === null) return null;
@@ -262,7 +267,8 @@ export class LeaderQueue {
    * or rejects it.
    */
   #handleInvalid({ invalid }: ReadSpan, at: CurrentTime): void {
-    const state = this.#state, policy = this.#settings;
+    const state = this.#state;
+    const policy = this.#settings;
     for (const { offset, problem } of invalid) {
       // Skip a message that is not in the runs yet, or that an operator has released or redriven.
       if (state.runAt(offset)?.dateMs !== HELD_DATE_MS) continue;
@@ -284,9 +290,11 @@ export class LeaderQueue {
     acks: readonly Acknowledgement[],
     { isAllOrNothing }: { isAllOrNothing: boolean },
   ): Promise<boolean[]> {
-    const state = this.#state, settings = this.#settings;
+    const state = this.#state;
+    const settings = this.#settings;
     const { at } = this.#update();
-    let lateSpans = 0, lateOffsets = 0;
+    let lateSpans = 0;
+    let lateOffsets = 0;
     const isValid = (each: Acknowledgement) => {
       if (state.holds(each)) return true;
       lateOffsets += each.end - each.first;
@@ -306,7 +314,8 @@ export class LeaderQueue {
 
   /** Releases all leases of a holder or session that has disconnected. */
   async releaseAll(holder: string, { isGraceful }: { isGraceful: boolean }): Promise<void> {
-    const { at } = this.#update(), policy = this.#settings;
+    const { at } = this.#update();
+    const policy = this.#settings;
     const isChanged = isGraceful
       ? this.#state.closeSession(holder, { at, policy })
       : this.#state.expire(at, policy, holder);
@@ -390,7 +399,8 @@ export class LeaderQueue {
 
   /** Reports the queue's number of in-memory messages to the node, and updates its limit. */
   #updateMemoryUsage(): void {
-    const { pendingMessageMemory } = this.#partition.deps, { owner } = this.#info;
+    const { pendingMessageMemory } = this.#partition.deps;
+    const { owner } = this.#info;
     const pendingCount = this.#isClosed ? 0 : this.#state.pendingCount;
     pendingMessageMemory.add(owner, pendingCount - this.#countedMessages);
     this.#countedMessages = pendingCount;
@@ -477,7 +487,8 @@ export class LeaderQueue {
 
   /** Writes one step of dead letters. Returns the throttle time in milliseconds, or `null` if none are left. */
   async #deadLetterStep(): Promise<number | null> {
-    const partition = this.#partition, state = this.#state;
+    const partition = this.#partition;
+    const state = this.#state;
     const archiving = state.stored.runs.filter(({ cause }) => cause !== null);
     if (archiving.length === 0) return null;
     const quotaOwners = Map.groupBy(
@@ -545,14 +556,16 @@ export class LeaderQueue {
 
   /** @param options `mayRead` allows log reads, which give an exact count and the oldest message's timestamp. */
   async report({ mayRead }: { mayRead: boolean }): Promise<PartitionQueueReport> {
-    const partition = this.#partition, state = this.#state;
+    const partition = this.#partition;
+    const state = this.#state;
     if (mayRead && state.stored.next < this.#update().end) {
       const scan = this.gaps.scan({ isForReport: true });
       await withLimit(partition.deps.clock, SCAN_WAIT_MS_MAX, scan);
     }
     const { at, end } = this.#update();
     const { dead, deadLetterRanges, lost, next, retried, runs } = state.stored;
-    const { acquired, archiving, delayed, due } = state.counts(at), inLists = this.lists.counts(at);
+    const { acquired, archiving, delayed, due } = state.counts(at);
+    const inLists = this.lists.counts(at);
     const workers = new Map<string, number>();
     for (const { end, first, lease } of runs) {
       if (lease === null || (workers.size >= WORKERS_MAX && !workers.has(lease.worker))) continue;
@@ -586,7 +599,8 @@ export class LeaderQueue {
     end: number,
   ): Pick<PartitionQueueReport, "blockedBy" | "isFull" | "problem"> {
     const isFull = this.#state.unacquired >= WAITING_MAX && !this.lists.needsList(at);
-    const memory = this.#memoryProblem(end), timing = this.#timingProblem(at);
+    const memory = this.#memoryProblem(end);
+    const timing = this.#timingProblem(at);
     const faults = {
       full: isFull,
       memory,

@@ -121,7 +121,8 @@ export class LeaderQueues {
   }
 
   #countRedeliveries(id: number, count: number): void {
-    const { redeliveries } = this, { byId } = this.#deps.metadata.state.queues;
+    const { redeliveries } = this;
+    const { byId } = this.#deps.metadata.state.queues;
     redeliveries.set(id, (redeliveries.get(id) ?? 0) + count);
     // Forget deleted queues once they are the majority.
     if (redeliveries.size <= 2 * byId.size) return;
@@ -181,7 +182,9 @@ export class LeaderQueues {
     for (const info of metadata.state.queues.of(topicOfPartition(name)).values()) {
       this.#ready.get(info.id)?.add(name);
       // Defer, because the calling segment writer is not reentrant. If this fails, the next take request retries.
-      clock.soon(() => void this.#partitionOf(name)?.open(info).catch(() => {}));
+      clock.soon(() => {
+        void this.#partitionOf(name)?.open(info).catch(() => {});
+      });
     }
   }
 
@@ -255,10 +258,13 @@ export class LeaderQueues {
     const requested = request.partitions &&
       new Set(request.partitions.map((index) => all[index]?.name));
     const visited = new Set<string>();
-    const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
+    const startMs = clock.nowMs();
+    const deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
     const acquired: AcquiredMessages[] = [];
     const delivery = { ...request, deadlineMs };
-    let isPartial = false, isDeferred = false, problem: string | null = null;
+    let isPartial = false;
+    let isDeferred = false;
+    let problem: string | null = null;
     const { deferred, partitions } = ready;
     for (const name of deferred.size === 0 ? partitions : [...deferred, ...partitions]) {
       if (visited.has(name) || requested?.has(name) === false) continue;
@@ -348,7 +354,8 @@ export class LeaderQueues {
       const partition = this.#partitionOf(name);
       if (partition === undefined) return null;
       const queue = partition.opened(id) ?? await partition.open(info);
-      queue.quotaOwner = partition.lastCaller = quotaOwner;
+      queue.quotaOwner = quotaOwner;
+      partition.lastCaller = quotaOwner;
       return { result: await apply(queue) };
     } catch (error) {
       if (isNotLeading(error)) return null;
@@ -367,7 +374,8 @@ export class LeaderQueues {
     const targets = infos.values().flatMap((info) =>
       this.#localPartitions(info).map((target) => ({ info, target }))
     );
-    const reports: PartitionQueueReport[] = [], slow = new Set<Promise<unknown>>();
+    const reports: PartitionQueueReport[] = [];
+    const slow = new Set<Promise<unknown>>();
     const startMs = clock.nowMs();
     await forEachConcurrently(targets, async ({ info, target }) => {
       if (clock.scheduler.isTimeUp) await clock.scheduler.next("request");

@@ -111,7 +111,8 @@ export class MemberIsolation {
 
   /** Acquires messages that are safe to deliver. Returns `null` if the member must first acknowledge others. */
   async take<R extends Round>(request: MemberFetch<R>): Promise<R | null> {
-    const key = keyOf(request.queue, request.holder), tracked = this.#find(key);
+    const key = keyOf(request.queue, request.holder);
+    const tracked = this.#find(key);
     if (tracked !== undefined) {
       // A new session implies that the leases of the previous one have ended.
       if (tracked.session !== request.session) Object.assign(tracked, { held: 0, isolated: null });
@@ -120,7 +121,8 @@ export class MemberIsolation {
       if (tracked.isClaimed && !await this.#claim(key)) return null;
     }
     const isBusy = tracked !== undefined && tracked.held > 0;
-    const round = await request.take({ isBusy }), [first] = round.acquired;
+    const round = await request.take({ isBusy });
+    const [first] = round.acquired;
     if (tracked !== undefined) tracked.isClaimed = round.isDeferred;
     if (first === undefined) return round.isDeferred ? null : round;
     const member = this.#findOrAdd(key);
@@ -146,9 +148,11 @@ export class MemberIsolation {
     { leaseMs, acks }: { acks: readonly Acknowledgement[]; leaseMs: () => number },
   ): void {
     if (this.#members.size === 0 || acks.length === 0) return;
-    const key = keyOf(queue, acks[0]!.holder), member = this.#find(key);
+    const key = keyOf(queue, acks[0]!.holder);
+    const member = this.#find(key);
     if (member === undefined) return;
-    const ended = acks.filter(({ action }) => action !== "renew"), message = member.isolated;
+    const ended = acks.filter(({ action }) => action !== "renew");
+    const message = member.isolated;
     if (ended.length < acks.length) member.untilMs = this.#deps.clock.nowMs() + leaseMs();
     if (message === null) member.held = Math.max(0, member.held - countOf(ended));
     else if (message.topic === topic && message.partition === partition) {

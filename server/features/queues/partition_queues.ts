@@ -428,10 +428,12 @@ export class PartitionQueues {
     const waiting = this.#nextWrite!;
     this.#nextWrite = null;
     try {
-      const { number, queues } = this.requireLeader(), at = this.now();
+      const { number, queues } = this.requireLeader();
+      const at = this.now();
       for (const queue of this.#queues.values()) queue.lists.beforeRecord(at);
       // ⛔ A list and the first record that references it are appended atomically. A retry includes the list again.
-      const lists = this.#lists(), unsaved = lists.filter((list) => list.unsaved !== null);
+      const lists = this.#lists();
+      const unsaved = lists.filter((list) => list.unsaved !== null);
       const parts: Uint8Array[] = [];
       for (const list of unsaved) {
         list.segment = number;

@@ -32,7 +32,8 @@ export async function pendingMessages(
 ): Promise<PendingMessage[]> {
   const { index, name, deps: { reads, routes } } = partition;
   for (let attempt = 0; attempt < READS_MAX; attempt++) {
-    const { next: first } = state.stored, at = partition.now();
+    const { next: first } = state.stored;
+    const at = partition.now();
     const count = Math.min(LISTED_MAX - state.counts(at).due, state.capacity);
     const end = Math.min(partition.readableRange({ isUncommitted }).end, first + count);
     if (end <= first) break;

@@ -128,7 +128,8 @@ export class QueueMeter {
     const byId = new Map(metadata.state.queues.byId);
     const all = Map.groupBy(await leader.report([...byId.keys()]), ({ id }) => id);
     const rows = [...all].map(([id, reports]): QueueRow => {
-      const report = queueReport(byId.get(id)!, { reports, count: 0 }), { oldestMs } = report;
+      const report = queueReport(byId.get(id)!, { reports, count: 0 });
+      const { oldestMs } = report;
       return {
         queue: report.queue,
         topic: report.topic,

@@ -133,7 +133,8 @@ export class QueueReads {
   ): Promise<ReadSpan> {
     const { aheadEnd, bytesMax, end, first, isUncommitted } = request;
     const { cache, decompression } = this.#routes;
-    let remainder = this.#remainderAt(queue, request), lost = NOTHING_LOST;
+    let remainder = this.#remainderAt(queue, request);
+    let lost = NOTHING_LOST;
     const readsAhead = remainder !== null ||
       (aheadEnd > end &&
         cache.makeSpace(QUEUE_REMAINDERS, { bytes: POOLED_BYTES_MAX, priority: "prefetch" }));
@@ -203,9 +204,9 @@ export class QueueReads {
 
   /** Removes the queue's cached remainder, and returns it from the first requested offset. `null` on a cache miss. */
   #remainderAt(queue: object, { first: offset, isUncommitted }: RequestedSpan): Remainder | null {
-    const { cache } = this.#routes,
-      cached = cache.find(QUEUE_REMAINDERS, queue),
-      remainder = cached?.value;
+    const { cache } = this.#routes;
+    const cached = cache.find(QUEUE_REMAINDERS, queue);
+    const remainder = cached?.value;
     if (!cached || remainder?.isUncommitted !== isUncommitted || offset < remainder.firstOffset) {
       return null;
     }
@@ -249,7 +250,8 @@ function spanOf(
     unreadable.push({ first, end: first + count });
   const reader = new MessageReader(records, { offset, onUnreadable, decompression });
   const invalid: { offset: number; problem: string }[] = [];
-  let sizeBytes = 0, end: number | null = null;
+  let sizeBytes = 0;
+  let end: number | null = null;
   let last: (typeof messages)[number] | undefined;
   while (end === null && reader.next()) {
     let dateMs = 0;
@@ -263,7 +265,10 @@ function spanOf(
       } else if (time > request.dateMs) dateMs = time;
     }
     if (last?.end === reader.offset && last.dateMs === dateMs) last.end++;
-    else messages.push(last = { first: reader.offset, end: reader.offset + 1, dateMs });
+    else {
+      last = { first: reader.offset, end: reader.offset + 1, dateMs };
+      messages.push(last);
+    }
     sizeBytes += reader.sizeBytes;
     if (last.end >= request.end || sizeBytes >= maxBytes) end = last.end;
   }

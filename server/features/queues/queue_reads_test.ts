@@ -14,7 +14,8 @@ function longBatches(): StoredRecords {
   for (let batch = 0; batch < 3; batch++) {
     const writer = new BatchWriter();
     for (let offset = 0; offset < BATCH_MESSAGES; offset++) {
-      const value = new Uint8Array(500).fill(offset), key = Uint8Array.of(batch);
+      const value = new Uint8Array(500).fill(offset);
+      const key = Uint8Array.of(batch);
       const headers = [{ name: "n", value: key }];
       writer.add({ offset, timestampMs: 5000 - offset, key, value, headers });
     }

@@ -34,8 +34,14 @@ import { readVarint, writeVarint } from "../../common/mod.ts";
 import { QueueState, type StoredQueue, wallTimeAfter } from "./queue_state.ts";
 import type { CurrentTime, Run } from "./queue_types.ts";
 
-const HAS_TOTALS = 1, HAS_DEAD_LETTERS = 2, HAS_LISTS = 4, HAS_RUNS = 8;
-const DUE = 0, DELAYED = 1, ACQUIRED = 2, ARCHIVING = 3;
+const HAS_TOTALS = 1;
+const HAS_DEAD_LETTERS = 2;
+const HAS_LISTS = 4;
+const HAS_RUNS = 8;
+const DUE = 0;
+const DELAYED = 1;
+const ACQUIRED = 2;
+const ARCHIVING = 3;
 /** The fields of section 1, in order. */
 const TOTALS = ["next", "retried", "dead", "lost"] as const;
 /** Maximum number of failure causes, and of worker names, per queue in a record. Further runs get an empty string. */
@@ -66,7 +72,8 @@ const NO_IMAGE: QueueImage = {
 
 /** Returns the queue's current image. It reuses the runs of `before` if none has changed. */
 export function imageOf(queue: StoredQueue, before: QueueImage = NO_IMAGE): QueueImage {
-  const { deadLetterRanges, runs } = queue, isSame = areEqual(runs, before.source);
+  const { deadLetterRanges, runs } = queue;
+  const isSame = areEqual(runs, before.source);
   return {
     totals: TOTALS.map((name) => queue[name]),
     deadLetterRanges: deadLetterRanges.length === 0 ? NONE : [
@@ -197,13 +204,15 @@ interface Splice {
 /** Computes the splices in one pass over both arrays, which are sorted by offset. */
 function splicesBetween(before: readonly Run[], after: readonly Run[]): Splice[] {
   const splices: Splice[] = [];
-  let old = 0, index = 0;
+  let old = 0;
+  let index = 0;
   const isUnchanged = () =>
     old < before.length && index < after.length && isSameRun(before[old]!, after[index]!);
   const hasMore = () => old < before.length || index < after.length;
   while (hasMore()) {
     for (; isUnchanged(); index++) old++;
-    const from = index, oldFrom = old;
+    const from = index;
+    const oldFrom = old;
     while (hasMore() && !isUnchanged()) {
       if ((before[old]?.first ?? Infinity) <= (after[index]?.first ?? Infinity)) old++;
       else index++;
@@ -253,7 +262,8 @@ export function decodeQueues(bytes: Uint8Array, at: CurrentTime): Map<number, St
   const reader = new ByteReader(bytes);
   const queues = new Map<number, StoredQueue>();
   while (reader.remainingBytes > 0) {
-    const id = readVarint(reader), sections = reader.u8();
+    const id = readVarint(reader);
+    const sections = reader.u8();
     const queue = queues.get(id) ?? QueueState.at(0).stored;
     if (sections === 0) queues.delete(id);
     else queues.set(id, queue);
@@ -302,7 +312,8 @@ function readSplices(
   let index = 0;
   for (let step = readVarint(reader); step > 0; step = readVarint(reader)) {
     index += step - 1;
-    const removed = readVarint(reader), inserted: Run[] = [];
+    const removed = readVarint(reader);
+    const inserted: Run[] = [];
     if (index + removed > runs.length) {
       throw new MalformedError("A queue state record modifies runs that are not in its snapshot.");
     }

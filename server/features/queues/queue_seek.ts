@@ -58,7 +58,8 @@ export async function findSeekChange(
   routes: Routes,
   { report, to, topic }: { topic: string; report: PartitionQueueReport; to: SeekTarget },
 ): Promise<SeekChange> {
-  const { end, partition, start: from } = report, name = partitionName(topic, partition);
+  const { end, partition, start: from } = report;
+  const name = partitionName(topic, partition);
   const first = logStartOffsetOf(await routes.mustFindPartition(name));
   if (typeof to === "string") return { partition, from, to: to === "earliest" ? first : end };
   if ("timeMs" in to) {

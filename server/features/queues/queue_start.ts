@@ -32,7 +32,8 @@ export async function startOffsetOf(
     segments[
       1 + segments.findLastIndex(({ count, sealedMs }) => count !== null && sealedMs < createdMs)
     ];
-  const info = routes.partitionNow(name)!, entry = openAtCreation(info.segments)!;
+  const info = routes.partitionNow(name)!;
+  const entry = openAtCreation(info.segments)!;
   const { baseOffset, count } =
     openAtCreation([...await segmentsIn(routes, { partition: info, entry })]) ??
       entry;

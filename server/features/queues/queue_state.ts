@@ -250,7 +250,8 @@ export class QueueState {
     if (stored.next < read.first) return acquired;
     for (const found of read.messages) {
       if (found.end <= stored.next) continue;
-      const first = stored.next = Math.max(stored.next, found.first);
+      const first = Math.max(stored.next, found.first);
+      stored.next = first;
       const isLater = found.dateMs > at.dateMs;
       const end = Math.min(
         found.end,
@@ -517,7 +518,8 @@ export class QueueState {
 
   /** Removes the waiting messages in a span that no longer exists. Counts them as lost, and returns their number. */
   loseWaiting(span: Span): number {
-    const { stored } = this, before = stored.lost;
+    const { stored } = this;
+    const before = stored.lost;
     this.#change(span, (run) => {
       if (!isWaiting(run)) return [run];
       stored.lost += run.end - run.first;
@@ -552,7 +554,8 @@ export class QueueState {
    * would redeliver a message that a worker accepts later.
    */
   removeDelayed(at: CurrentTime): Run[] {
-    const delayed: Run[] = [], expiredLease = new Set(this.overdueRuns(at));
+    const delayed: Run[] = [];
+    const expiredLease = new Set(this.overdueRuns(at));
     const { dateMs } = at;
     this.#change({ first: 0, end: Infinity }, (run) => {
       if (expiredLease.has(run)) return [run];
@@ -566,7 +569,8 @@ export class QueueState {
   /** Adds a run from a delay list. Skips offsets that are already present, which a repeated redrive can cause. */
   admit(run: Run): void {
     for (let { first } = run; first < run.end;) {
-      const index = this.#indexOf(first), other = this.stored.runs[index];
+      const index = this.#indexOf(first);
+      const other = this.stored.runs[index];
       const end = Math.min(run.end, other?.first ?? Infinity);
       if (first < end) this.#insert(index, { ...run, first, end });
       first = other?.end ?? run.end;
@@ -648,7 +652,8 @@ export class QueueState {
     let to = from;
     for (; to < runs.length && runs[to]!.first < span.end; to++) {
       const run = runs[to]!;
-      const first = Math.max(run.first, span.first), end = Math.min(run.end, span.end);
+      const first = Math.max(run.first, span.first);
+      const end = Math.min(run.end, span.end);
       const overlap = first === run.first && end === run.end ? run : { ...run, first, end };
       const replacements = change(overlap);
       if (replacements[0] === overlap) {

@@ -91,7 +91,8 @@ class Both {
     assert.equal(this.state.acknowledge({ ...acks, ms }, momentAt(this.nowMs), POLICY), isValid);
     for (const [index, standing] of isValid ? standings.entries() : []) {
       if (standing === "repeated") continue;
-      const message = this.all[acks.first + index]!, isLate = standing === "late";
+      const message = this.all[acks.first + index]!;
+      const isLate = standing === "late";
       if (action !== "renew") message.endings.set(holder, action);
       if (isLate) message.expiredLease = null;
       if (isLate && action === "release") continue;
@@ -113,7 +114,8 @@ class Both {
   }
 
   #standingOf(offset: number, { action, holder }: Acknowledgement) {
-    const message = this.all[offset]!, ending = message.endings.get(holder);
+    const message = this.all[offset]!;
+    const ending = message.endings.get(holder);
     if (message.state === "acquired" && message.holder === holder) return "held";
     const isLapsed = message.expiredLease === holder || (action === "accept" && ending === "lapse");
     if (message.state === "waiting" && isLapsed) return "late";
@@ -130,11 +132,13 @@ class Both {
   }
 
   wait(ms: number): void {
-    this.state.expire(momentAt(this.nowMs += ms), POLICY);
+    this.nowMs += ms;
+    this.state.expire(momentAt(this.nowMs), POLICY);
     for (const message of this.all) {
       if (message.state !== "acquired" || message.untilMs > this.nowMs) continue;
       this.#fail(message, false);
-      message.endings.set(message.expiredLease = message.holder, "lapse");
+      message.expiredLease = message.holder;
+      message.endings.set(message.expiredLease, "lapse");
     }
   }
 
@@ -170,7 +174,9 @@ class Both {
 const HOLDER = fc.constantFrom("a", "b");
 const STEP = fc.oneof(
   fc.tuple(HOLDER, fc.integer({ min: 1, max: 8 }))
-    .map(([holder, count]) => (both: Both) => void both.take(holder, count)),
+    .map(([holder, count]) => (both: Both) => {
+      both.take(holder, count);
+    }),
   fc.record({
     holder: HOLDER,
     first: fc.nat(20),

@@ -296,7 +296,8 @@ export class Queues implements QueueApi {
 
   /** {@link #takeOnce} for a share group member. Returns `null` if it must first acknowledge other messages. */
   async #takeShared(request: TakeRequest) {
-    const { clock, isolation } = this.#deps, { holder, queue, session } = request;
+    const { clock, isolation } = this.#deps;
+    const { holder, queue, session } = request;
     const leaseMs = request.leaseMs ?? this.#leaseMsOf(queue);
     for (const waitMs of ISOLATION_WAITS_MS) {
       const round = await isolation.take({
@@ -472,7 +473,8 @@ export class Queues implements QueueApi {
   }
 
   async deadLetters(name: QueueName, { from }: { from: number }): Promise<PendingDeadLetters> {
-    const search = await this.#deadLetterSearchOf(name), report = await this.#reportOf(name);
+    const search = await this.#deadLetterSearchOf(name);
+    const report = await this.#reportOf(name);
     requireReports(report, null);
     return await listPendingDeadLetters(this.#deps.routes, { ...search, report, from });
   }
@@ -649,7 +651,8 @@ export class Queues implements QueueApi {
     { queue, topic }: QueueName,
     { isShareGroup }: { isShareGroup: boolean },
   ): string | null {
-    const { queues, topics } = this.#deps.metadata.state, info = topics.get(topic);
+    const { queues, topics } = this.#deps.metadata.state;
+    const info = topics.get(topic);
     return info === undefined ? null : queues.rejectionOf(info, { name: queue, isShareGroup });
   }
 

@@ -66,14 +66,16 @@ export class RecordChain {
   }
 
   #encodeChanges(queues: ReadonlyMap<number, { readonly stored: StoredQueue }>, at: CurrentTime) {
-    const writer = new ByteWriter(), costs = new Map<number, number>();
+    const writer = new ByteWriter();
+    const costs = new Map<number, number>();
     for (const id of this.#images.keys()) {
       if (queues.has(id)) continue;
       this.#images.delete(id);
       writeDeletion(writer, id);
     }
     for (const [id, { stored }] of queues) {
-      const before = this.#images.get(id), after = imageOf(stored, before);
+      const before = this.#images.get(id);
+      const after = imageOf(stored, before);
       const start = writer.lengthBytes;
       writeChanges(writer, { id, before, after, at });
       this.#images.set(id, after);
@@ -83,7 +85,8 @@ export class RecordChain {
   }
 
   #encodeSnapshot(at: CurrentTime): QueuesRecord {
-    const writer = new ByteWriter(), costs = new Map<number, number>();
+    const writer = new ByteWriter();
+    const costs = new Map<number, number>();
     for (const [id, after] of this.#images) {
       const start = writer.lengthBytes;
       writeChanges(writer, { id, after, at });

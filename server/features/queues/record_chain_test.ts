@@ -24,7 +24,8 @@ class Log {
 
   /** Replaces the runs that overlap the given offsets. `null` only removes them. */
   put(id: number, first: number, fields: Partial<Run> | null): void {
-    const { stored } = this.queue(id), end = fields?.end ?? first + 1;
+    const { stored } = this.queue(id);
+    const end = fields?.end ?? first + 1;
     const runs = stored.runs.filter((run) => run.end <= first || run.first >= end);
     if (fields !== null) runs.push({ ...dueRun(first), ...fields });
     stored.runs = runs.sort((a, b) => a.first - b.first);
@@ -66,8 +67,15 @@ const STEP = fc.oneof(
         log.put(id, first, fields && { ...fields, end: first + length }),
     ),
   },
-  { weight: 6, arbitrary: fc.constant((log: Log) => void log.write()) },
-  ID.map((id) => (log: Log) => void log.queue(id).stored.next++),
+  {
+    weight: 6,
+    arbitrary: fc.constant((log: Log) => {
+      log.write();
+    }),
+  },
+  ID.map((id) => (log: Log) => {
+    log.queue(id).stored.next++;
+  }),
   fc.tuple(ID, fc.nat(2)).map(([id, length]) => (log: Log) => {
     log.queue(id).stored.deadLetterRanges = Array(length).fill({
       topic: "dlq.t",
@@ -76,7 +84,9 @@ const STEP = fc.oneof(
       count: length,
     });
   }),
-  ID.map((id) => (log: Log) => void log.queues.delete(id)),
+  ID.map((id) => (log: Log) => {
+    log.queues.delete(id);
+  }),
 );
 
 Deno.test("RecordChain's snapshot and deltas decode to the same state as a full snapshot", () => {
@@ -99,7 +109,8 @@ Deno.test("RecordChain writes only changes, bounds its chains, and charges for s
       (_, first) => ({ ...dueRun(first), ...leased(1) }),
     );
   }
-  const snapshotBytes = log.write(), idleCost = log.costs.get(2);
+  const snapshotBytes = log.write();
+  const idleCost = log.costs.get(2);
   let longRecords = 0;
   for (let step = 0; step < 3 * CHAIN_RECORDS_MAX; step++) {
     log.put(1, step % 1000, leased(2 + step));

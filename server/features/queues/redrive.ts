@@ -108,7 +108,9 @@ export class Redrive {
     reads: DeadLetterReads,
     result: { redriven: number; deleted: number },
   ): Promise<boolean> {
-    const state = this.#state, all = state.stored.deadLetterRanges, range = all[0]!;
+    const state = this.#state;
+    const all = state.stored.deadLetterRanges;
+    const range = all[0]!;
     const { end, deadLetters, next, stable } = await this.#readPending(reads, range);
     const { first } = this.#partition.readableRange();
     const copies = await this.#appendCopies(deadLetters, first);
@@ -119,7 +121,8 @@ export class Redrive {
     ) {
       return true;
     }
-    let { count } = range, from = end;
+    let { count } = range;
+    let from = end;
     for (const deadLetter of deadLetters) {
       const outcome = this.#restore(deadLetter, { copies, first });
       if (outcome === "later") {

@@ -15,8 +15,9 @@ const QUEUES = 10;
 Deno.test("EndedLeases of many queues stay within their owner's share, and keep the newest entries", () => {
   const memory = new Shares(SPANS_MAX);
   const fill = (owner: string) => {
-    const ended = new EndedLeases(0),
-      allowance = ended.allowance = new SpanAllowance(memory, owner);
+    const ended = new EndedLeases(0);
+    const allowance = new SpanAllowance(memory, owner);
+    ended.allowance = allowance;
     for (let first = 0; first < 1000; first += 2) {
       ended.add({ first, end: first + 1 }, { holder: "h", ending: "release" });
     }
@@ -56,7 +57,9 @@ function partitionWithGaps(clock: SimClock, end: number): PartitionQueues {
 }
 
 Deno.test("GapScanners of many queues stay within their owner's share, and never undercount", async () => {
-  const clock = new SimClock(), memory = new Shares(SPANS_MAX), end = 1000;
+  const clock = new SimClock();
+  const memory = new Shares(SPANS_MAX);
+  const end = 1000;
   const counts: number[] = [];
   for (let queue = 0; queue < QUEUES; queue++) {
     const scanner = new GapScanner(partitionWithGaps(clock, end), {

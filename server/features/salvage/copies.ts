@@ -74,7 +74,8 @@ export class Copies {
   readonly #deps: CopiesDeps;
 
   constructor(deps: CopiesDeps) {
-    const { crc32c, store } = this.#deps = deps;
+    this.#deps = deps;
+    const { crc32c, store } = this.#deps;
     this.endpoints = serve(COPIES_RPC, {
       condition: (request): ReplicaCondition => {
         const log = store.get(logNameOf(request));
@@ -137,7 +138,8 @@ export class Copies {
 
   /** Whether the segment contains this kind of state. True if no copy can tell. */
   async mayHaveState(sealed: Sealed, kind: StateKind): Promise<boolean> {
-    const { segment: known } = sealed, request = { ...requestOf(sealed), kind };
+    const { segment: known } = sealed;
+    const request = { ...requestOf(sealed), kind };
     for (const node of this.holdersOf(known)) {
       const found = await this.#call(node, this.endpoints.hasState, request).catch(() => null);
       if (found !== null) return found;
@@ -148,7 +150,8 @@ export class Copies {
 
   /** Opens the replicas, followed by the backup. @throws {UnavailableError} if this node lacks the segment's bucket. */
   open(sealed: Sealed): { copies: SegmentCopy[]; backup: BackupCopy | undefined } {
-    const request = requestOf(sealed), backup = this.#deps.backup?.open(sealed);
+    const request = requestOf(sealed);
+    const backup = this.#deps.backup?.open(sealed);
     if (backup === undefined && isOffloaded(sealed.segment)) {
       throw new UnavailableError(
         `segment ${request.segment} is offloaded: start all nodes with --bucket`,

@@ -76,7 +76,8 @@ export interface LossContext {
 
 /** Describes the result of a pass over a segment. */
 export function lossOf(sealed: Sealed, rebuilt: Rebuilt, context: LossContext): Loss {
-  const { partition, segment } = sealed, { lost: all, lostControlCount } = rebuilt.log;
+  const { partition, segment } = sealed;
+  const { lost: all, lostControlCount } = rebuilt.log;
   const hidden = rebuilt.hidden.map(({ first, last, producerId }) => (
     { producerId: `${producerId}`, firstOffset: first, endOffset: last + 1 }
   ));

@@ -42,11 +42,13 @@ export function salvageFeature(
   const copies = new Copies(deps);
   const heldState = new HeldState(deps, copies);
   const salvager = new Salvager(deps, { copies, heldState });
-  const accept = (id: string) => salvager.accept(id),
-    producers = (target: SegmentTarget) => salvager.producersOf(target);
+  const accept = (id: string) => salvager.accept(id);
+  const producers = (target: SegmentTarget) => salvager.producersOf(target);
   // Until then, the node replays old metadata, in which a deleted replica seems to be missing.
   let isRegistered = false;
-  const check = (target?: SegmentTarget) => void (isRegistered && salvager.check(target));
+  const check = (target?: SegmentTarget) => {
+    if (isRegistered) salvager.check(target);
+  };
   backup?.onUnreadable(check);
   return {
     calls: {

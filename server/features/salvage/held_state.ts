@@ -93,7 +93,8 @@ export class HeldState {
     }
     const end = log.lost.at(-1)?.endOffset;
     if (partition.name !== INTERNAL_OFFSETS_TOPIC || end === undefined) return null;
-    const { routes } = this.#deps, first = log.lost[0]!.firstOffset;
+    const { routes } = this.#deps;
+    const first = log.lost[0]!.firstOffset;
     const isHeld = await callCoordinator(routes, this.endpoints.rewriteEntries, [first, end])
       .catch(fallbackOnOlderNode(null));
     if (!isHeld) {

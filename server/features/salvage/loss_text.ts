@@ -31,7 +31,8 @@ export function lossText(
   { hidden, isUnverified, lost, lostControlCount: controls, lostOffsetCount, manifest }: Loss,
 ): string {
   if (manifest) return `the segment manifest for ${offsetsText(manifest)}`;
-  const [first] = lost, parts: string[] = [];
+  const [first] = lost;
+  const parts: string[] = [];
   if (first !== undefined) {
     const { endOffset, untilMs } = lost.at(-1)!;
     parts.push(

@@ -67,7 +67,10 @@ class CopyCursor {
         this.#runs = runs.toReversed();
       }
       const run = this.#runs.pop();
-      if (run === undefined) return void (this.position = Infinity);
+      if (run === undefined) {
+        this.position = Infinity;
+        return;
+      }
       ({ position: this.position, offset: this.offset } = run);
       this.record = new RecordReader(run.bytes);
       this.record.next();
@@ -103,10 +106,13 @@ export class PatchedLog {
 
   /** Yields the merged log. A chunk is valid until the next one. */
   async *chunks(): AsyncGenerator<RecordBatch> {
-    const out = this.#out, end = { position: this.#segment.length!, offset: this.#segment.count! };
-    const at = { position: 0, offset: 0 }, placeholder = encodePlaceholder();
+    const out = this.#out;
+    const end = { position: this.#segment.length!, offset: this.#segment.count! };
+    const at = { position: 0, offset: 0 };
+    const placeholder = encodePlaceholder();
     while (at.position < end.position) {
-      const cursor = await this.#nearest(at.position), next = cursor ?? end;
+      const cursor = await this.#nearest(at.position);
+      const next = cursor ?? end;
       const { count, entryCount } = out;
       assertLocal(
         next.offset >= at.offset && controlCountOf(next) >= controlCountOf(at),
@@ -139,22 +145,26 @@ export class PatchedLog {
   }
 
   #addRecord(record: RecordReader): void {
-    const { bytes, end, isBlank, offsets: messages, start } = record, lost = this.lost.at(-1);
+    const { bytes, end, isBlank, offsets: messages, start } = record;
+    const lost = this.lost.at(-1);
     this.isPrefix = this.isComplete;
     if (record.isControl) return this.#out.add(bytes, start, end, "control");
     if (lost?.untilMs === null && !isBlank) lost.untilMs = firstTimestampOf(record.payload());
-    const timestampMs = this.timestampMsMax = Math.max(
+    const timestampMs = Math.max(
       this.timestampMsMax,
       record.largestTimestampMs,
     );
+    this.timestampMsMax = timestampMs;
     this.#out.addBatch(record.payload(), { messages, isBlank, timestampMs });
     this.batchBytes += end - start;
   }
 
   #addGap(first: number, end: number): void {
-    const { baseOffset, count, number: leaderEpoch } = this.#segment,
-      timestampMs = this.timestampMsMax;
-    const firstOffset = baseOffset + first, endOffset = baseOffset + end, last = this.lost.at(-1);
+    const { baseOffset, count, number: leaderEpoch } = this.#segment;
+    const timestampMs = this.timestampMsMax;
+    const firstOffset = baseOffset + first;
+    const endOffset = baseOffset + end;
+    const last = this.lost.at(-1);
     if (last?.endOffset === firstOffset) last.endOffset = endOffset;
     else {this.lost.push({
         firstOffset,

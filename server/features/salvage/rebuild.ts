@@ -91,7 +91,8 @@ export async function rebuildSegment(
   sealed: Sealed & { unread?: Omit<AbortedRange, "producerId"> | null },
   write?: Write,
 ): Promise<Rebuilt> {
-  const { partition, segment } = sealed, seal = sealedTransactionsOf(sealed);
+  const { partition, segment } = sealed;
+  const seal = sealedTransactionsOf(sealed);
   const needs = {
     tableAt: partition.producersSegment === segment.number ||
       seal.committedBefore < segment.baseOffset,
@@ -106,15 +107,15 @@ export async function rebuildSegment(
     },
   );
   const mayLackHidden = segment.generation > 0 && log.lostControlCount > 0;
-  const { aborted, hidden } = transactions.finish(seal, { mayLackHidden }),
-    { table } = transactions;
+  const { aborted, hidden } = transactions.finish(seal, { mayLackHidden });
+  const { table } = transactions;
   if (sealed.unread && isStartUnknown && log.lostControlCount > 0) {
     const range = { ...sealed.unread, producerId: GAP_PRODUCER_ID };
     aborted.unshift(range);
     hidden.unshift(range);
   }
-  let control = { ...NO_CONTROL, cursor: last.cursor, extraBytes: last.extraBytes },
-    length = segment.length!;
+  let control = { ...NO_CONTROL, cursor: last.cursor, extraBytes: last.extraBytes };
+  let length = segment.length!;
   const add = (record: Uint8Array) => {
     control = decodeControl(record);
     length++;
@@ -195,11 +196,13 @@ async function replay(
   sealed: Sealed,
   { needs, write }: { needs: Partial<Record<StateKind, boolean>>; write?: Write | undefined },
 ): Promise<Replayed> {
-  const { backup, copies } = deps.copies.open(sealed),
-    log = new PatchedLog(sealed.segment, { ...deps, copies });
-  const transactions = new TransactionReplay(),
-    at = { position: 0, offset: sealed.segment.baseOffset };
-  let queues = new QueueChain(), last = NO_CONTROL, needsTable = needs.tableAt === true;
+  const { backup, copies } = deps.copies.open(sealed);
+  const log = new PatchedLog(sealed.segment, { ...deps, copies });
+  const transactions = new TransactionReplay();
+  const at = { position: 0, offset: sealed.segment.baseOffset };
+  let queues = new QueueChain();
+  let last = NO_CONTROL;
+  let needsTable = needs.tableAt === true;
   let isStartUnknown = false;
   const maybeInherit = async () => {
     const earlier = needsTable && !transactions.hasSnapshot &&

@@ -173,8 +173,8 @@ export class Salvager {
   }
 
   async #pass(): Promise<void> {
-    const suspects = this.#suspects,
-      found = new Map((await this.#findSuspects()).map((each) => [logNameOf(each), each]));
+    const suspects = this.#suspects;
+    const found = new Map((await this.#findSuspects()).map((each) => [logNameOf(each), each]));
     for (const [name, { target, unsavedEnd }] of suspects) {
       if (unsavedEnd !== null) found.set(name, target);
       else if (!found.has(name)) suspects.delete(name);
@@ -198,8 +198,8 @@ export class Salvager {
 
   /** Returns the local replicas and the objects that are unreadable, and the segments whose nodes are all lost. */
   async #findSuspects(): Promise<SegmentTarget[]> {
-    const { backup, clock, isRaftLeader, metadata, segments } = this.#deps,
-      { declaredLost, partitions } = metadata.state;
+    const { backup, clock, isRaftLeader, metadata, segments } = this.#deps;
+    const { declaredLost, partitions } = metadata.state;
     const found = [...segments.replicas.unrepaired, ...backup?.unreadable() ?? []];
     await clock.scheduler.forEach(
       declaredLost.size > 0 && isRaftLeader() ? partitions.values() : [],
@@ -219,7 +219,8 @@ export class Salvager {
 
   async #advance(suspect: Suspect): Promise<void> {
     if (await this.#maybeSaveAfterSwap(suspect) || await this.#advanceManifest(suspect)) return;
-    const { clock, isLive, nodeId } = this.#deps, sealed = await this.#find(suspect.target);
+    const { clock, isLive, nodeId } = this.#deps;
+    const sealed = await this.#find(suspect.target);
     if (sealed === null) return dismiss(suspect);
     // ⛔ D1. A node that is down may have the records. The first holder acts for all of them.
     const holders = this.#copies.holdersOf(sealed.segment);
@@ -240,7 +241,8 @@ export class Salvager {
       suspect.examinedMs = clock.nowMs();
       suspect.examinations++;
       if (isOnlyInBucket && rebuilt.log.isComplete && !rebuilt.isObjectDamaged) {
-        return void (suspect.state = null);
+        suspect.state = null;
+        return;
       }
       this.#recordLoss(suspect, { ...examined, isPermitted });
     }
@@ -261,7 +263,8 @@ export class Salvager {
 
   /** Returns whether the suspect starts a folded range whose manifest is lost. Unfolds it once that is accepted. */
   async #advanceManifest(suspect: Suspect): Promise<boolean> {
-    const { backup, metadata } = this.#deps, { loss, state, target } = suspect;
+    const { backup, metadata } = this.#deps;
+    const { loss, state, target } = suspect;
     const partition = metadata.state.partitions.get(target.partition);
     const range = partition && foldedRangeOf(partition, target.segment);
     if (!partition || range?.number !== target.segment || backup === null) {
@@ -269,7 +272,8 @@ export class Salvager {
       return false;
     }
     if (state === "lost") return loss.manifest !== null;
-    const found = manifestLossOf(range), isLost = await backup.isManifestLost({ partition, range });
+    const found = manifestLossOf(range);
+    const isLost = await backup.isManifestLost({ partition, range });
     if (loss.id === found.id) {
       assert(state === "salvaging", "D2: a manifest is rebuilt only after its loss is accepted");
       if (isLost) await backup.unfold({ partition, segment: range }, { isManifestLost: true });
@@ -357,7 +361,8 @@ export class Salvager {
     suspect: Suspect,
     { isPermitted = false, rebuilt, sealed, ...findings }: Examined & { isPermitted?: boolean },
   ): void {
-    const { backup, metadata } = this.#deps, { partition, segment } = sealed;
+    const { backup, metadata } = this.#deps;
+    const { partition, segment } = sealed;
     const hasQueues = metadata.state.queues.of(partition.topic.name).size > 0;
     const loss = lossOf(sealed, rebuilt, { ...findings, hasQueues, hasBucket: backup !== null });
     const isKnown = suspect.state !== null && loss.id === suspect.loss.id;
@@ -391,8 +396,8 @@ export class Salvager {
   /** Writes the new log, and swaps it in. The compactor ends a rewrite that is abandoned. */
   async #rewrite(suspect: Suspect, { partition }: Sealed): Promise<void> {
     const { backup, logger, metadata, nodeEpoch, nodeId } = this.#deps;
-    const { name, topic: { durability }, topicEpoch } = partition,
-      { segment: number } = suspect.target;
+    const { name, topic: { durability }, topicEpoch } = partition;
+    const { segment: number } = suspect.target;
     requireFormat(metadata.state, SALVAGE);
     const target = {
       partition: name,
@@ -427,7 +432,8 @@ export class Salvager {
       "D2: only the accepted loss is given up",
     );
     assert(log.count === sealed.segment.count, "a salvaged log has every offset of its segment");
-    const replicas = await log.finish(), fields = salvagedFieldsOf(sealed.segment, rebuilt);
+    const replicas = await log.finish();
+    const fields = salvagedFieldsOf(sealed.segment, rebuilt);
     if (examined.offsets?.entries === "lost") {
       suspect.unsavedEnd = await this.#heldState.prepareSwap({
         segment: number,

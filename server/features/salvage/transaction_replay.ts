@@ -65,9 +65,13 @@ export class TransactionReplay {
 
   /** Replays the next record. `offset` is a partition offset. */
   add(record: RecordReader, { offset, position }: { position: number; offset: number }): void {
-    const payload = record.payload(), mayEndTransactions = this.#isAfterPlaceholder;
+    const payload = record.payload();
+    const mayEndTransactions = this.#isAfterPlaceholder;
     this.#isAfterPlaceholder = record.isControl && isPlaceholder(payload);
-    if (this.#isAfterPlaceholder) return void (this.#lostFrom = Math.min(this.#lostFrom, position));
+    if (this.#isAfterPlaceholder) {
+      this.#lostFrom = Math.min(this.#lostFrom, position);
+      return;
+    }
     if (record.isControl) return this.#addControl(payload, { offset, position });
     const header = payload.length === 0 ? null : decodeBatchHeader(payload);
     if (header === null || (header.isControl && header.producerId === GAP_PRODUCER_ID)) {
@@ -93,8 +97,8 @@ export class TransactionReplay {
   ): { aborted: AbortedRange[]; hidden: AbortedRange[] } {
     const { abortedFrom, committedBefore, firstUnstableOffset } = sealed;
     if (firstUnstableOffset !== undefined) this.#learnFirstUnstable(firstUnstableOffset);
-    const known = [...this.#aborted.values()],
-      byProducer = Map.groupBy(known, ({ producerId }) => producerId);
+    const known = [...this.#aborted.values()];
+    const byProducer = Map.groupBy(known, ({ producerId }) => producerId);
     const isKnown = ({ first, last, producerId }: Doubt) =>
       first > last ||
       byProducer.get(producerId)?.some((range) => range.first <= first && last <= range.last);
@@ -126,7 +130,8 @@ export class TransactionReplay {
     payload: Uint8Array,
     { offset, position }: { position: number; offset: number },
   ): void {
-    const { tableAt, transactions } = decodeControl(payload), step = decodeStep(payload);
+    const { tableAt, transactions } = decodeControl(payload);
+    const step = decodeStep(payload);
     // Each control record links to the previous abort. One that lists many aborts links further back.
     const { beforeAt = transactions.abortsAt, ranges = [] } = step?.aborts ?? {};
     const isAbortLost = ranges.length > 1 || (beforeAt ?? -1) >= this.#lostFrom;
@@ -146,8 +151,8 @@ export class TransactionReplay {
 
   #addStep(step: TransactionStep, offset: number): void {
     if (step.producerId === GAP_PRODUCER_ID) return; // the abort list of an earlier salvage
-    const doubts = this.#doubtsOf(step),
-      same = doubts.find(({ transaction }) => transaction === step.transaction);
+    const doubts = this.#doubtsOf(step);
+    const same = doubts.find(({ transaction }) => transaction === step.transaction);
     if (same !== undefined) this.#resolve(same);
     for (const doubt of doubts) doubt.hasEnded = true;
     this.#record(step, step.isBegin ? offset : null);
@@ -171,7 +176,8 @@ export class TransactionReplay {
       doubt.hasEnded = true;
       if (isAbort) doubt.abort = "possible";
     }
-    const { producerId } = producer, first = this.#openFromOf(producer);
+    const { producerId } = producer;
+    const first = this.#openFromOf(producer);
     if (first === null) return;
     if (isAbort) this.#addAborted({ producerId, first, last: offset });
     this.#record({ ...producer, transaction: this.table.transactionOf(producerId)!.number }, null);

@@ -48,7 +48,8 @@ export class IdExpiry {
   /** Called periodically, while the table is loaded. */
   maybeRun(): Promise<void> {
     const { clock, isBusy, table, writer } = this.#deps;
-    const retentionMs = this.#deps.retentionMs(), wallMs = earliestWallMs(clock);
+    const retentionMs = this.#deps.retentionMs();
+    const wallMs = earliestWallMs(clock);
     const crowded = new Set(
       table.idQuotas.owners.filter((share) =>
         isReservedId(share) && this.#usedFraction(share) > EARLY_EXPIRY.startsAt
@@ -83,7 +84,8 @@ export class IdExpiry {
   }
 
   #usedFraction(share: string): number {
-    const { idQuotas } = this.#deps.table, used = idQuotas.usedBy(share);
+    const { idQuotas } = this.#deps.table;
+    const used = idQuotas.usedBy(share);
     return used / Math.max(1, used + Math.max(0, idQuotas.capacityFor(share)));
   }
 }

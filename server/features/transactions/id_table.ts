@@ -86,7 +86,8 @@ export class IdTable {
 
   /** Whether the owner's share has capacity for the change from `before` to `id`. A transaction can always complete. */
   hasCapacityFor(id: TransactionalId, before: TransactionalId | undefined): boolean {
-    const { saved: { state }, share } = id, bytes = this.growthBy(id);
+    const { saved: { state }, share } = id;
+    const bytes = this.growthBy(id);
     if (before?.share !== share) {
       return this.shares.capacityTo(before === undefined ? "create" : "extend", share) >= bytes;
     }

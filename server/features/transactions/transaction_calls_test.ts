@@ -36,7 +36,10 @@ function callsWith(
           transaction: TRANSACTION,
           openFrom: 0,
         }]),
-      end: (end: TransactionEnd) => Promise.resolve(void ends.push(end)),
+      end: (end: TransactionEnd) => {
+        ends.push(end);
+        return Promise.resolve();
+      },
     },
     routes: {
       nodeId: 1,

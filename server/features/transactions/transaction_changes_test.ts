@@ -27,7 +27,8 @@ class Written {
   }
 
   change(change: (id: TransactionalId) => unknown): void {
-    const copy = this.id.copy(), append = new OffsetAppend(0, { deps: PARTS, quotaOwner: "" });
+    const copy = this.id.copy();
+    const append = new OffsetAppend(0, { deps: PARTS, quotaOwner: "" });
     change(copy);
     if (!copy.isChanged) return;
     copy.writeTo(append);

@@ -419,7 +419,9 @@ export class TransactionCoordinator implements TransactionApi {
       const listed = isUnfinishedOnly
         ? [...ids.unfinished]
         : table.transactionalIds.values().map((each) => ids.current(each));
-      return clock.scheduler.forEach(listed, (id) => void visit(reportOf(id, 0)));
+      return clock.scheduler.forEach(listed, (id) => {
+        visit(reportOf(id, 0));
+      });
     });
   }
 
@@ -481,7 +483,9 @@ export class TransactionCoordinator implements TransactionApi {
 
   /** Applies the queued requests, and starts their append. */
   #applyQueued(): void {
-    const term = this.#term, append = this.#writer.begin(PREPAID), writes: Write[] = [];
+    const term = this.#term;
+    const append = this.#writer.begin(PREPAID);
+    const writes: Write[] = [];
     try {
       this.#fill(append, writes);
     } catch (error) {
@@ -501,7 +505,8 @@ export class TransactionCoordinator implements TransactionApi {
       if (term.writing.has(name)) continue;
       const transaction = transactionNumber(segment, append.end - baseOffset);
       const now = { wallMs, transaction, isOwnProducerId, newProducerId, offset: append.end };
-      const before = term.ids.get(name), id = before?.copy() ?? TransactionalId.unknown(name);
+      const before = term.ids.get(name);
+      const id = before?.copy() ?? TransactionalId.unknown(name);
       const responses = requests.map((each) => this.#apply(each, id, now));
       this.#requests.delete(name);
       if (!id.isChanged) {
@@ -582,7 +587,8 @@ export class TransactionCoordinator implements TransactionApi {
     { name: id, saved: { owner: user }, share }: TransactionalId,
     isNew: boolean,
   ): LimitExceededError {
-    const { clock, logger } = this.#deps, { shares } = this.#term.ids;
+    const { clock, logger } = this.#deps;
+    const { shares } = this.#term.ids;
     const remedy = !isNew
       ? "complete open transactions"
       : isReservedId(id)

@@ -71,7 +71,9 @@ class World {
       log: this.#log,
       hasLease: true,
       mustWait: () => null,
-      allCommitted: async () => void await this.#lastAppend,
+      allCommitted: async () => {
+        await this.#lastAppend;
+      },
       confirmHighWatermark: () => Promise.resolve(!this.isReplaced),
     };
     const led = {
@@ -100,14 +102,18 @@ class World {
       const file = MEMORY_SCRATCH.newFile();
       return { ...file, read: (...range) => this.corruptReads-- > 0 || file.read(...range) };
     };
-    const table = this.table = new OffsetTable({
+    const table = new OffsetTable({
       idBytesMax: this.#memoryBytesMax,
       chunkBytes: 1024,
       scratch: { hashSeed: 0, newFile },
     });
+    this.table = table;
     const committedOffsets = fake<CommittedOffsets>({
       table,
-      refresh: () => Promise.resolve(void this.#readInto(table)),
+      refresh: () => {
+        this.#readInto(table);
+        return Promise.resolve();
+      },
       fetchOffsets: (group: string) => {
         const place = this.#readInto(table).offsetOf(PARTITION, group);
         return Promise.resolve(new Map(place === undefined ? [] : [["t", place]]));
@@ -136,7 +142,8 @@ class World {
     });
     const end = (end: TransactionEnd) => {
       if (this.arePartitionsAway) return Promise.reject(new UnavailableError("no leader"));
-      return Promise.resolve(void this.ends.push(end));
+      this.ends.push(end);
+      return Promise.resolve();
     };
     this.coordinator = new TransactionCoordinator({
       jobs: silentJobs(clock),
@@ -164,7 +171,8 @@ class World {
   /** Truncates the log to its committed records, and accepts appends again. */
   takeBack(): void {
     this.#log.endOffset = this.appends.flat().length;
-    this.#lastAppend = this.committing = Promise.resolve();
+    this.committing = Promise.resolve();
+    this.#lastAppend = this.committing;
   }
 
   #readInto(table: OffsetTable): OffsetTable {
@@ -472,7 +480,8 @@ Deno.test("A stale TransactionCoordinator serves no request from memory", async 
 
 Deno.test("TransactionCoordinator rejects new ids when the share is full, and serves the existing ones", async () => {
   const world = new World({ memoryBytesMax: 4600 });
-  const idle = await world.init("idle"), count = await world.fill("");
+  const idle = await world.init("idle");
+  const count = await world.fill("");
 
   assert.equal(await partValue(world.coordinator, "walrus_transaction_limit_rejections_total"), 1);
   const limit = world.coordinator.metrics.findLast((entry) => "limit" in entry)!;
@@ -509,7 +518,8 @@ Deno.test("TransactionCoordinator measures the timeout from the transaction's st
 });
 
 Deno.test("TransactionCoordinator uses the lower bound of the current time for a transaction's age", async () => {
-  const world = new World(), { clock } = world;
+  const world = new World();
+  const { clock } = world;
   await world.open();
   const wallMs = clock.wallMs.bind(clock);
   Object.assign(clock, { earliestWallMs: wallMs, wallMs: () => wallMs() + DAY_MS });
@@ -611,7 +621,8 @@ Deno.test("A redundant commit fails on a stale coordinator", async () => {
 });
 
 Deno.test("An idle id fences its old producer, also after the offset table has lost its content", async () => {
-  const world = new World(), zombie = await world.init();
+  const world = new World();
+  const zombie = await world.init();
   for (let i = 0; i < 50; i++) await world.init(`other${i}`);
   world.corruptReads = 1;
   await assert.rejects(world.init(), /checksum mismatch/);
@@ -623,9 +634,11 @@ Deno.test("An idle id fences its old producer, also after the offset table has l
 });
 
 Deno.test("TransactionCoordinator.expire() retains an old id whose next record is in flight", async () => {
-  const world = new World(), producer = await world.init();
+  const world = new World();
+  const producer = await world.init();
   await world.pass(8 * DAY_MS);
-  const release = world.hold(), joined = world.join(producer);
+  const release = world.hold();
+  const joined = world.join(producer);
   await world.pass(10);
   const expired = world.coordinator.expire();
   await world.pass(10);

@@ -410,7 +410,8 @@ export class TransactionalId {
       saved.transaction = now.transaction;
       saved.startedMs = now.wallMs;
       // This request proves that the producer has received its current epoch, so it won't retry with the previous one.
-      saved.previous = saved.result = null;
+      saved.previous = null;
+      saved.result = null;
       this.#touch(now);
     } else if (added.length === 0 && offsets.length === 0) return saved.transaction;
     const change = { usedMs: now.wallMs, partitions: added, offsets: [...offsets] };

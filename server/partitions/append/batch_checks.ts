@@ -56,7 +56,8 @@ export class BatchChecks {
         `record batch of ${batch.length} bytes exceeds the topic's max.message.bytes of ${batchBytesMax}`;
       throw new TooLargeError(text);
     }
-    const needsKeys = isCompacted(topic), hasCreateTime = !hasAppendTime(settings);
+    const needsKeys = isCompacted(topic);
+    const hasCreateTime = !hasAppendTime(settings);
     const isRequired = hasCreateTime && this.#mayHaveWrongTimestamp(batch);
     const needsOldest = hasCreateTime &&
       valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings) < Infinity;
@@ -84,7 +85,8 @@ export class BatchChecks {
   }
 
   #validateKeys(batch: Uint8Array): void {
-    const decompression = this.#decompression, startMs = decompression.nowMs();
+    const decompression = this.#decompression;
+    const startMs = decompression.nowMs();
     try {
       decompression.spend(requireKeys(batch), recordCountOf(batch));
     } catch (error) {
@@ -98,7 +100,8 @@ export class BatchChecks {
     const beforeMs = valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings);
     const lastMs = maxTimestampOf(batch);
     if (lastMs <= this.#lastWallMs + afterMs && beforeMs === Infinity) return;
-    const nowMs = this.#lastWallMs = Math.round(this.#clock.wallMs());
+    const nowMs = Math.round(this.#clock.wallMs());
+    this.#lastWallMs = nowMs;
     validateTimestamp(lastMs, { nowMs, settings });
     if (beforeMs === Infinity) return;
     // The header has the first timestamp, which need not be the oldest.
@@ -120,8 +123,8 @@ export function validateTimestamp(
   { nowMs, settings }: { nowMs: number; settings: SettingValues },
 ): void {
   const { timestampAfterMsMax: after, timestampBeforeMsMax: before } = TOPIC_SETTINGS;
-  const limit = timeMs > nowMs ? "after" : "before",
-    ms = valueOf({ after, before }[limit], settings);
+  const limit = timeMs > nowMs ? "after" : "before";
+  const ms = valueOf({ after, before }[limit], settings);
   if (timeMs < 0 || Math.abs(timeMs - nowMs) <= ms || hasAppendTime(settings)) return;
   const text = `timestamp ${timeMs} is more than ${ms} ms ${limit} the current time ${nowMs}: ` +
     `use Unix time in milliseconds, or raise the topic's message.timestamp.${limit}.max.ms`;

@@ -89,7 +89,8 @@ export class ConnectionAppends implements OrderedAppends {
     const info = this.#routes.partitionNow(partition);
     // Use the string from metadata, which map lookups can compare by identity.
     const queue = this.#queueOf(info?.name ?? partition);
-    let producer: TransactionalProducer | null = null, isChecked: boolean;
+    let producer: TransactionalProducer | null = null;
+    let isChecked: boolean;
     try {
       queue.onBatch(batch);
       if (isTransactionalBatch(batch, 0)) producer = producerOf(batch, write);
@@ -110,7 +111,8 @@ export class ConnectionAppends implements OrderedAppends {
     const { queues } = this.#context;
     let queue = queues.get(partition);
     if (queue === undefined) {
-      queues.set(partition, queue = new PartitionQueue(partition, this.#context));
+      queue = new PartitionQueue(partition, this.#context);
+      queues.set(partition, queue);
     }
     return queue;
   }

@@ -98,7 +98,10 @@ async function leave(): Promise<void> {
 Deno.test("ConnectionAppends.append() sends batches that arrive during a request in the next request", async () => {
   let end = 0;
   const { appends, flights, settled } = setUp((_, messages) =>
-    messages.map((count) => (end += count) - count)
+    messages.map((count) => {
+      end += count;
+      return end - count;
+    })
   );
   const first = appends.append("t", batchOf("a", 2));
   await leave();
@@ -157,7 +160,10 @@ Deno.test("ConnectionAppends.append() returns a separate result for each batch o
 Deno.test("ConnectionAppends.append() merges batches from several connections in the same turn", async () => {
   let end = 0;
   const { connect, flights, settled } = setUp((_, messages) =>
-    messages.map((count) => (end += count) - count)
+    messages.map((count) => {
+      end += count;
+      return end - count;
+    })
   );
   const [one, two] = [connect(), connect()];
   const offsets = await settled([
@@ -180,7 +186,10 @@ Deno.test("ConnectionAppends.append() limits merging if segments are small", asy
 Deno.test("ConnectionAppends.append() merges small appends that were queued concurrently", async () => {
   let end = 0;
   const { connect, flights, settled } = setUp((_, messages) =>
-    messages.map((count) => (end += count) - count)
+    messages.map((count) => {
+      end += count;
+      return end - count;
+    })
   );
   const connections = [connect(), connect()];
   const appendAll = (text: string) => connections.map((one) => one.append("t", batchOf(text)));

@@ -130,7 +130,9 @@ class OwnSegment {
     hasLease: true,
     log: { endOffset: 0 },
     rollbacks: 0,
-    applyPutLimit: () => void (this.hasPutLimit = true),
+    applyPutLimit: () => {
+      this.hasPutLimit = true;
+    },
   };
   /** The waiters of those appends. */
   readonly callers: BatchesWaiter[] = [];
@@ -165,7 +167,8 @@ class OwnSegment {
 
 /** A node that leads all partitions. Appends of any size are pipelined. */
 function ownLeader() {
-  const clock = new SimClock(), segments = [new OwnSegment(1)];
+  const clock = new SimClock();
+  const segments = [new OwnSegment(1)];
   const partitions: Record<string, object> = {};
   const callLeader = (
     _partition: string,
@@ -218,7 +221,8 @@ async function withThreeEarly() {
 
 Deno.test("ConnectionAppends retries pipelined appends in order if their segment rejects them", async () => {
   const { results, clock, segments, send } = await withThreeEarly();
-  const [old] = segments, next = new OwnSegment(2);
+  const [old] = segments;
+  const next = new OwnSegment(2);
   old!.isClosed = true;
   segments.push(next);
   for (const { reject } of old!.appends.toReversed()) reject(new SegmentClosedError("sealed"));
@@ -236,7 +240,8 @@ Deno.test("ConnectionAppends retries pipelined appends in order if their segment
 
 Deno.test("ConnectionAppends reports an unknown outcome for appends pipelined behind an unknown outcome", async () => {
   const { results, clock, segments: [segment] } = await withThreeEarly();
-  const [first, second] = segment!.appends, error = new OutcomeUnknownError("too few confirmed it");
+  const [first, second] = segment!.appends;
+  const error = new OutcomeUnknownError("too few confirmed it");
   second!.resolve([1]);
   await clock.runFor(1);
   assert.deepEqual(results, []);
@@ -279,7 +284,8 @@ Deno.test("PutProducer.put() shares an append with Produce, and gets the offset 
 
 Deno.test("PutProducer.put() keeps large values in one append, which is retried atomically on the next segment", async () => {
   const { appends, clock, put, segments, told } = ownLeader();
-  const [old] = segments, next = new OwnSegment(2);
+  const [old] = segments;
+  const next = new OwnSegment(2);
   void appends.append("u", producedBatch({}));
   await clock.runFor(1);
   assert.equal(old!.hasPutLimit, false);
@@ -301,8 +307,10 @@ Deno.test("PendingAppend forwards only the first outcome from its segment, async
   put("t", 1);
   put("u", 1);
   await clock.runFor(1);
-  const [first, second] = segment!.callers, full = new DiskFullError("full");
-  first!.results = second!.results = [5];
+  const [first, second] = segment!.callers;
+  const full = new DiskFullError("full");
+  second!.results = [5];
+  first!.results = second!.results;
   first!.reject(full);
   first!.resolve(0);
   second!.resolve(0);

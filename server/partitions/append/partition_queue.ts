@@ -91,7 +91,8 @@ export class PartitionQueue implements AppendListener {
     }
     let last = this.#behind.at(-1) ?? this.#inFlight;
     if (!last.accepts(batch.length, producer)) {
-      this.#behind.push(last = accumulator.create(this.#partition, producer));
+      last = accumulator.create(this.#partition, producer);
+      this.#behind.push(last);
     }
     last.add(batch, waiter);
     if (last === this.#inFlight || this.#behind.length > EARLY_APPENDS_MAX) return;
@@ -107,7 +108,8 @@ export class PartitionQueue implements AppendListener {
     waiter: BatchWaiter,
     { checks, producer }: { producer: TransactionalProducer | null; checks: BatchChecks },
   ): void {
-    const { accumulator } = this.#context, append = accumulator.create(this.#partition, producer);
+    const { accumulator } = this.#context;
+    const append = accumulator.create(this.#partition, producer);
     append.add(batch, waiter);
     append.deferCheck(checks);
     if (this.#inFlight === null) this.#setInFlight(accumulator.submit(append));
@@ -145,11 +147,12 @@ export class PartitionQueue implements AppendListener {
   /** Rejects all batches until shortly after the returned function is called. */
   #postpone(): () => void {
     this.#rejections++;
-    return () =>
-      void this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
+    return () => {
+      this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
         this.#rejections--;
         this.#maybeRemove();
       });
+    };
   }
 
   /**

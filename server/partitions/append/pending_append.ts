@@ -236,7 +236,8 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   async #check(topic: TopicInfo): Promise<void> {
-    const { routes } = this.#context, { settings } = topic;
+    const { routes } = this.#context;
+    const { settings } = topic;
     const checks = this.#deferredChecks ?? new BatchChecks(routes);
     try {
       for (const reader = new RecordReader(this.#records.bytes); reader.next();) {

@@ -76,7 +76,8 @@ export class PutProducer {
     values: readonly Uint8Array[],
     waiter: BatchWaiter,
   ): ValueTooLargeError | null {
-    let lengthBytes = 0, largestBytes = 0;
+    let lengthBytes = 0;
+    let largestBytes = 0;
     for (const { length } of values) {
       lengthBytes += length + RECORD_OVERHEAD_BYTES;
       largestBytes = Math.max(largestBytes, length);
@@ -87,7 +88,8 @@ export class PutProducer {
     }
     let puts = this.#open.get(partition);
     if (puts === undefined || puts.lengthBytes + lengthBytes > APPEND_TARGET_BYTES) {
-      this.#open.set(partition, puts = new Puts(partition));
+      puts = new Puts(partition);
+      this.#open.set(partition, puts);
       if (this.#ready.push(puts) === 1) queueMicrotask(this.#flush);
     }
     puts.waiters.push({ waiter, index: puts.values.length });
@@ -97,7 +99,8 @@ export class PutProducer {
   }
 
   readonly #flush = (): void => {
-    const ready = this.#ready, nowMs = this.#clock.nowMs();
+    const ready = this.#ready;
+    const nowMs = this.#clock.nowMs();
     this.#ready = listOf();
     this.#open.clear();
     for (const puts of ready) {

@@ -47,7 +47,8 @@ export async function readFromDisk(
   dropOvertaken(memory.buffers, requested);
   const entries = await takePrefetched(memory, requested) ??
     await readIntoBuffer(memory.buffers, requested);
-  const { release } = entries, offset = entries.firstOffset + entries.count;
+  const { release } = entries;
+  const offset = entries.firstOffset + entries.count;
   const count = requested.offset + requested.count - offset;
   if (requested.maxBytes < PREFETCH_BYTES_MIN || release === undefined) return entries;
   const { plannedReads } = memory.buffers;
@@ -142,7 +143,8 @@ async function extendRead(
   window: Uint8Array,
 ): Promise<LocatedMessages> {
   const { bytes: { byteOffset, length }, firstOffset } = found;
-  const from = firstOffset + found.count, end = offset + count;
+  const from = firstOffset + found.count;
+  const end = offset + count;
   const freeWindow = window.subarray(byteOffset + length);
   const leftBytes = Math.min(maxBytes - length, freeWindow.length);
   if (from >= end || leftBytes < EXTENSION_BYTES_MIN) return found;

@@ -13,8 +13,10 @@ const MAX_BYTES = 512 * 1024;
 
 /** A log that returns two records of five messages for each read. */
 function newScene() {
-  const clock = new SimClock(), memory = newReadMemory(clock);
-  const reads: number[] = [], failing = new Set<number>();
+  const clock = new SimClock();
+  const memory = newReadMemory(clock);
+  const reads: number[] = [];
+  const failing = new Set<number>();
   const log = fake<Log>({
     readFromOffset(firstOffset: number) {
       reads.push(firstOffset);
@@ -71,7 +73,8 @@ Deno.test("readFromDisk() prefetches for a limited number of consumers, and expi
 });
 
 Deno.test("readFromDisk() prefetches each read of a consumer that rotates through many partitions", async () => {
-  const { log, read, reads } = newScene(), logs = Array.from({ length: 30 }, () => ({ ...log }));
+  const { log, read, reads } = newScene();
+  const logs = Array.from({ length: 30 }, () => ({ ...log }));
   for (const offset of [0, 10, 20]) {
     for (const [index, from] of logs.entries()) {
       assert.equal(reads.includes(100 * index + offset), offset > 0);
@@ -140,9 +143,11 @@ Deno.test("readFromDisk() returns complete records without control records, from
 });
 
 Deno.test("readFromDisk() continues in the next extent within its limits, unless that read fails", async () => {
-  const KIB = 1024, sizes = { extentBytesMin: 256 * KIB, extentBytesMax: 256 * KIB };
+  const KIB = 1024;
+  const sizes = { extentBytesMin: 256 * KIB, extentBytesMax: 256 * KIB };
   const store = await open(newDrive(), { limits: { ...sizes, extentWriteBytesMin: 0 } });
-  const log = store.create("t"), memory = newReadMemory();
+  const log = store.create("t");
+  const memory = newReadMemory();
   // The extents have 2, 2, 1 and 1 records.
   const records = [100, 100, 100, 100, 200, 400].map((kib, index) => {
     const builder = new RecordBatchBuilder();

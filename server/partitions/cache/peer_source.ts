@@ -66,7 +66,8 @@ export async function readFromPeer(
     const { end, error, value } = range;
     if (value === null) throw error;
     const from = value.rest.firstOffset <= requested.offset ? value.rest : value.entries;
-    const found = sliceMessages(from, requested), next = found.firstOffset + found.count;
+    const found = sliceMessages(from, requested);
+    const next = found.firstOffset + found.count;
     const nextAt = found.bytes.byteOffset - from.bytes.byteOffset + found.bytes.length;
     value.rest = { bytes: from.bytes.subarray(nextAt), firstOffset: next, count: end - next };
     cache.touch(range, { isConsumed: next === end });
@@ -90,7 +91,8 @@ function findOrLoad(
   { readRange, count, logName }: PeerSegment,
   { priority, requested }: { requested: RequestedMessages; priority: Priority },
 ): CachedRange<PeerRange> | null {
-  const { offset } = requested, cached = cache.find(PEER_RANGES, logName, offset);
+  const { offset } = requested;
+  const cached = cache.find(PEER_RANGES, logName, offset);
   if (cached !== null) return cached;
   const previousBytes = cache.find(PEER_RANGES, logName, offset - 1)?.value?.entries.bytes.length ??
     0;
@@ -108,7 +110,10 @@ function findOrLoad(
       let lease: BufferLease | undefined;
       const entries = await readRange(
         request,
-        (bytes) => (lease = buffers.pool.lease(bytes)).bytes,
+        (bytes) => {
+          lease = buffers.pool.lease(bytes);
+          return lease.bytes;
+        },
       );
       const release = () => {
         // The response to a call that timed out may still be arriving in its buffer.

@@ -45,7 +45,8 @@ class Segment implements PeerSegment {
   /** Reads like a replica: at least one record, and otherwise within the limits. */
   expected({ count, maxBytes, offset }: RequestedMessages): LocatedMessages {
     const from = this.records.findIndex(({ end }) => end > offset);
-    let to = from, length = 0;
+    let to = from;
+    let length = 0;
     for (; to < this.records.length; to++) {
       const { bytes, end } = this.records[to]!;
       if (to > from && (end > offset + count || length + bytes.length > maxBytes)) break;

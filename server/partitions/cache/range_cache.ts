@@ -161,7 +161,8 @@ export class RangeCache {
     kind: RangeKind<Value>,
     { key, priority, value }: { key: Key; priority: Priority; value: Value },
   ): CachedRange<Value> | null {
-    const replaced = this.find(kind, key), bytes = kind.sizeOf(value);
+    const replaced = this.find(kind, key);
+    const bytes = kind.sizeOf(value);
     if (replaced !== null) this.remove(replaced);
     if (!this.makeSpace(kind, { bytes, priority })) {
       kind.free?.(value);
@@ -217,7 +218,8 @@ export class RangeCache {
     { bytes, priority }: { bytes: number; priority: Priority },
   ): boolean {
     const { fraction, idleMs } = PRIORITIES[priority];
-    const own = this.#sectionOf(kind), sectionBytesMax = fraction * this.#bytesMax / 2;
+    const own = this.#sectionOf(kind);
+    const sectionBytesMax = fraction * this.#bytesMax / 2;
     const neededBytes = Math.min(OVERHEAD_BYTES + bytes, sectionBytesMax);
     for (;;) {
       const isSectionFull = own.usedBytes + neededBytes > sectionBytesMax;
@@ -253,7 +255,10 @@ export class RangeCache {
 
   #sectionOf(kind: RangeKind<unknown>): Section {
     let section = this.#sections.get(kind);
-    if (section === undefined) this.#sections.set(kind, section = new Section());
+    if (section === undefined) {
+      section = new Section();
+      this.#sections.set(kind, section);
+    }
     return section;
   }
 

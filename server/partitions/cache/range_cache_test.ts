@@ -9,7 +9,9 @@ const RANGE_BYTES = MIB - 1024;
 
 /** A cache of 8 MiB. Values are the keys, and `freed` lists those that were freed. */
 function setUp() {
-  const clock = new SimClock(), cache = new RangeCache(clock, 8 * MIB), freed: string[] = [];
+  const clock = new SimClock();
+  const cache = new RangeCache(clock, 8 * MIB);
+  const freed: string[] = [];
   const newKind = (options: Partial<RangeKind<string>> = {}): RangeKind<string> => ({
     isRemote: false,
     sizeOf: () => RANGE_BYTES,
@@ -24,7 +26,8 @@ function setUp() {
 }
 
 Deno.test("RangeCache evicts consumed ranges first, then the least recently used ones", () => {
-  const { cache, freed, newKind, put } = setUp(), kind = newKind();
+  const { cache, freed, newKind, put } = setUp();
+  const kind = newKind();
   const [a, , c] = ["a", "b", "c", "d"].map((key) => put(kind, key)!);
   cache.touch(a!);
   cache.touch(c!, { isConsumed: true });
@@ -34,7 +37,8 @@ Deno.test("RangeCache evicts consumed ranges first, then the least recently used
 });
 
 Deno.test("RangeCache evicts no range that is pinned or in flight", () => {
-  const { freed, load, newKind, put } = setUp(), kind = newKind();
+  const { freed, load, newKind, put } = setUp();
+  const kind = newKind();
   const inFlight = load(kind, "in flight", new Promise(() => {}))!;
   put(kind, "pinned")!.pins++;
   for (const key of ["a", "b", "c", "d"]) put(kind, key);
@@ -43,7 +47,9 @@ Deno.test("RangeCache evicts no range that is pinned or in flight", () => {
 });
 
 Deno.test("RangeCache lets no kind evict the others, even with a range above the limit", () => {
-  const { cache, newKind, put } = setUp(), quiet = newKind(), greedy = newKind();
+  const { cache, newKind, put } = setUp();
+  const quiet = newKind();
+  const greedy = newKind();
   put(quiet, "quiet");
   for (let key = 0; key < 100; key++) put(greedy, `${key}`);
   assert.equal(cache.count(greedy), 4);
@@ -52,7 +58,8 @@ Deno.test("RangeCache lets no kind evict the others, even with a range above the
 });
 
 Deno.test("RangeCache protects unread ranges from prefetches and deferred reads until they are idle", async () => {
-  const { clock, newKind, put } = setUp(), kind = newKind();
+  const { clock, newKind, put } = setUp();
+  const kind = newKind();
   const admitted = (priority: Priority) =>
     [1, 2, 3, 4, 5].filter((n) => put(kind, `${priority} ${clock.nowMs()} ${n}`, priority)).length;
   assert.deepEqual([admitted("prefetch"), admitted("deferred")], [3, 1]);
@@ -94,10 +101,14 @@ Deno.test("RangeCache frees each value once, never one that is pinned or taken, 
     fc.asyncProperty(fc.array(step, { maxLength: 80, size: "max" }), async (steps) => {
       const { cache, clock, freed, load, newKind, put } = setUp();
       const kinds = [false, false, true].map((isRemote) => newKind({ isRemote, expiryMs: 1000 }));
-      const ranges: CachedRange<string>[] = [], arrivals: (() => void)[] = [];
-      const values = new Set<unknown>(), pinned = new Set<CachedRange<string>>();
+      const ranges: CachedRange<string>[] = [];
+      const arrivals: (() => void)[] = [];
+      const values = new Set<unknown>();
+      const pinned = new Set<CachedRange<string>>();
       for (const [serial, [action, n]] of steps.entries()) {
-        const kind = kinds[n % 3]!, key = `${serial}`, range = ranges[n % ranges.length];
+        const kind = kinds[n % 3]!;
+        const key = `${serial}`;
+        const range = ranges[n % ranges.length];
         if (action === "put") {
           values.add(key);
           ranges.push(...[put(kind, key) ?? []].flat());

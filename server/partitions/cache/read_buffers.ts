@@ -64,7 +64,8 @@ export class ReadBuffers {
 
   /** Finishes a read and admits the next one. Pass the same `count` as to {@link begin}. */
   end(count: number): void {
-    const waiting = this.#queue.shift(), lane = laneOf(count);
+    const waiting = this.#queue.shift();
+    const lane = laneOf(count);
     if (waiting === undefined) this.#reads--;
     else waiting();
     this.#scheduler.finish(lane, READ_MS[lane]);

@@ -52,9 +52,13 @@ export function sliceRecords(
   { at, by }: SegmentLocation,
   { maxBytes, maxRecords = Infinity }: ReadLimits,
 ): ReadResult {
-  const reader = new RecordReader(bytes), isByOffset = by === "offset";
+  const reader = new RecordReader(bytes);
+  const isByOffset = by === "offset";
   let next = isByOffset ? firstOffset : firstPosition;
-  let startAt = 0, endAt = 0, count = 0, entryCount = 0;
+  let startAt = 0;
+  let endAt = 0;
+  let count = 0;
+  let entryCount = 0;
   while (reader.next()) {
     next += isByOffset ? reader.offsets : reader.positions;
     if (next <= at) {

@@ -70,7 +70,8 @@ class SegmentAborts {
   /** Adds ranges, skipping duplicates. */
   add(ranges: readonly AbortedRange[]): void {
     for (const range of ranges) {
-      const { first, last } = range, all = this.ranges;
+      const { first, last } = range;
+      const all = this.ranges;
       // A range that hides a transaction with a lost marker may be out of order, and may share its end with others.
       const at = bisect(all.length, (at) => (all[at]!.last - last || all[at]!.first - first) < 0);
       if (all[at]?.last === last && all[at].first === first) continue;
@@ -109,7 +110,8 @@ export async function findAborts(
   const { cache } = routes;
   // Reload the list once the segment is sealed, because a seal with data loss may have lost abort markers.
   const key = `${logNameOf(source)} ${source.isLength}`;
-  const found = cache.find(ABORT_LISTS, key), aborts = found?.value ?? new SegmentAborts();
+  const found = cache.find(ABORT_LISTS, key);
+  const aborts = found?.value ?? new SegmentAborts();
   const cached = found ?? cache.put(ABORT_LISTS, { key, value: aborts, priority: "blocking" });
   if (found !== null) cache.touch(found);
   while (aborts.knownBefore <= source.position) {
@@ -148,7 +150,8 @@ async function readFromAnySource(
   routes: Routes,
   requested: AbortSource & AbortListQuery,
 ): Promise<AbortList> {
-  const { nodeId, peers, segments } = routes, partition = routes.partitionNow(requested.partition);
+  const { nodeId, peers, segments } = routes;
+  const partition = routes.partitionNow(requested.partition);
   const info = partition && segmentOf(partition, requested.segment);
   // Use a non-retriable error. Otherwise clients would retry forever without seeing the cause.
   if (info !== undefined && isHole(info)) {

@@ -88,7 +88,8 @@ export class CursorSource implements MessageSource {
   }
 
   async #loadRecords(offset: number, countMax: number): Promise<StoredRecords> {
-    const routes = this.#routes, partition = this.#partition;
+    const routes = this.#routes;
+    const partition = this.#partition;
     const view = viewOf(routes, await routes.mustFindPartition(partition));
     const count = Math.min(countMax, lastStableOffsetOf(view) - offset);
     // Skip offsets that a restore couldn't recover (holes), because a client can't seek the shared cursor past them.
@@ -108,7 +109,8 @@ export class CursorSource implements MessageSource {
 function takeValues(chunk: Chunk, limits: { count: number; maxBytes: number }): SourceValues {
   const { bytes, nextOffset: firstOffset } = chunk;
   const reader = new RecordReader(bytes);
-  let end = 0, count = 0;
+  let end = 0;
+  let count = 0;
   while (count < limits.count && reader.next()) {
     if (count > 0 && reader.end > limits.maxBytes) break;
     end = reader.end;

@@ -95,11 +95,15 @@ export function fetchTail(
     end: end - baseOffset,
     limits: {
       maxBytes: Math.min(maxBytes, TAIL_BYTES_MAX),
-      allocate: (lengthBytes) => (lease = routes.buffers.pool.lease(lengthBytes)).bytes,
+      allocate: (lengthBytes) => {
+        lease = routes.buffers.pool.lease(lengthBytes);
+        return lease.bytes;
+      },
     },
   });
   if (batch === null) return null;
-  const { highWatermark } = led, known = highWatermark - baseOffset;
+  const { highWatermark } = led;
+  const known = highWatermark - baseOffset;
   routes.segments.emitterOf({ partition, segment })?.({
     kind: "read",
     offset: batch.firstOffset,
@@ -228,7 +232,8 @@ async function readOpenSegment(
   view: PartitionView,
   spec: FetchSpec,
 ): Promise<SegmentResult> {
-  const segment = view.open, waitsForReplica = isInZone(routes, segment, spec);
+  const segment = view.open;
+  const waitsForReplica = isInZone(routes, segment, spec);
   if (spec.offset >= visibleEndOffsetOf(view, spec)) {
     if (!waitsForReplica) return await queryLeader(routes, view, spec);
     const followed = routes.followed.of(view.partition);
@@ -252,7 +257,8 @@ async function readSealedSegment(
   view: PartitionView,
   { segment, spec }: { segment: SegmentInfo; spec: FetchSpec },
 ): Promise<SegmentResult> {
-  const { offset } = spec, { open, partition } = view;
+  const { offset } = spec;
+  const { open, partition } = view;
   const reported = offset < visibleEndOffsetOf(view, spec)
     ? view
     : await queryLeader(routes, view, { offset: open.baseOffset, count: 0, maxBytes: 0 });

@@ -40,7 +40,8 @@ export function fetchPastHoles(
   return routes.decompression.readInTurn(read).catch(async (error) => {
     const current = errorCodeOf(error) === "corrupt" ? routes.partitionNow(partition) : undefined;
     if (current === undefined) throw error;
-    const { offset } = spec, segment = segmentAt(current, offset);
+    const { offset } = spec;
+    const segment = segmentAt(current, offset);
     // Skip only holes that are recorded in metadata. A corrupt replica may still be repaired.
     if (isHole(segment)) return gapUntil(offset, segment.baseOffset + segment.count!);
     const unknownFrom = firstUnknownOutcome(current, offset);

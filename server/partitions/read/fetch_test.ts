@@ -43,7 +43,11 @@ function leader(
   const watermarkWatcher = fake<WatermarkWatcher>({
     waitForAny: (_places: unknown, waitMs: number) => {
       waits.push(waitMs);
-      return { done: Promise.resolve().then(() => void (lease.isValid = false)) };
+      return {
+        done: Promise.resolve().then(() => {
+          lease.isValid = false;
+        }),
+      };
     },
   });
   return { routes, watermarkWatcher, waits };
@@ -69,7 +73,8 @@ Deno.test("readAsLeader() returns messages that arrive during the leadership che
     lastStableOffset: 0,
   });
   const found = readAsLeader(routes, first);
-  led.highWatermark = led.lastStableOffset = 1;
+  led.highWatermark = 1;
+  led.lastStableOffset = 1;
   assert.equal((await found)?.count, 1);
 });
 

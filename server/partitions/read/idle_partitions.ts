@@ -68,7 +68,8 @@ export class IdlePartitions {
     if (this.#zone !== null && this.#zone.preferredReplica(partition) !== null) return "needsRead";
     const followed = this.#zone?.emptyFetchFrom(partition, position) ?? null;
     if (followed === "cutOff") return followed;
-    const empty = followed ?? idleAtLeader(this.#broker, position), isFollowed = followed !== null;
+    const empty = followed ?? idleAtLeader(this.#broker, position);
+    const isFollowed = followed !== null;
     if (empty === null) return "needsRead";
     reported.highWatermark = empty.highWatermark ?? offset;
     reported.lastStableOffset = Math.max(empty.lastStableOffset ?? offset, empty.startOffset ?? 0);

@@ -35,7 +35,9 @@ export async function raiseLowerBounds(
   routes: Routes,
   bounds: readonly LowerBound[],
 ): Promise<void> {
-  const { clock } = routes, outdated = new Set<PartitionInfo>(), confirmed = new Set<string>();
+  const { clock } = routes;
+  const outdated = new Set<PartitionInfo>();
+  const confirmed = new Set<string>();
   await forEachBound(routes, bounds, (bound) => {
     const info = raiseToKnown(routes, bound);
     if (info === null) return;

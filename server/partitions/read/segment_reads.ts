@@ -84,7 +84,8 @@ export async function awaitLocalReplica(
       return await readLocalReplica(routes, request);
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
-      const localEnd = routes.segments.localMessageCount(request), nowMs = routes.clock.nowMs();
+      const localEnd = routes.segments.localMessageCount(request);
+      const nowMs = routes.clock.nowMs();
       const missing = { offset: request.offset, localEnd, nowMs };
       // Other readers can restart the shared measurement, so this read's own wait counts too.
       const lagMs = Math.max(routes.followed.lagMs(logNameOf(request), missing), nowMs - startMs);

@@ -83,7 +83,8 @@ Deno.test("readLocalReplica() fails for committed messages that aren't written l
 
 /** A node whose replicas have accepted 1,000 messages. The test controls the disk. */
 function nodeWithPendingWrites() {
-  const clock = new SimClock(), disk = { isWritten: false, isDeleted: false, reads: 0 };
+  const clock = new SimClock();
+  const disk = { isWritten: false, isDeleted: false, reads: 0 };
   const log = fake<Log>({
     startOffset: 0,
     endOffset: 1000,
@@ -134,7 +135,11 @@ Deno.test("awaitLocalReplica() stops waiting for a stalled replica, but not for 
 
 Deno.test("awaitLocalReplica() ends in time while other readers restart the lag, or after a deletion", async () => {
   const { clock, disk, read } = nodeWithPendingWrites();
-  for (let offset = 1; offset < 50; offset++) clock.after(10 * offset, () => void read({ offset }));
+  for (let offset = 1; offset < 50; offset++) {
+    clock.after(10 * offset, () => {
+      void read({ offset });
+    });
+  }
   clock.after(30, () => disk.isDeleted = true);
   const { outcome, waitedMs } = await clock.settle(read());
   assert.equal(outcome, "no local replica");
@@ -225,7 +230,8 @@ async function readerOfOpenSegment() {
   const transactions = { firstUnstableOffset: 3, abortsAt: null };
   // Without a readable end offset, the fetch uses the general path, which looks up the replica.
   const led = { number: 1, highWatermark: 20, readableEndOffset: 0, transactions };
-  const clock = new SimClock(), memory = newReadMemory(clock);
+  const clock = new SimClock();
+  const memory = newReadMemory(clock);
   let reads = 0;
   const reader = new CursorSource(
     fake<Routes>({

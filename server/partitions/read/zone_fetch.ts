@@ -163,7 +163,8 @@ export class ZoneFetch {
     for (const { followed } of partitions.values()) followed.pendingCalls++;
     const ends = await findEndOffsets(routes, partitions.keys());
     for (const [partition, requested] of partitions) {
-      const { followed } = requested, reported = ends.get(partition);
+      const { followed } = requested;
+      const reported = ends.get(partition);
       followed.pendingCalls--;
       if (reported?.segment === followed.number && reported.isActiveLeader) {
         followed.onConfirmed({ highWatermark: reported.next, transactions: reported.transactions });

@@ -97,7 +97,9 @@ export interface OpenSegmentRecords extends LocatedMessages, Watermarks {}
 
 /** Codec for the records of an append. Decoding returns a view, not a copy. */
 const newRecords: Field<RecordBatch> = {
-  write: (writer, { bytes }) => void writer.bytes(bytes),
+  write: (writer, { bytes }) => {
+    writer.bytes(bytes);
+  },
   read(reader) {
     const bytes = reader.bytes();
     const counts = countRecords(bytes);
@@ -111,8 +113,14 @@ const newRecords: Field<RecordBatch> = {
 /** Codec for a batch result: a base offset, an error, or a base offset with its log append time. */
 export const batchResult: Field<BatchResult> = {
   write(writer, result) {
-    if (typeof result === "number") return void writer.u8(0).u64(result);
-    if ("appendMs" in result) return void writer.u8(2).u64(result.offset).u64(result.appendMs);
+    if (typeof result === "number") {
+      writer.u8(0).u64(result);
+      return;
+    }
+    if ("appendMs" in result) {
+      writer.u8(2).u64(result.offset).u64(result.appendMs);
+      return;
+    }
     const { code, message } = rejectionOf(result);
     writer.u8(1).u16(code).string(message);
   },
@@ -142,10 +150,12 @@ export const appendRequest: Field<AppendRequest> = struct({
 });
 
 export const consumedEntries: Field<ConsumedEntries> = {
-  write: (writer, { bytes, count, isExhausted }) =>
-    void writer.bool(isExhausted).u32(count).bytes(bytes),
+  write: (writer, { bytes, count, isExhausted }) => {
+    writer.bool(isExhausted).u32(count).bytes(bytes);
+  },
   read(reader) {
-    const isExhausted = reader.bool(), count = reader.u32();
+    const isExhausted = reader.bool();
+    const count = reader.u32();
     return { isExhausted, count, bytes: validateRecords(reader.bytes(), count) };
   },
 };
@@ -209,7 +219,8 @@ function writeEntries(
 }
 
 function readEntries(reader: ByteReader): LocatedMessages {
-  const firstOffset = reader.u64(), count = reader.u32();
+  const firstOffset = reader.u64();
+  const count = reader.u32();
   return { bytes: validateRecords(reader.rest(), count), count, firstOffset };
 }
 

@@ -36,7 +36,8 @@ export class ZoneTraffic {
 
   /** Whether both nodes have a zone and the zones differ. */
   isRemote(node: number): boolean {
-    const own = this.zoneOf(this.#nodeId), other = this.zoneOf(node);
+    const own = this.zoneOf(this.#nodeId);
+    const other = this.zoneOf(node);
     return own !== undefined && other !== undefined && own !== other;
   }
 

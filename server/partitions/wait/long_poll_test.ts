@@ -11,7 +11,14 @@ async function poll(found: number[], { overAfter = Infinity } = {}) {
     seen.held++;
     const bytes = found.shift() ?? 0;
     const state = { isSatisfied: bytes >= 100, hasData: bytes > 0 };
-    return Promise.resolve({ ...state, bytes, targets: [], release: () => void seen.held-- });
+    return Promise.resolve({
+      ...state,
+      bytes,
+      targets: [],
+      release: () => {
+        seen.held--;
+      },
+    });
   };
   const polled = longPoll(look, {
     clock,

@@ -88,7 +88,10 @@ export class ConnectionStream extends Duplex {
   override _final(done: () => void): void {
     done();
     // Connections don't support half-close.
-    if (!this.mustLinger) return void this.destroy();
+    if (!this.mustLinger) {
+      this.destroy();
+      return;
+    }
     const timer = this.#guard.after(LINGER_MS, () => this.destroy());
     this.once("close", this.#guard.wrap(() => timer.cancel()));
     this.once("end", this.#guard.wrap(() => this.destroy()));

@@ -74,7 +74,10 @@ export class HttpServer implements SessionServer {
 
   /** Responds to input that is not valid HTTP. */
   #reject(error: Error & { code?: string }, stream: ConnectionStream): void {
-    if (!stream.writable) return void stream.destroy();
+    if (!stream.writable) {
+      stream.destroy();
+      return;
+    }
     const isLarge = error.code === "HPE_HEADER_OVERFLOW";
     const problem = isLarge
       ? new HttpError(
@@ -135,7 +138,8 @@ export class HttpServer implements SessionServer {
     outgoing.statusCode = response.status;
     // Omit Content-Length. These statuses don't allow it, and for HEAD the body's size is unknown.
     if (incoming.method === "HEAD" || response.status === 204 || response.status === 304) {
-      return void outgoing.end();
+      outgoing.end();
+      return;
     }
     if (response.headers.get("content-type")?.startsWith(EVENT_STREAM)) {
       return await sendEvents(response.body!, { largeValues, outgoing, session });

@@ -211,7 +211,10 @@ export class HttpSession implements Session {
 
   /** Builds the response without problems.ts, whose libraries are loaded only with the HTTP server. */
   end(detail: string, { isTimeout = false }: EndOptions = {}): void {
-    if (this.#open.size > 0 || !this.stream.writable) return void this.stream.destroy();
+    if (this.#open.size > 0 || !this.stream.writable) {
+      this.stream.destroy();
+      return;
+    }
     this.#isEnded = true;
     const problem: Problem = isTimeout
       ? { title: "Request Timeout", status: 408, detail, code: "requestTimeout" }

@@ -61,7 +61,8 @@ class TestClient {
     const { clock } = this;
     this.#largeMessages = other === undefined ? new MemoryPool(9e6, clock) : other.#largeMessages;
     this.responses = other?.responses ?? new MemoryPool(6 * READ_BYTES_MAX, clock);
-    const memory = this.memory = other?.memory ?? new MemoryBroker();
+    const memory = other?.memory ?? new MemoryBroker();
+    this.memory = memory;
     const broker = fake<Broker>(Object.assign(memory, {
       partitions: {
         onlyOf: (name: string) => Promise.resolve(name),
@@ -241,7 +242,8 @@ Deno.test("HttpSession rejects compressed bodies instead of storing them undecod
 });
 
 Deno.test("HttpSession handles pipelined requests sequentially, up to a limit", async () => {
-  let runSync = 0, most = 0;
+  let runSync = 0;
+  let most = 0;
   const logIn = async () => {
     most = Math.max(most, ++runSync);
     await sleep(new RealClock(), 1);
@@ -278,7 +280,12 @@ Deno.test("HttpSession accounts for queued requests and drops them cheaply on di
   let turns = 0;
   Object.defineProperties(client.clock.scheduler, {
     isTimeUp: { value: true },
-    nextAfter: { value: () => Promise.resolve(void turns++) },
+    nextAfter: {
+      value: () => {
+        turns++;
+        return Promise.resolve();
+      },
+    },
   });
   login.resolve();
   await client.ended;
@@ -636,12 +643,15 @@ Deno.test("HttpSession limits how many live streams send a large message concurr
 
 for (const route of ["batches?offset=0&waitMs=60000", "messages/live?offset=0"]) {
   Deno.test(`Concurrent tails of ${route} stay within the response budget, and reserve nothing while idle`, async () => {
-    const first = new TestClient(), { memory, responses } = first;
+    const first = new TestClient();
+    const { memory, responses } = first;
     const others = Array.from({ length: 4 }, () => new TestClient({}, undefined, undefined, first));
     const clients = [first, ...others];
     await memory.describeTopic("logs", { create: true });
-    const fetch = memory.fetch.bind(memory), growth = memory.waitForData.bind(memory);
-    const limits: number[] = [], disk = Promise.withResolvers<void>();
+    const fetch = memory.fetch.bind(memory);
+    const growth = memory.waitForData.bind(memory);
+    const limits: number[] = [];
+    const disk = Promise.withResolvers<void>();
     let waits = 0;
     memory.fetch = async (name, spec) => {
       limits.push(spec.maxBytes);
@@ -670,7 +680,8 @@ for (const route of ["batches?offset=0&waitMs=60000", "messages/live?offset=0"])
 Deno.test("GET offsets yields to the event loop between many partitions", async () => {
   const names = Array.from({ length: 1200 }, (_, index) => partitionName("logs", index));
   const turnsWithLookups = new Set<number>();
-  let turn = 0, timer: ReturnType<typeof setImmediate>;
+  let turn = 0;
+  let timer: ReturnType<typeof setImmediate>;
   const countTurns = () => timer = setImmediate(() => (turn++, countTurns()));
   const broker = fake<Broker>({
     queues: {},
@@ -725,7 +736,10 @@ Deno.test("DELETE resolves the topic name against current metadata, not the node
   await memory.createTopic("logs", { partitions: 1, settings: {} });
   const ids: unknown[] = [];
   Object.assign(memory, {
-    deleteTopic: (_name: string, topicId: string | null) => Promise.resolve(void ids.push(topicId)),
+    deleteTopic: (_name: string, topicId: string | null) => {
+      ids.push(topicId);
+      return Promise.resolve();
+    },
   });
   await client.send("DELETE /v1/topics/logs HTTP/1.1\nHost: localhost\n\n");
   assert.match(await client.until(/\r\n\r\n$/), /^HTTP\/1\.1 204/);
@@ -735,7 +749,8 @@ Deno.test("DELETE resolves the topic name against current metadata, not the node
 });
 
 Deno.test("A search stops reading when its client disconnects", async () => {
-  const client = new TestClient(), { memory } = client;
+  const client = new TestClient();
+  const { memory } = client;
   await memory.describeTopic("logs", { create: true });
   await memory.openAppends().append("logs", producedBatch({ values: Array(1000).fill("hay") }));
   const fetch = memory.fetch.bind(memory);

@@ -66,8 +66,11 @@ export class LargeValues {
     const chunks: Uint8Array[] = [];
     const haystack = Buffer.from(json.buffer, json.byteOffset, json.length);
     let start = 0;
-    for (let at; (at = haystack.indexOf(PLACEHOLDER_JSON, start)) >= 0;) {
-      const numberAt = at + PLACEHOLDER_JSON.length, end = json.indexOf(QUOTE, numberAt);
+    while (true) {
+      const at = haystack.indexOf(PLACEHOLDER_JSON, start);
+      if (at < 0) break;
+      const numberAt = at + PLACEHOLDER_JSON.length;
+      const end = json.indexOf(QUOTE, numberAt);
       const number = Number(DECODER.decode(json.subarray(numberAt, end)));
       const value = this.#values.get(number);
       this.#values.delete(number);
@@ -126,7 +129,8 @@ function escapedCopyOf(text: Uint8Array, lengthBytes: number): Uint8Array {
   if (lengthBytes === text.length) return text.slice();
   const copy = new Uint8Array(lengthBytes);
   for (let from = 0, to = 0; from < text.length; from++) {
-    const byte = text[from]!, length = ESCAPED_LENGTHS[byte]!;
+    const byte = text[from]!;
+    const length = ESCAPED_LENGTHS[byte]!;
     if (length === 1) copy[to++] = byte;
     else for (let at = 0; at < length; at++) copy[to++] = ESCAPED[byte]![at]!;
   }

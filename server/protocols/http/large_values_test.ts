@@ -31,8 +31,8 @@ const VALUES: Readonly<Record<string, Uint8Array>> = {
 
 for (const [name, value] of Object.entries(VALUES)) {
   Deno.test(`LargeValues.expand() writes the same JSON as messageJson() for ${name}`, async () => {
-    const clock = new SimClock(),
-      largeValues = new LargeValues(clock.scheduler, new AbortController().signal);
+    const clock = new SimClock();
+    const largeValues = new LargeValues(clock.scheduler, new AbortController().signal);
     const short = ENCODER.encode(JSON.stringify(messageJson(0, messageWith(value), largeValues)));
     assert.ok(short.length < 1000);
     const whole = concatBytes(await clock.settle(largeValues.expand(short)));
@@ -43,8 +43,8 @@ for (const [name, value] of Object.entries(VALUES)) {
 }
 
 Deno.test("LargeValues.expand() yields between its steps", async () => {
-  const clock = new SimClock(),
-    largeValues = new LargeValues(clock.scheduler, new AbortController().signal);
+  const clock = new SimClock();
+  const largeValues = new LargeValues(clock.scheduler, new AbortController().signal);
   const json = ENCODER.encode(JSON.stringify({ value: largeValues.add(repeated("a")) }));
   let hasOtherRun = false;
   clock.soon(() => hasOtherRun = true);
@@ -52,8 +52,8 @@ Deno.test("LargeValues.expand() yields between its steps", async () => {
 });
 
 Deno.test("LargeValues.expand() frees its copy of a value immediately", async () => {
-  const clock = new SimClock(),
-    largeValues = new LargeValues(clock.scheduler, new AbortController().signal);
+  const clock = new SimClock();
+  const largeValues = new LargeValues(clock.scheduler, new AbortController().signal);
   const value = new Uint8Array(15_000_000).fill(0x61);
   const json = ENCODER.encode(JSON.stringify({ value: largeValues.add(value) }));
   const beforeBytes = Deno.memoryUsage().external;
@@ -63,7 +63,8 @@ Deno.test("LargeValues.expand() frees its copy of a value immediately", async ()
 });
 
 Deno.test("LargeValues.expand() stops when the client disconnects", async () => {
-  const clock = new SimClock(), largeValues = new LargeValues(clock.scheduler, AbortSignal.abort());
+  const clock = new SimClock();
+  const largeValues = new LargeValues(clock.scheduler, AbortSignal.abort());
   const json = ENCODER.encode(JSON.stringify({ value: largeValues.add(repeated("a")) }));
   assert.ok(concatBytes(await clock.settle(largeValues.expand(json))).length < 1000);
 });

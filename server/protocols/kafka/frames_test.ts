@@ -158,7 +158,12 @@ Deno.test("decodeRequest() throws only the expected errors for arbitrary bytes",
       return bytes;
     });
   const anything = fc.oneof(fc.uint8Array({ maxLength: 100 }), anyEnd, corrupt);
-  fc.assert(fc.property(anything, (frame) => void decodeAny(frame)), { numRuns: 3000 });
+  fc.assert(
+    fc.property(anything, (frame) => {
+      decodeAny(frame);
+    }),
+    { numRuns: 3000 },
+  );
 });
 
 /** Returns the start of a version 1 Metadata request that declares `count` topics. */

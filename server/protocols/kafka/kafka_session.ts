@@ -147,9 +147,12 @@ export class KafkaSession implements Session {
   ) {
     this.#client = client;
     this.#deps = deps;
-    const retained = this.#retained = new RetainedBuffer(client.budgets.reads);
-    const memory = this.#admission = new Admission(client, { decompresses: false });
-    this.#largeRequest = memory.body = new LargeRequest(client);
+    const retained = new RetainedBuffer(client.budgets.reads);
+    this.#retained = retained;
+    const memory = new Admission(client, { decompresses: false });
+    this.#admission = memory;
+    memory.body = new LargeRequest(client);
+    this.#largeRequest = memory.body;
     this.#reader = new FrameReader({
       maxFrameBytes: deps.maxFrameBytes,
       isBigEndian: true,
@@ -157,7 +160,8 @@ export class KafkaSession implements Session {
     });
     this.#redirects = new Redirects(client.clock);
     this.#responses = new ResponseSender(client.connection, client.clock);
-    const login = this.#login = new SaslLogin(client.access);
+    const login = new SaslLogin(client.access);
+    this.#login = login;
     this.#host = hostOf(client.connection);
     const { budgets, clock, listener } = client;
     const delayMs = (responseBytes: number) => client.connection.delayMs(responseBytes);
@@ -332,7 +336,9 @@ export class KafkaSession implements Session {
       this.#isServing = true;
       this.#updateFrameLimit();
       this.#reader.filled(count);
-      while ((status = this.#reader.next()) === "frame") {
+      while (true) {
+        status = this.#reader.next();
+        if (status !== "frame") break;
         const busy = this.#serve();
         if (busy !== undefined) {
           await busy;
@@ -447,7 +453,8 @@ export class KafkaSession implements Session {
   #serveDecoded(request: Request | null, lengthBytes: number): Promise<void> | undefined {
     if (request === null) {
       this.#admission.end();
-      return void this.#largeRequest.detachReservation()?.();
+      this.#largeRequest.detachReservation()?.();
+      return;
     }
     if (request.api !== "Produce") return this.#handleAfterProduces(request);
     this.#produce(request, lengthBytes);

@@ -410,8 +410,8 @@ Deno.test("KafkaSession rejects DeleteRecords with an invalid offset", async () 
 
 Deno.test("KafkaSession rejects DeleteRecords only if the cleanup policy is compact alone", async () => {
   for (const value of ["compact", "compact,delete", ""]) {
-    const client = new TestClient(new MemoryBroker()),
-      configs = [{ name: "cleanup.policy", value }];
+    const client = new TestClient(new MemoryBroker());
+    const configs = [{ name: "cleanup.policy", value }];
     await client.ask("CreateTopics", 7, {
       topics: [{ name: "t", numPartitions: 1, replicationFactor: -1, configs }],
     });

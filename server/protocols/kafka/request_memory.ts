@@ -81,7 +81,8 @@ export function apiOf(bytes: Uint8Array, start = 0): ApiSchema | undefined {
  * @param partitions Number of partitions in the cluster.
  */
 export function estimateOf(frame: Uint8Array, partitions: number): Estimate {
-  const api = apiOf(frame), mayGrow = !PROPORTIONAL.has(api);
+  const api = apiOf(frame);
+  const mayGrow = !PROPORTIONAL.has(api);
   const trafficClass = TRAFFIC_CLASSES.get(api) ?? REQUEST_CLASSES.other;
   // A listing may have a million rows.
   if (api === APIS.ListGroups || api === APIS.ListTransactions) {

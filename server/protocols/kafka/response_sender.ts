@@ -161,7 +161,8 @@ export class ResponseSender {
 
   /** Removes the slices from `unsent` as they are sent. */
   async #sendLarge(unsent: Uint8Array[]): Promise<void> {
-    const connection = this.#connection, totalBytes = lengthOf(unsent);
+    const connection = this.#connection;
+    const totalBytes = lengthOf(unsent);
     for (let newBytes = 0; unsent.length > 0;) {
       newBytes += dropBytes(unsent, connection.sendParts(unsent));
       if (unsent.length === 0) return;
@@ -197,7 +198,8 @@ export class ResponseSender {
 
 /** Removes the first `countBytes` from the slices, and returns that number. */
 function dropBytes(slices: Uint8Array[], countBytes: number): number {
-  let index = 0, bytes = countBytes;
+  let index = 0;
+  let bytes = countBytes;
   while (index < slices.length && bytes >= slices[index]!.length) bytes -= slices[index++]!.length;
   slices.splice(0, index);
   if (bytes > 0) slices[0] = slices[0]!.subarray(bytes);
@@ -206,7 +208,12 @@ function dropBytes(slices: Uint8Array[], countBytes: number): number {
 
 /** Returns the first slice, joined with the following ones up to `WRITE_BYTES` to reduce the number of writes. */
 function firstChunk(slices: readonly Uint8Array[]): Uint8Array {
-  let count = 1, bytes = slices[0]!.length;
-  while (count < slices.length && (bytes += slices[count]!.length) <= WRITE_BYTES) count++;
+  let count = 1;
+  let bytes = slices[0]!.length;
+  while (count < slices.length) {
+    bytes += slices[count]!.length;
+    if (bytes > WRITE_BYTES) break;
+    count++;
+  }
   return joinBytes(slices.slice(0, count));
 }

@@ -99,11 +99,13 @@ Deno.test("ResponseSender retries the vectored send when the socket buffer has s
 });
 
 Deno.test("ResponseSender releases each buffer of a large response as soon as it is sent, and no earlier", async () => {
-  const { connection } = fakeConnection(),
-    clock = new RealClock(),
-    pool = new MemoryPool(1e7, clock);
-  const sender = new ResponseSender(connection, clock), buffers = new ResponseBuffers();
-  const slices = [1, 2, 3].map((value) => new Uint8Array(1e6).fill(value)), seen: number[][] = [];
+  const { connection } = fakeConnection();
+  const clock = new RealClock();
+  const pool = new MemoryPool(1e7, clock);
+  const sender = new ResponseSender(connection, clock);
+  const buffers = new ResponseBuffers();
+  const slices = [1, 2, 3].map((value) => new Uint8Array(1e6).fill(value));
+  const seen: number[][] = [];
   for (const slice of slices) buffers.add(() => slice.fill(0), slice.buffer);
   buffers.reservation = pool.charge(3e6, { owner: null });
   connection.write = () => {

@@ -86,7 +86,8 @@ export class SingleProduceReader implements ProduceHeader {
     this.index = this.#int32(bytes);
     const length = this.#count(bytes, isFlexible);
     this.recordsStart = this.#at;
-    this.recordsEnd = this.#at += length;
+    this.#at += length;
+    this.recordsEnd = this.#at;
     return length >= 0;
   }
 
@@ -253,7 +254,8 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   ): void {
     this.#appends = appends;
     try {
-      const partition = this.#partition = this.#deps.names.of(this.topic, this.index);
+      const partition = this.#deps.names.of(this.topic, this.index);
+      this.#partition = partition;
       const isRedirected = redirects.isDue(broker, partition);
       prepareBatch(batch, this.#deps, { appends, isRedirected, partition });
     } catch (error) {
@@ -294,7 +296,8 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
       return this.#errorResponse.forEach((part) => writer.raw(part));
     }
     const throttleTimeMs = this.#deps.delayMs(this.lengthBytes);
-    const firstOffset = this.#firstOffset, appendMs = this.#appendMs;
+    const firstOffset = this.#firstOffset;
+    const appendMs = this.#appendMs;
     const startOffset = this.#appends!.startOffset(this.#partition);
     writeProduceResponse(writer, this, { appendMs, firstOffset, startOffset, throttleTimeMs });
   }

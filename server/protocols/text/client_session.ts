@@ -114,7 +114,8 @@ export class ClientSession implements Session {
     this.#topics = options.topics;
     this.#responses = new ResponseMemory({ ...options, connection });
     this.#largeRequest = new LargeRequest({ ...options, connection });
-    const retained = this.#retained = new RetainedBuffer(budgets.reads);
+    const retained = new RetainedBuffer(budgets.reads);
+    this.#retained = retained;
     const mayRetain = (bytes: number) => retained.mayRetain(bytes);
     this.#reader = new FrameReader({ maxFrameBytes, mayRetain });
     this.#number = options.number;

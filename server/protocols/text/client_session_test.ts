@@ -231,8 +231,10 @@ Deno.test("ClientSession.isMidRequest is false while requests wait for the node"
 });
 
 Deno.test("ClientSession releases the budget of messages that are read after the connection closed", async () => {
-  const broker = new FakeBroker(), consume = broker.consume.bind(broker);
-  const responses = new MemoryPool(1e7, broker.clock), arrived = Promise.withResolvers<void>();
+  const broker = new FakeBroker();
+  const consume = broker.consume.bind(broker);
+  const responses = new MemoryPool(1e7, broker.clock);
+  const arrived = Promise.withResolvers<void>();
   broker.topics_.set("a", Array.from({ length: 200 }, () => "x".repeat(1000)));
   broker.consume = (topic, count) => arrived.promise.then(() => consume(topic, count));
   const gets = Array.from({ length: 200 }, () => "GET a");

@@ -47,7 +47,9 @@ function stranger(): Stranger {
     loginThrottle,
     random: new RealRandom(),
   });
-  const access = control.open(client, () => void (state.isLoggedIn = true));
+  const access = control.open(client, () => {
+    state.isLoggedIn = true;
+  });
   return Object.assign(state, { access, connection: new ClientConnection(client) });
 }
 

@@ -66,7 +66,8 @@ export class PutFastPath implements BatchWaiter {
    * buffer. Returns `null` if the connection doesn't currently support direct reads.
    */
   read(into: Uint8Array): Promise<number | null> | null {
-    const direct = this.#direct = this.#connection.direct ?? null;
+    const direct = this.#connection.direct ?? null;
+    this.#direct = direct;
     if (direct === null) return null;
     this.#into = into;
     this.#read = Promise.withResolvers();

@@ -43,9 +43,10 @@ export class ValueAppends {
   add(partition: string, value: Uint8Array): void {
     let target = this.#partitions.get(partition);
     if (target === undefined) {
+      target = { values: [], tooLarge: null, failure: null, answered: 0 };
       this.#partitions.set(
         partition,
-        target = { values: [], tooLarge: null, failure: null, answered: 0 },
+        target,
       );
     }
     this.#requests.push(target);
@@ -55,7 +56,8 @@ export class ValueAppends {
 
   /** Appends all values and writes one response per request. */
   async finish(broker: Pick<Broker, "put">, writer: ResponseWriter): Promise<void> {
-    const partitions = this.#partitions, requests = this.#requests;
+    const partitions = this.#partitions;
+    const requests = this.#requests;
     this.#partitions = new Map();
     this.#requests = [];
     this.#bytes = 0;
@@ -71,7 +73,8 @@ export class ValueAppends {
         }).catch((error) => target.failure = { error }),
     ));
     for (const target of requests) {
-      const { failure, tooLarge, values } = target, value = values[target.answered++]!;
+      const { failure, tooLarge, values } = target;
+      const value = values[target.answered++]!;
       if (tooLarge?.appliesTo(value)) writer.error(errorText(tooLarge));
       else if (failure === null) writer.ok();
       else writer.error(errorText(failure.error));

@@ -16,7 +16,8 @@ Deno.test("ValueAppends makes one append per partition and responds to each requ
     fc.asyncProperty(reads, fc.constantFrom("", "a"), async (reads, full) => {
       const appends = new ValueAppends();
       for (const requests of reads) {
-        const expected = new ResponseWriter(), partitions = new Map<string, Uint8Array[]>();
+        const expected = new ResponseWriter();
+        const partitions = new Map<string, Uint8Array[]>();
         for (const { partition, value } of requests) {
           appends.add(partition, value);
           const before = partitions.get(partition) ?? [];
@@ -24,7 +25,8 @@ Deno.test("ValueAppends makes one append per partition and responds to each requ
           if (partition === full) expected.error("disk full: no room");
           else expected.ok();
         }
-        const writer = new ResponseWriter(), calls: unknown[] = [];
+        const writer = new ResponseWriter();
+        const calls: unknown[] = [];
         const put = (partition: string, values: readonly Uint8Array[]) => {
           calls.push([partition, values]);
           if (partition === full) return Promise.reject(new DiskFullError("no room"));

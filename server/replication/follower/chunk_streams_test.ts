@@ -15,7 +15,11 @@ async function setUp() {
   const log = store.create("segment/t/1");
   for (let i = 0; i < END; i++) await clock.settle(log.append(batchOf(new Uint8Array(99).fill(i))));
   const remembered: Digest[] = [];
-  const digests = { remember: (_: Log, digest: Digest) => void remembered.push(digest) };
+  const digests = {
+    remember: (_: Log, digest: Digest) => {
+      remembered.push(digest);
+    },
+  };
   const streams = new ChunkStreams({ crc32c, digests });
   const read = (position: number, chunk: number) =>
     streams.read(log, { position, chunk, end: END, maxBytes: 1 });
@@ -55,7 +59,8 @@ Deno.test("Replicas.copySlice() has up to eight chunks in flight, and stops at i
   const holder = await TestFollower.start();
   sealAt(holder.state, 100);
   holder.state.apply(repairing(holder.state, "dropReplica", { ...target, node: 2 }), []);
-  let next = 0, inFlightMax = 0;
+  let next = 0;
+  let inFlightMax = 0;
   holder.copyRecords = async () => {
     const chunk = located(next++, "x".repeat(96));
     const durable = holder.store.get("segment/t/1")?.durablePosition ?? 0;

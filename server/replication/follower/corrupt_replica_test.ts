@@ -150,7 +150,8 @@ Deno.test("Replicas repairs a corrupt replica even if a recovery accessed it aft
 Deno.test("Replicas retries with increasing backoff if a frame is corrupt on all replicas", async () => {
   const { holder } = await sealedHolder();
   const corrupt = () => Promise.reject(new RemoteCorruptionError("the frame is corrupt"));
-  holder.copyRecords = holder.digestAt = corrupt;
+  holder.copyRecords = corrupt;
+  holder.digestAt = corrupt;
   const pausesMs: number[] = [];
   const after = holder.clock.after.bind(holder.clock);
   holder.clock.after = (delayMs, task) => {
@@ -182,7 +183,8 @@ Deno.test("Replicas reads the new copy from its extents before it deletes a corr
   await holder.append(0, "a short entry");
   sealAt(holder.state, 1);
   const whole = await holder.replicas.digest(target);
-  const name = segmentLogName("t", 1), corrupt = holder.store.get(name)!;
+  const name = segmentLogName("t", 1);
+  const corrupt = holder.store.get(name)!;
   corruptText(holder.drive, "a short entry");
   await assert.rejects(corrupt.read(0, { maxBytes: 1 }), { name: "CorruptionError" });
   holder.copyRecords = (position) => Promise.resolve(located(position, "a short entry"));
@@ -204,7 +206,8 @@ function completionError({ jobs }: TestFollower): string {
 
 Deno.test("Replicas copies a corrupt or missing replica only if that leaves space for appends", async () => {
   for (const fault of ["corrupt", "missing"]) {
-    const { holder, whole } = await sealedHolder(5e6), name = segmentLogName("t", 1);
+    const { holder, whole } = await sealedHolder(5e6);
+    const name = segmentLogName("t", 1);
     corruptText(holder.drive, LARGE_VALUES[1]!);
     await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
     if (fault === "missing") await holder.store.delete(name);

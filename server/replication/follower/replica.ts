@@ -181,11 +181,13 @@ export class Replica {
     { batch, position }: LocatedBatch,
     from: number | undefined,
   ): Promise<ReplicaExtent> {
-    const start = log.endPosition, overlap = start - position;
+    const start = log.endPosition;
+    const overlap = start - position;
     if (overlap < 0) return Promise.resolve(this.extent);
     if (overlap >= batch.count) return this.settle();
     const missing = overlap === 0 ? batch : splitRecords(batch, overlap).after;
-    const end = start + missing.count, lengthBytes = missing.bytes.length;
+    const end = start + missing.count;
+    const lengthBytes = missing.bytes.length;
     const { promise, reject, resolve } = Promise.withResolvers<ReplicaExtent>();
     let isAccepted = false;
     const onDurable = () => {
@@ -210,7 +212,9 @@ export class Replica {
   /** If the sync fails, the next append retries it, because a full disk may have free space by then. */
   #syncRecovered(): Promise<void> {
     return this.#recoverySync ??= this.settle()
-      .then(() => void (this.#hasRecoveredRecords = false))
+      .then(() => {
+        this.#hasRecoveredRecords = false;
+      })
       .finally(() => this.#recoverySync = null);
   }
 
@@ -239,7 +243,8 @@ export class Replica {
     await this.#store.delete(this.name);
     this.emit?.({ kind: "deleted" });
     this.#log = undefined;
-    this.#durable = this.#appendedEnd = 0;
+    this.#durable = 0;
+    this.#appendedEnd = 0;
     this.#hasRecoveredRecords = false;
   }
 

@@ -118,7 +118,8 @@ export class ReplicaCopier {
         const sealedBytes = segmentWith(this.#deps.metadata(), replica)?.bytes ?? 0;
         await requireSpaceToComplete(this.#deps, sealedBytes - (replica.log?.payloadBytes ?? 0));
       }
-      const position = replica.extent.end, located = await this.#readChunk(replica, source);
+      const position = replica.extent.end;
+      const located = await this.#readChunk(replica, source);
       validateChunkStart(located, { position, replica, from: source.from });
       await this.#appendChunk(replica, located, source);
     };
@@ -155,7 +156,8 @@ export class ReplicaCopier {
     replica: Replica,
     slice: CopySlice & { start: number; appends: readonly unknown[] },
   ): AsyncIterable<LocatedBatch> {
-    const { appends, end, from, maxBytes, start } = slice, { target } = replica;
+    const { appends, end, from, maxBytes, start } = slice;
+    const { target } = replica;
     const requests: Promise<LocatedBatch>[] = [];
     for (let position = start, bytes = 0, chunk = 0, ahead = 1; position < end;) {
       while (requests.length < Math.min(ahead, this.#inFlightMax - appends.length)) {
@@ -191,7 +193,8 @@ export class ReplicaCopier {
    * length: a second recovery may request more records.
    */
   #appendChunk(replica: Replica, located: LocatedBatch, { from }: CopySource): Promise<unknown> {
-    const { partition, segment } = replica, { batch, position } = located;
+    const { partition, segment } = replica;
+    const { batch, position } = located;
     if (position > replica.extent.end) {
       throw new UnavailableError(
         `an earlier append to segment ${segment} of ${partition} was rolled back`,

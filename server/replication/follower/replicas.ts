@@ -312,7 +312,8 @@ export class Replicas {
   }
 
   async #copyTo<T>(target: SegmentTarget, copy: (replica: Replica) => Promise<T>): Promise<T> {
-    const name = logNameOf(target), info = this.#infoOf(target);
+    const name = logNameOf(target);
+    const info = this.#infoOf(target);
     if (isRehydrating(this.#deps, { info, partition: target.partition })) {
       const copiedBytes = this.#deps.store.get(name)?.payloadBytes ?? 0;
       await requireSpaceToRehydrate(this.#deps, info!.bytes! - copiedBytes);
@@ -526,7 +527,8 @@ export class Replicas {
   }
 
   async #deleteNow(name: string): Promise<void> {
-    const target = parseSegmentLogName(name)!, emit = emitterOf(this.#deps.events, target);
+    const target = parseSegmentLogName(name)!;
+    const emit = emitterOf(this.#deps.events, target);
     assert(
       !this.#infoOf(target)?.replicas.includes(this.#deps.nodeId),
       "a node never deletes a replica that metadata assigns to it",
@@ -590,11 +592,13 @@ export class Replicas {
     }
     const others = info.replicas.filter((id) => id !== nodeId);
     if (this.#deps.storedLogs?.(target)) others.push(BUCKET);
-    const job = this.#completionJob, subject = segmentSubject(target);
+    const job = this.#completionJob;
+    const subject = segmentSubject(target);
     // Stop if the replica is removed from `#live` or replaced there: the segment has moved to other nodes.
     for (let attempt = 0; !this.#isStopped && this.#live.get(name) === replica; attempt++) {
       try {
-        const from = others[attempt % others.length], end = info.length!;
+        const from = others[attempt % others.length];
+        const end = info.length!;
         await replica.repair(() =>
           from === undefined
             ? alignSoleReplica(replica, end)
@@ -640,7 +644,9 @@ export class Replicas {
     return this.#readyWait ??= Promise.race([
       this.#ready.promise,
       sleep(this.#deps.clock, READY_WAIT_MS),
-    ]).then(() => void (this.#readyWait = null));
+    ]).then(() => {
+      this.#readyWait = null;
+    });
   }
 
   #isCertain(name: string): boolean {
@@ -665,7 +671,8 @@ export class Replicas {
 /** Truncates and syncs a segment's only copy. @throws {Error} if it is missing, short or corrupt. */
 async function alignSoleReplica(replica: Replica, end: number): Promise<void> {
   await replica.truncate(end);
-  const { durable } = await replica.settle(), { log } = replica;
+  const { durable } = await replica.settle();
+  const { log } = replica;
   if (replica.isDeleted || (durable >= end && !log?.damage.length)) return;
   const state = log === undefined
     ? "missing from this node's disk"

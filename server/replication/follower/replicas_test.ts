@@ -113,7 +113,9 @@ Deno.test("Replicas.append() acknowledges no append that a concurrent change has
     "the seal has begun": ({ state }) => state.apply({ kind: "beginSeal", ...target }, []),
     "the partition was deleted": ({ state }) =>
       state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []),
-    "the node is uncertain": ({ fences }) => void fences.renew([target], () => false),
+    "the node is uncertain": ({ fences }) => {
+      void fences.renew([target], () => false);
+    },
     "the log is uncertain": ({ store }) => {
       const log = store.get(segmentLogName("t", 1))!;
       Object.defineProperty(log, "certain", { value: false });

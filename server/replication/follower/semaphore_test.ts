@@ -62,7 +62,8 @@ async function holderOf(state: MetadataState, copy: OtherReplicas["copy"]) {
 const turn = () => new Promise((resolve) => setTimeout(resolve, 1));
 
 Deno.test("Replicas limits the concurrent chunks when a node catches up", async () => {
-  let copies = 0, copiesMax = 0;
+  let copies = 0;
+  let copiesMax = 0;
   await holderOf(sealedPartitions(200, 1), async (_from, { position }) => {
     copiesMax = Math.max(copiesMax, ++copies);
     await turn();

@@ -33,7 +33,9 @@ Deno.test("uncertainSegments() returns the segments in which the node may have l
 Deno.test("settleUncertain() retries until the cluster responds, and persists the uncertain segments", async () => {
   const clock = new SimClock();
   const state = new MetadataState();
-  let refusals = 2, renewals = 0, complaints = 0;
+  let refusals = 2;
+  let renewals = 0;
+  let complaints = 0;
   const settled = settleUncertain({
     nodeId: 1,
     fences: {
@@ -42,7 +44,10 @@ Deno.test("settleUncertain() retries until the cluster responds, and persists th
       hasUnprovenEnds: false,
       isWritten: false,
       wasSynced: true,
-      renew: () => Promise.resolve(void renewals++),
+      renew: () => {
+        renewals++;
+        return Promise.resolve();
+      },
     },
     metadata: {
       state,

@@ -244,7 +244,8 @@ export class BatchAppender {
       }
       if (!isCopied) records = { ...records, bytes: records.bytes.slice() };
       if (wait === null) {
-        const table = this.#table!, { removals } = table;
+        const table = this.#table!;
+        const { removals } = table;
         verified = { table, removals, transaction: await join(headers[0]!) };
       } else await wait;
     }
@@ -387,7 +388,8 @@ export class BatchAppender {
   /** A duplicate is acknowledged once the original is committed, which precedes the current log end. */
   #acknowledgeDuplicates(caller: BatchesWaiter): void {
     const { writer } = this.#deps;
-    const originals = writer.allCommitted(), { acceptedPosition } = writer;
+    const originals = writer.allCommitted();
+    const { acceptedPosition } = writer;
     originals.then(() => {
       assert(
         writer.committed.position >= acceptedPosition,
@@ -487,7 +489,9 @@ export class BatchAppender {
     if (clock.nowMs() - (this.#writtenMs ?? -Infinity) < TAGS_SAVE_MS_MIN) return;
     this.#writtenAtBytes = -Infinity;
     // Defer the write, because it calls the budget, and the budget is the current caller.
-    clock.soon(() => void this.maintain());
+    clock.soon(() => {
+      void this.maintain();
+    });
   }
 
   /** Removes the table from the budget. Called when the segment ends. */
@@ -497,7 +501,9 @@ export class BatchAppender {
   }
 
   #markUsed(): void {
-    const table = this.#table, nowMs = this.#usedMs = this.#deps.clock.nowMs();
+    const table = this.#table;
+    const nowMs = this.#deps.clock.nowMs();
+    this.#usedMs = nowMs;
     if (table === null || this.#isClosed) return;
     const isSame = table.memoryBytes === this.#reportedBytes;
     if (isSame && nowMs - this.#reportedMs < USE_REPORT_MS) return;
@@ -507,7 +513,8 @@ export class BatchAppender {
   }
 
   get #isTableDue(): boolean {
-    const { control, log } = this.#deps.writer, unsaved = this.#table?.unsavedTags ?? 0;
+    const { control, log } = this.#deps.writer;
+    const unsaved = this.#table?.unsavedTags ?? 0;
     if (unsaved >= UNTAGGED_PRODUCERS_MAX && unsaved >= UNSAVED_TAGS_RATIO * this.#table!.size) {
       return true;
     }
@@ -525,7 +532,10 @@ export class BatchAppender {
     const { writer } = this.#deps;
     const rollbacks = writer.recordRollback();
     // ⛔ The log has rolled back batches that the table includes. Their retries would be treated as duplicates.
-    if (rollbacks !== this.#rollbacks) this.#table = this.#recentAborts = null;
+    if (rollbacks !== this.#rollbacks) {
+      this.#table = null;
+      this.#recentAborts = null;
+    }
     this.#rollbacks = rollbacks;
     if (this.#table !== null) return null;
     this.#loading ??= this.#load().finally(() => this.#loading = null);
@@ -569,7 +579,8 @@ export class BatchAppender {
     written.catch(() => {});
     this.#writtenAtBytes = writer.log.payloadBytes;
     this.#writtenMs = nowMs;
-    this.#table!.unsavedTags = this.#table!.unsavedExpiries = 0;
+    this.#table!.unsavedTags = 0;
+    this.#table!.unsavedExpiries = 0;
     this.#markUsed();
     return null;
   }
@@ -583,7 +594,8 @@ export class BatchAppender {
     const { bytes } = records;
     let results: readonly BatchResult[] = NO_ITEMS;
     const slices: Uint8Array[] = [];
-    let count = 0, start = 0;
+    let count = 0;
+    let start = 0;
     while (reader.next()) {
       if (this.producers !== "kafka") {
         this.producers = isKafkaProduced(bytes, reader.start) ? "kafka" : "others";

@@ -72,7 +72,9 @@ async function setUp(
       writer,
       clock,
       budget,
-      onUnreadable: () => void writer.close(),
+      onUnreadable: () => {
+        void writer.close();
+      },
       number: 3,
       crc32c: crc32cByTables,
       baseOffset: BASE,
@@ -364,8 +366,10 @@ Deno.test("BatchAppender persists open and aborted transactions in the log, acro
         const offset = BASE + writer.log.endOffset;
         const known = open.get(producerId);
         if (kind === "cursor") await clock.settle(writer.moveCursor(1));
-        else if (kind === "resume") batches = appenderOf(writer = await clock.settle(resume()));
-        else if (kind === "write") {
+        else if (kind === "resume") {
+          writer = await clock.settle(resume());
+          batches = appenderOf(writer);
+        } else if (kind === "write") {
           const transaction = BigInt(at + 1);
           const batch = inside(sequences[Number(producerId)]!++, { producerId });
           const results = batches.appendInTransaction(batch, known ? noJoin : joins(transaction));
@@ -505,7 +509,8 @@ Deno.test("BatchAppender saves the user tags of a large table before it evicts t
     inherited.replay(batch, { offset: 0, nowMs: clock.nowMs() });
   }
   await append({});
-  const tag = 0x12345678, records = packed(of(0));
+  const tag = 0x12345678;
+  const records = packed(of(0));
   setWriterTag(records.bytes.subarray(16), tag);
   await clock.settle(batches.append(records));
   const { endPosition } = writer.log;
@@ -523,7 +528,8 @@ Deno.test("BatchAppender saves the user tags of a large table before it evicts t
 
 Deno.test("BatchAppender saves the user tags of new producers, so that a failover loses only a few", async () => {
   const { batches, clock, writer } = await setUp();
-  const tag = 0x12345678, producers = 3 * UNTAGGED_PRODUCERS_MAX;
+  const tag = 0x12345678;
+  const producers = 3 * UNTAGGED_PRODUCERS_MAX;
   for (let first = 0; first < producers; first += 100) {
     const ids = Array.from({ length: 100 }, (_, i) => BigInt(first + i));
     const records = packed(...ids.map((producerId) => ({ ...of(0), producerId })));
@@ -531,7 +537,8 @@ Deno.test("BatchAppender saves the user tags of new producers, so that a failove
     while (reader.next()) setWriterTag(records.bytes.subarray(reader.start), tag);
     await clock.settle(batches.append(records));
   }
-  const durable = new BoundedLog(writer.log, writer.log.endPosition), encoded = new ByteWriter();
+  const durable = new BoundedLog(writer.log, writer.log.endPosition);
+  const encoded = new ByteWriter();
   (await clock.settle(readProducers(durable, { baseOffset: BASE, nowMs: 0 }))).write(encoded, 0);
   const tagged = encoded.view.join().split(new ByteWriter().u32(tag).view.join()).length - 1;
   assert.ok(producers - tagged <= UNTAGGED_PRODUCERS_MAX, `${tagged} have their tag`);

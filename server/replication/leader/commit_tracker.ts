@@ -43,7 +43,8 @@ export class CommitTracker<Append extends SegmentPoint> {
     this.#replicas = replicas;
     this.#durable = replicas.map(() => start.position);
     this.#writtenPosition = start.position;
-    this.committed = this.readable = start;
+    this.committed = start;
+    this.readable = start;
   }
 
   /** The end of the last append, whether committed or not. */
@@ -84,7 +85,8 @@ export class CommitTracker<Append extends SegmentPoint> {
 
   /** Records a replica's durable position. Ignores a stale, lower position. */
   acknowledge(replica: number, position: number): void {
-    const durable = this.#durable, index = this.#replicas.indexOf(replica);
+    const durable = this.#durable;
+    const index = this.#replicas.indexOf(replica);
     assert(index >= 0, "only replicas of the segment acknowledge");
     if (this.#isFinal) return;
     durable[index] = Math.max(durable[index]!, position);
@@ -99,7 +101,8 @@ export class CommitTracker<Append extends SegmentPoint> {
   takeCompleted(): Append | null {
     const end = Math.min(this.committed.position, this.#writtenPosition);
     if ((this.waiting[0]?.position ?? Infinity) > end) return null;
-    return this.readable = this.waiting.shift()!;
+    this.readable = this.waiting.shift()!;
+    return this.readable;
   }
 
   /** Freezes the commit position. */

@@ -77,7 +77,8 @@ export class LeadershipChecks {
     );
     if (this.#inFlight === 0 && this.#delay === null) clock.soon(() => this.#send(check));
     this.#waiters = 1;
-    return this.#next = check;
+    this.#next = check;
+    return check;
   }
 
   #send(check: PendingLeadershipCheck | null): void {

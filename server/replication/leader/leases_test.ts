@@ -9,7 +9,11 @@ const { leaseMs } = DEFAULT_TIMEOUTS;
 Deno.test("Leases logs the loss and the return of quorum contact once each", async () => {
   const clock = new SimClock();
   const lines: string[] = [];
-  const logger = { log: (_level, line) => void lines.push(line) } as Partial<Logger> as Logger;
+  const logger = {
+    log: (_level, line) => {
+      lines.push(line);
+    },
+  } as Partial<Logger> as Logger;
   let lastSeenMs = -Infinity;
   const leases = new Leases({
     clock,

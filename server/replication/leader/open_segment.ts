@@ -146,7 +146,9 @@ export class OpenSegment {
       crc32c: context.crc32c,
       budget: context.producerBudget,
       inherited: () => inheritedProducers(context, this.#target),
-      onUnreadable: () => void this.seal(),
+      onUnreadable: () => {
+        void this.seal();
+      },
       lastLossOffset: () =>
         context.metadata.state.partitions.get(this.#partition)?.epochStarts?.at(-1)?.offset ?? 0,
       hasAppendTime: () =>

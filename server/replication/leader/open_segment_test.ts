@@ -55,7 +55,9 @@ Deno.test("OpenSegment.end() ignores the length of a segment that compaction has
     own,
   );
   const ends: unknown[] = [];
-  opened.writer.abandon = (_reason, end) => void ends.push(end);
+  opened.writer.abandon = (_reason, end) => {
+    ends.push(end);
+  };
   sealFirst();
   opened.end("it was sealed");
   // The sixth record was a cursor move. Its `GET` must not report that nothing was consumed.

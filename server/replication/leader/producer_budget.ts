@@ -129,7 +129,9 @@ export class ProducerBudget {
 
   /** Measures the short-lived producers of all loaded tables, and expires the oldest ones. */
   async #expireEarly(): Promise<void> {
-    const clock = this.#clock, { scheduler } = clock, expiry = new EarlyExpiry();
+    const clock = this.#clock;
+    const { scheduler } = clock;
+    const expiry = new EarlyExpiry();
     this.#expiryDue = null;
     // The caller may be in the middle of an append.
     await scheduler.next("background");

@@ -39,12 +39,14 @@ const POOL_BYTES = 240_000;
 
 /** Creates four tables that can't be evicted. */
 async function setUp() {
-  const { clock } = await openWriter([1]), budget = new ProducerBudget(clock, POOL_BYTES);
+  const { clock } = await openWriter([1]);
+  const budget = new ProducerBudget(clock, POOL_BYTES);
   const owners = [0, 1, 2, 3].map(() => ({
     table: new ProducerTable(),
     maybeDropTable: () => false,
   }));
-  let offset = 0, lastId = 100;
+  let offset = 0;
+  let lastId = 100;
   /** Returns whether the batch is a duplicate. */
   const send = (id: number, { baseSequence = 0, tag = 1 } = {}) => {
     const owner = owners[id % owners.length]!;

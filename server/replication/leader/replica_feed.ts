@@ -184,8 +184,10 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   start(): void {
-    if (this.#log.endPosition === 0) this.#isStreaming = this.#isNew = true;
-    else this.#connect();
+    if (this.#log.endPosition === 0) {
+      this.#isStreaming = true;
+      this.#isNew = true;
+    } else this.#connect();
   }
 
   /** The follower's node id. */
@@ -333,7 +335,8 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#lastDurable = durable;
     this.#epoch++;
     this.#next = end;
-    this.#requestCount = this.#inFlightBytes = 0;
+    this.#requestCount = 0;
+    this.#inFlightBytes = 0;
     this.#sentCommitted = 0;
     this.#isStreaming = true;
     this.#deps.onCommitUnpropagated?.();
@@ -351,7 +354,10 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     while (this.#isStreaming && this.#next < this.#log.endPosition && !this.#isWindowFull) {
       if (!this.#window.hasCapacityFor(this)) return;
       const run = this.#deps.tail.from(this.#next, this.#maxBytes);
-      if (run === null) return void this.#sendFromLog();
+      if (run === null) {
+        void this.#sendFromLog();
+        return;
+      }
       this.#send({ bytes: run.bytes, count: run.count, entryCount: 0 });
     }
   }
@@ -404,8 +410,11 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     // The high watermark and the transaction state at that offset must be sent in the same request.
     const { control: { transactions }, offset: committed } = writer.committed;
     // The listener doesn't reference the batch, because a few records could pin a large read buffer.
-    const position = this.#next, epoch = this.#epoch, lengthBytes = batch.bytes.length;
-    const end = this.#next = position + batch.count;
+    const position = this.#next;
+    const epoch = this.#epoch;
+    const lengthBytes = batch.bytes.length;
+    const end = position + batch.count;
+    this.#next = end;
     this.#sentCommitted = committed;
     const append = { partition, segment, position, batch, committed, transactions };
     link.send(node, append, (response) => this.#onResponse(response, { end, epoch, lengthBytes }));
@@ -520,7 +529,8 @@ export class TailBuffer {
   }
 
   #restart(position: number): void {
-    this.#start = this.#end = 0;
+    this.#start = 0;
+    this.#end = 0;
     this.#positions = [position];
     this.#offsets = [0];
   }

@@ -287,7 +287,9 @@ Deno.test("ReplicaFeed limits the bytes in flight to a node, regardless of the n
   const batch = batchOf(new Uint8Array(1_000_000));
   const turn = new TurnTasks(clock);
   const responses: (() => void)[] = [];
-  let sent = 0, inFlightCount = 0, inFlightMax = 0;
+  let sent = 0;
+  let inFlightCount = 0;
+  let inFlightMax = 0;
   const feeds = Array.from({ length: 20 }, (_, segment) => {
     // Half of them read from the log.
     const tail = new TailBuffer(0, { capacityBytes: segment % 2 * 10_000_000 });

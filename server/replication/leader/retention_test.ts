@@ -120,7 +120,8 @@ Deno.test("localSealAgeMs() applies both limits, and throttles small segments on
     const partition = stateAfter([creation([1], { settings }), ...seals]).partitions.get("t")!;
     return localSealAgeMs(partition, { openBytes, openEntries: 1 });
   };
-  const byTime = { "local.retention.ms": "3000" }, bySize = { "local.retention.bytes": "2000000" };
+  const byTime = { "local.retention.ms": "3000" };
+  const bySize = { "local.retention.bytes": "2000000" };
   assert.deepEqual([ageMs({}), ageMs(byTime), ageMs(bySize)], [Infinity, 3000, Infinity]);
   assert.equal(ageMs(bySize, { openBytes: 2e6 }), 0);
   assert.equal(ageMs({ "local.retention.bytes": "0" }), Infinity);

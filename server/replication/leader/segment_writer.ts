@@ -294,7 +294,8 @@ export class SegmentWriter {
 
   /** Records a timestamp, and returns the segment's new maximum. */
   recordTimestamp(timestampMs: number): number {
-    return this.#timestampMsMax = Math.max(this.#timestampMsMax, timestampMs);
+    this.#timestampMsMax = Math.max(this.#timestampMsMax, timestampMs);
+    return this.#timestampMsMax;
   }
 
   /** The segment's maximum timestamp, in milliseconds since the Unix epoch. -1 if unknown. */
@@ -508,7 +509,8 @@ export class SegmentWriter {
       : this.#stalls.sinceMs ?? this.#context.clock.nowMs();
     this.#abandoned = `the leader abandoned ${this.#name} (${reason}): the outcome is unknown`;
     this.#tracker.finish();
-    let discarded: Error | undefined, unknown: Error | undefined;
+    let discarded: Error | undefined;
+    let unknown: Error | undefined;
     // Complete the appends now. Otherwise even the committed ones would wait for the local disk, which may be stalled.
     for (const next of this.#tracker.waiting) {
       if (end !== null && next.isBeyond(end)) {
@@ -572,7 +574,8 @@ export class SegmentWriter {
     const tracker = this.#tracker;
     const { committed: committedBefore, readable: readableBefore } = tracker;
     tracker.acknowledge(replica, position);
-    const { committed } = tracker, { transactions } = committed.control;
+    const { committed } = tracker;
+    const { transactions } = committed.control;
     if (committed !== committedBefore) {
       assert(
         2 * tracker.copiesOf(committed.position) > this.#deps.replicas.length,
@@ -616,7 +619,8 @@ export class SegmentWriter {
     log.appendFor(append, batch);
     // The log rejected the batch (the store has failed, or the batch is too large). `onNotWritten` gets the error.
     if (log.endPosition === position) return;
-    append.position = this.#endPosition = log.endPosition;
+    this.#endPosition = log.endPosition;
+    append.position = this.#endPosition;
     append.offset = log.endOffset;
     append.bytes = log.payloadBytes;
     if (append.hasMessages) this.#fullSinceMs = null;

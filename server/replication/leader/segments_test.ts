@@ -112,7 +112,12 @@ class Lone {
       metadata,
       clock,
       crc32c: crc32cByTables,
-      logger: { ...silentLogger, log: (_level, line) => void lone.log.push(line) },
+      logger: {
+        ...silentLogger,
+        log: (_level, line) => {
+          lone.log.push(line);
+        },
+      },
       meter: new AppendMeter(),
       producerBudget: new ProducerBudget(clock, Infinity),
       diskSpace,

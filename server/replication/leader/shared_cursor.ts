@@ -75,7 +75,9 @@ export class SharedCursor {
     this.#baseOffset = deps.baseOffset;
     this.#emit = deps.emit;
     this.#firstOffset = deps.firstOffset;
-    this.#next = this.#committed = this.#recorded = deps.position;
+    this.#recorded = deps.position;
+    this.#committed = this.#recorded;
+    this.#next = this.#committed;
   }
 
   /** Whether the cursor has reached the last stable offset. */
@@ -142,12 +144,16 @@ export class SharedCursor {
     try {
       this.#writer.ensureWritable();
       // Skip messages below the log start offset. The next update makes that durable.
-      const from = this.#next = Math.max(this.#next, this.#firstOffset());
+      const from = Math.max(this.#next, this.#firstOffset());
+      this.#next = from;
       const lastStableOffset = this.#lastStableOffset;
       const requested = consumers.reduce((sum, { count }) => sum + count, 0);
       const count = Math.min(requested, lastStableOffset - from, CONSUME_ENTRIES_MAX);
       // Don't block later consumers: the leadership check may take seconds, and a message may arrive meanwhile.
-      if (count <= 0) return void this.#respondEmpty(consumers);
+      if (count <= 0) {
+        void this.#respondEmpty(consumers);
+        return;
+      }
       reading = from;
       const entries = await this.#source.read(from, { count, maxBytes: READ_BYTES_MAX });
       reading = Infinity;
@@ -204,7 +210,8 @@ export class SharedCursor {
     const offset = this.#next;
     try {
       await this.#writer.moveCursor(offset);
-      this.#committed = this.#recorded = offset;
+      this.#committed = offset;
+      this.#recorded = offset;
       for (const { consumer, entries } of served) consumer.resolve(entries);
     } catch (error) {
       this.#failure = error;

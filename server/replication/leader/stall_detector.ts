@@ -51,7 +51,10 @@ export class StallDetector {
       isSoleReplica,
       isSealedEarly,
     } = progress;
-    if (readablePosition === endPosition) return this.sinceMs = null;
+    if (readablePosition === endPosition) {
+      this.sinceMs = null;
+      return null;
+    }
     if (this.sinceMs === null || readablePosition !== this.#position) {
       this.sinceMs = nowMs;
       this.#position = readablePosition;

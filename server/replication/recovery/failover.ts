@@ -296,7 +296,8 @@ export class Failover {
       this.#failures.delete(partition);
       this.#log.add("done", target, { entries: open.count });
     } catch (error) {
-      const count = (failure?.count ?? 0) + 1, delayMs = BACKOFF.delayMs(count, this.#deps.random);
+      const count = (failure?.count ?? 0) + 1;
+      const delayMs = BACKOFF.delayMs(count, this.#deps.random);
       this.#failures.set(partition, { count, notBeforeMs: clock.nowMs() + delayMs });
       this.#log.add("failed", target, { reason: (error as Error).message });
     } finally {

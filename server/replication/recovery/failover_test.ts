@@ -200,7 +200,9 @@ Deno.test("Failover logs one error for many segments with possible data loss", a
   const errors: unknown[] = [];
   const logger: Logger = {
     ...silentLogger,
-    log: (level, _message, fields) => void (level === "error" && errors.push(fields?.["segments"])),
+    log: (level, _message, fields) => {
+      if (level === "error") errors.push(fields?.["segments"]);
+    },
   };
   const { clock, dead, failover } = setUp({ stuck: 49, isCertain: false, logger });
   failover.start();

@@ -7,7 +7,9 @@ Deno.test("AggregatedLog logs a few events individually, and many as one line", 
   const clock = new SimClock();
   const lines: [string, LogFields | undefined][] = [];
   const logger = {
-    log: (_level, line, fields) => void lines.push([line, fields]),
+    log: (_level, line, fields) => {
+      lines.push([line, fields]);
+    },
   } as Partial<Logger> as Logger;
   const log = new AggregatedLog({ clock, logger }, {
     sealed: { level: "info", one: "a seal", many: "seals" },

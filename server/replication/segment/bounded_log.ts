@@ -159,9 +159,11 @@ function messagesIn(read: ReadResult, end: number): BoundedMessages {
   const needsNoFilter = read.count === read.entryCount && firstOffset + read.count <= end;
   if (needsNoFilter) return { bytes, count: read.count, firstOffset };
   const reader = new RecordReader(bytes);
-  let count = 0, length = 0;
+  let count = 0;
+  let length = 0;
   /** The current run of records to move: `bytes[start, runEnd)`. */
-  let start = 0, runEnd = 0;
+  let start = 0;
+  let runEnd = 0;
   const move = () => {
     if (start !== length) bytes.copyWithin(length, start, runEnd);
     length += runEnd - start;
@@ -169,7 +171,8 @@ function messagesIn(read: ReadResult, end: number): BoundedMessages {
   while (reader.next()) {
     if (reader.isControl) {
       move();
-      start = runEnd = reader.end;
+      runEnd = reader.end;
+      start = runEnd;
       continue;
     }
     if (count > 0 && firstOffset + count + reader.positions > end) break;

@@ -21,7 +21,8 @@ function batchRecord(value: string): RecordBatch {
 
 /** A replica with exactly the sealed records: a batch, a control record, and another batch. */
 async function sealedReplica(): Promise<{ clock: SimClock; log: Log }> {
-  const clock = new SimClock(), random = new SeededRandom(1);
+  const clock = new SimClock();
+  const random = new SeededRandom(1);
   const drive = new SimDrive({ clock, random, latencyMs: { min: 1, max: 1 } });
   const store = await clock.settle(openLogStore({ disk: drive.mount(), clock, random }));
   const log = store.create("segment/t/1");

@@ -276,7 +276,8 @@ function readControl(reader: ByteReader, inherited: TransactionSummary): Control
   if (kind === KIND_CURSOR) {
     return { ...NO_CONTROL, cursor, transactions: inherited };
   }
-  const tableAt = positionOf(reader.u64()), queuesAt = positionOf(reader.u64());
+  const tableAt = positionOf(reader.u64());
+  const queuesAt = positionOf(reader.u64());
   const listsFrom = queuesAt === null ? null : reader.u32() || null;
   const extraBytes = reader.u64() + lengthBytes - CURSOR_RECORD_BYTES;
   const transactions = transactionSummary.read(reader);

@@ -15,7 +15,9 @@ Deno.test("DiskSpace reports a full disk until a probe write succeeds, and delet
   const lines: string[] = [];
   const logger: Logger = {
     ...silentLogger,
-    log: (level, message) => void lines.push(`${level}: ${message}`),
+    log: (level, message) => {
+      lines.push(`${level}: ${message}`);
+    },
   };
   const diskSpace = new DiskSpace({ store, clock, availability, logger });
   drive.capacityBytes = 0;

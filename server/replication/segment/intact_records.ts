@@ -79,7 +79,8 @@ export async function lastIntactControl(
 ): Promise<{ control: Control | null; isLast: boolean }> {
   const control = await lastControlOf(log);
   if (control !== null || !log?.damage.length) return { control, isLast: true };
-  let last = await log.lastControl({ skipsCorrupt: true }), isLast = true;
+  let last = await log.lastControl({ skipsCorrupt: true });
+  let isLast = true;
   for (const { firstPosition } of log.damage) {
     if (firstPosition < (last?.position ?? 0)) continue;
     const range = await log.readCorrupt(firstPosition);
@@ -106,10 +107,13 @@ export function controlCountOf({ offset, position }: { position: number; offset:
  * If the frame's checksum matches after that correction, all other bytes are intact, including the control records.
  */
 function verifiedRecords(range: CorruptBytes, crc32c: Crc32c): IntactRun[] | null {
-  const { first, frame, next } = range, body = range.bytes.subarray(0, frame.bodyBytes);
+  const { first, frame, next } = range;
+  const body = range.bytes.subarray(0, frame.bodyBytes);
   if (countRecords(body)?.count !== next.position - first.position) return null;
-  const reader = new RecordReader(body), runs: IntactRun[] = [];
-  let { offset, position } = first, checksum = frame.seed;
+  const reader = new RecordReader(body);
+  const runs: IntactRun[] = [];
+  let { offset, position } = first;
+  let checksum = frame.seed;
   for (; reader.next(); position += reader.positions, offset += reader.offsets) {
     const { end, isControl, recordStart } = reader;
     const error = isControl ? 0 : checksumErrorOf(reader.payload(), crc32c);
@@ -162,9 +166,13 @@ function walk(
 ) {
   const runs: IntactRun[] = [];
   // Gap records have no checksum. They count only directly between verified offsets.
-  let gaps: IntactRun[] | null = [], verifiedEnd = at;
-  for (let record; bytes.length - at >= PADDING_BYTES && (record = peekRecord(bytes, at));) {
-    const { end, offsets: messages, payload } = record, header = intactBatchHeader(payload, crc32c);
+  let gaps: IntactRun[] | null = [];
+  let verifiedEnd = at;
+  while (bytes.length - at >= PADDING_BYTES) {
+    const record = peekRecord(bytes, at);
+    if (!record) break;
+    const { end, offsets: messages, payload } = record;
+    const header = intactBatchHeader(payload, crc32c);
     const runOf = (prefix: { isBlank: boolean; timestampMs: number }) => {
       const builder = new RecordBatchBuilder(0);
       builder.addBatch(payload, { ...prefix, messages });

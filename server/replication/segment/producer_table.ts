@@ -358,7 +358,8 @@ export class ProducerTable {
   shortLived(id: bigint): ShortLivedProducer | null {
     const producer = this.#producers.get(id);
     if (producer === undefined || this.#open?.has(producer)) return null;
-    const { last, lastSeenMs, tag, transaction } = producer, batches = lengthOf(last);
+    const { last, lastSeenMs, tag, transaction } = producer;
+    const batches = lengthOf(last);
     if (transaction === null && batches >= BATCHES_MAX) return null;
     return { tag, lastSeenMs, memoryBytes: PRODUCER_BYTES + BATCH_BYTES * batches };
   }

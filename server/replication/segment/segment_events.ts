@@ -144,7 +144,8 @@ export function restartEvent(
 /** Returns the event for an installed metadata snapshot. */
 export function restoreEvent(index: number, state: MetadataState): SegmentEvent {
   const { deleted, nodes, topics } = state;
-  let segments = 0, sealing = 0;
+  let segments = 0;
+  let sealing = 0;
   for (const { partitions: [first] } of topics.values()) {
     const open = openSegmentOf(first!);
     segments += open.number;

@@ -50,7 +50,8 @@ const LONG = avro.types.LongType.__with({
 // The library allocates a buffer for each exact long, which only large values need.
 const READ_EXACT_LONG = Reflect.get(LONG, "_read");
 Reflect.set(Object.getPrototypeOf(LONG), "_read", (tap: Tap) => {
-  const { pos } = tap, value = tap.readLong();
+  const { pos } = tap;
+  const value = tap.readLong();
   if (Math.abs(value) < 2 ** 51) return BigInt(value);
   tap.pos = pos;
   return READ_EXACT_LONG.call(LONG, tap);
@@ -68,13 +69,13 @@ for (
     prototype,
     "_read",
     function (this: Record<string, { _read(tap: Tap): unknown }>, tap: Tap) {
-      const { pos } = tap,
-        require = (count: number) => {
-          if (count <= (tap.itemsLeft ??= tap.buf.length + FREE_ITEMS_MAX)) return;
-          throw new Error(
-            `an array or a map claims more items than ${tap.buf.length} bytes can hold`,
-          );
-        };
+      const { pos } = tap;
+      const require = (count: number) => {
+        if (count <= (tap.itemsLeft ??= tap.buf.length + FREE_ITEMS_MAX)) return;
+        throw new Error(
+          `an array or a map claims more items than ${tap.buf.length} bytes can hold`,
+        );
+      };
       require(Math.abs(tap.readLong()));
       tap.pos = pos;
       const _read = () => {
@@ -89,8 +90,8 @@ for (
 
 /** Parses an Avro schema. */
 export function avroCodec({ references, text }: SchemaSource): Codec {
-  const registry: Record<string, avro.Type> = { long: LONG },
-    mappings = new Map<avro.Type, Mapping>();
+  const registry: Record<string, avro.Type> = { long: LONG };
+  const mappings = new Map<avro.Type, Mapping>();
   const definitions = new Map<string, string>();
   const typeHook = (schema: unknown, outer: { namespace?: string }) => {
     if (typeof schema === "string") return undefined;
@@ -98,8 +99,8 @@ export function avroCodec({ references, text }: SchemaSource): Codec {
     if (rest.type === "long") return LONG;
     if (name === undefined) return undefined;
     // References may each embed the same type.
-    const fullName = namespace && !name.includes(".") ? `${namespace}.${name}` : name,
-      text = JSON.stringify(rest);
+    const fullName = namespace && !name.includes(".") ? `${namespace}.${name}` : name;
+    const text = JSON.stringify(rest);
     return definitions.getOrInsert(fullName, text) === text ? registry[fullName] : undefined;
   };
   const parse = (text: string) => {
@@ -185,9 +186,9 @@ function mappingOf(source: Schema, type: avro.Type, named: Map<avro.Type, Mappin
 
 function scalarMappingOf(schema: ScalarSchema, type: avro.Type): Mapping {
   const { expected, parse, print } = type instanceof avro.types.EnumType
-      ? enumOf(schema.symbols!)
-      : scalarOf(schema),
-    isBinary = ["bytes", "fixed"].includes(schema.type);
+    ? enumOf(schema.symbols!)
+    : scalarOf(schema);
+  const isBinary = ["bytes", "fixed"].includes(schema.type);
   return {
     print,
     parse: (json, at) => {
@@ -227,7 +228,8 @@ function recordOf(
       return `${text}}`;
     },
     parse: (json, at) => {
-      const members = membersOf(json, at), names = fields.map(({ name }) => name);
+      const members = membersOf(json, at);
+      const names = fields.map(({ name }) => name);
       const unknown = Object.keys(members).find((name) => !names.includes(name));
       if (unknown !== undefined) {
         mismatch({ path: `${at.path}.${unknown}` }, `one of the fields ${names.join(", ")}`);
@@ -264,8 +266,8 @@ function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
     },
     parse: (json, at) => {
       if (json === null && branches.has("null")) return null;
-      const members = typeof json === "object" ? Object.entries(json ?? {}) : [],
-        errors = new Set<string>();
+      const members = typeof json === "object" ? Object.entries(json ?? {}) : [];
+      const errors = new Set<string>();
       let rounded: Members | undefined;
       for (
         const [name, value] of [
@@ -276,8 +278,8 @@ function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
         try {
           const branch = branches.get(name);
           if (name === "null" || branch === undefined) continue;
-          const parsed = branch.parse(value, at),
-            isFloat = isNumber(value) && (name === "float" || name === "double");
+          const parsed = branch.parse(value, at);
+          const isFloat = isNumber(value) && (name === "float" || name === "double");
           if (
             !isFloat ||
             decimalFrom(branch.print(parsed))!.digits === decimalFrom(`${value}`)!.digits

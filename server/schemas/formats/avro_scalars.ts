@@ -103,17 +103,21 @@ function decimalOf({ precision = Infinity, scale = 0, size }: ScalarSchema): Sca
 
 /** A time has a fixed number of digits, so that searches can compare it as text. Out of range, it stays a number. */
 function timeOf([before, after]: readonly [string, string], unitNs: bigint): Scalar {
-  const fractionDigits = Math.max(3, 10 - `${unitNs}`.length), perDay = UNITS.days! / unitNs;
+  const fractionDigits = Math.max(3, 10 - `${unitNs}`.length);
+  const perDay = UNITS.days! / unitNs;
   // Formatting a date is the slowest step of a search, and neighboring messages have the same day.
-  let lastDay: bigint | undefined, date: string | undefined;
+  let lastDay: bigint | undefined;
+  let date: string | undefined;
   const print = (value: bigint | number) => {
-    const rest = (BigInt(value) % perDay + perDay) % perDay, day = (BigInt(value) - rest) / perDay;
+    const rest = (BigInt(value) % perDay + perDay) % perDay;
+    const day = (BigInt(value) - rest) / perDay;
     if (day !== lastDay) {
-      date = new Date(Number(lastDay = day) * 86_400_000).toJSON()?.split("T")[0];
+      lastDay = day;
+      date = new Date(Number(lastDay) * 86_400_000).toJSON()?.split("T")[0];
     }
     if (date === undefined || (before !== "" && day !== 0n)) return `${value}`;
-    const ns = Number(rest * unitNs),
-      digits = (number: number, count = 2) => `${Math.floor(number)}`.padStart(count, "0");
+    const ns = Number(rest * unitNs);
+    const digits = (number: number, count = 2) => `${Math.floor(number)}`.padStart(count, "0");
     const text = `${date}T${digits(ns / 3600e9)}:${digits(ns / 60e9 % 60)}:${
       digits(ns / 1e9 % 60)
     }.${digits(ns % 1e9, 9).slice(0, fractionDigits)}Z`;

@@ -48,13 +48,14 @@ export function jsonSchemaCodec(source: SchemaSource): Codec {
 function validatorOf({ references, text }: SchemaSource): Validator {
   const schema = JSON.parse(text);
   const draft = /2019-09|2020-12|(?<=draft-0)4/.exec(schema.$schema ?? "")?.[0] ?? "7";
-  const lookup = dereference(schema), urls = new Map<string, string>();
+  const lookup = dereference(schema);
+  const urls = new Map<string, string>();
   const add = (each: object) => {
     for (const [url, found] of Object.entries(dereference(each))) lookup[url] ??= found;
   };
   for (const { name, text } of references) {
-    const $id = URL.parse(name, schema.__absolute_uri__)?.href ?? name,
-      named = { ...JSON.parse(text), $id };
+    const $id = URL.parse(name, schema.__absolute_uri__)?.href ?? name;
+    const named = { ...JSON.parse(text), $id };
     add(named);
     urls.set(name, named.__absolute_uri__);
   }
@@ -63,8 +64,8 @@ function validatorOf({ references, text }: SchemaSource): Validator {
   // A registry matches the text of a `$ref` with the names, whatever the base URL is.
   for (const each of Object.values(lookup)) {
     if (typeof each === "boolean" || typeof each.$ref !== "string") continue;
-    const [name, pointer] = each.$ref.split("#"),
-      found = lookup[`${urls.get(name!)}${pointer ? `#${pointer}` : ""}`];
+    const [name, pointer] = each.$ref.split("#");
+    const found = lookup[`${urls.get(name!)}${pointer ? `#${pointer}` : ""}`];
     if (found !== undefined) lookup[each.__absolute_ref__!] ??= found;
   }
   return (json) => validate(json, schema, draft as SchemaDraft, lookup);

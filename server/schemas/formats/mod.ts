@@ -34,10 +34,12 @@ export class Converter {
   ): Outcome[] {
     const codec = mayHaveWindow ? withWindows(this.#codecOf(schema)) : this.#codecOf(schema);
     const message = like === undefined ? messageName : Uint8Array.fromBase64(like);
-    const all = Uint8Array.fromBase64(bytes),
-      outcomes: Outcome[] = [];
-    const endMs = this.nowMs() + BATCH_MS, decoder = new TextDecoder("utf-8", { fatal: true });
-    let at = 0, chars = 0;
+    const all = Uint8Array.fromBase64(bytes);
+    const outcomes: Outcome[] = [];
+    const endMs = this.nowMs() + BATCH_MS;
+    const decoder = new TextDecoder("utf-8", { fatal: true });
+    let at = 0;
+    let chars = 0;
     for (const length of lengths) {
       const input = all.subarray(at, at + length);
       at += length;

@@ -65,8 +65,8 @@ Deno.test("Avro's scalars are exact in both directions", () => {
     ],
   ];
   for (const [type, value, hex] of cases) {
-    const { decode, encode } = codecOf("AVRO", avroRecord("R", { a: type })),
-      json = `{"a":${value}}`;
+    const { decode, encode } = codecOf("AVRO", avroRecord("R", { a: type }));
+    const json = `{"a":${value}}`;
     assert.deepEqual([decode(hex), encode(json)], [json, hex]);
   }
 });
@@ -182,7 +182,8 @@ Deno.test("Protobuf shows an Any of an unknown type as bytes", () => {
     "PROTOBUF",
     'syntax = "proto3"; import "google/protobuf/any.proto"; message M { google.protobuf.Any a = 1; int32 b = 2; }',
   );
-  const hex = "000a090a03742f5a120208011005", json = '{"a":{"@type":"t/Z","value":"CAE="},"b":5}';
+  const hex = "000a090a03742f5a120208011005";
+  const json = '{"a":{"@type":"t/Z","value":"CAE="},"b":5}';
   assert.deepEqual([decode(hex), encode(json)], [json, hex]);
   assert.throws(() => encode('{"a":{"@type":"t/Z","id":1}}'), /no type t\/Z/);
 });
@@ -225,7 +226,8 @@ Deno.test("Protobuf accepts an import of options that names a field type", () =>
 });
 
 Deno.test("JSON Schema finds a reference by its name or its $id", () => {
-  const number = { type: "number" }, $id = "https://shop.test/money";
+  const number = { type: "number" };
+  const $id = "https://shop.test/money";
   const cases: [object, Record<string, object>][] = [
     [{ $ref: $id }, { money: { $id, ...number } }],
     [{ $id: "a/b.json", $ref: "m#/$defs/number" }, { m: { $defs: { number } } }],

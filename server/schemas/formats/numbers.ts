@@ -18,7 +18,8 @@ export function isNumber(json: unknown): boolean {
 export function unscaledOf(json: unknown, scale = 0): bigint | undefined {
   const decimal = isNumber(json) ? decimalFrom(`${json}`) : null;
   if (decimal === null) return undefined;
-  const { digits, place, sign } = decimal, length = place + scale;
+  const { digits, place, sign } = decimal;
+  const length = place + scale;
   return length < digits.length || length > DIGITS_MAX
     ? undefined
     : BigInt(sign) * BigInt(digits.padEnd(length, "0"));

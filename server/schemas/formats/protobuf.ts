@@ -79,7 +79,8 @@ function codecOf({ file, root }: ReturnType<typeof load>): Codec {
       for (let at: unknown = found; at instanceof protobuf.Type; at = at.parent) {
         path.unshift(messagesIn(at.parent!).indexOf(at));
       }
-      const type = resolve(found), writer = protobuf.Writer.create();
+      const type = resolve(found);
+      const writer = protobuf.Writer.create();
       for (const index of path.join() === "0" ? path : [path.length, ...path]) writer.sint32(index);
       return type.encode(protojson.fromJson(type, accepted(parseExactJson(json), type)), writer)
         .finish();
@@ -91,7 +92,9 @@ function codecOf({ file, root }: ReturnType<typeof load>): Codec {
 function load(
   { references, text }: SchemaSource,
 ): { file: protobuf.Namespace; root: protobuf.Root } {
-  const root = new protobuf.Root(), options = { keepCase: true }, loaded = new Set<string>();
+  const root = new protobuf.Root();
+  const options = { keepCase: true };
+  const loaded = new Set<string>();
   const add = (text: string) => {
     const { imports = [], weakImports = [] } = protobuf.parse(text, root, options);
     for (const name of [...imports, ...weakImports]) {
@@ -152,8 +155,8 @@ function shown(json: Members, type: protobuf.Type): unknown {
   }
   return Object.fromEntries(type.fieldsArray.map((field) => {
     const { declaringField, jsonName, name, resolvedType } = field;
-    const extension = declaringField && `[${declaringField.fullName.slice(1)}]`,
-      key = extension ?? jsonName!;
+    const extension = declaringField && `[${declaringField.fullName.slice(1)}]`;
+    const key = extension ?? jsonName!;
     const value = Object.hasOwn(json, key) ? json[key] : zeroOf(field);
     return [
       extension ?? name,
@@ -185,8 +188,8 @@ function accepted(json: unknown, type: protobuf.Type): unknown {
   }
   if (type.fullName === DECIMAL && isNumber(json)) {
     const { digits, place } = decimalFrom(`${json}`)!;
-    const scale = Math.max(digits.length - place, /\.(\d+)$/.exec(`${json}`)?.[1]?.length ?? 0),
-      unscaled = unscaledOf(json, scale);
+    const scale = Math.max(digits.length - place, /\.(\d+)$/.exec(`${json}`)?.[1]?.length ?? 0);
+    const unscaled = unscaledOf(json, scale);
     if (unscaled === undefined) throw new Error(`the decimal ${json} has too many digits`);
     return {
       value: decimalBytes(unscaled).toBase64(),

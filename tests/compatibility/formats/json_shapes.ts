@@ -29,7 +29,8 @@ export function jsonShapes(methods: Declarations["methods"]): JsonShapes {
     lib: ["lib.esnext.d.ts"],
     types: [],
   });
-  const checker = program.getTypeChecker(), shapes: JsonShapes = {};
+  const checker = program.getTypeChecker();
+  const shapes: JsonShapes = {};
   const describe = (type: ts.Type, path: string) =>
     addShape(type, { checker, path, shapes, parents: [] });
   const bodies = new Map<string, readonly ts.Type[]>();
@@ -46,7 +47,8 @@ export function jsonShapes(methods: Declarations["methods"]): JsonShapes {
   };
   for (const file of files) visit(program.getSourceFile(file)!);
   for (const name of new Set([...Object.keys(methods), ...bodies.keys()])) {
-    const method = methods[name], [request, response] = bodies.get(name) ?? [];
+    const method = methods[name];
+    const [request, response] = bodies.get(name) ?? [];
     if (!method || !request) {
       throw new Error(`Declare the RPC ${name} with defineService() in a top-level constant.`);
     }
@@ -63,7 +65,9 @@ function addShape(
   context: { checker: ts.TypeChecker; shapes: JsonShapes; path: string; parents: ts.Type[] },
 ): void {
   const { checker, parents, path, shapes } = context;
-  const add = (name: string) => void (shapes[path] = [...new Set(shapes[path]).add(name)].sort());
+  const add = (name: string) => {
+    shapes[path] = [...new Set(shapes[path]).add(name)].sort();
+  };
   const addChild = (child: ts.Type, key: string | number) =>
     addShape(child, { ...context, path: `${path}/${key}`, parents: [...parents, type] });
   if (type.flags & ts.TypeFlags.Any) throw new Error(`${path} has the type any. Declare its type.`);

@@ -33,7 +33,8 @@ export function requireSamples(name: string, codec: SampledCodec): Samples {
 
 /** Returns the formats of this build. */
 export async function freezeFormats(): Promise<FrozenFormats> {
-  const format = METADATA_FORMAT, { codecs, methods, tables } = await declarationsAt(format);
+  const format = METADATA_FORMAT;
+  const { codecs, methods, tables } = await declarationsAt(format);
   const samples = Object.fromEntries(
     Object.entries(codecs).map(([name, codec]) => [name, requireSamples(name, codec)]),
   );

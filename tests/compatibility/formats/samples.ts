@@ -35,9 +35,11 @@ export interface Samples {
 }
 
 /** Limits for one codec. */
-const INPUTS_MAX = 100, DECODES_MAX = 60_000;
+const INPUTS_MAX = 100;
+const DECODES_MAX = 60_000;
 /** Limits for one input. */
-const REJECTIONS_MAX = 200, READS_MAX = 400;
+const REJECTIONS_MAX = 200;
+const READS_MAX = 400;
 const RECORD = batchOf(Uint8Array.of(1, 2, 3)).bytes;
 
 /** Numbers are often small, because they may be tags or counts. Strings are valid addresses, and bytes log records. */
@@ -93,7 +95,9 @@ export function hasUnknownEnum(codec: SampledCodec, input: Uint8Array): boolean 
 /** Generates inputs, and keeps each one that shows a new variant of a field. */
 export function generateSamples(codec: SampledCodec): Samples {
   using _reads = interceptReads();
-  const seen = new Set<string>(), valid = [], unknownEnums = new Map<number, string>();
+  const seen = new Set<string>();
+  const valid = [];
+  const unknownEnums = new Map<number, string>();
   for (const result of attempts(codec)) {
     if ("input" in result) {
       const before = seen.size;
@@ -110,7 +114,8 @@ export function generateSamples(codec: SampledCodec): Samples {
 }
 
 function interceptReads(): Disposable {
-  const { prototype } = ByteReader, originals = Object.getOwnPropertyDescriptors(prototype);
+  const { prototype } = ByteReader;
+  const originals = Object.getOwnPropertyDescriptors(prototype);
   for (const type of Object.keys(WRITERS) as (keyof typeof WRITERS)[]) {
     const read: (count: number) => unknown = prototype[type];
     Reflect.set(prototype, type, function (this: ByteReader, count: number) {
@@ -118,14 +123,19 @@ function interceptReads(): Disposable {
       return read.call(this, count);
     });
   }
-  return { [Symbol.dispose]: () => void Object.defineProperties(prototype, originals) };
+  return {
+    [Symbol.dispose]: () => {
+      Object.defineProperties(prototype, originals);
+    },
+  };
 }
 
 /** Yields a sample for each valid input, and the bytes of each invalid one. */
 function* attempts(codec: SampledCodec): Generator<Sample | Uint8Array> {
   const random = new SeededRandom("samples");
   for (let inputs = 0, decodes = 0; inputs < INPUTS_MAX && decodes < DECODES_MAX; inputs++) {
-    const input = new ByteWriter().raw(Uint8Array.from(codec.prefix ?? [])), starts: number[] = [];
+    const input = new ByteWriter().raw(Uint8Array.from(codec.prefix ?? []));
+    const starts: number[] = [];
     for (let rejections = 0; rejections < REJECTIONS_MAX && starts.length < READS_MAX; decodes++) {
       try {
         yield sampleOf(codec, input.view);

@@ -34,7 +34,8 @@ export async function recordSessions(format: number): Promise<unknown> {
 }
 
 async function record(code: typeof handshake, network: handshake.HandshakeOptions["network"]) {
-  const clock = new SimClock(), sent = { caller: "", callee: "" };
+  const clock = new SimClock();
+  const sent = { caller: "", callee: "" };
   const hosts = new SimNetwork(clock, new SeededRandom("session"), {
     latencyMsMin: 1,
     latencyMsMax: 1,

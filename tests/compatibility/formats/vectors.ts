@@ -74,7 +74,8 @@ export async function vectorsAt(format: number): Promise<unknown> {
 }
 
 function files() {
-  const key = { crc, salt: 1, generation: 2 }, counts = { logId: 3, count: 5, entryCount: 4 };
+  const key = { crc, salt: 1, generation: 2 };
+  const counts = { logId: 3, count: 5, entryCount: 4 };
   const dataRecord = new Uint8Array(DATA_RECORD_BYTES);
   writeDataRecord(new DataView(dataRecord.buffer), 0, {
     ...counts,
@@ -129,7 +130,8 @@ function files() {
 
 /** Returns the records of a Raft log and of a log of fences, by log name. */
 function internalLogs() {
-  const clock = new SimClock(), random = new SeededRandom("logs");
+  const clock = new SimClock();
+  const random = new SeededRandom("logs");
   const world = {
     clock,
     random,
@@ -212,8 +214,8 @@ function records() {
 
 function objects() {
   const sizes = { count: 5, length: 6, timestampMsMax: 7 };
-  const first = { segment: 1, position: 300, offset: 2 },
-    second = { segment: 3, position: 5, offset: 4 };
+  const first = { segment: 1, position: 300, offset: 2 };
+  const second = { segment: 3, position: 5, offset: 4 };
   const partition = {
     name: "t",
     topicEpoch: 6,

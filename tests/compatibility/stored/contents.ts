@@ -149,14 +149,21 @@ const PROBES = {
       await awaitLeaders(site);
     }
     const offsets = [];
-    for (let more; (more = await acquire(site, 100)).length > 0;) offsets.push(...more);
+    while (true) {
+      const more = await acquire(site, 100);
+      if (more.length === 0) break;
+      offsets.push(...more);
+    }
     return offsets.sort((a, b) => a - b);
   },
   /** Fetches all available messages of the share group. */
   async shareFetch(site) {
     await awaitLeaders(site);
-    const consumer = await shareConsumer(site), all = [];
-    for (let jobs; (jobs = await consumer.poll(1000)).length > 0;) {
+    const consumer = await shareConsumer(site);
+    const all = [];
+    while (true) {
+      const jobs = await consumer.poll(1000);
+      if (jobs.length === 0) break;
       for (const job of jobs) assert.ok(await consumer.accept(job));
       all.push(...jobs);
     }

@@ -21,7 +21,8 @@ function withLibrary<T>(
   files: Files,
   use: (walrus: Walrus, drive: SimDrive) => Promise<T>,
 ): Promise<T> {
-  const clock = new SimClock(), random = new SeededRandom("library");
+  const clock = new SimClock();
+  const random = new SeededRandom("library");
   const drive = new SimDrive({ clock, random });
   putFiles(drive, files);
   const world = { clock, random, disk: drive.mount(), logger: silentLogger };
@@ -45,7 +46,9 @@ export function checkLibrary({ files, unread }: FrozenLibrary): Promise<string[]
   return withLibrary(files, async (walrus) => {
     await walrus.appendForTopic("t", "new");
     const current = [];
-    for (let entry; (entry = await walrus.readNext("t"));) {
+    while (true) {
+      const entry = await walrus.readNext("t");
+      if (!entry) break;
       current.push(new TextDecoder().decode(entry));
     }
     return differences("entries", { frozen: [...unread, "new"], current });

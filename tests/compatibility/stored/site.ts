@@ -116,7 +116,8 @@ export async function restoreCluster(
   { afterMs = 0, isInPlace = false }: { afterMs?: number; isInPlace?: boolean } = {},
 ): Promise<Site> {
   const site = siteWithBucket(frozen, { afterMs, nodes: 1 });
-  const { bucket, clock, random, shape } = site, { drive } = site.machines[0]!;
+  const { bucket, clock, random, shape } = site;
+  const { drive } = site.machines[0]!;
   const run = async () => {
     const backup = await Backup.open({ store: bucket.store(), clock, crc32c }, {
       clusterId: frozen.clusterId,

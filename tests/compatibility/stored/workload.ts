@@ -75,7 +75,8 @@ const OBJECT_KINDS = [
 
 /** Runs the workload, and returns the stopped cluster. */
 export async function freezeCluster(): Promise<FrozenCluster> {
-  const site = newSite("frozen"), { bucket, machines } = site;
+  const site = newSite("frozen");
+  const { bucket, machines } = site;
   await site.start();
   const features: FeatureContents[] = [];
   for (const use of FEATURES) features.push(await use(site));
@@ -143,7 +144,8 @@ async function append(
     delayMs?: number;
   },
 ): Promise<string> {
-  const writer = new BatchWriter(), timestampMs = site.clock.wallMs();
+  const writer = new BatchWriter();
+  const timestampMs = site.clock.wallMs();
   writer.add({
     offset: 0,
     timestampMs,
@@ -167,7 +169,8 @@ function begin(site: Site, { id, topic }: { id: string; topic: string }) {
 }
 
 async function tieredTopic(site: Site): Promise<FeatureContents> {
-  const topic = "tiered", messages = [];
+  const topic = "tiered";
+  const messages = [];
   await createTopic(site, topic, { "remote.storage.enable": "true", "local.retention.ms": "0" });
   await (await begin(site, { id: "folded", topic }))({ isCommit: false });
   for (let n = 0; n < 30; n++) messages.push(await append(site, { topic, value: `v${n}` }));
@@ -179,7 +182,8 @@ async function tieredTopic(site: Site): Promise<FeatureContents> {
 }
 
 async function compactedTopic(site: Site): Promise<FeatureContents> {
-  const topic = "compacted", messages = [];
+  const topic = "compacted";
+  const messages = [];
   await createTopic(site, topic, { "cleanup.policy": "compact" });
   for (const [n, key] of [..."abbcbde"].entries()) {
     messages.push(await append(site, { topic, key, value: `v${n}` }));
@@ -250,10 +254,12 @@ async function groups(site: Site): Promise<FeatureContents> {
 }
 
 async function classicGroup(site: Site): Promise<FeatureContents> {
-  const { groups } = await coordinatorOf(site), group = "classic";
+  const { groups } = await coordinatorOf(site);
+  const group = "classic";
   const client = { instanceId: "instance", clientId: "client", sessionTimeoutMs: 600_000 };
   const type = { protocolType: "connect", protocol: "sessioned" };
-  const metadata = ENCODER.encode("metadata"), assignment = ENCODER.encode("assignment");
+  const metadata = ENCODER.encode("metadata");
+  const assignment = ENCODER.encode("assignment");
   const { generation, memberId } = await call(site, () =>
     groups.join(group, {
       ...client,
@@ -310,7 +316,8 @@ async function transactions(site: Site): Promise<FeatureContents> {
   await (await begin(site, { id: "committed", topic }))({ isCommit: true });
   await (await begin(site, { id: "aborted", topic }))({ isCommit: false });
   await begin(site, { id: "open", topic });
-  const first = "0 k=committed", last = await append(site, { topic, value: "plain" });
+  const first = "0 k=committed";
+  const last = await append(site, { topic, value: "plain" });
   const restored: Contents = [["messages", topic, [first, last]]];
   return {
     opened: [["messages", topic, [first]], ["commit", "open", [topic]], ["messages", topic, [
@@ -325,7 +332,8 @@ async function transactions(site: Site): Promise<FeatureContents> {
 
 /** Offset 0 is accepted, 1 is a dead letter, 2 is leased, 3 to 8 are delayed, 9 is accepted, and 10 is available. */
 async function queue(site: Site): Promise<FeatureContents> {
-  const { topic } = QUEUE, delayed = [3, 4, 5, 6, 7, 8];
+  const { topic } = QUEUE;
+  const delayed = [3, 4, 5, 6, 7, 8];
   const settings = { "share.release.backoff.ms": "1" };
   await createTopic(site, topic);
   await call(site, ({ queues }) => queues.configure(QUEUE.queue, settings));
@@ -367,7 +375,8 @@ async function sharedCursor(site: Site): Promise<FeatureContents> {
 }
 
 async function settings(site: Site): Promise<FeatureContents> {
-  const ownSettings = { "max.message.bytes": "12345" }, name = "segment.move.bytes.per.second";
+  const ownSettings = { "max.message.bytes": "12345" };
+  const name = "segment.move.bytes.per.second";
   for (const topic of ["changed", "deleted"]) await createTopic(site, topic);
   await call(site, (broker) => broker.changeSettings("changed", ownSettings));
   await call(site, (broker) => broker.addPartitions("changed", 2));
@@ -383,9 +392,9 @@ async function settings(site: Site): Promise<FeatureContents> {
 }
 
 async function users(site: Site): Promise<FeatureContents> {
-  const password = "frozen-test-password",
-    salt = ENCODER.encode("frozen-test-salt"),
-    iterations = 4096;
+  const password = "frozen-test-password";
+  const salt = ENCODER.encode("frozen-test-salt");
+  const iterations = 4096;
   const salted = pbkdf2Sync(password, salt, iterations, 32, "sha256");
   const credentials = [
     credentialOfSalted(salted, { mechanism: "SCRAM-SHA-256", iterations, salt }),
@@ -414,8 +423,11 @@ async function users(site: Site): Promise<FeatureContents> {
 
 /** Offset 1 is damaged on all disks before the backup has it. */
 async function acceptedLoss(site: Site): Promise<FeatureContents> {
-  const { bucket, machines, random } = site, { intercept } = bucket;
-  const topic = "salvaged", lost = "<lost message>", messages = [];
+  const { bucket, machines, random } = site;
+  const { intercept } = bucket;
+  const topic = "salvaged";
+  const lost = "<lost message>";
+  const messages = [];
   await createTopic(site, topic);
   bucket.intercept = () => "refused";
   for (const value of ["before", lost, "after"]) {
@@ -451,7 +463,8 @@ async function acceptedLoss(site: Site): Promise<FeatureContents> {
 
 /** A paused mirror with three topics: one lags, one has stopped at deleted records, and one is promoted. */
 async function mirror(site: Site): Promise<FeatureContents> {
-  const source = await startMirrorSource(site), { administer } = source;
+  const source = await startMirrorSource(site);
+  const { administer } = source;
   const topics = ["copied", "stopped", "promoted"];
   const produce = (topic: string, value: string) =>
     administer((broker) => broker.openAppends().append(topic, keyedBatch([{ key: "k", value }])));
@@ -516,7 +529,8 @@ async function mirror(site: Site): Promise<FeatureContents> {
 async function externalLogins(site: Site): Promise<FeatureContents> {
   const issuer = await new TestIssuer(ISSUER_URL, () => site.clock.wallMs()).rotate();
   // It outlasts the latest restore. Its private key is discarded.
-  const token = await issuer.token({ lifetimeS: 20 * 365 * 24 * 3600 }), name = "oidc:billing";
+  const token = await issuer.token({ lifetimeS: 20 * 365 * 24 * 3600 });
+  const name = "oidc:billing";
   await trust(site, issuer);
   await site.poll("the issuer's keys are stored", () => site.metadata.users.issuerKeys.size > 0);
   const acls = [{
@@ -525,8 +539,8 @@ async function externalLogins(site: Site): Promise<FeatureContents> {
     isPrefix: false,
     name: "orders",
   }] as const;
-  const quota = { ...NO_QUOTA, connections: 11 },
-    defaults = { ...NO_QUOTA, connections: 22, partitions: 33 };
+  const quota = { ...NO_QUOTA, connections: 11 };
+  const defaults = { ...NO_QUOTA, connections: 22, partitions: 33 };
   await call(site, ({ users }) => users.alterAcls(name, { add: acls }));
   await call(site, ({ users }) => users.put(name, { quota }));
   await call(site, ({ users }) => users.put(EVERYONE, { quota: defaults }));

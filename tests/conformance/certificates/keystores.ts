@@ -33,7 +33,8 @@ export const KEYSTORES = [...Object.keys(SUBJECTS), "keytool", "intermediate"];
 
 /** Creates a CA and all keystores. Returns the path of the CA's certificate. */
 export async function makeKeystores(folder: string): Promise<string> {
-  const root = `${folder}/clients`, authority = await makeSelfSigned(root);
+  const root = `${folder}/clients`;
+  const authority = await makeSelfSigned(root);
   const pack = (name: string, { certificate, key }: typeof authority, flags: string[] = []) => {
     const files = ["-in", certificate, "-inkey", key, "-out", `${folder}/${name}.p12`, ...flags];
     return openssl("pkcs12", "-export", "-name", "mykey", "-passout", `pass:${PASSWORD}`, ...files);
@@ -51,7 +52,8 @@ export async function makeKeystores(folder: string): Promise<string> {
   await pack("clients", authority);
   const keytool = (name: string, ...args: string[]) =>
     runProgram("keytool", [...args, "-keystore", `${folder}/${name}.p12`, "-storepass", PASSWORD]);
-  const request = `${folder}/keytool.csr`, reply = `${folder}/keytool.crt`;
+  const request = `${folder}/keytool.csr`;
+  const reply = `${folder}/keytool.crt`;
   await keytool("keytool", "-genkeypair", "-keyalg", "RSA", "-dname", KEYTOOL_SUBJECT);
   await keytool("keytool", "-certreq", "-file", request);
   await keytool("clients", "-gencert", "-rfc", "-infile", request, "-outfile", reply);

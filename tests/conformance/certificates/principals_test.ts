@@ -55,7 +55,8 @@ async function checkClients(
     librdkafka: [PYTHON, clientSource("certificates.py")],
     "franz-go": [goDriver],
   }).map(([name, command]) => {
-    const lines: string[] = [], onLine = (words: string[]) => lines.push(words.join(" "));
+    const lines: string[] = [];
+    const onLine = (words: string[]) => lines.push(words.join(" "));
     const program = startProgram([...command, folder, ...attempts], onLine);
     stack.defer(() => program.kill("SIGKILL"));
     let count = 0;
@@ -100,7 +101,8 @@ async function checkKafka(site: Site): Promise<void> {
 }
 
 async function checkWalrus(site: Site): Promise<void> {
-  const { clientAuthority, folder, node } = site, trusted = `${folder}/trusted.crt`;
+  const { clientAuthority, folder, node } = site;
+  const trusted = `${folder}/trusted.crt`;
   const unrelated = await makeCertificates(await Deno.makeTempDir({ dir: folder }));
   await Deno.writeTextFile(trusted, read(unrelated.authority) + read(clientAuthority));
   await Deno.writeTextFile(`${folder}/password`, "cluster-password");
@@ -138,7 +140,8 @@ Deno.test({
     inFolder(async (folder) => {
       const paths = await runProgram("bash", [`${import.meta.dirname}/install.sh`]);
       const [jars, goDriver] = paths.split("\n") as [string, string];
-      const node = await makeCertificates(folder), clientAuthority = await makeKeystores(folder);
+      const node = await makeCertificates(folder);
+      const clientAuthority = await makeKeystores(folder);
       const site = { folder, jars, goDriver, node, clientAuthority };
       await t.step("on Kafka", () => checkKafka(site));
       await t.step("on Walrus, also after the removal of another CA", () => checkWalrus(site));

@@ -145,8 +145,13 @@ export const SETTINGS: Area = {
 };
 
 /** Kafka's enumerations start with these two values. */
-const UNKNOWN = 0, ANY = 1;
-const TYPE = anyOf(2, 3, 5), LITERAL_OR_PREFIXED = anyOf(3, 4), MATCH = 2, ALLOW = 3, DENY = 2;
+const UNKNOWN = 0;
+const ANY = 1;
+const TYPE = anyOf(2, 3, 5);
+const LITERAL_OR_PREFIXED = anyOf(3, 4);
+const MATCH = 2;
+const ALLOW = 3;
+const DENY = 2;
 const ACL_NAME = mostly(anyOf("log", "logs", "*"), "");
 const ACL_OPERATION = mostly(anyOf(2, 3, 8), UNKNOWN, ANY, 4, 5, 6, 7, 9, 10, 11, 12);
 const PRINCIPAL: Readonly<Placeholder> = new Placeholder(

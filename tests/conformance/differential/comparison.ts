@@ -50,7 +50,8 @@ export function normalize(
   response: Body,
   { request, session }: { request: Body; session: Session },
 ): Body {
-  const { known, prefix, startMs } = session, ids: string[] = known.getOrInsert("ids", []);
+  const { known, prefix, startMs } = session;
+  const ids: string[] = known.getOrInsert("ids", []);
   const ordinalOf = (id: string) => `#${ids.includes(id) ? ids.indexOf(id) + 1 : ids.push(id)}`;
   const visit = (value: Body, field: string): Body => {
     if (Array.isArray(value)) {
@@ -194,8 +195,8 @@ function isDefault(item: Body): boolean {
 
 /** A fetch ends with its segment. Both must make progress, and agree up to the earlier end. */
 function isSameLog(...texts: string[]): boolean {
-  const both = texts.map((text) => JSON.parse(text)),
-    end = Math.min(...both.map((each) => each.nextOffset));
+  const both = texts.map((text) => JSON.parse(text));
+  const end = Math.min(...both.map((each) => each.nextOffset));
   const [a, b] = both.map(({ messages }) =>
     textOf(messages.filter(([offset]: [number]) => offset < end))
   );

@@ -87,7 +87,8 @@ const ADMIN = weighted(
 export const OFFSETS: Area = { setUp: createTopic("a"), steps: ADMIN };
 
 const SUBSCRIPTION: Readonly<Placeholder> = new Placeholder("subscription to a", ({ prefix }) => {
-  const writer = new WireWriter(), topic = new TextEncoder().encode(`${prefix}a`);
+  const writer = new WireWriter();
+  const topic = new TextEncoder().encode(`${prefix}a`);
   writer.int16(0);
   writer.int32(1);
   writer.int16(topic.length);
@@ -98,7 +99,8 @@ const SUBSCRIPTION: Readonly<Placeholder> = new Placeholder("subscription to a",
 
 /** Member 1 is dynamic. Member 2 is static, which needs a new version of JoinGroup. */
 function classicMember(n: number): Arbitrary<RequestStep> {
-  const groupId = named("g"), groupInstanceId = n === 1 ? null : "static";
+  const groupId = named("g");
+  const groupInstanceId = n === 1 ? null : "static";
   const memberId = mostly(returned(`memberId ${n}`, { or: "" }), "", "nobody");
   const generation = (delta: number) => returned(`generation ${n}`, { or: -1, delta });
   const generationId = mostly(generation(0), generation(-1), generation(1), 0, -1);
@@ -169,7 +171,8 @@ export const CLASSIC_GROUPS: Area = {
 };
 
 function consumerMember(n: number): Arbitrary<RequestStep> {
-  const memberId = named(`member${n}`), instanceId = n === 1 ? null : "static";
+  const memberId = named(`member${n}`);
+  const instanceId = n === 1 ? null : "static";
   const epoch = mostly(returned(`epoch ${n}`, { or: 99 }), 99);
   const heartbeat = (fields: Body) =>
     request("ConsumerGroupHeartbeat", {

@@ -48,8 +48,8 @@ export function batchOf(
 ): Placeholder {
   return new Placeholder(textOf(spec).replaceAll('"', ""), (session) => {
     const messages = spec.times.map((ms, offset) => {
-      const number = session.known.get("messages") ?? 0,
-        value = new TextEncoder().encode(`m${number}`);
+      const number = session.known.get("messages") ?? 0;
+      const value = new TextEncoder().encode(`m${number}`);
       session.known.set("messages", number + 1);
       return {
         offset,

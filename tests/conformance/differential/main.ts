@@ -84,7 +84,8 @@ function kindOf({ api, field, kafka, walrus }: Difference): string {
 async function search(pair: Pair, { name, seed }: { name: string; seed: number }): Promise<void> {
   const area = AREAS[name]!;
   const step = weighted([REQUESTS_PER_RESTART, area.steps], [1, { restart: fc.nat(NODES - 1) }]);
-  let smallest: { difference: Difference; steps: Step[] } | undefined, endMs = Infinity;
+  let smallest: { difference: Difference; steps: Step[] } | undefined;
+  let endMs = Infinity;
   const isWanted = (each: Difference) =>
     smallest ? kindOf(each) === kindOf(smallest.difference) : !reported.has(kindOf(each));
   const property = fc.asyncProperty(

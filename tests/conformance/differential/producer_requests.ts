@@ -119,7 +119,8 @@ export const IDEMPOTENCE: Area = {
 
 /** A producer uses one protocol: the newest versions are KIP-890, and the oldest ones precede it. */
 export function transactions(version: RequestStep["version"]): Area {
-  const addWeight = Number(version === "oldest"), groupId = named("g");
+  const addWeight = Number(version === "oldest");
+  const groupId = named("g");
   const init = {
     transactionalId: mostly(named("id"), ""),
     transactionTimeoutMs: mostly(transactionTimeoutMs, 0, -1, 2 ** 31 - 1),

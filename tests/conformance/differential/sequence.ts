@@ -47,7 +47,8 @@ export async function play(
   pair: Pair,
   { area, steps }: { area: Area; steps: readonly Step[] },
 ): Promise<(Difference & { stepCount: number })[]> {
-  const sequence = new Sequence(pair), found = [];
+  const sequence = new Sequence(pair);
+  const found = [];
   for (const [i, step] of [...area.setUp, ...steps].entries()) {
     if ("api" in step) await sequence.send(step);
     else if (!area.hasMembers || step.restart !== await pair.servers[1].coordinator()) {
@@ -79,7 +80,8 @@ class Sequence {
   }
 
   async send(step: RequestStep): Promise<void> {
-    const { counts, servers } = this.#pair, { api } = step;
+    const { counts, servers } = this.#pair;
+    const { api } = step;
     const mayEnd = /^(EndTxn|InitProducerId)$/.test(api);
     const transaction = mayEnd ? await this.#describeTransaction() : null;
     const skipsMarker = mayEnd && await this.#hasUnusedPartition(transaction);
@@ -163,7 +165,8 @@ class Sequence {
       const response = await withLimit(this.#clock, limitMs, promise)
         ? await promise
         : { errorCode: "no response" };
-      const session = this.#sessions[i]!, request = requests[i];
+      const session = this.#sessions[i]!;
+      const request = requests[i];
       if (typeof response.errorCode !== "string") learn?.(session.known, response, request);
       return normalize(response, { request, session });
     }));

@@ -15,7 +15,8 @@ import { errorNameOf } from "../../sim/clients/fetched.ts";
 /** After these errors, the request had no effect, and clients repeat it. A lasting one is a difference. */
 const TRANSIENT =
   /^(NOT_COORDINATOR|NOT_CONTROLLER|NOT_LEADER_OR_FOLLOWER|LEADER_NOT_AVAILABLE|COORDINATOR_.*|CONCURRENT_TRANSACTIONS)$/;
-const TRANSIENT_MS_MAX = 15_000, POLL_MS = 5;
+const TRANSIENT_MS_MAX = 15_000;
+const POLL_MS = 5;
 /** A topic whose setting counts the calls of {@link Server.awaitMetadata}. */
 const BARRIER = { resourceType: 2, resourceName: "barrier" };
 
@@ -69,7 +70,8 @@ export class Server {
 
   /** Waits until all nodes have applied the earlier changes of topics, settings and ACLs. */
   async awaitMetadata(): Promise<void> {
-    const name = "retention.ms", value = `${++this.#barrier}`;
+    const name = "retention.ms";
+    const value = `${++this.#barrier}`;
     await this.ask("AlterConfigs", { resources: [{ ...BARRIER, configs: [{ name, value }] }] });
     const body = { resources: [{ ...BARRIER, configurationKeys: [name] }] };
     await Promise.all(

@@ -191,7 +191,8 @@ export class SegmentModel {
 
   /** Returns the record of the message at this offset within the segment. */
   entryAt(offset: number): number | undefined {
-    let low = 0, high = this.records.length;
+    let low = 0;
+    let high = this.records.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.#entries[middle + 1]! <= offset) low = middle + 1;
@@ -294,7 +295,8 @@ export class Model {
 
   /** Returns the index of the next command after the given one. */
   nextIndex(known: number): number {
-    let low = 0, high = this.#indexes.length;
+    let low = 0;
+    let high = this.#indexes.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.#indexes[middle]! > known) high = middle;

@@ -112,7 +112,10 @@ function keep({ segment, replica, node }: Kept, left: { length: number; isWiped:
   replica.told = Math.min(replica.told, left.length);
   replica.ghost = 0;
   if (replica.length === 0) replica.isGoing = false;
-  if (left.isWiped) replica.isFenced = replica.isUncertain = false;
+  if (left.isWiped) {
+    replica.isFenced = false;
+    replica.isUncertain = false;
+  }
   const told = Math.max(segment.acks.get(node.id) ?? 0, had);
   const hasForgotten = left.length < told || left.isWiped;
   if (hasForgotten && !segment.isSealed) replica.mustBeUncertain = true;

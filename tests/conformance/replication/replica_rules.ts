@@ -183,7 +183,8 @@ export function cut(model: Model, event: EventOf<"cut">): void {
 export function deleted(model: Model, event: EventOf<"deleted">): void {
   const { replica } = placeOf(model, event, "Delete");
   if (!replica.isGoing) return;
-  replica.length = replica.durable = 0;
+  replica.length = 0;
+  replica.durable = 0;
   replica.isGoing = false;
 }
 
@@ -197,7 +198,8 @@ export function discard(model: Model, event: EventOf<"discard">): void {
   );
   need(whole.length > 0, "Discard", "no other node has a complete replica");
   replica.isGoing = true;
-  replica.durable = replica.told = 0;
+  replica.durable = 0;
+  replica.told = 0;
 }
 
 /** Not in the specification: a node deletes a replica that repair has moved to another node. */
@@ -212,5 +214,6 @@ export function remove(model: Model, event: EventOf<"delete">): void {
     );
   }
   replica.isGoing = true;
-  replica.durable = replica.told = 0;
+  replica.durable = 0;
+  replica.told = 0;
 }

@@ -51,7 +51,8 @@ export function openWriter(model: Model, event: EventOf<"openWriter">): void {
   segment.opened++;
   segment.writer = { node: node.id, phase: "open", readTo: 0 };
   // A single replica syncs all its records before it resumes, which commits them.
-  replica.durable = replica.told = event.length;
+  replica.told = event.length;
+  replica.durable = replica.told;
   segment.acks.set(node.id, event.length);
   segment.committed = event.length;
 }

@@ -51,7 +51,8 @@ export class TransactionChecker {
 
   /** Returns the reason why the specification rejects the append, or `null`. */
   accept(event: AppendEvent): string | null {
-    const segment = this.#appending = this.#model.segment(event)!;
+    const segment = this.#model.segment(event)!;
+    this.#appending = segment;
     const places = this.#places.get(segment) ?? [];
     while (places.length > 0 && places.at(-1)!.position >= event.position) {
       places.pop()!.isCut = true;

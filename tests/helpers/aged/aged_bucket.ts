@@ -70,7 +70,8 @@ export class AgedBucket implements ObjectStore {
       split(segmentObjectName(clusterId, segmentIdOf({ name, topicEpoch: 1 }, segment)));
     const manifestName = (partition: string, sequence: number, sha256 = "") =>
       split(manifestObjectName(clusterId, { partition, topicEpoch: 1, sequence, sha256 }));
-    const { lengthBytes } = content, slice = content.slice.bind(content);
+    const { lengthBytes } = content;
+    const slice = content.slice.bind(content);
     const segmentFiles = segments.map((segment) => ({
       name: segmentName("any", segment)[1],
       stored: { lengthBytes, slice, modifiedMs: segment.sealedMs },
@@ -109,12 +110,14 @@ export class AgedBucket implements ObjectStore {
 
   list(prefix: string, { after = "" }: { after?: string } = {}): Promise<ObjectPage> {
     const isListed = (name: string) => name > after && name >= prefix;
-    const objects: ObjectInfo[] = [], names = this.#names ??= [...this.#written.keys()].sort();
+    const objects: ObjectInfo[] = [];
+    const names = this.#names ??= [...this.#written.keys()].sort();
     const from = firstWhere(names, isListed);
     for (const name of names.slice(from, from + PAGE_OBJECTS_MAX + 1)) {
       if (name.startsWith(prefix)) objects.push(infoOf(name, this.#written.get(name)!));
     }
-    const isMixed = objects.length > 0, countMax = objects.length + PAGE_OBJECTS_MAX + 1;
+    const isMixed = objects.length > 0;
+    const countMax = objects.length + PAGE_OBJECTS_MAX + 1;
     for (const object of this.#oldFrom(isListed)) {
       if (!object.name.startsWith(prefix) || objects.push(object) === countMax) break;
     }
@@ -168,7 +171,8 @@ export class AgedBucket implements ObjectStore {
         i < files.length;
         i++
       ) {
-        const name = prefix + files[i]!.name, { stored } = files[i]!;
+        const name = prefix + files[i]!.name;
+        const { stored } = files[i]!;
         if (this.deleted.has(name) || this.#written.has(name)) continue;
         const { lengthBytes, modifiedMs } = stored;
         yield { name, lengthBytes, modifiedMs, isArchived: false, stored };

@@ -73,11 +73,13 @@ export function agedMetadata(options: AgedOptions): Aged {
   const { clusterId, crc32c = crc32cByTables, offloaded, replicasOf = () => [1], wallMs } = options;
   const content = new RepeatedSegment({ mib: options.segmentMib ?? 16, crc32c, wallMs });
   const segments = historyOf(options, content);
-  const foldedCount = Math.max(0, offloaded - UNFOLDED), manifests: Uint8Array[] = [];
+  const foldedCount = Math.max(0, offloaded - UNFOLDED);
+  const manifests: Uint8Array[] = [];
   const entries: FoldedSegment[] = [];
   for (let at = 0; at < foldedCount; at += MANIFEST_SEGMENTS_MAX) {
     const run = segments.slice(at, Math.min(foldedCount, at + MANIFEST_SEGMENTS_MAX));
-    const sequence = manifests.push(encodeManifest(run)), sha256 = sha256Of(manifests.at(-1)!);
+    const sequence = manifests.push(encodeManifest(run));
+    const sha256 = sha256Of(manifests.at(-1)!);
     const object = { prefix: clusterId, sha256, sequence, lastNumber: run.at(-1)!.number };
     entries.push(foldedRange(summaryOf(run), object));
   }
@@ -91,7 +93,8 @@ export function agedMetadata(options: AgedOptions): Aged {
   const settings = { "local.retention.ms": `${8 * DAY_MS}` };
   state.apply(creation([1], { topic: AGED_TOPIC, replicationFactor: 3, partitions, settings }), []);
   for (const partition of state.partitions.values()) {
-    const open = partition.segments.pop()!, { leader, replicas } = open;
+    const open = partition.segments.pop()!;
+    const { leader, replicas } = open;
     for (const { abortedFrom: _, ...entry } of entries) {
       partition.segments.push(entry.number > offloaded ? { ...entry, leader, replicas } : entry);
     }
@@ -148,7 +151,8 @@ export async function writeAgedNode(
   world: { disk: Disk; clock: Clock; random: Random },
   options: Omit<AgedOptions, "clusterId" | "wallMs">,
 ): Promise<Aged & { clusterId: string; snapshotBytes: number }> {
-  const { clock, disk, random } = world, identity = newIdentity(1, random);
+  const { clock, disk, random } = world;
+  const identity = newIdentity(1, random);
   bootstrapCluster(identity, random);
   await new IdentityFile(disk, identity).save();
   const clusterId = identity.clusterId!;

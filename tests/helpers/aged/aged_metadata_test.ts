@@ -14,11 +14,13 @@ const SHAPE = { clusterId: "c", wallMs: 1.8e12, partitions: 3, offloaded: 1503, 
 Deno.test("agedMetadata() has folded segments that can be read and listed", async () => {
   const { bucket: store, logsOf, segmentEntries, state } = agedMetadata({ ...SHAPE, held: 2 });
   validateMetadataState(state);
-  const partition = state.partitions.get("aged/2")!, clock = new SimClock();
+  const partition = state.partitions.get("aged/2")!;
+  const clock = new SimClock();
   assert.deepEqual([partition.segments.length, totalSegmentsOf(partition)], [8, 1506]);
   assert.equal([...logsOf(1)].length, 6);
   const reads = bucketReadsOf({ store, crc32c, clock, metadata: () => state, outcomes: null });
-  const offset = AGED_FIRST_OFFSET + 1200 * segmentEntries, range = segmentAt(partition, offset);
+  const offset = AGED_FIRST_OFFSET + 1200 * segmentEntries;
+  const range = segmentAt(partition, offset);
   assert.ok(isFolded(range));
   const known = (await clock.settle(reads.manifests({ partition, range }))).at(offset);
   const log = reads.storedLogs({ partition: "aged/2", segment: 1201 }, { known })!;
@@ -36,7 +38,8 @@ Deno.test("agedMetadata() has folded segments that can be read and listed", asyn
 });
 
 Deno.test("listUnfolded() skips folded ranges, and finds the topics before and after them", async () => {
-  const { bucket: store, state } = agedMetadata(SHAPE), found: string[] = [];
+  const { bucket: store, state } = agedMetadata(SHAPE);
+  const found: string[] = [];
   for (const topic of ["a", "z"]) {
     state.apply(creation([1], { topic }), []);
     state.apply(sealing(1, 1, { partition: topic }), []);

@@ -27,7 +27,8 @@ export class RepeatedSegment {
   readonly #parts: Uint8Array[];
 
   constructor({ crc32c, mib, wallMs }: { mib: number; crc32c: Crc32c; wallMs: number }) {
-    const { batches, messages, valueBytes } = BLOCK, records = new RecordBatchBuilder(0);
+    const { batches, messages, valueBytes } = BLOCK;
+    const records = new RecordBatchBuilder(0);
     const row = { key: null, value: "x".repeat(valueBytes), timestampMs: wallMs };
     const batch = keyedBatch(Array(messages).fill(row));
     for (let left = batches; left > 0; left--) {
@@ -52,7 +53,8 @@ export class RepeatedSegment {
     const bytes = new Uint8Array(end - start);
     let at = 0;
     for (const part of this.#parts) {
-      const from = Math.max(start, at), to = Math.min(end, at + part.length);
+      const from = Math.max(start, at);
+      const to = Math.min(end, at + part.length);
       if (from < to) bytes.set(part.subarray(from - at, to - at), from - start);
       at += part.length;
     }

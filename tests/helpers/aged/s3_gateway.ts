@@ -20,7 +20,8 @@ export interface S3Gateway extends AsyncDisposable {
 
 /** Starts the server in this process. */
 export function serveAsS3(store: ObjectStore): S3Gateway {
-  const uploads = new Map<string, Uint8Array[]>(), dates = new Map<number, string>();
+  const uploads = new Map<string, Uint8Array[]>();
+  const dates = new Map<number, string>();
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
     const { pathname, searchParams: query } = new URL(request.url);
     const name = decodeURIComponent(pathname).slice("/backups/".length);
@@ -121,7 +122,8 @@ async function write(
     uploads.set(id, []);
     return new Response(`<Result><UploadId>${id}</UploadId></Result>`);
   }
-  const id = query.get("uploadId") ?? "", parts = uploads.get(id);
+  const id = query.get("uploadId") ?? "";
+  const parts = uploads.get(id);
   if (query.has("partNumber")) {
     parts![Number(query.get("partNumber")) - 1] = body;
     return new Response("", { headers: { etag: '"0"' } });

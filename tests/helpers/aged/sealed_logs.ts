@@ -154,15 +154,16 @@ class SparseFiles {
 
   endFile(): void {
     if (this.#start === 0) return;
-    const number = this.#number++,
-      footer = encodeFileFooter({ number, storeId: this.#image.storeId });
+    const number = this.#number++;
+    const footer = encodeFileFooter({ number, storeId: this.#image.storeId });
     this.#putFile(dataFileName(number), { offset: this.#start, footer });
     this.count++;
     this.#start = 0;
   }
 
   #maybeAddExtent({ extents, knownEnd: known }: LogImage): boolean {
-    const { extentBytesMax, fileBytesMax } = DEFAULT_LIMITS, last = extents.at(-1);
+    const { extentBytesMax, fileBytesMax } = DEFAULT_LIMITS;
+    const last = extents.at(-1);
     const payload = last === undefined ? 0 : last.first.payload + last.sizeBytes;
     if (payload >= known.payload) return false;
     const wanted = Math.min(Math.max(FIRST_EXTENT_BYTES, payload), extentBytesMax);

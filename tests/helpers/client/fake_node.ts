@@ -149,11 +149,17 @@ export class FakeNode {
     const [, request] = /^(\w+ [^ ?]+)/.exec(text(head))!;
     const isProbe = request === "GET /live";
     if (!isProbe) this.requests.push(request!);
-    if (this.behaviour === "hung") return void await connection.read(new Uint8Array(1));
+    if (this.behaviour === "hung") {
+      await connection.read(new Uint8Array(1));
+      return;
+    }
     const response = isProbe
       ? "HTTP/1.1 200 OK\r\n\r\nlive\n"
       : this.httpResponse(request!, text(head));
-    if (response === null) return void await connection.read(new Uint8Array(1));
+    if (response === null) {
+      await connection.read(new Uint8Array(1));
+      return;
+    }
     const closing = response.replace("\r\n", "\r\nConnection: close\r\n");
     await connection.write(new TextEncoder().encode(closing));
   }

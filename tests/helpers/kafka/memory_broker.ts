@@ -237,7 +237,8 @@ export class MemoryBroker implements Partial<Broker> {
   async deleteRecords(name: string, offset: number): Promise<number> {
     await Promise.resolve();
     const partition = this.#partition(name);
-    return partition.first = offset < 0 ? partition.next : offset;
+    partition.first = offset < 0 ? partition.next : offset;
+    return partition.first;
   }
 
   describeTopics(): readonly TopicDescription[] {

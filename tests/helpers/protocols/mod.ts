@@ -78,7 +78,9 @@ export function idleConnection(): ClientConnection {
 export function testGuard(clock: Clock): ConnectionGuard {
   return new ConnectionGuard({
     clock,
-    report: (error) => void Promise.reject(error),
+    report: (error) => {
+      void Promise.reject(error);
+    },
     close: () => {},
   });
 }

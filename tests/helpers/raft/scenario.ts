@@ -119,7 +119,9 @@ export class Scenario {
         for (let i = Number(args[1] ?? 1); i > 0; i--) this.#on(first, (core) => core.tick());
         return;
       case "forget":
-        return this.#on(first, (core) => void core.clearLeader(Number(args[1])));
+        return this.#on(first, (core) => {
+          core.clearLeader(Number(args[1]));
+        });
       case "campaign":
         return this.#on(first, (core) => core.campaign());
       case "propose":
@@ -151,7 +153,8 @@ export class Scenario {
         }
         return;
       case "append":
-        return void this.#network.push(handMade(args, options));
+        this.#network.push(handMade(args, options));
+        return;
       case "double":
         for (const message of this.#take(args, options)) {
           this.#network.push(message, { ...message });
@@ -160,9 +163,11 @@ export class Scenario {
       case "settle":
         return this.#settle();
       case "cut":
-        return void this.#cuts.add(`${args[0]} ${args[1]}`);
+        this.#cuts.add(`${args[0]} ${args[1]}`);
+        return;
       case "cutoff":
-        return void this.#cuts.add(args[0]!);
+        this.#cuts.add(args[0]!);
+        return;
       case "heal":
         return this.#cuts.clear();
       case "slow":

@@ -156,8 +156,13 @@ export async function startNode(
   const peers = new Peers(shared);
   const server = await RpcServer.listen({
     loginThrottle: {
-      delay: () => Promise.resolve(void loginThrottle.push("delay")),
-      recordFailure: () => void loginThrottle.push("recordFailure"),
+      delay: () => {
+        loginThrottle.push("delay");
+        return Promise.resolve();
+      },
+      recordFailure: () => {
+        loginThrottle.push("recordFailure");
+      },
     },
     ...shared,
     address,

@@ -64,7 +64,8 @@ export class FakeS3 implements AsyncDisposable {
   }
 
   async #handle(raw: Request): Promise<Response> {
-    const { headers, method } = raw, url = new URL(raw.url);
+    const { headers, method } = raw;
+    const url = new URL(raw.url);
     const isVirtual = url.hostname.startsWith("backups.");
     const key = decodeURIComponent(url.pathname).slice(isVirtual ? 1 : "/backups/".length);
     const request = {

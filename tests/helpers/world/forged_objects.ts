@@ -10,7 +10,8 @@ import { ByteReader, getU32, putU32, SHA256_BYTES, sha256Of } from "../../../wor
 /** The CRC-32C polynomial as bytes. XOR with it at any position preserves every CRC that covers all five bytes. */
 const POLYNOMIAL = [0xf1, 0x76, 0xec, 0x05, 0x01] as const;
 /** Size of an entry in a segment's index, and the position of its length field, in bytes. */
-const ENTRY_BYTES = 88, ENTRY_PLACE_AT = 32;
+const ENTRY_BYTES = 88;
+const ENTRY_PLACE_AT = 32;
 
 /**
  * Returns a copy of a segment object with five modified bytes at the end of its first block.
@@ -18,10 +19,13 @@ const ENTRY_BYTES = 88, ENTRY_PLACE_AT = 32;
  * @param options.withIndex Also updates the block's SHA-256 in the index, so that the object is self-consistent.
  */
 export function forgedSegment(object: Uint8Array, { withIndex = false } = {}): Uint8Array {
-  const bytes = object.slice(), indexEnd = bytes.length - 8;
-  const indexAt = indexEnd - getU32(bytes, indexEnd), entryAt = indexAt + 4;
+  const bytes = object.slice();
+  const indexEnd = bytes.length - 8;
+  const indexAt = indexEnd - getU32(bytes, indexEnd);
+  const entryAt = indexAt + 4;
   const place = new ByteReader(bytes.subarray(entryAt + ENTRY_PLACE_AT));
-  const start = place.u64(), end = start + place.u32();
+  const start = place.u64();
+  const end = start + place.u32();
   xorPolynomial(bytes, end - POLYNOMIAL.length);
   if (!withIndex) return bytes;
   const digest = Uint8Array.fromHex(sha256Of(bytes.subarray(start, end)));

@@ -145,7 +145,9 @@ export function testNetwork(
     client.close();
     const into = new Uint8Array(2);
     const seen: number[] = [];
-    for (let count; (count = await server.read(into)) !== null;) {
+    while (true) {
+      const count = await server.read(into);
+      if (count === null) break;
       seen.push(...into.subarray(0, count));
     }
     assert.deepEqual(seen, [1, 2, 3, 4, 5]);
@@ -223,12 +225,17 @@ export function testNetwork(
       const [client, server] = await pairOf(network);
       const long = new Uint8Array(8 * 1024 * 1024).map((_, i) => i % 251);
       const parts = [Uint8Array.of(1, 2), new Uint8Array(0), long.subarray(7), Uint8Array.of(3)];
-      const all = Buffer.concat(parts), sent = server.direct!.sendParts?.(parts) ?? 0;
+      const all = Buffer.concat(parts);
+      const sent = server.direct!.sendParts?.(parts) ?? 0;
       const writing = server.write(all.subarray(sent)).then(() => server.close());
       assert.equal(server.direct!.sendParts?.(parts) ?? 0, 0, "nothing passes a write that waits");
       const got = Buffer.alloc(all.length + 1);
       let at = 0;
-      for (let count; (count = await client.read(got.subarray(at))) !== null;) at += count;
+      while (true) {
+        const count = await client.read(got.subarray(at));
+        if (count === null) break;
+        at += count;
+      }
       assert.ok(all.equals(got.subarray(0, at)));
       await writing;
       client.close();
@@ -243,7 +250,9 @@ export function testNetwork(
       const writing = server.write(large.subarray(sent)).then(() => server.close());
       const into = new Uint8Array(1024 * 1024);
       let at = 0;
-      for (let count; (count = await client.read(into)) !== null;) {
+      while (true) {
+        const count = await client.read(into);
+        if (count === null) break;
         for (let i = 0; i < count; i++) {
           if (into[i] !== (at + i) % 251) assert.fail(`byte ${at + i}`);
         }

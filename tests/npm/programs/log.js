@@ -8,7 +8,9 @@ const { Walrus } = await import(process.argv[2]);
 const entryAt = (offset) => new Uint8Array(offset % 10 === 9 ? 1 << 20 : 100).fill(offset + 1);
 const log = await Walrus.open({ dataDir: "log" });
 let offset = 0;
-for (let entries; (entries = await log.readFrom("t", offset)).length > 0;) {
+while (true) {
+  const entries = await log.readFrom("t", offset);
+  if (entries.length === 0) break;
   for (const { payload } of entries) assert.deepEqual(payload, entryAt(offset++));
 }
 writeSync(1, `found ${offset}\n`);

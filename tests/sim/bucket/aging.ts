@@ -64,15 +64,19 @@ export class Aging {
   #hasFaults = false;
 
   constructor(site: BackedUpSite) {
-    const { history, machines } = this.#site = site;
-    const random = this.#random = site.random.fork("aging");
-    const zones = random.pick(ZONE_LAYOUTS), mayLoseNodes = random.chance(0.2);
+    this.#site = site;
+    const { history, machines } = this.#site;
+    const random = site.random.fork("aging");
+    this.#random = random;
+    const zones = random.pick(ZONE_LAYOUTS);
+    const mayLoseNodes = random.chance(0.2);
     this.#erases = random.chance(0.2);
     for (const [at, machine] of machines.entries()) {
       if (zones !== "") machine.location = { zone: zones[at]! };
       machine.settings = { repairAfterMs: REPAIR_AFTER_MS[mayLoseNodes ? "soon" : "never"] };
     }
-    const { state } = history.truth, onFailure = (message: string) => site.fail(message);
+    const { state } = history.truth;
+    const onFailure = (message: string) => site.fail(message);
     this.#replicaChanges = new ReplicaChanges({ state, machines, mayLoseNodes, onFailure });
     history.onCommand = (command) => this.#onCommand(command);
   }
@@ -85,7 +89,8 @@ export class Aging {
 
   /** Creates sealed segments on the initial nodes, then starts the other nodes. */
   async prepare(): Promise<void> {
-    const site = this.#site, random = this.#random;
+    const site = this.#site;
+    const random = this.#random;
     const fill = async (topic: string, settings: Record<string, string>) => {
       await site.broker.createTopic(topic, { partitions: 1, settings });
       if (topic === OFFLOADED && random.chance(0.5)) await this.#abortTransaction(topic);
@@ -106,7 +111,9 @@ export class Aging {
 
   /** Starts the clients, the operator and the power losses. Call it after the other faults install their hooks. */
   start(): void {
-    const site = this.#site, random = this.#random, { bucket, clients, onMessage } = site;
+    const site = this.#site;
+    const random = this.#random;
+    const { bucket, clients, onMessage } = site;
     this.#hasFaults = true;
     clients.repeat(OFFLOADED, 1.5, (random) => this.#appendSegment(OFFLOADED, random));
     clients.repeat(KEPT, 4, (random) => this.#appendSegment(KEPT, random));
@@ -139,7 +146,8 @@ export class Aging {
 
   /** Checks the replicas and erasure. Call it when all nodes are up and the clients have stopped. */
   async check(): Promise<void> {
-    const site = this.#site, { history: { truth: { state } }, machines } = site;
+    const site = this.#site;
+    const { history: { truth: { state } }, machines } = site;
     await site.settle("the operator is done", Promise.all(this.#operations));
     // Faults may have prevented all moves. A reassignment or offloading may have made them unnecessary.
     const untilMs = site.clock.nowMs() + FIRST_MOVE_MS_MAX;
@@ -174,7 +182,8 @@ export class Aging {
   }
 
   #maybeCutPower(): void {
-    const { clock, machines } = this.#site, random = this.#random;
+    const { clock, machines } = this.#site;
+    const random = this.#random;
     if (!this.#hasFaults || !random.chance(CUT_CHANCE)) return;
     clock.after(random.pick([0, random.between(0, 3), random.between(0, 20)]), () => {
       if (!this.#hasFaults || this.#counts.triggeredCuts === CUTS_MAX) return;
@@ -193,7 +202,8 @@ export class Aging {
 
   /** Appends one batch that fills a segment. */
   #appendSegment(topic: string, random: SeededRandom): Promise<void> {
-    const { clients, shape } = this.#site, writer = topic === PERSONAL ? MARK : topic;
+    const { clients, shape } = this.#site;
+    const writer = topic === PERSONAL ? MARK : topic;
     return clients.append(topic, Array(shape.maxSegmentEntries).fill({ writer }), random);
   }
 
@@ -221,7 +231,8 @@ export class Aging {
   }
 
   #reassign(): Promise<void> {
-    const site = this.#site, random = this.#random;
+    const site = this.#site;
+    const random = this.#random;
     const topic = random.pick([KEPT, KEPT, OFFLOADED, ORDERS]);
     const replicationFactor = random.pick([1, 2, 2, 3, 4, 4]);
     const first = random.below(site.machines.length);

@@ -115,7 +115,8 @@ export class BackedUpSite extends Site {
 
   /** Writes keys until an object whose name contains the given string is uploaded. Returns the object's name. */
   async awaitObject(text: string): Promise<string> {
-    let looked = this.changes.length, found: string | undefined;
+    let looked = this.changes.length;
+    let found: string | undefined;
     await this.#writeUntil(`an object with ${text} is written`, () => {
       for (; found === undefined && looked < this.changes.length; looked++) {
         const { name, object } = this.changes[looked]!;
@@ -158,7 +159,8 @@ export class BackedUpSite extends Site {
   /** Verifies the messages of the source cluster, including the offloaded ones. */
   async checkOwnMessages(): Promise<void> {
     await this.awaitAbandonedCalls();
-    const { clock, history } = this, startMs = clock.nowMs();
+    const { clock, history } = this;
+    const startMs = clock.nowMs();
     const { partitions } = await observeCluster(this, history, { readsQueue: false });
     const round = { startMs, endMs: clock.nowMs(), writtenMs: clock.nowMs(), isWhole: true };
     for (const { text } of history.lost()) this.fail(`"${text}" was acknowledged, and is lost`);
@@ -174,14 +176,16 @@ export class BackedUpSite extends Site {
   /** Restores the cluster in a new `World` and checks it against the history. Returns false without a restore point. */
   async restore(options: RestoreOptions = {}): Promise<boolean> {
     const { changes = this.changes.length, laterMs = 0, nodes = 1 } = options;
-    const objects = new Map<string, SimObject>(), vanished = new Set<string>();
+    const objects = new Map<string, SimObject>();
+    const vanished = new Set<string>();
     for (const { isVanished, name, object } of this.changes.slice(0, changes)) {
       if (object === undefined) objects.delete(name);
       else objects.set(name, object);
       if (isVanished) vanished.add(name);
       else if (object !== undefined) vanished.delete(name);
     }
-    const { dateErrorMs } = this.bucket, { prefix, history } = this;
+    const { dateErrorMs } = this.bucket;
+    const { prefix, history } = this;
     const site = new RestoredSite({
       random: this.random.fork(`restore ${this.restores.whole + this.restores.partial}`),
       shape: { ...this.shape, nodes },
@@ -211,7 +215,8 @@ export class BackedUpSite extends Site {
     if (whole.length === 0) return false;
     const atMs = at?.(offered.map(({ timeMs }) => timeMs)) ??
       (offered.at(-1)!.isWhole ? undefined : whole.at(-1)!.timeMs);
-    const plan = await site.plan(atMs), { restorePoint } = plan;
+    const plan = await site.plan(atMs);
+    const { restorePoint } = plan;
     const wanted = offered.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity))!;
     if (restorePoint.timeMs !== wanted.timeMs) {
       site.fail(
@@ -226,7 +231,8 @@ export class BackedUpSite extends Site {
       !mayHaveHoles;
     const seen = await observeCluster(site, this.history, { mayHaveHoles });
     // The object store rounds its timestamps down.
-    const { dateStepMs } = this.bucket, { modifiedMs } = site.bucket.objects.get(wanted.name)!;
+    const { dateStepMs } = this.bucket;
+    const { modifiedMs } = site.bucket.objects.get(wanted.name)!;
     const timeOf = (ms: number, plusMs: number) =>
       Math.max(sinceMs, this.#simulatedMs(ms) + plusMs);
     const round = {

@@ -72,7 +72,8 @@ async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> 
 
 /** Returns the partition's values in each restore point. A `?` marks missing data. */
 async function contentsOf(original: SimBucket, name = "t"): Promise<string[]> {
-  const bucket = original.copy(), prefix = bucket.names()[0]?.split("/")[0] ?? "none";
+  const bucket = original.copy();
+  const prefix = bucket.names()[0]?.split("/")[0] ?? "none";
   const contents: string[] = [];
   for (const listed of await listRestorePoints(bucket.store(), prefix)) {
     contents.push(await valuesOf(bucket, { prefix, listed, name }));
@@ -99,7 +100,8 @@ async function valuesOf(
   for (const segment of segments) {
     const { baseOffset, generation, length, number } = segment;
     if (number < place.firstSegment || number > place.second.segment) continue;
-    const reads: ReadResult[] = [], own = segmentObjectName(prefix, segmentIdOf(place, segment));
+    const reads: ReadResult[] = [];
+    const own = segmentObjectName(prefix, segmentIdOf(place, segment));
     if (bucket.objects.has(own)) {
       for (const block of (await readSegmentIndex(source, { name: own, sha256: null })).blocks) {
         reads.push(...await readBlocks(source, own, [block]));
@@ -113,7 +115,8 @@ async function valuesOf(
     }
     const end = number === place.second.segment ? place.second : null;
     const endOffset = baseOffset + (end?.offset ?? segment.count!);
-    let position = 0, offset = baseOffset;
+    let position = 0;
+    let offset = baseOffset;
     for (const read of reads.sort((a, b) => a.firstPosition - b.firstPosition)) {
       if (read.firstPosition > position) break;
       const records = { bytes: read.bytes, firstOffset: baseOffset + read.firstOffset };
@@ -148,7 +151,9 @@ Deno.test("Backup: a restore point contains all acknowledged messages, and an id
   assert.deepEqual(segments.map(({ stored }) => stored !== null), [true, true, true, false]);
   assert.equal(names("segments/").length, 3);
   const requests: string[] = [];
-  bucket.intercept = ({ kind, name }) => void (name.includes("probes/") || requests.push(kind));
+  bucket.intercept = ({ kind, name }) => {
+    name.includes("probes/") || requests.push(kind);
+  };
   await clock.runFor(20 * EVERY_MS);
   assert.deepEqual(requests.filter((kind) => !["get", "head", "list"].includes(kind)), []);
   assert.ok(requests.length < 20 * 6, `${requests.length} requests`);
@@ -257,7 +262,9 @@ Deno.test("Backup: a node with a different backup directory is assigned no uploa
   const name = ["t", "t/1", "t/2"].find((each) => open(each).leader !== raftLeader().nodeId)!;
   const { host, nodeId } = machines[open(name).leader - 1]!;
   // Its writes never reach the real bucket.
-  bucket.onChange = ({ from, name }) => void (from === host && bucket.objects.delete(name));
+  bucket.onChange = ({ from, name }) => {
+    if (from === host) bucket.objects.delete(name);
+  };
   machines[nodeId - 1]!.kill();
   machines[nodeId - 1]!.start();
   await clock.runFor(3000);
@@ -265,7 +272,9 @@ Deno.test("Backup: a node with a different backup directory is assigned no uploa
   await clock.runFor(20_000);
   assert.match((await newest(name))!, /\?/);
   const written: string[] = [];
-  bucket.intercept = ({ from, name }) => void (from === host && written.push(name));
+  bucket.intercept = ({ from, name }) => {
+    if (from === host) written.push(name);
+  };
   await write(24, { name });
   await clock.runFor(5000);
   assert.deepEqual(written.filter((each) => /\/(segments|tail)\//.test(each)), []);
@@ -519,8 +528,9 @@ Deno.test("Sweep: rewrites a busy partition only after it stops sealing segments
   assert.deepEqual([names("tail/days/"), names("tail/pieces/")], [[], []]);
   assert.equal(names("tail/minutes/").length, 3);
   let requests = 0;
-  bucket.intercept = ({ kind, name }) =>
-    void (requests += Number(kind === "delete" && name.includes("/tail/")));
+  bucket.intercept = ({ kind, name }) => {
+    requests += Number(kind === "delete" && name.includes("/tail/"));
+  };
   await swept();
   assert.deepEqual([names("tail/minutes/"), requests, await newest()], [[], 1, upTo(7)]);
   cluster.finish();
@@ -555,7 +565,8 @@ Deno.test("Backup: stops if one of the cluster's objects has unexpected content"
   await write(5);
   await until(() => names("segments/").length > 0);
   const [first] = names("segments/");
-  const other = bucket.objects.get(first!)!, second = first!.replace("1-0-0", "2-4-0");
+  const other = bucket.objects.get(first!)!;
+  const second = first!.replace("1-0-0", "2-4-0");
   bucket.objects.set(second, other);
   bucket.hasCreateOnly = false;
   await write(4);

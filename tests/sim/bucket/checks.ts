@@ -97,7 +97,8 @@ export function* checkAuthentic(
 ): Iterable<string> {
   const log = history.logOf(name, topicEpoch);
   for (const [offset, { text }] of messages) {
-    const sent = log.get(offset), what = `${name} has "${text}" at ${offset}`;
+    const sent = log.get(offset);
+    const what = `${name} has "${text}" at ${offset}`;
     if (sent?.text !== text) yield `${what}, where "${sent?.text}" was committed`;
     else if (sent.sentMs > endMs) yield `${what}, which was sent after the restore point`;
     else if ((sent.transaction?.sentMs ?? 0) > endMs) yield `${what}, which wasn't committed`;
@@ -183,7 +184,8 @@ function* checkPositions(
       .concat(asked.findLast(isDone)?.offset ?? 0);
     if (!possible.includes(offset)) yield `${group} is at ${offset}, not at one of ${possible}`;
   }
-  const least = askedBy("GET").filter(isDone).length, most = askedBy("GET").length;
+  const least = askedBy("GET").filter(isDone).length;
+  const most = askedBy("GET").length;
   if (cursor < least || cursor > most) yield `GET is at ${cursor}, not at ${least} to ${most}`;
 }
 
@@ -193,7 +195,8 @@ export function* checkOutputs({ partitions, positions }: ObservedCluster): Itera
     [...partitions.get(source)?.messages.keys() ?? []].filter((at) => at < positions.get(group)!);
   for (const { name, outputs, source } of JOBS) {
     for (const output of outputs) {
-      const found = inputsOf(name, partitions.get(output)), wanted = passedBy(name, source);
+      const found = inputsOf(name, partitions.get(output));
+      const wanted = passedBy(name, source);
       if (`${found}` === `${wanted}`) continue;
       yield `job ${name} has passed [${wanted}], and ${output} has its copies of [${found}]`;
     }

@@ -148,7 +148,8 @@ export class Clients {
     pauses: number,
     step: (random: SeededRandom) => Promise<unknown>,
   ): Promise<void> {
-    const site = this.#site, random = site.random.fork(name);
+    const site = this.#site;
+    const random = site.random.fork(name);
     for (;;) {
       await sleep(site.clock, random.between(0, pauses * site.shape.thinkMsMax));
       if (this.#isOver) return;
@@ -194,7 +195,8 @@ export class Clients {
 
   /** Acquires orders from the queue, produces a result for each, and accepts them. May leave them unacknowledged. */
   async work(random: SeededRandom): Promise<void> {
-    const site = this.#site, holder = `worker ${site.clock.nowMs()}`;
+    const site = this.#site;
+    const holder = `worker ${site.clock.nowMs()}`;
     const offsets = await site.call(random, (broker) => take(broker, { holder, count: 4 }));
     if (offsets.length === 0 || (!this.isCalm && random.chance(0.15))) return;
     await this.append(OUTPUTS, offsets.map((input) => ({ writer: "worker", input })), random);
@@ -216,7 +218,8 @@ export class Clients {
     random: SeededRandom,
     beforeEnd?: () => Promise<unknown>,
   ): Promise<boolean> {
-    const site = this.#site, { name, source } = job;
+    const site = this.#site;
+    const { name, source } = job;
     const call = <T>(ask: (calls: ClusterBroker["transactionAdmin"]) => Promise<T>) =>
       site.call(random, ({ transactionAdmin }) => ask(transactionAdmin));
     const producer = this.#producerOf.get(name) ??
@@ -238,7 +241,10 @@ export class Clients {
     const move = isCommit ? this.#history.move(name, next) : null;
     if (move !== null) transaction.sentMs = move.sentMs;
     this.#become(await call((calls) => calls.end(producer, { isCommit })));
-    if (move !== null) transaction.doneMs = move.doneMs = site.clock.nowMs();
+    if (move !== null) {
+      move.doneMs = site.clock.nowMs();
+      transaction.doneMs = move.doneMs;
+    }
     site.transcript.add(name, `${isCommit ? "commits" : "aborts"} up to ${next}`);
     return true;
   }
@@ -307,7 +313,8 @@ export class Clients {
 
   /** Reads old orders. Offloaded ones come from the bucket, so the read may fail with a transient error. */
   async #readOldOrders(random: SeededRandom): Promise<void> {
-    const site = this.#site, history = this.#history;
+    const site = this.#site;
+    const history = this.#history;
     const offset = random.below(1 + history.truth.highWatermarkOf(ORDERS));
     const { messages } = await site.call(
       random,
@@ -327,7 +334,8 @@ export class Clients {
   }
 
   #administer(random: SeededRandom): Promise<unknown> {
-    const number = this.#history.sent.length, choice = random.below(5);
+    const number = this.#history.sent.length;
+    const choice = random.below(5);
     return this.#site.call(random, async (broker) => {
       if (choice === 0) return await broker.deleteTopic(BRIEF);
       await broker.register(BRIEF, this.#briefTopic);

@@ -131,9 +131,10 @@ class CorruptedSite extends BackedUpSite {
 
   /** Corrupts one object, a fraction of all objects, or all objects of one kind. */
   #corruptSome(change: (object: SimObject) => SimObject | undefined): void {
-    const random = this.#random,
-      kind = random.pick(["", "", "tail/", "segments/", "me", "claims/"]);
-    const names = this.bucket.names(`${this.prefix}/${kind}`), share = random.pick([0.1, 0.4, 1]);
+    const random = this.#random;
+    const kind = random.pick(["", "", "tail/", "segments/", "me", "claims/"]);
+    const names = this.bucket.names(`${this.prefix}/${kind}`);
+    const share = random.pick([0.1, 0.4, 1]);
     for (const name of names.filter(() => random.chance(share))) {
       const object = change(this.bucket.objects.get(name)!);
       this.harm(
@@ -145,7 +146,8 @@ class CorruptedSite extends BackedUpSite {
 
   /** Flips a bit in the object, or truncates it. */
   #changed(object: SimObject): SimObject {
-    const bytes = object.bytes.slice(), at = this.#random.below(Math.max(1, bytes.length));
+    const bytes = object.bytes.slice();
+    const at = this.#random.below(Math.max(1, bytes.length));
     if (this.#random.chance(0.3)) return { ...object, bytes: bytes.slice(0, at) };
     if (bytes.length > 0) bytes[at]! ^= 1 << this.#random.below(8);
     return { ...object, bytes };

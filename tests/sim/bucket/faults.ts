@@ -37,8 +37,10 @@ export class BucketFaults {
   #isRunning = false;
 
   constructor(site: BackedUpSite) {
-    const { bucket, machines, shape } = this.#site = site;
-    const random = this.#random = site.random.fork("bucket faults");
+    this.#site = site;
+    const { bucket, machines, shape } = this.#site;
+    const random = site.random.fork("bucket faults");
+    this.#random = random;
     const wrongMs = () => random.pick([0, 0, HOUR_MS, -HOUR_MS]);
     bucket.latencyMs = { min: 0.5, max: random.pick([2, 10]) };
     // One request may use most of a backup cycle's timeout.
@@ -62,8 +64,10 @@ export class BucketFaults {
 
   /** Injects faults until {@link end}. */
   async run(): Promise<void> {
-    const { bucket, clock, shape } = this.#site, random = this.#random;
-    const share = random.pick(FATE_SHARES), mayVanish = random.chance(0.25);
+    const { bucket, clock, shape } = this.#site;
+    const random = this.#random;
+    const share = random.pick(FATE_SHARES);
+    const mayVanish = random.chance(0.25);
     bucket.chances = Object.fromEntries(FATES.map((fate) => [fate, share / FATES.length]));
     const stepMsMax = random.pick([0, 40, 120]);
     this.#site.onStep = ({ kind }) => {
@@ -89,7 +93,8 @@ export class BucketFaults {
 
   /** Applies one fault for some time to all requests or one kind of request, from one node or from all nodes. */
   async #failForSome(): Promise<void> {
-    const { clock, machines, transcript } = this.#site, random = this.#random;
+    const { clock, machines, transcript } = this.#site;
+    const random = this.#random;
     const host = random.chance(0.6) ? random.pick(machines).host : null;
     const only = random.pick([null, null, "put", "put", "get", "delete"]);
     const fate = random.pick(FATES);

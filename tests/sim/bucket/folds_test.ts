@@ -48,7 +48,8 @@ async function folding(
     bucket: { everyMs: EVERY_MS, keepMs },
     bucketBounds: { foldEntriesMin: 2, manifestSegmentsMax: 4, ...bounds },
   });
-  const { bucket, clock, machines, partition, shape } = cluster, machine = machines[0]!;
+  const { bucket, clock, machines, partition, shape } = cluster;
+  const machine = machines[0]!;
   const call = <T>(ask: (broker: ClusterBroker) => Promise<T>) =>
     cluster.call((broker) => ask(broker as ClusterBroker));
   const change = (settings: Record<string, string>) =>
@@ -80,7 +81,8 @@ async function folding(
     /** Appends full segments. The timestamp of a message is 1000 plus its key. */
     async fill(segments: number) {
       for (; segments > 0; segments--) {
-        const rows = upTo(keys += 4, keys - 4).map((key) => (
+        keys += 4;
+        const rows = upTo(keys, keys - 4).map((key) => (
           { key: `${key}`, value: "v", timestampMs: 1000 + key }
         ));
         await call((broker) => broker.openAppends().append("t", keyedBatch(rows)));
@@ -103,7 +105,9 @@ async function folding(
         const found: unknown[] = [];
         for (const { highWatermark: next } = await broker.listOffsets("t"); offset < next;) {
           const spec = { offset, count: 100, maxBytes: 100_000 };
-          const some = await broker.fetch("t", spec).catch((error) => void found.push(error.name));
+          const some = await broker.fetch("t", spec).catch((error) => {
+            found.push(error.name);
+          });
           if (some === undefined) break;
           found.push(...[...messagesOf({ firstOffset: offset, ...some }, { offset })].map(keyOf));
           offset = (some.firstOffset ?? offset) + some.count;
@@ -114,7 +118,8 @@ async function folding(
     async restoreCluster(download: "all" | "needed") {
       await cluster.wait(3 * EVERY_MS);
       machine.wipe(null);
-      const disk = machine.drive.mount(), random = new SeededRandom(`restore ${seed}`);
+      const disk = machine.drive.mount();
+      const random = new SeededRandom(`restore ${seed}`);
       const whole = await clock.settle(plan());
       const chosen = download === "all" ? whole : await clock.settle(planInPlace(whole));
       const options = { nodeId: 1, limits: shape.storage };
@@ -162,7 +167,8 @@ Deno.test("F5: a transaction stays aborted when its messages and its marker are 
   assert.ok(partition().aborted[0]!.segment > 1);
   assert.deepEqual(await keys(), [-2, ...upTo(40)]);
   await cluster.wait(3 * EVERY_MS);
-  const planned = await plan(), read: number[] = [];
+  const planned = await plan();
+  const read: number[] = [];
   const segments = wantedOf(planned.partitions[0]!);
   assert.ok(segments.some(({ segment }) => isFolded(segment)));
   await clock.settle(readCommitted(planned, { segments }, (records) => {
@@ -377,7 +383,8 @@ Deno.test("Verification and restore detect a missing folded segment and a forged
     } = await folding("losses");
     await fill(13);
     await untilEntries("1-4 5-8 9-12 13 14");
-    const object = named("/segments/t~")[1]!, manifest = named("/manifests/").at(-1)!;
+    const object = named("/segments/t~")[1]!;
+    const manifest = named("/manifests/").at(-1)!;
     bucket.objects.delete(object);
     bucket.objects.set(manifest, bucket.objects.get(named("/manifests/")[0]!)!);
     // Delete the tail objects. Otherwise the restore would read the records from them.

@@ -98,7 +98,8 @@ export class BucketHistory {
   ): { messages: Sent[]; batch: Uint8Array } {
     const writer = new BatchWriter();
     const messages = contents.map((content, offset) => {
-      const number = this.sent.length, { dueMs, input = "", isTombstone, key } = content;
+      const number = this.sent.length;
+      const { dueMs, input = "", isTombstone, key } = content;
       const headers = [["number", number], ...dueMs ? [[DELIVER_AFTER, dueMs]] : []];
       const value = `${content.writer} ${input} ${"x".repeat(number * 7 % 40)}`;
       const message = {

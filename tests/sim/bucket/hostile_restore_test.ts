@@ -41,12 +41,14 @@ async function backedUp(seed: string) {
     bucket: { everyMs: EVERY_MS, keepMs: 86_400_000 },
   });
   const { bucket, clock, machines: [machine], shape } = cluster;
-  const store = bucket.store("restore"), source = { store, crc32c };
+  const store = bucket.store("restore");
+  const source = { store, crc32c };
   const open = () =>
     Backup.open({ ...source, clock, onRetry: (error) => assert.fail(`it retries: ${error}`) });
   const restoreAt = async (atMs?: number) => {
     machine!.wipe(null);
-    const plan = await planRestore(await open(), { atMs }), disk = machine!.drive.mount();
+    const plan = await planRestore(await open(), { atMs });
+    const disk = machine!.drive.mount();
     const world = { disk, clock, random: new SeededRandom("restore") };
     return await restore(plan, world, { nodeId: 1, limits: shape.storage }).finally(() =>
       disk.close()
@@ -71,8 +73,8 @@ Deno.test("A restore rejects a restore point with invalid names or numbers, and 
   await put(6);
   await nextRestorePoint();
   stop();
-  const name = named("/restore-points/").at(-1)!,
-    genuine = await clock.settle(readRestorePoint(source, name));
+  const name = named("/restore-points/").at(-1)!;
+  const genuine = await clock.settle(readRestorePoint(source, name));
   const ending = (change: object) => ({
     partitions: genuine.partitions.map((each) =>
       each.name === "t" ? { ...each, second: { ...each.second, ...change } } : each
@@ -114,7 +116,8 @@ Deno.test("Random modifications with valid checksums fail a restore with a clear
     cluster;
   await put(9);
   await cluster.take("a");
-  const transactionalId = "open", start = { timeoutMs: 600_000, owner: "" };
+  const transactionalId = "open";
+  const start = { timeoutMs: 600_000, owner: "" };
   const producer = await call((broker) =>
     (broker as ClusterBroker).transactionAdmin.init(transactionalId, start)
   );
@@ -126,13 +129,17 @@ Deno.test("Random modifications with valid checksums fail a restore with a clear
   cluster.stop();
   // A restore runs in its own process, so its assertion failures don't affect the cluster.
   finish();
-  const moment = named("/restore-points/").at(-1)!, prefix = moment.split("/")[0]!;
-  const random = new SeededRandom("changes"), outcomes = new Set<string>();
+  const moment = named("/restore-points/").at(-1)!;
+  const prefix = moment.split("/")[0]!;
+  const random = new SeededRandom("changes");
+  const outcomes = new Set<string>();
   for (let round = 0; round < ROUNDS; round++) {
     const tails = named("/tail/");
     const name = [moment, named("/meta/").at(-1)!, tails[random.below(tails.length)]!][round % 3]!;
-    const genuine = bucket.objects.get(name)!.bytes, bytes = genuine.slice();
-    const at = 1 + random.below(bytes.length - 33), what = `round ${round}, byte ${at} of ${name}`;
+    const genuine = bucket.objects.get(name)!.bytes;
+    const bytes = genuine.slice();
+    const at = 1 + random.below(bytes.length - 33);
+    const what = `round ${round}, byte ${at} of ${name}`;
     if (name.includes("/tail/")) xorPolynomial(bytes, at);
     else {
       bytes.fill([0xff, 0x7f, 0x2f, 0, 1][random.below(5)]!, at, at + 1 + random.below(4));
@@ -140,7 +147,8 @@ Deno.test("Random modifications with valid checksums fail a restore with a clear
     }
     replace(name, bytes);
     // Reads it as a node's sweep does. There an assertion failure stops the node, even if it is caught.
-    const broken: Error[] = [], unsubscribe = onBrokenInvariant((error) => broken.push(error));
+    const broken: Error[] = [];
+    const unsubscribe = onBrokenInvariant((error) => broken.push(error));
     const read = readRestorePoint(source, moment).then((moment) =>
       readStateBefore(source, { prefix, restorePoint: moment })
     );
@@ -171,15 +179,16 @@ Deno.test("The latest complete restore point is suggested if the requested one l
   const steps: { added: string[]; beforeMs: number }[] = [];
   await nextRestorePoint();
   for (let count = 0; count < 11; count++) {
-    const before = bucket.names(), beforeMs = (await open()).restorePoints.at(-1)!.timeMs;
+    const before = bucket.names();
+    const beforeMs = (await open()).restorePoints.at(-1)!.timeMs;
     await put(1);
     await nextRestorePoint();
     steps.push({ added: bucket.names().filter((name) => !before.includes(name)), beforeMs });
   }
   stop();
-  const objects = new Map(bucket.objects),
-    backup = await open(),
-    { timeMs } = backup.restorePoints.at(-1)!;
+  const objects = new Map(bucket.objects);
+  const backup = await open();
+  const { timeMs } = backup.restorePoints.at(-1)!;
   const offer = (lostObjects = new Set<string>()) =>
     clock.settle(lastCompleteBefore(backup, { timeMs, lostObjects }));
   assert.equal(await offer(), null);

@@ -47,7 +47,8 @@ async function readPartition(
   partition: PartitionInfo,
   { history, mayHaveHoles }: { history: BucketHistory; mayHaveHoles: boolean },
 ): Promise<ObservedPartition> {
-  const { topicEpoch, name, segments } = partition, { random } = site;
+  const { topicEpoch, name, segments } = partition;
+  const { random } = site;
   const offsets = await site.insist(random, (broker) => broker.listOffsets(name));
   const messages = new Map<number, ObservedMessage>();
   for (let offset = offsets.logStartOffset; offset < offsets.lastStableOffset;) {

@@ -65,7 +65,8 @@ export class ReplicaChanges {
     { node: dropped, partition }: { node: number; partition: string },
     { factor, segment }: { factor: number; segment: SegmentInfo },
   ): Iterable<string> {
-    const { machines, mayLoseNodes } = this.#deps, { length, replicas } = segment;
+    const { machines, mayLoseNodes } = this.#deps;
+    const { length, replicas } = segment;
     if (replicas.length < factor) yield `only the nodes ${replicas} keep it`;
     const name = logNameOf(targetOf(partition, segment));
     // The log store of a node that is down can't be inspected.

@@ -74,7 +74,8 @@ class Cluster extends Site {
 
   async write(label: string, count: number): Promise<void> {
     for (; count > 0; count--) {
-      const value = `${label}${this.values.length}`, batch = keyedBatch([{ key: label, value }]);
+      const value = `${label}${this.values.length}`;
+      const batch = keyedBatch([{ key: label, value }]);
       const append = this.insist(this.random, (broker) => broker.openAppends().append("t", batch));
       await this.settle("an append", append);
       this.values.push(value);
@@ -121,7 +122,8 @@ class Cluster extends Site {
   }
 
   flipBit(name: string): void {
-    const object = this.bucket.objects.get(name)!, bytes = object.bytes.slice();
+    const object = this.bucket.objects.get(name)!;
+    const bytes = object.bytes.slice();
     // In a tail object and in a segment's object, the last record ends with a value.
     const at = name.includes("/restore-points/") || name.includes("/meta/")
       ? 5
@@ -133,7 +135,8 @@ class Cluster extends Site {
   /** Equivalent to `walrus dump t --bucket`. */
   async dump(options: { prefix?: string; atMs?: number } = {}): Promise<string[]> {
     const plan = await planRestore(await this.#open(options.prefix), { atMs: options.atMs });
-    const values: string[] = [], planned = plan.partitions.find(({ info }) => info.name === "t");
+    const values: string[] = [];
+    const planned = plan.partitions.find(({ info }) => info.name === "t");
     await readCommitted(plan, { segments: planned ? wantedOf(planned) : [] }, (records) => {
       for (const { value } of messagesOf(records)) values.push(new TextDecoder().decode(value!));
     });
@@ -142,7 +145,8 @@ class Cluster extends Site {
 
   /** Checks that every restore point under the first prefix has the leading values of one and the same cluster. */
   async mustHaveOneHistory(clone: Cluster): Promise<void> {
-    const prefix = this.bucket.names()[0]!.slice(0, 36), dumps: string[][] = [];
+    const prefix = this.bucket.names()[0]!.slice(0, 36);
+    const dumps: string[][] = [];
     for (const { timeMs } of (await this.#open(prefix)).restorePoints) {
       dumps.push(await this.dump({ prefix, atMs: timeMs }));
     }
@@ -214,7 +218,8 @@ for (const nodes of [1, 3]) {
     `Rule 12: a snapshot of ${nodes} running nodes that starts later writes no data`,
     { nodes },
     async (site) => {
-      const clone = site.clone(), written: string[] = [];
+      const clone = site.clone();
+      const written: string[] = [];
       await site.write("real", 1);
       await site.backedUp();
       site.bucket.onChange = ({ from, name }) => {
@@ -241,9 +246,11 @@ test(
   {},
   async (site) => {
     site.end();
-    const clone = site.clone(), claimCount = site.names("claims/").length;
+    const clone = site.clone();
+    const claimCount = site.names("claims/").length;
     const next = claimObjectName("", { number: claimCount + 1, token: "" });
-    const both = Promise.withResolvers<undefined>(), waiting = new Set<string>();
+    const both = Promise.withResolvers<undefined>();
+    const waiting = new Set<string>();
     const { promise: written, resolve } = Promise.withResolvers<undefined>();
     site.bucket.intercept = ({ from, kind, name }) => {
       if (kind === "prefixes") return written;
@@ -256,7 +263,9 @@ test(
     await site.write("real", 1);
     await clone.write("TEST", 1);
     const writers = new Set<string>();
-    site.bucket.onChange = ({ from, name }) => void (name.includes("/tail/") && writers.add(from));
+    site.bucket.onChange = ({ from, name }) => {
+      if (name.includes("/tail/")) writers.add(from);
+    };
     resolve(undefined);
     await site.checkFails(STOPPED);
     await clone.checkFails(STOPPED);
@@ -273,7 +282,8 @@ test("Rule 12: the compaction of a clone uploads nothing", {
     "it is stored",
     () => site.metadata.partitions.get("t")!.segments[0]!.stored !== null,
   );
-  const clone = site.clone(), written: string[] = [];
+  const clone = site.clone();
+  const written: string[] = [];
   await site.write("real", 1);
   await site.backedUp();
   site.bucket.onChange = ({ from, name }) => {
@@ -291,7 +301,8 @@ test("Rule 12: a cluster with a conflict offloads nothing", { bounds: SWEEPS }, 
   await site.write("real", 8);
   await site.backedUp();
   site.end();
-  const clone = site.clone(), { promise: delay, resolve } = Promise.withResolvers<undefined>();
+  const clone = site.clone();
+  const { promise: delay, resolve } = Promise.withResolvers<undefined>();
   let isSweeping = false;
   site.bucket.intercept = ({ kind, name }) => {
     if (kind !== "delete" || !name.includes("/segments/t~")) return;
@@ -319,11 +330,13 @@ test(
   {},
   async (site) => {
     site.end();
-    const putBack = site.copyDrives(), values = [...site.values];
+    const putBack = site.copyDrives();
+    const values = [...site.values];
     await site.start();
     await site.write("undone", 3);
     await site.backedUp();
-    const undone = [...site.values], old = site.backup.prefix;
+    const undone = [...site.values];
+    const old = site.backup.prefix;
     site.end();
     putBack(site);
     site.values = values;
@@ -354,7 +367,8 @@ test(
     // The clone's metadata has all claims on the old prefix.
     site.bucket.intercept = () => "refused";
     await site.wait(2 * EVERY_MS);
-    const clone = site.clone(), prefix = await site.moveBackup();
+    const clone = site.clone();
+    const prefix = await site.moveBackup();
     await site.wait(EVERY_MS);
     site.bucket.intercept = ({ kind }) => kind === "copy" ? "refused" : undefined;
     await site.verified();
@@ -454,7 +468,8 @@ test(
       "it is offloaded",
       () => site.metadata.partitions.get("t")!.segments.some(isOffloaded),
     );
-    const name = site.names("segments/")[0]!, good = site.bucket.objects.get(name)!;
+    const name = site.names("segments/")[0]!;
+    const good = site.bucket.objects.get(name)!;
     site.flipBit(name);
     await site.checkFails(/objects without a local replica/);
     await site.restart();
@@ -505,7 +520,8 @@ test("Rule 13: a repair does not trust the object store's checksum of a corrupt 
   await site.write("real", 1);
   await site.until("it is stored", () => site.names("segments/t~").length > 0);
   await site.verified();
-  const name = site.names("segments/t~")[0]!, good = site.bucket.objects.get(name)!;
+  const name = site.names("segments/t~")[0]!;
+  const good = site.bucket.objects.get(name)!;
   site.bucket.objects.set(name, { ...good, bytes: forgedSegment(good.bytes) });
   await site.checkFails(/latest restore point is corrupt/);
   const offload = { "local.retention.bytes": "0" };
@@ -528,7 +544,8 @@ test("Verification: tail objects that a concurrent sweep replaces are not report
     await site.backedUp();
   }
   await site.verified();
-  const { objects } = site.bucket, originals = site.names("tail/minutes/");
+  const { objects } = site.bucket;
+  const originals = site.names("tail/minutes/");
   // Replaces objects as `reduceTail()` does: one before each inspection lists the tail objects, and one after.
   const reduceNext = () => {
     const name = originals.pop();
@@ -549,7 +566,8 @@ test("Verification: the cost per cycle does not grow with the backup", {}, async
   await site.verified();
   await site.verified();
   const count = () => Object.values(site.bucket.requests).reduce((sum, each) => sum + each, 0);
-  const before = count(), sinceMs = site.clock.nowMs();
+  const before = count();
+  const sinceMs = site.clock.nowMs();
   await site.verified();
   const perCycle = (count() - before) / ((site.clock.nowMs() - sinceMs) / EVERY_MS);
   assert.ok(site.names("segments/").length >= 200 && perCycle < 30, `${perCycle} requests`);
@@ -594,7 +612,8 @@ test(
   "After the backup moves twice, --at names the prefix that covers the requested time",
   {},
   async (site) => {
-    const prefixes = [site.bucket.names()[0]!.slice(0, 36)], timesMs: number[] = [];
+    const prefixes = [site.bucket.names()[0]!.slice(0, 36)];
+    const timesMs: number[] = [];
     for (let moves = 0; moves <= 2; moves++) {
       if (moves > 0) prefixes.push(await site.moveBackup());
       await site.write("real", 2);

@@ -45,8 +45,10 @@ const DAY_MS = 86_400_000;
 async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Shape> = {}) {
   const bucketConfig = { everyMs: EVERY_MS, keepMs: DAY_MS };
   const cluster = await setUp(seed, settings, { nodes, bucket: bucketConfig, ...more });
-  const { bucket, call, clock, machines, shape, wait } = cluster, first = machines[0]!;
-  const random = new SeededRandom(`restore ${seed}`), store = bucket.store("restore");
+  const { bucket, call, clock, machines, shape, wait } = cluster;
+  const first = machines[0]!;
+  const random = new SeededRandom(`restore ${seed}`);
+  const store = bucket.store("restore");
   const plan = async (options?: Parameters<typeof planRestore>[1], clusterId?: string) =>
     await planRestore(await Backup.open({ store, clock, crc32c }, { clusterId }), options);
   const write = async (disk: Disk, options = {}) => {
@@ -111,7 +113,8 @@ Deno.test("After a power loss at any step of a restore, a node either serves all
   await put(18);
   await nextRestorePoint();
   loseAll();
-  const objects = new Map(bucket.objects), reads: number[] = [];
+  const objects = new Map(bucket.objects);
+  const reads: number[] = [];
   for (let cutAt = 1, isDone = false; !isDone; cutAt++) {
     loseAll();
     for (const name of bucket.names()) if (!objects.has(name)) bucket.objects.delete(name);
@@ -153,7 +156,8 @@ Deno.test("Data that is missing from a backup becomes a hole, except at the log 
     bucket.names().find((name) => name.includes(`/segments/t~1/0/000000000${segment}-`))!;
   for (const name of bucket.names()) if (name.includes("/tail/")) bucket.objects.delete(name);
   bucket.objects.delete(objectOf(1));
-  const damaged = bucket.objects.get(objectOf(3))!, bytes = damaged.bytes.slice();
+  const damaged = bucket.objects.get(objectOf(3))!;
+  const bytes = damaged.bytes.slice();
   bytes[bytes.length >> 1]! ^= 1;
   bucket.objects.set(objectOf(3), { ...damaged, bytes });
   assert.deepEqual(await restoreCluster(), [[0, 4], [8, 12]]);
@@ -303,14 +307,16 @@ Deno.test("A restore rejects a forged segment, whether it downloads or copies it
     const object = bucket.objects.get(name)!;
     bucket.objects.set(name, { ...object, bytes: forgedSegment(object.bytes, { withIndex }) });
   }
-  const objects = new Map(bucket.objects), [old] = bucket.names()[0]!.split("/");
+  const objects = new Map(bucket.objects);
+  const [old] = bucket.names()[0]!.split("/");
   assert.deepEqual(await restoreCluster(), [[4, 8], [8, 12]]);
 
   loseAll();
   bucket.objects.clear();
   for (const [name, object] of objects) bucket.objects.set(name, object);
   const plan = await clock.settle(cluster.plan().then(planInPlace));
-  const disk = first.drive.mount(), random = new SeededRandom("restore");
+  const disk = first.drive.mount();
+  const random = new SeededRandom("restore");
   await clock.settle(restore(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage }));
   await clock.settle(disk.close());
   assert.ok(await cluster.start(), first.refusal);
@@ -444,7 +450,8 @@ Deno.test("Data that is restored after a week has not aged", async () => {
 /** Sends the messages of the plan's only partition. */
 async function sendAll({ imports }: Broker, plan: RestorePlan, name: string): Promise<number> {
   const id = await imports.begin(name, { partitions: 1, settings: { "segment.bytes": "200" } });
-  const [planned] = plan.partitions, { deleteRecordsOffset } = planned!.info;
+  const [planned] = plan.partitions;
+  const { deleteRecordsOffset } = planned!.info;
   // The command does the same to keep the import alive.
   await imports.append(id, { partition: 0, offset: planned!.endOffset, bytes: new Uint8Array(0) });
   await readCommitted(
@@ -602,7 +609,8 @@ Deno.test("An in-place restore reads only the object with the producer state, an
   const cluster = await backedUp("no download");
   const { bucket, call, clock, finish, first, keysFrom, partition, put, shape, wait } = cluster;
   await put(23);
-  const transactionalId = "open", start = { timeoutMs: 600_000, owner: "" };
+  const transactionalId = "open";
+  const start = { timeoutMs: 600_000, owner: "" };
   const producer = await call((broker) =>
     (broker as ClusterBroker).transactionAdmin.init(transactionalId, start)
   );
@@ -625,7 +633,8 @@ Deno.test("An in-place restore reads only the object with the producer state, an
     return kind === "copy" ? "refused" : undefined;
   };
   const plan = await clock.settle(cluster.plan().then(planInPlace));
-  const disk = first.drive.mount(), random = new SeededRandom("restore");
+  const disk = first.drive.mount();
+  const random = new SeededRandom("restore");
   const { holes } = await clock.settle(
     restore(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage }),
   );
@@ -672,8 +681,8 @@ Deno.test("A restored cluster has its own secret, and can rotate it", async () =
 });
 
 Deno.test("A salvaged segment is backed up, and a transaction whose abort it has lost stays hidden in a restore", async () => {
-  const cluster = await backedUp("salvaged", "backup.enable=false"),
-    { call, clock, first, wait } = cluster;
+  const cluster = await backedUp("salvaged", "backup.enable=false");
+  const { call, clock, first, wait } = cluster;
   const transact = async (key: string, isCommit: boolean) =>
     (await openTransaction(cluster, "id", { t: [{ key, value: "" }] }))({ isCommit });
   await cluster.put(2);
@@ -688,7 +697,8 @@ Deno.test("A salvaged segment is backed up, and a transaction whose abort it has
   await wait(5000);
   await call((broker) => broker.changeSettings("t", { "backup.enable": "true" }));
   await cluster.nextRestorePoint();
-  const plan = await clock.settle(cluster.plan()), offsets: number[] = [];
+  const plan = await clock.settle(cluster.plan());
+  const offsets: number[] = [];
   const segments = wantedOf(plan.partitions.find(({ info }) => info.name === "t")!);
   await clock.settle(readCommitted(plan, { segments }, (records) => {
     for (const { offset } of messagesOf(records)) offsets.push(offset);

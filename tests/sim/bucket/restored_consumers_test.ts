@@ -35,8 +35,8 @@ async function backedUp(seed: string, nodes: number) {
       await wait(5 * EVERY_MS);
       return await call(async (broker) => {
         const backup = await Backup.open({ store: bucket.store("restore"), clock, crc32c });
-        const plan = await planRestore(backup, { topic: "t", atMs: clock.wallMs() }),
-          { imports } = broker;
+        const plan = await planRestore(backup, { topic: "t", atMs: clock.wallMs() });
+        const { imports } = broker;
         await broker.deleteTopic("t");
         const id = await imports.begin("t", { partitions: 1, settings: {} });
         await readPartitions(plan, {
@@ -136,7 +136,11 @@ Deno.test("A restored queue with delay lists rewinds, says so, and loses no mess
   assert.deepEqual(await take("w", 100, "q", 1000), []);
   await wait(20_000);
   const taken: number[] = [];
-  for (let more; (more = await take("w", 100, "q", 1000)).length > 0;) taken.push(...more);
+  while (true) {
+    const more = await take("w", 100, "q", 1000);
+    if (more.length === 0) break;
+    taken.push(...more);
+  }
   assert.equal(new Set(taken).size, 300);
   finish();
 });
@@ -153,8 +157,8 @@ Deno.test("A queue that is restored twice without a worker repeats no acknowledg
 });
 
 Deno.test("A restored topic doesn't reuse the offset of its last transaction marker", async () => {
-  const cluster = await backedUp("marker", 1),
-    { call, clock, deleteAndSend, finish, put, take } = cluster;
+  const cluster = await backedUp("marker", 1);
+  const { call, clock, deleteAndSend, finish, put, take } = cluster;
   const body = { messages: [{ topic: "t", value: "v" }] };
   assert.equal(
     (await clock.settle(sendHttp(cluster, { line: "POST /v1/transactions", body }))).status,

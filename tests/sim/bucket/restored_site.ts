@@ -139,7 +139,8 @@ export class RestoredSite extends Site {
    * all its data.
    */
   async restoreInTurn(): Promise<void> {
-    const { clusterId: prefix } = this.broker.describeCluster(0), { bucket, clock, shape } = this;
+    const { clusterId: prefix } = this.broker.describeCluster(0);
+    const { bucket, clock, shape } = this;
     const segments = () => [...this.metadata.partitions.values()].flatMap((each) => each.segments);
     await this.until(
       "no segment needs the old prefix",

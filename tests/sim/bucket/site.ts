@@ -72,15 +72,18 @@ export class Site {
   readonly #givenUp: Set<() => boolean> = new Set();
 
   constructor({ cloneOf, onLine, ...options }: SiteOptions) {
-    const clock = this.clock = cloneOf?.clock ?? new SimClock({ stepsMax: STEPS_MAX });
+    const clock = cloneOf?.clock ?? new SimClock({ stepsMax: STEPS_MAX });
+    this.clock = clock;
     const { random, shape } = options;
     this.random = random;
     this.shape = shape;
-    const transcript = this.transcript = new Transcript(() => clock.nowMs(), onLine);
-    const network = this.network = new SimNetwork(clock, random.fork("network"), {
+    const transcript = new Transcript(() => clock.nowMs(), onLine);
+    this.transcript = transcript;
+    const network = new SimNetwork(clock, random.fork("network"), {
       latencyMsMin: shape.latencyMs.min,
       latencyMsMax: shape.latencyMs.max,
     });
+    this.network = network;
     this.bucket = cloneOf?.bucket ?? new SimBucket({ clock, random: random.fork("bucket") });
     if (cloneOf === undefined) {
       this.bucket.onFate = ({ from, kind, name }, fate) =>
@@ -190,7 +193,8 @@ export class Site {
 
   /** Calls the broker of a random node, as an HTTP handler does. Rejects if the node is down or the call times out. */
   async call<T>(random: SeededRandom, call: (broker: ClusterBroker) => Promise<T>): Promise<T> {
-    const machine = random.pick(this.machines), { host, isPaused, node } = machine;
+    const machine = random.pick(this.machines);
+    const { host, isPaused, node } = machine;
     if (node === null || isPaused) throw new Error(`${host} doesn't run`);
     const made = Promise.try(call, node.broker as ClusterBroker);
     const ended = made.catch((error) => {

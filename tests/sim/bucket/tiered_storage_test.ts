@@ -170,7 +170,8 @@ Deno.test("A segment is not offloaded if its object is missing, archived, corrup
   const { bucket, check, clock, finish, objectOf, partition, released, set, until } = cluster;
   await cluster.write(29);
   await until(() => partition().segments[6]!.stored !== null);
-  const { objects } = bucket, names = [1, 2, 3, 4, 5, 6].map(objectOf);
+  const { objects } = bucket;
+  const names = [1, 2, 3, 4, 5, 6].map(objectOf);
   const [missing, archived, damaged, empty, other, good] = names;
   objects.delete(missing!);
   bucket.archive(archived!);
@@ -204,7 +205,8 @@ for (const withIndex of [false, true]) {
     const { bucket, clock, finish, holders, objectOf, partition, released, set, until } = cluster;
     await cluster.write(13);
     await until(() => partition().segments[2]!.stored !== null);
-    const name = objectOf(1), genuine = bucket.objects.get(name)!;
+    const name = objectOf(1);
+    const genuine = bucket.objects.get(name)!;
     const forged = { ...genuine, bytes: forgedSegment(genuine.bytes, { withIndex }) };
     bucket.objects.set(name, forged);
     bucket.intercept = (request) =>
@@ -257,7 +259,8 @@ Deno.test("A bucket outage affects only offloaded data: appends continue after a
       (records!.length > 0 ? "messages" : highWatermark > offsets[at]! ? "later" : "end")
     );
   };
-  const old = 4 * (released()[0]! - 1), startMs = clock.nowMs();
+  const old = 4 * (released()[0]! - 1);
+  const startMs = clock.nowMs();
   assert.deepEqual(await fetch(old, 0), ["later", "messages"]);
   assert.ok(clock.nowMs() - startMs < 100);
   await clock.runFor(5000);
@@ -287,7 +290,8 @@ Deno.test("One Fetch or HTTP read loads the offloaded data of many partitions co
   assert.equal(responses[0]!.partitions.filter(({ records }) => records!.length > 0).length, 20);
   assert.ok(clock.nowMs() - startMs < 200, `${clock.nowMs() - startMs} ms`);
   await cluster.administer(async (broker) => {
-    const startMs = clock.nowMs(), scheduler = clock.scheduler;
+    const startMs = clock.nowMs();
+    const scheduler = clock.scheduler;
     const reader = new MergedReader({
       broker,
       scheduler,

@@ -238,7 +238,8 @@ export async function readReplicas(
   segment: SegmentInfo,
   problems: string[] = [],
 ): Promise<Uint8Array> {
-  const label = `${topic}/${segment.number}`, { replicas } = segment;
+  const label = `${topic}/${segment.number}`;
+  const { replicas } = segment;
   let best: { host: string; bytes: Uint8Array } | null = null;
   for (const machine of machines) {
     if (!segment.replicas.includes(machine.nodeId)) continue;

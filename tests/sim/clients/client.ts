@@ -83,7 +83,8 @@ export class SimClient {
 
   /** Sends all requests that `work` issues synchronously in one write. */
   together<T>(work: () => T): T {
-    const writer = this.#gathered = new RequestWriter();
+    const writer = new RequestWriter();
+    this.#gathered = writer;
     try {
       return work();
     } finally {

@@ -60,9 +60,13 @@ export async function sendHttpOn(
 ): Promise<{ status: number; json: any; head: string; bodyBytes: number }> {
   const headers = { ...request.headers, connection: "close" };
   await connection.write(encodeHttpRequest({ ...request, headers }));
-  const into = new Uint8Array(4096), decoder = new TextDecoder();
-  let text = "", receivedBytes = 0;
-  for (let count; (count = await connection.read(into)) !== null;) {
+  const into = new Uint8Array(4096);
+  const decoder = new TextDecoder();
+  let text = "";
+  let receivedBytes = 0;
+  while (true) {
+    const count = await connection.read(into);
+    if (count === null) break;
     receivedBytes += count;
     text += decoder.decode(into.subarray(0, count), { stream: true });
     if (receivedBytes < 2 * into.length && text.includes("text/event-stream\r\n")) break; // an event stream never ends

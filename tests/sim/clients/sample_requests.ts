@@ -236,7 +236,8 @@ function structOf(layout: Layout, target: KafkaTarget): Record<string, unknown> 
 
 /** Generates a field value. Each array has one element, except for partition arrays under load. */
 function valueOf(field: FieldLayout, target: KafkaTarget): unknown {
-  const { missing, name, type } = field, { load } = target;
+  const { missing, name, type } = field;
+  const { load } = target;
   if (name in KAFKA_FIELDS) return KAFKA_FIELDS[name];
   if (WAIT_FIELD.test(name)) return SAMPLE_WAIT_MS;
   if (typeof type === "object") {

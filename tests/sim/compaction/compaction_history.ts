@@ -74,7 +74,8 @@ export function checkPasses(
   const problems: string[] = [];
   for (const { respondedMs, highWatermark, end, rows, start } of answers) {
     for (let offset = start; offset < end; offset++) {
-      const row = rows.get(offset), original = written[offset];
+      const row = rows.get(offset);
+      const original = written[offset];
       if (row !== undefined) {
         if (row.key === original?.key && row.value === original.value) continue;
         problems.push(`offset ${offset} has ${textOf(row)}, and had ${textOf(original)}`);
@@ -106,7 +107,8 @@ function judgeTable(
   pass: Pass,
   { newer, staleMsMax, tombstoneMs }: CompactionGuarantees & { newer: readonly number[] },
 ): string[] {
-  const first = pass[0], last = pass.at(-1);
+  const first = pass[0];
+  const last = pass.at(-1);
   if (!first || !last || last.respondedMs - first.askedMs > tombstoneMs - staleMsMax) return [];
   const table = new Map<string, string | null>();
   for (const { rows } of pass) for (const { key, value } of rows.values()) table.set(key, value);

@@ -229,7 +229,11 @@ Deno.test("HTTP skips a large gap in a few reads, in both directions", async () 
         decompression: new DecompressionBudget(clock),
       });
       const found: number[] = [];
-      for (let read; (read = await reader.next()) !== null;) found.push(read.offset);
+      while (true) {
+        const read = await reader.next();
+        if (read === null) break;
+        found.push(read.offset);
+      }
       return found;
     });
     assert.deepEqual(isBackward ? offsets.reverse() : offsets, [0, 5000, 5001]);

@@ -98,7 +98,8 @@ class GapRun {
   }
 
   async readByHttp(): Promise<void> {
-    const found: Messages = [], host = this.#anyHost();
+    const found: Messages = [];
+    const host = this.#anyHost();
     const end = this.#messages.at(-1)![0] + 1;
     for (let offset = this.#firstOffset; offset < end; offset = found.at(-1)![0] + 1) {
       const request = { partition: "t", offset, count: 1 + this.#random.below(20) };
@@ -170,7 +171,8 @@ class GapRun {
     const isMarker = this.#random.chance(0.3);
     const batch = isMarker ? producedBatch() : new Uint8Array(0);
     if (isMarker) batch[CONTROL_AT] = CONTROL_BIT;
-    const records = new RecordBatchBuilder(), timestampMs = led.writer.timestampMsMax;
+    const records = new RecordBatchBuilder();
+    const timestampMs = led.writer.timestampMsMax;
     if (isMarker) records.addBatch(batch, { messages: 1, timestampMs, isBlank: true });
     else addGap(records, { gap: 1 + this.#random.below(9), timestampMs });
     const appended = Promise.withResolvers<number>();

@@ -35,13 +35,18 @@ function spyOn<T extends object>(
     onCall(this, args[0]);
     return original.apply(this, args);
   } as T[keyof T];
-  return { [Symbol.dispose]: () => void (target[name] = original as T[keyof T]) };
+  return {
+    [Symbol.dispose]: () => {
+      target[name] = original as T[keyof T];
+    },
+  };
 }
 
 Deno.test("Waiters on one key index share one wait, and only those of a changed key return", async () => {
   const { clock, create, finish, tables, write } = await setUp("waiters");
   await create("t", 4);
-  const watchers = new Set<WatermarkWatcher>(), client = new AbortController();
+  const watchers = new Set<WatermarkWatcher>();
+  const client = new AbortController();
   using _spy = spyOn(WatermarkWatcher.prototype, "waitForAny", (self) => watchers.add(self));
   const waits = () => Math.max(0, ...watchers.values().map(({ size }) => size));
   const ended: number[] = [];

@@ -116,7 +116,8 @@ Deno.test("A copied tombstone shadows no later value, and a deletion in an expli
 
 Deno.test("Key lookups reflect all acknowledged messages while transactions are open", async () => {
   const cluster = await setUp("transactions");
-  const { clock, post, valueOf } = cluster, random = new SeededRandom("steps");
+  const { clock, post, valueOf } = cluster;
+  const random = new SeededRandom("steps");
   /** The model: all messages in offset order. */
   const log: { key: string; value: string | null; isCommitted: boolean }[] = [];
   const open = new Map<string, (isCommit: boolean) => Promise<void>>();

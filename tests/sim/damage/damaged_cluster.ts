@@ -83,7 +83,9 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
     },
     /** Returns the lines that `walrus dump` prints for a copy of the first node's disk. */
     async dump() {
-      const dataDir = await Deno.makeTempDir(), { drive } = machines[0]!, paint = painterFor(false);
+      const dataDir = await Deno.makeTempDir();
+      const { drive } = machines[0]!;
+      const paint = painterFor(false);
       for (const name of drive.names()) {
         await Deno.writeFile(`${dataDir}/${name}`, drive.copyFile(name));
       }
@@ -92,8 +94,12 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
         isTerminal: false,
         paint,
         paintError: paint,
-        out: (text) => void (out += text),
-        outBytes: (bytes) => void (out += new TextDecoder().decode(bytes)),
+        out: (text) => {
+          out += text;
+        },
+        outBytes: (bytes) => {
+          out += new TextDecoder().decode(bytes);
+        },
         error: () => {},
       }).finally(() => Deno.remove(dataDir, { recursive: true }));
       return out.split("\n").slice(0, -1);
@@ -101,7 +107,8 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
     check: () => call(checkOf),
     /** Consumes with `read_committed`. Returns the messages, and whether the consumer has reached the end. */
     async consume(host = running()[0]!.host) {
-      const kafka = await cluster.connectKafka(host), messages = new Map<number, string>();
+      const kafka = await cluster.connectKafka(host);
+      const messages = new Map<number, string>();
       for (let offset = 0;;) {
         const fetched = await kafka.fetch("t", offset, { isReadCommitted: true, waitMs: 500 });
         for (const [at, value] of fetched.messages) messages.set(at, value);

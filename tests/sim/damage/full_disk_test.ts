@@ -127,7 +127,9 @@ Deno.test("When all disks are full, producers get an error, consumers continue, 
   /** Retries a request until it gets the expected response. */
   const retry = async (request: string, expected: RegExp) => {
     const endMs = clock.nowMs() + STEP_MS_MAX;
-    for (let response; !expected.test(response = await ask(request));) {
+    while (true) {
+      const response = await ask(request);
+      if (expected.test(response)) break;
       assert.ok(clock.nowMs() < endMs, response);
       await clock.runFor(100);
     }

@@ -35,15 +35,16 @@ async function extentsOf({ clock, machines }: DamagedCluster): Promise<LocatedFr
 /** Flips one bit, or one in each of many adjacent bytes, at one or two places. */
 async function corrupt(cluster: DamagedCluster, random: SeededRandom): Promise<void> {
   await cluster.restart();
-  const extents = await extentsOf(cluster), [machine] = cluster.machines;
+  const extents = await extentsOf(cluster);
+  const [machine] = cluster.machines;
   machine!.isCorrupt = true;
   const flip = () => {
     for (let places = 1 + random.below(2); places > 0; places--) {
       const { endLocation, fileName, start } = random.pick(
         extents.slice(-random.pick([1, 3, 1000])),
       );
-      const first = random.below(endLocation),
-        end = Math.min(endLocation, first + random.pick([1, 200, 512, 2000]));
+      const first = random.below(endLocation);
+      const end = Math.min(endLocation, first + random.pick([1, 200, 512, 2000]));
       for (let at = first; at < end; at++) {
         machine!.drive.flipBit(fileName, start + at, random.below(8));
       }
@@ -65,12 +66,15 @@ async function acceptAll(cluster: DamagedCluster): Promise<DamagedSegment[]> {
 }
 
 async function run(seed: string): Promise<void> {
-  const random = new SeededRandom(seed), written = new Map<number, Written>();
+  const random = new SeededRandom(seed);
+  const written = new Map<number, Written>();
   const cluster = await damagedCluster(seed, "", {
     maxSegmentEntries: random.pick([5, 15, 1000]),
     monitorCheckMs: 3000,
   });
-  const accepted: DamagedSegment[] = [], delivered = new Set<number>(), producers = [];
+  const accepted: DamagedSegment[] = [];
+  const delivered = new Set<number>();
+  const producers = [];
   for (const id of ["a", "b", "c"]) {
     producers.push(
       await producerOf(cluster, { id, isOldProtocol: random.below(2) === 0, written }),
@@ -87,7 +91,8 @@ async function run(seed: string): Promise<void> {
   await work();
   for (let round = 0; round < ROUNDS; round++) {
     for (let step = 0; step < STEPS; step++) {
-      const producer = random.pick(producers), choice = random.below(10);
+      const producer = random.pick(producers);
+      const choice = random.below(10);
       await (choice < 6
         ? producer.send()
         : choice < 9

@@ -95,8 +95,8 @@ Deno.test("The backup repairs the only replica of an open segment, without an op
 });
 
 Deno.test("A lost object of a folded range costs only its segment, and a bucket outage costs nothing", async () => {
-  const cluster = await damagedCluster("object", "local.retention.bytes=0", { bucket: BUCKET }),
-    { bucket } = cluster;
+  const cluster = await damagedCluster("object", "local.retention.bytes=0", { bucket: BUCKET });
+  const { bucket } = cluster;
   await cluster.write(400);
   await cluster.clock.runUntil(() => isFolded(cluster.partition().segments[0]!), {
     maxMs: 600_000,
@@ -119,7 +119,8 @@ Deno.test("A lost object of a folded range costs only its segment, and a bucket 
 Deno.test("A lost node's only replicas are given up, and its removal finishes", async () => {
   const cluster = await damagedCluster("sole", "replication.factor=1", { nodes: 3 });
   await cluster.write(22);
-  const { segments } = cluster.partition(), { leader } = openSegmentOf(cluster.partition());
+  const { segments } = cluster.partition();
+  const { leader } = openSegmentOf(cluster.partition());
   const lost = segments.filter(({ replicas }) => replicas[0] === leader)
     .flatMap(({ baseOffset }) => [0, 1, 2, 3].map((at) => baseOffset + at));
   cluster.leader().kill();
@@ -162,8 +163,8 @@ Deno.test("A transaction that is open beside a lost message stays hidden when it
 });
 
 Deno.test("A commit doesn't reveal an earlier transaction of its epoch whose abort was lost with the log's end", async () => {
-  const cluster = await damagedCluster("old protocol", "fsync=none", ONE_SEGMENT),
-    [machine] = cluster.machines;
+  const cluster = await damagedCluster("old protocol", "fsync=none", ONE_SEGMENT);
+  const [machine] = cluster.machines;
   const calls = () => (machine!.node!.broker as ClusterBroker).transactionAdmin;
   const producer = await cluster.call(() => calls().init("id", { timeoutMs: 600_000 }));
   const run = async (value: string, sequence: number) => {
@@ -224,7 +225,8 @@ Deno.test("Compaction and key lookups continue after a loss, and a lookup says t
 });
 
 Deno.test("A read error that persists fails check, and costs nothing if the disk reads again", async () => {
-  const cluster = await damagedCluster("sector"), { drive } = cluster.machines[0]!;
+  const cluster = await damagedCluster("sector");
+  const { drive } = cluster.machines[0]!;
   await cluster.write(4);
   await cluster.restart();
   drive.fail({ op: "read", code: "Io", times: Infinity });
@@ -331,7 +333,8 @@ Deno.test("The open segment of a lost node is salvaged from the backup", async (
 });
 
 Deno.test("A reported loss ends within a minute if the read error was temporary", async () => {
-  const cluster = await damagedCluster("temporary"), { drive } = cluster.machines[0]!;
+  const cluster = await damagedCluster("temporary");
+  const { drive } = cluster.machines[0]!;
   await cluster.write(4);
   await cluster.restart();
   drive.fail({ op: "read", code: "Io", times: Infinity });
@@ -347,7 +350,8 @@ Deno.test("A reported loss ends within a minute if the read error was temporary"
 Deno.test("A salvage and a compaction that reserve the same generation don't share a log", async () => {
   const settings = "cleanup.policy=compact min.cleanable.dirty.ratio=0";
   const cluster = await damagedCluster("same generation", settings, { maxSegmentEntries: 20 });
-  const { call, clock, partition } = cluster, padding = "x".repeat(100_000);
+  const { call, clock, partition } = cluster;
+  const padding = "x".repeat(100_000);
   // Compaction reads several chunks of the first segment before it fails.
   for (let at = 0; at < 20; at++) {
     const batch = keyedBatch([{ key: `${at}`, value: valueOf(100 + at) + padding }]);
@@ -356,8 +360,10 @@ Deno.test("A salvage and a compaction that reserve the same generation don't sha
   await clock.runUntil(() => partition().compaction.cleanedBefore === 20, { maxMs: 60_000 });
   await cluster.restart(() => cluster.flip(valueOf(119)));
   await cluster.write(20, "0");
-  const [loss] = await cluster.scrub(), { drive, node } = cluster.machines[0]!;
-  const { latencyMs } = drive, raft = () => node!.inspect().raft;
+  const [loss] = await cluster.scrub();
+  const { drive, node } = cluster.machines[0]!;
+  const { latencyMs } = drive;
+  const raft = () => node!.inspect().raft;
   await clock.runUntil(() => partition().compaction.rewrite === null, { maxMs: 60_000 });
   // The operator accepts the loss while the next run's `beginRewrite` is in flight.
   drive.latencyMs = { min: 50, max: 50 };

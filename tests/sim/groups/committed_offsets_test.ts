@@ -35,7 +35,8 @@ async function committed(client: DirectedKafkaClient, ...groups: string[]): Prom
 Deno.test("Committed offsets are identical on all nodes, survive a failover, and use bounded space", async () => {
   const cluster = await startedCluster("cursors");
   const { administer, ask, clock, connect, connectKafka, finish, machines } = cluster;
-  const first = await connectKafka("n1"), other = await connectKafka("n2");
+  const first = await connectKafka("n1");
+  const other = await connectKafka("n2");
   const early = await first.commit("billing", { partition: "t", offset: 0 });
   assert.equal(early, "UNKNOWN_TOPIC_OR_PARTITION");
   assert.equal(await ask("REGISTER t"), "OK");
@@ -346,7 +347,8 @@ Deno.test("No acknowledged commit is lost if any node is killed while offsets ar
 Deno.test("Compressed commits of a group with a long name survive compaction and a failover", async () => {
   const { administer, ask, clock, finish, machines } = await startedCluster("long name");
   assert.equal(await ask("REGISTER t partitions=8"), "OK");
-  const group = "g".repeat(1000), partitions = ["t", ...[1, 2, 3, 4, 5, 6, 7].map((i) => `t/${i}`)];
+  const group = "g".repeat(1000);
+  const partitions = ["t", ...[1, 2, 3, 4, 5, 6, 7].map((i) => `t/${i}`)];
   const commitAll = async (names: string[], offset: number) => {
     const offsets = names.map((partition) => ({
       partition,

@@ -110,7 +110,8 @@ Deno.test("Any node describes groups, and resets and deletes empty groups", asyn
   assert.deepEqual(lagCausesOf(await inspect()), []);
   await consume(3, 50);
   for (const host of ["n1", "n2", "n3"]) {
-    const group = await inspect(host), position = { topic: "t", partition: 1, offset: 3 };
+    const group = await inspect(host);
+    const position = { topic: "t", partition: 1, offset: 3 };
     assert.partialDeepStrictEqual(lagCausesOf(group), [{ kind: "stuckConsumer", position }]);
     assert.ok(group.positions[1]!.lagMs! > 100_000);
     assert.deepEqual(group.rebalances.map(({ reason }) => reason), ["joined"]);

@@ -19,7 +19,8 @@ function offsetsOf({ machines }: DirectedCluster) {
 
 /** Waits for three replicas, and reads the offset without the node that first stored it. */
 async function assertSurvives(cluster: DirectedCluster): Promise<void> {
-  const { clock, machines } = cluster, { leader } = offsetsOf(cluster).segments[0]!;
+  const { clock, machines } = cluster;
+  const { leader } = offsetsOf(cluster).segments[0]!;
   await clock.runUntil(
     () => offsetsOf(cluster).segments.every(({ replicas }) => replicas.length === 3),
     { maxMs: STEP_MS_MAX },

@@ -22,8 +22,11 @@ export function clientsOf(
   cluster: DirectedCluster,
   { acknowledged, machine: { host, node } }: { machine: Machine; acknowledged: string[] },
 ): Record<string, () => Promise<void>> {
-  const broker = node!.broker as ClusterBroker, { queues, transactionAdmin } = broker;
-  let count = 0, offset = 0, httpOffset = 0;
+  const broker = node!.broker as ClusterBroker;
+  const { queues, transactionAdmin } = broker;
+  let count = 0;
+  let offset = 0;
+  let httpOffset = 0;
   const nextValue = () => `${host} ${count++}`.padEnd(VALUE_BYTES);
   const connect = (to = host) => SimKafkaClient.connect(cluster, "client", to);
   return {
@@ -69,8 +72,8 @@ export function clientsOf(
       );
     },
     async transaction() {
-      const producer = await transactionAdmin.init(host, { timeoutMs: 60_000, owner: "" }),
-        value = nextValue();
+      const producer = await transactionAdmin.init(host, { timeoutMs: 60_000, owner: "" });
+      const value = nextValue();
       const batch = keyedBatch([{ key: "k", value }], { ...producer, isTransactional: true });
       await broker.openAppends().append("t", batch, { transactionalId: host, mayAdd: true });
       await transactionAdmin.end(producer, { isCommit: true, isAwaited: true });

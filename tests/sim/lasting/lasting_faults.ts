@@ -68,7 +68,9 @@ export const FAULTS = {
       network.stall(other, sick, 3000);
     }
   }),
-  slowDisk: (_, { sick }) => void (sick.drive.latencyMs = { min: 100, max: 200 }),
+  slowDisk: (_, { sick }) => {
+    sick.drive.latencyMs = { min: 100, max: 200 };
+  },
   failingReads: failing("read"),
   failingWrites: failing("write"),
   // Only one of a pair's connections works, as with `refusedOut` and `refusedIn`, but nobody gets an error.
@@ -104,8 +106,8 @@ export async function runLastingFault(
     maxSegmentEntries: random.pick([10, 1000]),
     replicationFactor: 3,
   });
-  const { clock, machines, wait } = cluster,
-    brokerOf = ({ node }: Machine) => node!.broker as ClusterBroker;
+  const { clock, machines, wait } = cluster;
+  const brokerOf = ({ node }: Machine) => node!.broker as ClusterBroker;
   for (const { drive } of machines) drive.latencyMs = { min: 1, max: 2 };
   await (await cluster.connectKafka()).commit("g", { partition: "t", offset: 0 });
   await wait(3000 + random.below(1000));
@@ -115,8 +117,10 @@ export async function runLastingFault(
   const id = role === "raft"
     ? (await cluster.call((broker) => broker.status())).raftLeader!
     : openSegmentOf(partitions.get(role === "leader" ? "t" : "$offsets")!).leader;
-  const sick = machines[id - 1]!, healthy = machines.filter((each) => each !== sick);
-  const acknowledged: string[] = [], startMs = clock.nowMs();
+  const sick = machines[id - 1]!;
+  const healthy = machines.filter((each) => each !== sick);
+  const acknowledged: string[] = [];
+  const startMs = clock.nowMs();
   const others = isOneLink ? [random.pick(healthy)] : healthy;
   FAULTS[fault](cluster, { sick, others: others.map(({ host }) => host) });
 

@@ -19,8 +19,8 @@ for (const [index, fault] of (Object.keys(FAULTS) as (keyof typeof FAULTS)[]).en
 }
 
 Deno.test("An idle cluster finds an MTU black hole, and check passes after its repair", async () => {
-  const cluster = await damagedCluster("idle", "", SHAPE),
-    { check, finish, machines, network, wait } = cluster;
+  const cluster = await damagedCluster("idle", "", SHAPE);
+  const { check, finish, machines, network, wait } = cluster;
   await wait(3000);
   FAULTS.mtuOut(cluster, { sick: machines[2]!, others: ["n1", "n2"] });
   await wait(40_000);
@@ -37,7 +37,8 @@ Deno.test("Saturated connections and equally slow disks remove no leader", async
     "",
     SHAPE,
   );
-  const { number } = openSegmentOf(partition()), { broker } = leader().node!;
+  const { number } = openSegmentOf(partition());
+  const { broker } = leader().node!;
   for (const { drive, host } of machines) {
     drive.latencyMs = { min: 30, max: 60 };
     for (const other of machines) network.limit(host, other.host, { bytesPerSecond: 100_000 });
@@ -69,9 +70,10 @@ Deno.test("The end of a long network partition removes no healthy leader", async
 });
 
 Deno.test("An impaired leader stays if the other replicas can't recover without it", async () => {
-  const cluster = await damagedCluster("needed", "", SHAPE),
-    { machines, partition, wait } = cluster;
-  const sick = cluster.leader(), { number } = openSegmentOf(partition());
+  const cluster = await damagedCluster("needed", "", SHAPE);
+  const { machines, partition, wait } = cluster;
+  const sick = cluster.leader();
+  const { number } = openSegmentOf(partition());
   for (const { drive } of machines) drive.latencyMs = { min: 1, max: 2 };
   machines.findLast((each) => each !== sick)!.kill();
   FAULTS.slowDisk(cluster, { sick, others: [] });
@@ -92,11 +94,11 @@ Deno.test("A cluster that writes only small messages finds an MTU black hole wit
 });
 
 Deno.test("Appends resume within ten seconds if the longest tail is behind an MTU black hole", async () => {
-  const cluster = await damagedCluster("tail", "partitions=3", SHAPE),
-    { call, machines, wait } = cluster;
+  const cluster = await damagedCluster("tail", "partitions=3", SHAPE);
+  const { call, machines, wait } = cluster;
   await wait(3000);
-  const { raftLeader } = await call((broker) => broker.status()),
-    node = machines[raftLeader! - 1]!.node!;
+  const { raftLeader } = await call((broker) => broker.status());
+  const node = machines[raftLeader! - 1]!.node!;
   const partition = node.inspect().metadata.partitions.values().find((each) =>
     openSegmentOf(each).leader !== raftLeader
   )!;

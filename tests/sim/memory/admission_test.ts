@@ -63,7 +63,8 @@ Deno.test("A fetch of a large batch completes after a stalled client is evicted,
 });
 
 Deno.test("Only the messages route accepts a stream of lines with unlimited length", async () => {
-  const small = await SmallNode.start(1), body = keyedBatch([{ key: "k", value: "v" }]);
+  const small = await SmallNode.start(1);
+  const body = keyedBatch([{ key: "k", value: "v" }]);
   const headers = { "content-type": "application/x-ndjson" };
   for (
     const path of ["topics/busy/batches?partition=0", "imports/1/records?partition=0&offset=0"]
@@ -84,9 +85,11 @@ Deno.test("A large request is served after a client that stopped sending is evic
 });
 
 Deno.test("A large queue message stays leased if the attempt to return it is rejected", async () => {
-  const small = await SmallNode.start(1), { clock, node } = small;
+  const small = await SmallNode.start(1);
+  const { clock, node } = small;
   await small.append(keyedBatch([{ key: "a", value: LONG }], { codec: "zstd" }));
-  const { memory } = node.inspect(), pool = memory.pool("largeMessages");
+  const { memory } = node.inspect();
+  const pool = memory.pool("largeMessages");
   const connection = new ClientConnection(connectedEnds()[0]);
   const budgets = { ...testBudgets(clock), memory, largeMessages: pool };
   const admission = new Admission({ budgets, clock, connection }, { decompresses: true });
@@ -116,7 +119,8 @@ Deno.test("A large queue message stays leased if the attempt to return it is rej
 });
 
 Deno.test("Idle event streams do not delay other requests", async () => {
-  const small = await SmallNode.start(1000), { clock } = small;
+  const small = await SmallNode.start(1000);
+  const { clock } = small;
   // Their combined estimate exceeds the memory pool for request state.
   const line = "GET /v1/topics/busy/messages/live?partition=0";
   for (let i = 0; i < 12; i++) await stall(small, { line });
@@ -125,7 +129,8 @@ Deno.test("Idle event streams do not delay other requests", async () => {
 });
 
 Deno.test("A node rejects queues whose partitions exceed its memory, even if they are created concurrently", async () => {
-  const small = await SmallNode.start(2000), { clock, node: { broker } } = small;
+  const small = await SmallNode.start(2000);
+  const { clock, node: { broker } } = small;
   const create = (index: number) =>
     broker.queues.create({ queue: `q${index}`, topic: "busy" }, { isShareGroup: false });
   const results = await clock.settle(Promise.allSettled([0, 1, 2, 3, 4, 5, 6].map(create)));
@@ -137,8 +142,10 @@ Deno.test("A node rejects queues whose partitions exceed its memory, even if the
 });
 
 Deno.test("Memory reservations of some clients do not mask the buffers of other clients", async () => {
-  const small = await SmallNode.start(1), { clock, node } = small;
-  const { memory } = node.inspect(), frameBytes = 120_000;
+  const small = await SmallNode.start(1);
+  const { clock, node } = small;
+  const { memory } = node.inspect();
+  const frameBytes = 120_000;
   const other = memory.pool("largeRequests").charge(16e6, { owner: "other" });
   // An incomplete frame of the text protocol, too small to need a reservation.
   const frame = new Uint8Array(frameBytes);
@@ -156,7 +163,8 @@ Deno.test("Memory reservations of some clients do not mask the buffers of other 
 });
 
 Deno.test("Every route that returns messages returns a large value completely", async () => {
-  const small = await SmallNode.start(1), value = '😀"'.repeat(300_000);
+  const small = await SmallNode.start(1);
+  const value = '😀"'.repeat(300_000);
   await small.append(keyedBatch([{ key: "k", value }], { codec: "zstd" }));
   const ask = async (method: string, path: string) =>
     (await small.clock.settle(sendHttp(small, { line: `${method} /v1/topics/busy/${path}` }))).json;
@@ -173,7 +181,8 @@ Deno.test("Every route that returns messages returns a large value completely", 
 const POLL = { line: "POST /v1/topics/busy/poll", body: { partitions: [0, 1], offsets: [0, 0] } };
 
 Deno.test("A read that a poll has abandoned reserves no memory after the client disconnects", async () => {
-  const small = await SmallNode.start(2), { clock } = small;
+  const small = await SmallNode.start(2);
+  const { clock } = small;
   await small.append(keyedBatch([{ key: "a", value: LONG }]));
   clock.scheduler.throttle({ isStopped: true, afterLargeStepMs: 0 });
   assert.equal((await clock.settle(sendHttp(small, POLL))).status, 200);
@@ -183,7 +192,8 @@ Deno.test("A read that a poll has abandoned reserves no memory after the client 
 });
 
 Deno.test("A read that a poll has abandoned stops waiting for memory", async () => {
-  const small = await SmallNode.start(2), pool = small.node.inspect().memory.pool("largeMessages");
+  const small = await SmallNode.start(2);
+  const pool = small.node.inspect().memory.pool("largeMessages");
   await small.append(keyedBatch([{ key: "a", value: LONG }]));
   const others = pool.charge(pool.capacityBytes, { owner: "others" });
   await stall(small, POLL);

@@ -21,7 +21,8 @@ const SPEEDS = [2e6, 7e6, 20e6];
 const ASSIGNED_BYTES = 16;
 
 Deno.test("Each client receives only its own records while others reuse the buffers", async () => {
-  const small = await SmallNode.start(1, 2 ** 31), { clock, node: { broker } } = small;
+  const small = await SmallNode.start(1, 2 ** 31);
+  const { clock, node: { broker } } = small;
   const load = await MemoryLoad.prepare(small);
   let isDone = false;
   await clock.settle(times(SPEEDS.length, async (client) => {
@@ -58,14 +59,17 @@ Deno.test("Each client receives only its own records while others reuse the buff
 });
 
 Deno.test("An unread response holds no lease for records that the encoder has copied", async () => {
-  const small = await SmallNode.start(1), { clock, node } = small;
-  const topic = "small", batch = producedBatch({ values: ["x".repeat(3000)] });
+  const small = await SmallNode.start(1);
+  const { clock, node } = small;
+  const topic = "small";
+  const batch = producedBatch({ values: ["x".repeat(3000)] });
   await clock.settle(node.broker.createTopic(topic, { partitions: 150, settings: {} }));
   const partitions = await clock.settle(times(150, async (partition) => {
     await node.broker.openAppends().append(partitionName(topic, partition), batch.slice());
     return { partition, fetchOffset: 0, partitionMaxBytes: 1e6 };
   }));
-  const { memory } = node.inspect(), lease = memory.buffers.lease.bind(memory.buffers);
+  const { memory } = node.inspect();
+  const lease = memory.buffers.lease.bind(memory.buffers);
   const leased = new Set<Uint8Array>();
   memory.buffers.lease = (lengthBytes) => {
     const { bytes } = lease(lengthBytes);

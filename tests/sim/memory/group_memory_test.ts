@@ -46,7 +46,8 @@ async function rebalance(
 }
 
 Deno.test("An idle group keeps its offsets and continues after new groups have filled the share", async () => {
-  const small = await SmallNode.start(40), { clock, node: { broker } } = small;
+  const small = await SmallNode.start(40);
+  const { clock, node: { broker } } = small;
   using kafka = await connect(small);
   const commit = async (groupId: string, length: number) => {
     const offset = { committedOffset: 7, committedMetadata: "x".repeat(4000) };

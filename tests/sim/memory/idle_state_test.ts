@@ -25,7 +25,8 @@ async function startWithGroups(onRead = () => {}): Promise<SmallNode> {
     },
   };
   const config = { scratch, monitorCheckMs: 10_000, bounds: { groupCacheBytes: 0 } };
-  const small = await SmallNode.start(1, MEMORY_BYTES_MIN, config), { groups } = small.node.broker;
+  const small = await SmallNode.start(1, MEMORY_BYTES_MIN, config);
+  const { groups } = small.node.broker;
   await small.clock.settle(groups.coordinator());
   for (let i = 0; i < 150; i++) {
     await small.clock.settle(groups.commit(`g${i}`, NON_MEMBER, [OFFSET]));
@@ -34,7 +35,8 @@ async function startWithGroups(onRead = () => {}): Promise<SmallNode> {
 }
 
 Deno.test("A temporary file that keeps failing is reported, and is rebuilt with a backoff", async () => {
-  let isBroken = false, failures = 0;
+  let isBroken = false;
+  let failures = 0;
   const small = await startWithGroups(() => {
     if (isBroken) throw new Error(`I/O error ${++failures}`);
   });
@@ -60,7 +62,8 @@ Deno.test("A temporary file that keeps failing is reported, and is rebuilt with 
 
 Deno.test("Concurrent pages of groups share a scan", async () => {
   let reads = 0;
-  const small = await startWithGroups(() => reads++), { clock, node: { broker } } = small;
+  const small = await startWithGroups(() => reads++);
+  const { clock, node: { broker } } = small;
   const names = Array.from({ length: 10 }, (_, i) => `g14${i}`);
   const denied = broker.groupPage({ limit: 1, matches: () => assert.fail("logged out") });
   const pages = names.map((name) => broker.groupPage({ limit: 1, matches: (id) => id === name }));
@@ -72,9 +75,12 @@ Deno.test("Concurrent pages of groups share a scan", async () => {
 });
 
 Deno.test("A listing that waits for another one doesn't delay a commit", async () => {
-  const small = await startWithGroups(), { clock, node: { broker } } = small;
+  const small = await startWithGroups();
+  const { clock, node: { broker } } = small;
   const connect = () => clock.settle(SimKafkaClient.connect(small, "client", "n1"));
-  using first = await connect(), second = await connect(), consumer = await connect();
+  using first = await connect();
+  using second = await connect();
+  using consumer = await connect();
   broker.groups.list = () => sleep(clock, 1000);
   const startMs = clock.nowMs();
   const listings = Promise.all([first, second].map((each) => each.ask("ListGroups", 2, {})));

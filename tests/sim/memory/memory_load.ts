@@ -28,7 +28,8 @@ export class MemoryLoad {
 
   /** Creates the topics, and starts the group coordinator. */
   static async prepare(small: SmallNode): Promise<MemoryLoad> {
-    const { clock, node: { broker } } = small, load = new MemoryLoad(small);
+    const { clock, node: { broker } } = small;
+    const load = new MemoryLoad(small);
     const { batchBytes, batches, partitions, topic } = BACKLOG;
     await clock.settle(broker.createTopic("uploads", { partitions: 1, settings: {} }));
     await clock.settle(broker.createTopic(topic, { partitions, settings: {} }));
@@ -45,7 +46,8 @@ export class MemoryLoad {
 
   /** Returns the simulated duration of `work`, in milliseconds. */
   async timeMs(work: Promise<unknown>): Promise<number> {
-    const { clock } = this.small, startMs = clock.nowMs();
+    const { clock } = this.small;
+    const startMs = clock.nowMs();
     await work;
     return clock.nowMs() - startMs;
   }
@@ -135,7 +137,8 @@ export class MemoryLoad {
 
   /** Long-polls the first partitions of `busy` for `waitMs`. Returns the number of requests that this took. */
   poll(partitions: number, waitMs: number): Promise<number> {
-    const { clock } = this.small, endMs = clock.nowMs() + waitMs;
+    const { clock } = this.small;
+    const endMs = clock.nowMs() + waitMs;
     return this.withKafka(async (kafka) => {
       let requests = 0;
       for (; clock.nowMs() < endMs; requests++) {
@@ -163,7 +166,8 @@ export class MemoryLoad {
     const known = await times(members, () => this.withKafka((kafka) => join(kafka, "")));
     await times(members, (index) =>
       this.withKafka(async (kafka) => {
-        const { memberId } = known[index]!, joined = await join(kafka, memberId);
+        const { memberId } = known[index]!;
+        const joined = await join(kafka, memberId);
         assert.deepEqual([joined.errorCode, joined.generationId], [0, 1]);
         const assignment = new Uint8Array(200);
         const assignments = joined.members.map(({ memberId }) => ({ memberId, assignment }));

@@ -41,7 +41,8 @@ export class SmallNode {
     memoryBytes: number = MEMORY_BYTES_MIN,
     { scratch = MEMORY_SCRATCH, ...config }: Partial<NodeConfig> & { scratch?: Scratch } = {},
   ): Promise<SmallNode> {
-    const small = new SmallNode(), { clock, network } = small;
+    const small = new SmallNode();
+    const { clock, network } = small;
     const random = new SeededRandom("node");
     small.node = await clock.settle(startNode({
       nodeId: 1,

@@ -41,7 +41,10 @@ const offsets = (committedOffset: number, committedMetadata = "") => [{
 
 /** Returns an incompressible string that depends only on the seed. */
 function noise(length: number, seed = 1): string {
-  return Array.from({ length }, () => (seed = seed * 48271 % 2147483647).toString(36).at(-1)).join(
+  return Array.from({ length }, () => {
+    seed = seed * 48271 % 2147483647;
+    return seed.toString(36).at(-1);
+  }).join(
     "",
   );
 }
@@ -85,7 +88,8 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
     }),
   "rebalances classic groups with a large member": async (user, client) => {
     const kafka = await user.kafkaCoordinator();
-    const groupId = `g${client}`, protocols = [{ name: "p", metadata: new Uint8Array(20_000) }];
+    const groupId = `g${client}`;
+    const protocols = [{ name: "p", metadata: new Uint8Array(20_000) }];
     let memberId = "";
     return async () => {
       const join = { groupId, sessionTimeoutMs: 30_000, memberId, protocolType: "p", protocols };
@@ -189,7 +193,8 @@ for (const [name, attack] of Object.entries(ATTACKS)) {
     const clients = Array.from({ length: CLIENTS }, (_, client) => attack(user, client));
     const steps = await clock.settle(Promise.all(clients));
     const before = await clock.settle(user.appendedBytes());
-    let isOver = false, stored = 0;
+    let isOver = false;
+    let stored = 0;
     const running = Promise.all(steps.map(async (step) => {
       for (let count = 0; !isOver; count++) {
         await step(count).catch((error) => isOver || assert.fail(error));
@@ -217,7 +222,8 @@ Deno.test("A member stays in its group while its commits exceed the quota", asyn
   const user = await limitedUser("member", { producerByteRate: 1000 });
   await run(user, async () => {
     await user.createTopic(TOPIC, PARTITIONS);
-    const kafka = await user.kafkaCoordinator(), groupId = "g";
+    const kafka = await user.kafkaCoordinator();
+    const groupId = "g";
     const protocols = [{ name: "p", metadata: new Uint8Array() }];
     const join = { groupId, sessionTimeoutMs: 6000, memberId: "", protocolType: "p", protocols };
     const { generationId, memberId } = await kafka.ask("JoinGroup", 0, join);
@@ -282,7 +288,8 @@ Deno.test("An HTTP worker keeps its lease while it exceeds the quota", async () 
 Deno.test("A share group member keeps its lease while it exceeds the quota", async () => {
   const user = await limitedUser("share", SLOW_READER);
   await run(user, async () => {
-    const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
+    const topicId = await user.createTopic(TOPIC, 1);
+    const kafka = await user.kafka(0);
     let epoch = 0;
     const fetch = async (accepted: number[] = []) => {
       const acknowledgementBatches = accepted.map((offset) => (
@@ -314,7 +321,8 @@ Deno.test("Sending a heartbeat with each request does not evade the quota", asyn
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
     await user.produce(TOPIC, ["j".repeat(10_000)]);
-    const kafka = await user.kafka(0), startMs = user.clock.nowMs();
+    const kafka = await user.kafka(0);
+    const startMs = user.clock.nowMs();
     const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 100_000 }];
     const fetch = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: TOPIC, partitions }] };
     const beat = { groupId: "g", generationId: 1, memberId: "m" };
@@ -373,7 +381,9 @@ Deno.test("A throttled user's metadata requests are limited, even on new connect
       { length: 200 },
       (_, index) => ({ name: `${index}`.padEnd(240, "t") }),
     );
-    const lookups = 16, lookupBytes = 2 * 200 * 240, startMs = user.clock.nowMs();
+    const lookups = 16;
+    const lookupBytes = 2 * 200 * 240;
+    const startMs = user.clock.nowMs();
     const member = await user.kafka(0);
     for (let i = 0; i < lookups; i++) {
       const kafka = await user.kafka(0);
@@ -393,7 +403,8 @@ Deno.test("A throttled user's metadata requests are limited, even on new connect
 Deno.test("A throttled share session returns its messages when it closes", async () => {
   const user = await limitedUser("return", { producerByteRate: 10_000 });
   await run(user, async () => {
-    const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
+    const topicId = await user.createTopic(TOPIC, 1);
+    const kafka = await user.kafka(0);
     const fetch = (shareSessionEpoch: number) =>
       kafka.ask("ShareFetch", 2, {
         groupId: "q",
@@ -424,7 +435,8 @@ Deno.test("A request holds its connection slot and its memory after its client d
   const user = await limitedUser("hang up", { producerByteRate: 1e6 });
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
-    const node = user.machines[0]!.node!, { memory, storageQuotas } = node.inspect();
+    const node = user.machines[0]!.node!;
+    const { memory, storageQuotas } = node.inspect();
     const connections = () =>
       metricValue(node.broker, "walrus_client_connections", { protocol: "http" });
     const before = await connections();

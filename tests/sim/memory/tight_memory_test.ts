@@ -128,7 +128,8 @@ Deno.test("Slow HTTP consumers of large batches are disconnected before a fast o
 
 Deno.test("Very slow producers all succeed, and don't delay a new one once they are known", () =>
   run(256, async (load) => {
-    const known = new Set<number>(), slow = { bytesPerSecond: 50_000, count: 3 };
+    const known = new Set<number>();
+    const slow = { bytesPerSecond: 50_000, count: 3 };
     const work = times(20, (i) => load.produce(900_000, { ...slow, onSent: () => known.add(i) }));
     while (known.size < 20) await sleep(load.small.clock, 1000);
     assert.ok(load.small.hasWaiters, "the slow producers fill the share");

@@ -53,10 +53,13 @@ class Clients {
 
   /** Sends each request on its own connection. Returns whether some had to wait for memory. */
   async ignoreResponses({ name, requests }: Requests): Promise<boolean> {
-    const small = this.#small, { clock } = small, bytesMax = this.#bytesMax;
+    const small = this.#small;
+    const { clock } = small;
+    const bytesMax = this.#bytesMax;
     const clients = await clock.settle(Promise.all(requests.map(() => connectTo(small, "n1"))));
     for (const [index, bytes] of requests.entries()) send(clients[index]!, [bytes]).catch(() => {});
-    let peakBytes = 0, hasWaited = false;
+    let peakBytes = 0;
+    let hasWaited = false;
     for (const stepMs of STEPS_MS) {
       await clock.runFor(stepMs);
       hasWaited ||= small.hasWaiters;
@@ -125,7 +128,9 @@ function* requestsOf(
  * run, and checks that the node accounts for the unread response.
  */
 async function waitsForState(small: SmallNode, { name, requests }: Requests): Promise<boolean> {
-  const { clock, node } = small, { memory } = node.inspect(), pool = memory.pool("requestState");
+  const { clock, node } = small;
+  const { memory } = node.inspect();
+  const pool = memory.pool("requestState");
   const others = pool.charge(pool.capacityBytes, { owner: "others" });
   const client = await clock.settle(connectTo(small, "n1"));
   send(client, [requests[0]!]).catch(() => {});
@@ -147,7 +152,9 @@ async function waitsForState(small: SmallNode, { name, requests }: Requests): Pr
 async function lengthOfRest(client: Connection): Promise<number> {
   const into = new Uint8Array(MB);
   let lengthBytes = 0;
-  for (let count; (count = await client.read(into).catch(() => null)) !== null;) {
+  while (true) {
+    const count = await client.read(into).catch(() => null);
+    if (count === null) break;
     lengthBytes += count;
   }
   return lengthBytes;
@@ -175,7 +182,8 @@ for (const codec of ["zstd", "none"] as const) {
       key: "k",
       value: codec === "none" ? "v" : "x".repeat(LONG_BYTES),
     }], { codec });
-    const clients = new Clients(small, 4 * LONG_BYTES), waited: string[] = [];
+    const clients = new Clients(small, 4 * LONG_BYTES);
+    const waited: string[] = [];
     for (const sample of requestsOf(small, { partitions: 1, queues: CLIENTS, records })) {
       if (await clients.ignoreResponses(sample)) waited.push(sample.name);
     }
@@ -191,7 +199,8 @@ Deno.test("No request retains the state of 10,000 partitions per client that doe
   await small.clock.settle(small.node.broker.queues.create(queue, { isShareGroup: true }));
   // The topic rejects a record without a key. Opening 10,000 logs on the simulated disk would take 20 s.
   const records = keyedBatch([{ key: null, value: "v" }]);
-  const clients = new Clients(small, 16 * MB), waited: string[] = [];
+  const clients = new Clients(small, 16 * MB);
+  const waited: string[] = [];
   for (const sample of requestsOf(small, { partitions: PARTITIONS_MAX, queues: 1, records })) {
     // The pool bounds the requests that wait for it. Only the other requests need the slow measurement.
     if (await waitsForState(small, sample)) waited.push(sample.name);
@@ -215,7 +224,8 @@ function startOfLargest({ encode, http, name }: SampleRequest): Uint8Array | nul
 }
 
 Deno.test("A node does not buffer a maximum-size request per client that does not finish sending", async () => {
-  const small = await SmallNode.start(1), { clock } = small;
+  const small = await SmallNode.start(1);
+  const { clock } = small;
   const padding = new Uint8Array(3 * MB).fill(0x20);
   for (const sample of sampleRequests()) {
     const start = startOfLargest(sample);

@@ -38,7 +38,8 @@ export class ClusterPair {
       sourceShape?: Partial<Shape>;
     } = {},
   ): Promise<ClusterPair> {
-    const pair = new ClusterPair(seed, nodes), { source, target } = pair;
+    const pair = new ClusterPair(seed, nodes);
+    const { source, target } = pair;
     Object.assign(target.shape, { replicationFactor: nodes, maxSegmentEntries: 12 });
     Object.assign(source.shape, { replicationFactor: nodes, maxSegmentEntries: 20 }, sourceShape);
     await target.start();
@@ -116,8 +117,8 @@ export async function readAll(
   partition: string,
 ): Promise<{ start: number; end: number; messages: Map<number, string> }> {
   const range = await cluster.administer((broker) => broker.listOffsets(partition));
-  const { lastStableOffset: end, logStartOffset: start } = range,
-    messages = new Map<number, string>();
+  const { lastStableOffset: end, logStartOffset: start } = range;
+  const messages = new Map<number, string>();
   const client = await cluster.connectKafka();
   for (let offset = start, stalls = 0; offset < end;) {
     const fetched = await client.fetch(partition, offset, { isReadCommitted: true, waitMs: 100 });

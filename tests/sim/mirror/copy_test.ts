@@ -20,7 +20,8 @@ async function stoppedBy(pair: ClusterPair, change: () => Promise<unknown>): Pro
   await administer(({ mirrors }) => mirrors.resume(MIRROR));
   await pair.until(({ topics }) => topics[0]!.stoppedPartitions === 1);
   assert.deepEqual([...(await readAll(pair.target, "t")).messages.values()], ["a", "b"]);
-  const { metadata } = machine!.node!.inspect(), decoded = decodeSnapshot(encodeSnapshot(metadata));
+  const { metadata } = machine!.node!.inspect();
+  const decoded = decodeSnapshot(encodeSnapshot(metadata));
   assert.deepEqual([decoded.mirrors, decoded.topics.get("t")!.mirror], [
     metadata.mirrors,
     metadata.topics.get("t")!.mirror,
@@ -46,7 +47,8 @@ async function assertRecopied(pair: ClusterPair): Promise<void> {
 }
 
 Deno.test("A mirror follows start offsets, settings, new partitions and new topics", async () => {
-  const pair = await ClusterPair.start("follows"), { source, target } = pair;
+  const pair = await ClusterPair.start("follows");
+  const { source, target } = pair;
   await pair.produce("t", "a", "b", "c");
   await source.administer((broker) => broker.deleteRecords("t", 1));
   const plan = await target.administer(({ mirrors }) => mirrors.plan(pair.spec));
@@ -71,8 +73,8 @@ Deno.test("A mirror follows start offsets, settings, new partitions and new topi
 });
 
 Deno.test("A mirrored topic takes no other write, until its mirror is removed", async () => {
-  const pair = await ClusterPair.start("read-only", { nodes: 3 }),
-    { administer, machines } = pair.target;
+  const pair = await ClusterPair.start("read-only", { nodes: 3 });
+  const { administer, machines } = pair.target;
   await pair.produce("t", "a");
   await pair.startMirror();
   await pair.assertCopied("t");
@@ -217,7 +219,8 @@ Deno.test("A mirror stops if the source has lost its end, and has grown again", 
 });
 
 Deno.test("A mirror keeps its rate limit, and leaves an existing topic alone", async () => {
-  const pair = await ClusterPair.start("rate"), { administer, clock } = pair.target;
+  const pair = await ClusterPair.start("rate");
+  const { administer, clock } = pair.target;
   for (const each of [pair.source, pair.target]) {
     await each.administer((broker) => broker.register("own"));
   }
@@ -233,7 +236,8 @@ Deno.test("A mirror keeps its rate limit, and leaves an existing topic alone", a
 });
 
 Deno.test("A mirror copies offsets and promotes a topic beside a backlog on a slow link", async () => {
-  const pair = await ClusterPair.start("slow"), { source, target } = pair;
+  const pair = await ClusterPair.start("slow");
+  const { source, target } = pair;
   await source.administer((broker) => broker.register("logs"));
   await pair.produce("t", "a", "b");
   for (let i = 0; i < 30; i++) await pair.produce("logs", "x".repeat(900_000));

@@ -45,16 +45,17 @@ class History {
 
   /** Writes a batch, sometimes in a transaction. */
   readonly produce = async (broker: Broker): Promise<unknown> => {
-    const partition = this.pick(PARTITIONS),
-      values = this.values("source"),
-      appends = broker.openAppends();
+    const partition = this.pick(PARTITIONS);
+    const values = this.values("source");
+    const appends = broker.openAppends();
     if (this.#random.below(4) > 0) {
       return await appends.append(
         partition,
         batchOf(values, { codec: this.pick(["none", "lz4"]) }),
       );
     }
-    const calls = (broker as ClusterBroker).transactionAdmin, transactionalId = values[0]!;
+    const calls = (broker as ClusterBroker).transactionAdmin;
+    const transactionalId = values[0]!;
     const producer = await calls.init(transactionalId, { timeoutMs: 2000, owner: "" });
     await appends.append(partition, batchOf(values, { ...producer, isTransactional: true }), {
       transactionalId,
@@ -66,7 +67,8 @@ class History {
   /** Begins a fault, runs for a while, and ends it. */
   async fault(): Promise<void> {
     const { source, target, target: { clock, network } } = this.#pair;
-    const { machines } = this.pick([source, target, target]), machine = this.pick(machines);
+    const { machines } = this.pick([source, target, target]);
+    const machine = this.pick(machines);
     const hosts = (all: typeof machines) =>
       all.filter((each) => each !== machine).map(({ host }) => host);
     this.pick([
@@ -100,20 +102,22 @@ async function startedPair(seed: number): Promise<ClusterPair> {
 
 for (const seed of testSeeds(2)) {
   Deno.test(`A forced promotion keeps copies, writes and groups apart (seed ${seed})`, async () => {
-    const pair = await startedPair(seed),
-      history = new History(pair, seed),
-      { source, target } = pair;
+    const pair = await startedPair(seed);
+    const history = new History(pair, seed);
+    const { source, target } = pair;
     const acknowledged: { partition: string; offset: number; value: string }[] = [];
     /** High watermarks from after the promotion returned. */
     const ends = new Map<string, number>();
-    let hasMoved = false, isPromoting = false;
+    let hasMoved = false;
+    let isPromoting = false;
     history.repeat(source, history.produce);
     history.repeat(source, async (broker) => {
       const { lastStableOffset: offset } = await broker.listOffsets("t");
       for (const group of ["g", "mover"]) await commit(broker, { group, partition: "t", offset });
     });
     history.repeat(target, async (broker) => {
-      const partition = history.pick(PARTITIONS), values = history.values("target");
+      const partition = history.pick(PARTITIONS);
+      const values = history.values("target");
       const offset = await broker.openAppends().append(partition, batchOf(values));
       acknowledged.push({ partition, offset, value: isPromoting ? values[0]! : "too early" });
     });
@@ -133,7 +137,9 @@ for (const seed of testSeeds(2)) {
     };
     target.clock.after(
       history.pick([0, 1000, 2500]),
-      () => void administer(target.clock, history.pick(target.machines), promote).catch(() => {}),
+      () => {
+        void administer(target.clock, history.pick(target.machines), promote).catch(() => {});
+      },
     );
     for (let count = 0; count < 3; count++) await history.fault();
     await history.settle();
@@ -141,8 +147,8 @@ for (const seed of testSeeds(2)) {
     assert.equal(!topics.get("t")!.mirror, !topics.get("u")!.mirror, "all topics or none");
     await target.administer(promote);
     for (const partition of PARTITIONS) {
-      const { end, messages } = await readAll(target, partition),
-        original = await readAll(source, partition);
+      const { end, messages } = await readAll(target, partition);
+      const original = await readAll(source, partition);
       const [copyEnd = end] = messages.entries().find(([, value]) => value.startsWith("target")) ??
         [];
       const copied = [...messages].filter(([, value]) => value.startsWith("source"));
@@ -158,7 +164,8 @@ for (const seed of testSeeds(2)) {
   });
 
   Deno.test(`A mirror copies each offset exactly, despite faults (seed ${seed})`, async () => {
-    const pair = await startedPair(seed), history = new History(pair, seed);
+    const pair = await startedPair(seed);
+    const history = new History(pair, seed);
     history.repeat(pair.source, history.produce);
     history.repeat(
       pair.target,

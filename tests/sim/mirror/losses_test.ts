@@ -26,7 +26,8 @@ async function assertStopped(pair: ClusterPair, cause: string): Promise<void> {
 }
 
 Deno.test("A skip ends when the copy of a busy partition has caught up", async () => {
-  const pair = await ClusterPair.start("busy"), { source, target } = pair;
+  const pair = await ClusterPair.start("busy");
+  const { source, target } = pair;
   await pair.produce("t", "a");
   await pair.startMirror();
   await pair.assertCopied("t");
@@ -45,7 +46,8 @@ Deno.test("A skip ends when the copy of a busy partition has caught up", async (
 });
 
 Deno.test("A mirror stops at a removed tombstone that is not in the first response after a pause", async () => {
-  const pair = await ClusterPair.start("tombstone"), { source, target } = pair;
+  const pair = await ClusterPair.start("tombstone");
+  const { source, target } = pair;
   await source.administer((broker) => broker.changeSettings("t", COMPACTED));
   await pair.produce("t", "a");
   await pair.startMirror({ bytesPerSecond: 2000 });
@@ -90,7 +92,8 @@ Deno.test("A compacted copy stops if the source has lost its end", async () => {
 });
 
 Deno.test("recopy keeps a copy that it can't replace", async () => {
-  const pair = await ClusterPair.start("recopy"), { source, target } = pair;
+  const pair = await ClusterPair.start("recopy");
+  const { source, target } = pair;
   const recopy = () => target.administer(({ mirrors }) => mirrors.recopy(MIRROR, ["t"]));
   await pair.produce("t", "a");
   await pair.startMirror();

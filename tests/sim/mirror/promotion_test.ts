@@ -30,7 +30,8 @@ async function followed(
 }
 
 Deno.test("A group follows the source until it has moved, also across a restart", async () => {
-  const pair = await mirroredPair("groups"), { administer, machines: [machine] } = pair.target;
+  const pair = await mirroredPair("groups");
+  const { administer, machines: [machine] } = pair.target;
   const restart = () => (machine!.kill(), machine!.start());
   assert.equal(await followed(pair, 99), 3, "the offset is clamped");
   restart();
@@ -113,7 +114,8 @@ Deno.test("After a failover, the status names all records that only the source h
 });
 
 Deno.test("A promotion names what is writing or open, and then reports a forgotten producer", async () => {
-  const pair = await mirroredPair("promotion"), { source, target } = pair;
+  const pair = await mirroredPair("promotion");
+  const { source, target } = pair;
   const write = () =>
     target.administer((broker) => broker.openAppends().append("t", batchOf(["own"])));
   target.clock.after(1500, () => source.machines[0]!.node!.broker.put("t", [Uint8Array.of(1)]));
@@ -134,7 +136,8 @@ Deno.test("A promotion names what is writing or open, and then reports a forgott
 });
 
 Deno.test("A copy that has lost messages is reported, and is promoted after a new copy", async () => {
-  const pair = await mirroredPair("salvaged"), { administer, machines: [machine] } = pair.target;
+  const pair = await mirroredPair("salvaged");
+  const { administer, machines: [machine] } = pair.target;
   machine!.node!.inspect().metadata.partitions.get("t")!.lost = { first: 0, end: 1 };
   const { problems } = await pair.until(({ problems }) => problems.length > 0);
   assert.match(problems[0]!.advice, /recopy t/);
@@ -156,7 +159,8 @@ Deno.test("A forced promotion needs no source, and says what may be missing", as
 });
 
 Deno.test("A mirror revokes only the ACLs that it has granted", async () => {
-  const pair = await ClusterPair.start("acls"), { source, target } = pair;
+  const pair = await ClusterPair.start("acls");
+  const { source, target } = pair;
   const acls = ["own", "t"].map((
     name,
   ) => ({ operation: "read", resource: "topic", name, isPrefix: false } as const));
@@ -174,7 +178,8 @@ Deno.test("A mirror revokes only the ACLs that it has granted", async () => {
 });
 
 Deno.test("A mirror copies the ACLs of *, but not those of anonymous", async () => {
-  const pair = await ClusterPair.start("wildcard"), { source, target } = pair;
+  const pair = await ClusterPair.start("wildcard");
+  const { source, target } = pair;
   const add = [{ operation: "read", resource: "topic", name: "t", isPrefix: false } as const];
   for (const name of ["*", "anonymous"]) {
     await source.administer(({ users }) => users.alterAcls(name, { add }));
@@ -187,7 +192,8 @@ Deno.test("A mirror copies the ACLs of *, but not those of anonymous", async () 
 
 Deno.test("A promotion waits for a leader that is cut off from the Raft leader", async () => {
   const pair = await ClusterPair.start("stale leader", { nodes: 3, partitions: 3 });
-  const { administer, clock, network } = pair.target, partitions = ["t", "t/1", "t/2"];
+  const { administer, clock, network } = pair.target;
+  const partitions = ["t", "t/1", "t/2"];
   await pair.startMirror();
   await pair.assertCopied(...partitions);
   // The checks take two seconds, so the node still has its lease when the command commits.
@@ -204,7 +210,8 @@ Deno.test("A promotion waits for a leader that is cut off from the Raft leader",
 });
 
 Deno.test("A promotion names a partition that the source adds during its checks", async () => {
-  const pair = await mirroredPair("added"), { broker } = pair.source.machines[0]!.node!;
+  const pair = await mirroredPair("added");
+  const { broker } = pair.source.machines[0]!.node!;
   pair.target.clock.after(1500, () => broker.addPartitions("t", 2));
   await assert.rejects(promote(pair), /has just added partitions: t\/1/);
   await promote(pair);

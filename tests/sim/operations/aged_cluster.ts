@@ -69,13 +69,15 @@ export async function agedCluster(
     onLine,
     objectStore: () => store,
   });
-  const { clock, machines, shape } = cluster, random = new SeededRandom(`${seed} aged`);
+  const { clock, machines, shape } = cluster;
+  const random = new SeededRandom(`${seed} aged`);
   shape.bucket = { everyMs: 10_000, keepMs: 7 * 86_400_000 };
   for (const machine of machines) configure(machine);
 
   const founder = newIdentity(1, random);
   bootstrapCluster(founder, random);
-  const { partitions, segmentMib } = size, clusterId = founder.clusterId!;
+  const { partitions, segmentMib } = size;
+  const clusterId = founder.clusterId!;
   const segments = {
     offloaded: Math.ceil(size.offloaded / partitions),
     held: Math.ceil(size.terabytes * 1e12 / (segmentMib * MIB) / partitions),
@@ -143,7 +145,8 @@ async function writeStores(
   machines: readonly Machine[],
   { aged, ...world }: { aged: Aged; clock: SimClock; random: SeededRandom },
 ): Promise<void> {
-  const original = new SimDrive(world), disk = original.mount();
+  const original = new SimDrive(world);
+  const disk = original.mount();
   const store = await openLogStore({ ...world, disk, crc }, { limits: SMALL_FILES });
   await beginWithSnapshot(store, {
     id: 1,

@@ -85,7 +85,8 @@ export class AgedSteps {
   }
 
   async #failOver(): Promise<void> {
-    const { clock } = this.#cluster, startMs = clock.nowMs();
+    const { clock } = this.#cluster;
+    const startMs = clock.nowMs();
     const leader = this.#old.find(({ node }) => node!.inspect().raft.role === "leader")!;
     const other = this.#old.find((machine) => machine !== leader)!;
     leader.kill();
@@ -97,7 +98,8 @@ export class AgedSteps {
   }
 
   async #fillDisks(): Promise<void> {
-    const first = this.#old[0]!, partition = this.#partitions[0]!;
+    const first = this.#old[0]!;
+    const partition = this.#partitions[0]!;
     const settings = { "backup.enable": "false" };
     await this.#insist(first, (broker) => broker.register("filler", { partitions: 1, settings }));
     for (const { drive } of this.#old) drive.capacityBytes = drive.usedBytes;
@@ -132,13 +134,15 @@ export class AgedSteps {
     await this.#startAll([added]);
     await this.#write(added);
     await this.#mustBeWhole(added);
-    const { segments } = this.#cluster, partition = this.#partitions.at(-1)!;
+    const { segments } = this.#cluster;
+    const partition = this.#partitions.at(-1)!;
     const known = added.node!.inspect().metadata.partitions.get(partition)!;
     assert.ok(totalSegmentsOf(known) > segments.offloaded + segments.held);
   }
 
   async #restore(): Promise<void> {
-    const { clock, clusterId, machines, store } = this.#cluster, target = machines.at(-1)!;
+    const { clock, clusterId, machines, store } = this.#cluster;
+    const target = machines.at(-1)!;
     const writtenMs = clock.nowMs();
     await this.#until("the backup has all messages", () => {
       const { backup } = machines[0]!.node!.inspect();

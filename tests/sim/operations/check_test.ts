@@ -114,7 +114,8 @@ for (const outage of ["uploads", "all requests"]) {
       bucket: { ...BUCKET, everyMs: 20_000 },
       nodes: 1,
     });
-    const { bucket, call, check, clock } = cluster, machine = cluster.machines[0]!;
+    const { bucket, call, check, clock } = cluster;
+    const machine = cluster.machines[0]!;
     await cluster.write(2);
     await clock.runFor(60_000);
     bucket.intercept = ({ kind, name }) =>
@@ -165,8 +166,8 @@ Deno.test("check notes the ACLs of anonymous and old passwords, until they are r
   const acls = [{ operation: "read", resource: "topic", name: "t", isPrefix: false } as const];
   await call(({ users }) => users.alterAcls("anonymous", { add: acls }));
   // Password hashing takes real time, so add the user directly.
-  const old = { credentials: [], version: 1 },
-    { byName } = machines[0]!.node!.inspect().metadata.users;
+  const old = { credentials: [], version: 1 };
+  const { byName } = machines[0]!.node!.inspect().metadata.users;
   byName.set("alice", { name: "alice", credentials: [], version: 2, quota: NO_QUOTA, old });
   assert.match(
     await check(),

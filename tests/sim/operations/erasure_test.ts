@@ -96,7 +96,8 @@ class ErasureSite extends BackedUpSite {
   }
 
   async awaitSweep(): Promise<void> {
-    const last = () => this.bucket.names(`${this.prefix}/sweeps/`).at(-1), before = last();
+    const last = () => this.bucket.names(`${this.prefix}/sweeps/`).at(-1);
+    const before = last();
     await this.poll("a sweep ends", () => last() !== before);
   }
 

@@ -21,7 +21,8 @@ Deno.test.afterAll(() => process[Symbol.asyncDispose]());
 
 /** Starts a cluster of the working tree, with one message in topic `t`, and upgrades each node to the next build. */
 async function upgradedCluster(nodes: number) {
-  const builds = await buildsOf("nextBuild") as BuildPair, lines: string[] = [];
+  const builds = await buildsOf("nextBuild") as BuildPair;
+  const lines: string[] = [];
   const cluster = directedCluster("mixed builds", { nodes, onLine: (line) => lines.push(line) });
   const until = (condition: () => boolean) =>
     cluster.clock.runUntil(condition, { maxMs: STEP_MS_MAX });
@@ -119,7 +120,8 @@ Deno.test("Peers reject a node that was rolled back and missed the finalization"
 
 Deno.test("The older build stops if the power failed before node.json had the new version", async () => {
   const { ask, finish, machines, newer, older, restart, until } = await upgradedCluster(1);
-  const machine = machines[0]!, node = machine.node!;
+  const machine = machines[0]!;
+  const node = machine.node!;
   node.broker.finalizeUpgrade();
   await until(() => node.inspect().metadata.format === NEXT_FORMAT);
   machine.crash("lost");
@@ -133,7 +135,8 @@ Deno.test("The older build stops if the power failed before node.json had the ne
 
 Deno.test("A node reports and retries a failed write of the new version to node.json", async () => {
   const { administer, clock, finish, machines, older, restart } = await upgradedCluster(1);
-  const machine = machines[0]!, { jobs } = machine.node!;
+  const machine = machines[0]!;
+  const { jobs } = machine.node!;
   await clock.runFor(5000); // The startup also saves the identity.
   machine.drive.fail({ op: "write", code: "NoSpace", file: IDENTITY_FILES[0]!, times: 2 });
   await administer((broker) => broker.finalizeUpgrade());

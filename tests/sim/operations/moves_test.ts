@@ -113,9 +113,11 @@ Deno.test("Twelve nodes replace a dead one at least three times as fast as three
 });
 
 Deno.test("Three nodes that join a three-node cluster are filled at the configured rate under producer load", async () => {
-  const segmentBytes = ENTRIES_PER_SEGMENT * VALUE.length, bytesPerSecond = 10 * segmentBytes;
+  const segmentBytes = ENTRIES_PER_SEGMENT * VALUE.length;
+  const bytesPerSecond = 10 * segmentBytes;
   const shape = { moveBytesPerSecond: 0, maxSegmentEntries: 1e6, maxSegmentBytes: segmentBytes };
-  const cluster = clusterOf(6, shape), { administer, clock, machines } = cluster;
+  const cluster = clusterOf(6, shape);
+  const { administer, clock, machines } = cluster;
   await grow(cluster, 3);
   // The producer writes to the source nodes of the copies. Its segments are deleted, so they add no load.
   const settings = { "retention.messages": "1" };
@@ -165,7 +167,8 @@ Deno.test("Three nodes that join a three-node cluster are filled at the configur
 
 Deno.test("No file contains a deleted value after a replica move, or after a deletion during a move", async () => {
   const shape = { moveBytesPerSecond: 8 * VALUE.length, replicationFactor: 1 };
-  const cluster = clusterOf(2, shape), { administer, clock, machines } = cluster;
+  const cluster = clusterOf(2, shape);
+  const { administer, clock, machines } = cluster;
   await grow(cluster, 1);
   await administer((broker) => broker.register("t", { partitions: 1, settings: {} }));
   await fill(cluster, 8);
@@ -206,7 +209,9 @@ Deno.test("No file contains a deleted value after a replica move, or after a del
 
 Deno.test("Sealed segments move in simulations with random faults", async () => {
   let moves = 0;
-  const onLine = (line: string) => void (line.includes("segment moved") && moves++);
+  const onLine = (line: string) => {
+    if (line.includes("segment moved")) moves++;
+  };
   for (let seed = 1; seed <= 10 && moves === 0; seed++) {
     assert.deepEqual((await simulate({ seed, scenario: "laggingReplicas", onLine })).problems, []);
   }

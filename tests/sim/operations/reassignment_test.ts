@@ -49,7 +49,8 @@ async function setUp(nodes: number) {
 Deno.test("Raising the replication factor protects old and new messages, and lowering it frees replicas", async () => {
   const { administer, alter, clock, connect, described, finish, kafka, list, machines, ...rest } =
     await setUp(4);
-  const { sizes, untilDone } = rest, ask = await connect("n2");
+  const { sizes, untilDone } = rest;
+  const ask = await connect("n2");
   const assignments = [{ partitionIndex: 0, brokerIds: [4] }];
   await kafka("CreateTopics", 7, {
     topics: [{ name: "t", numPartitions: -1, replicationFactor: -1, assignments }],

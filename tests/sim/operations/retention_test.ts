@@ -71,7 +71,8 @@ Deno.test("One exceeded limit deletes messages, although the other limit is not 
     shape: { monitorCheckMs: 300 },
   });
   await administer((broker) => broker.changeNodeSettings(0, { "log.retention.ms": "7d" }));
-  const kafka = await connectKafka(), sealed = 2 * ENTRIES_PER_SEGMENT;
+  const kafka = await connectKafka();
+  const sealed = 2 * ENTRIES_PER_SEGMENT;
   for (
     const [topic, settings, logStartOffset] of [
       ["time", "retention.ms=3s retention.bytes=1GiB", sealed + 1],

@@ -53,7 +53,8 @@ async function setUp(seed: string, options: DirectedClusterOptions = {}) {
       how: "secret" | "token",
       onClosed = () => {},
     ) => {
-      const host = network.host("thief", { hasTls: true }), address = { host: "thief", port: 1 };
+      const host = network.host("thief", { hasTls: true });
+      const address = { host: "thief", port: 1 };
       const self: NodeIdentity = {
         nodeId: 9,
         clusterId: how === "secret" ? clusterId! : NO_CLUSTER,
@@ -140,7 +141,9 @@ Deno.test("A rotation closes the connections that use the old secret, but no mai
   await until(() => machines[2]!.state === "up");
   await wait(5000);
   let isClosed = false;
-  await intrude(disk, "secret", () => void (isClosed = true));
+  await intrude(disk, "secret", () => {
+    isClosed = true;
+  });
   await wait(2 * CONFIRM_TIMEOUT_MS);
   assert.equal(isClosed, false);
 

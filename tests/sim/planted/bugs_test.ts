@@ -16,7 +16,8 @@ const findings: PlantedBugFinding[] = [];
 for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(PLANTED_BUGS)) {
   Deno.test(`The simulation detects a planted bug: ${name}`, async () => {
     copy ??= await RepositoryCopy.of(fileURLToPath(new URL("../../..", import.meta.url)));
-    const finding = await copy.find(name), { isFound, report } = finding;
+    const finding = await copy.find(name);
+    const { isFound, report } = finding;
     findings.push(finding);
     print(describeFinding(finding));
     const { outside, rule, seedsMax = SEEDS_MAX } = PLANTED_BUGS[name]!;

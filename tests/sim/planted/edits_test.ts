@@ -39,7 +39,8 @@ Deno.test("Every module that an edit imports exists", () => {
 
 /** Imports a test file and returns the names of its tests, without running them. A second import returns no names. */
 async function importTestNames(file: string): Promise<string[]> {
-  const names: string[] = [], { test } = Deno;
+  const names: string[] = [];
+  const { test } = Deno;
   const record = (first: string | { name: string }) => {
     names.push(typeof first === "string" ? first : first.name);
   };
@@ -54,7 +55,8 @@ async function importTestNames(file: string): Promise<string[]> {
 }
 
 Deno.test("The test filter of every planted bug matches a test", async () => {
-  const namesByFile = new Map<string, string[]>(), problems: string[] = [];
+  const namesByFile = new Map<string, string[]>();
+  const problems: string[] = [];
   for (const [name, { test }] of Object.entries(PLANTED_BUGS)) {
     if (test === undefined) continue;
     const { file, filter } = test;

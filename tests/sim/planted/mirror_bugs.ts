@@ -6,7 +6,8 @@
 
 import type { PlantedBug } from "./bugs.ts";
 
-const MIRROR = "server/features/mirror/", APPENDER = "server/replication/leader/batch_appender.ts";
+const MIRROR = "server/features/mirror/";
+const APPENDER = "server/replication/leader/batch_appender.ts";
 const OFFSETS = "server/features/groups/mirrored_offsets.ts";
 const HISTORIES = { file: "tests/sim/mirror/histories_test.ts", filter: "despite faults" };
 const PROMOTION = "tests/sim/mirror/promotion_test.ts";

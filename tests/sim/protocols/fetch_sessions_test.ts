@@ -39,12 +39,14 @@ Deno.test("A fetch session reads and returns only the partitions that have chang
   const { clock, consumer, describe, finish, machines, parkAll, put } = await setUp("changes");
   assert.equal((await describe()).length, PARTITIONS);
   await parkAll();
-  const { broker } = machines[0]!.node!, probe = broker.emptyFetchFrom.bind(broker);
+  const { broker } = machines[0]!.node!;
+  const probe = broker.emptyFetchFrom.bind(broker);
   const probed = new Set<string>();
   Object.assign(broker, {
     emptyFetchFrom: (...args: Parameters<typeof probe>) => probed.add(args[0]) && probe(...args),
   });
-  const startMs = clock.nowMs(), waiting = consumer.poll({ waitMs: 3000 });
+  const startMs = clock.nowMs();
+  const waiting = consumer.poll({ waitMs: 3000 });
   await clock.runFor(100);
   await put(20, "a");
   assert.deepEqual(await describe(waiting), ["20 records a"]);
@@ -161,7 +163,8 @@ Deno.test("An unauthenticated client gets no fetch session", async () => {
 });
 
 Deno.test("A fetch session ends when its connection authenticates as another user", async () => {
-  const cluster = await limitedUser("login", {}), { clock } = cluster;
+  const cluster = await limitedUser("login", {});
+  const { clock } = cluster;
   await clock.settle(cluster.createTopic("t", 1));
   const acl = { operation: "read", resource: "topic", name: "t", isPrefix: false } as const;
   await cluster.administer(({ users }) => users.alterAcls("anonymous", { add: [acl] }));
@@ -210,8 +213,8 @@ Deno.test("Fetch sessions are declined at the memory limit, until a connection c
 for (const seed of testSeeds(4)) {
   Deno.test(`A fetch session hides no message, despite rollovers and faults (seed ${seed})`, async () => {
     const { clock, connect, consumer, finish, machines, network, put } = await setUp(`${seed}`, 3);
-    const random = new SeededRandom(`sessions ${seed}`),
-      pick = (count: number) => random.below(count);
+    const random = new SeededRandom(`sessions ${seed}`);
+    const pick = (count: number) => random.below(count);
     const unread = new Set<string>();
     const poll = async (options = {}) => {
       const all = await clock.settle(consumer.poll(options));
@@ -229,13 +232,16 @@ for (const seed of testSeeds(4)) {
     };
     const faults = [
       () => poll({ isLost: true }),
-      async () => void (consumer.client = await connect()),
+      async () => {
+        consumer.client = await connect();
+      },
       () => outage(() => machines[1]!.kill(), () => machines[1]!.start()),
       () => outage(() => network.partition(["n1"], ["n2", "n3"]), () => network.healAll()),
     ];
     for (let step = 0; step < 150; step++) {
       // The first partitions are busy, so their leadership rotates.
-      const index = pick(1 + pick(PARTITIONS)), value = `${step}`;
+      const index = pick(1 + pick(PARTITIONS));
+      const value = `${step}`;
       await put(index, value).then(() => unread.add(value), () => {});
       if (pick(15) === 0) await faults[pick(faults.length)]!();
       // One request may fail on the session, and one may end at a segment boundary.

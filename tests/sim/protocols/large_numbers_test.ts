@@ -82,7 +82,8 @@ Deno.test("An import splits a large gap into segments, and rejects offsets that 
 
 Deno.test("GET and a Kafka consumer with a small fetch limit skip a gap of many segments", async () => {
   const cluster = await startedCluster("many gaps", { nodes: 1 });
-  const { ask, clock, network } = cluster, last = 2 ** 39;
+  const { ask, clock, network } = cluster;
+  const last = 2 ** 39;
   await importTopic(cluster, { firstOffset: 0, offsets: [0, last] });
   const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "kafka", "n1"));
   for (let offset = 0; offset <= last;) {
@@ -105,7 +106,8 @@ Deno.test("GET and a Kafka consumer with a small fetch limit skip a gap of many 
 
 for (const firstOffset of FIRST_OFFSETS) {
   Deno.test(`A compacted topic that starts at ${firstOffset} and has large gaps survives compaction and crashes`, async () => {
-    const seed = `large table ${firstOffset}`, random = new SeededRandom(seed);
+    const seed = `large table ${firstOffset}`;
+    const random = new SeededRandom(seed);
     const cluster = await startedCluster(seed, { shape: { monitorCheckMs: 500, keyBytes: 1e6 } });
     const { administer, clock, machines } = cluster;
     const until = (isDone: () => boolean) => clock.runUntil(isDone, { maxMs: 5 * STEP_MS_MAX });

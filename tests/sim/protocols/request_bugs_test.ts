@@ -19,9 +19,11 @@ async function setUp(seed: string) {
   const cluster = await startedCluster(seed, { shape: { maxSegmentEntries: 100 } });
   assert.equal(await cluster.ask("REGISTER t"), "OK");
   assert.equal(await cluster.ask("PUT t first"), "OK");
-  const { machines } = cluster, failures = cluster.failures as string[];
+  const { machines } = cluster;
+  const failures = cluster.failures as string[];
   const { leader: id } = openSegmentOf(machines[0]!.node!.inspect().metadata.partitions.get("t")!);
-  const leader = machines[id - 1]!, other = machines[id % machines.length]!;
+  const leader = machines[id - 1]!;
+  const other = machines[id % machines.length]!;
   const broker = leader.node!.broker as ClusterBroker;
   /** Checks that the leader has logged one bug, which fails a simulation, and that it still serves clients. */
   const finishWithBug = async () => {

@@ -28,7 +28,8 @@ async function sendKafka(cluster: DirectedCluster, host: string): Promise<number
 
 Deno.test("A node that bootstraps answers probes at once, and serves requests when it has started", async () => {
   const cluster = directedCluster("bootstrap", { nodes: 1, ...FAST_DISK });
-  const { clock, finish } = cluster, machine = cluster.machines[0]!;
+  const { clock, finish } = cluster;
+  const machine = cluster.machines[0]!;
   machine.settings = { bootstrapWaitMs: BOOTSTRAP_WAIT_MS };
   machine.start();
   await clock.runFor(LISTEN_MS);

@@ -82,7 +82,8 @@ async function setUp(
 
 Deno.test("An invalid token is refused with its reason, on each protocol and in the log", async () => {
   using cluster = await setUp();
-  const { ask, clock, issuer, lines, other } = cluster, nowS = clock.wallMs() / 1000;
+  const { ask, clock, issuer, lines, other } = cluster;
+  const nowS = clock.wallMs() / 1000;
   const claims = { iss: issuer.url, aud: "walrus", sub: "billing", exp: nowS + 3600 };
   const stranger = await generateKeyPair("ES256");
   const ownKey = {
@@ -219,9 +220,11 @@ Deno.test("An idle event stream and a text connection end with their token", asy
   using cluster = await setUp();
   const { clock, issuer } = cluster;
   await cluster.grant("oidc:billing");
-  const token = await issuer.token({ lifetimeS: 3 }), text = await cluster.connect("n1");
+  const token = await issuer.token({ lifetimeS: 3 });
+  const text = await cluster.connect("n1");
   assert.equal(await text(`AUTH @token ${token}`), "OK");
-  const stream = await clock.settle(connectTo(cluster, "n1")), startMs = clock.nowMs();
+  const stream = await clock.settle(connectTo(cluster, "n1"));
+  const startMs = clock.nowMs();
   const headers = { authorization: `Bearer ${token}`, accept: "text/event-stream" };
   await clock.settle(
     stream.write(encodeHttpRequest({ line: "GET /v1/topics/t/messages/live", headers })),
@@ -238,7 +241,8 @@ Deno.test("While the provider is down, all nodes accept the keys that any node h
     (await ask(token, undefined, host)).status;
   const jobOf = () =>
     cluster.machines[2]!.node!.jobs.report.find(({ name }) => name === "oidc-keys")!;
-  const first = await issuer.token(), second = await (await issuer.rotate()).token();
+  const first = await issuer.token();
+  const second = await (await issuer.rotate()).token();
   assert.equal(await statusOf(second, "n1"), 200);
   issuer.isDown = true;
   await clock.runFor(100);
@@ -267,7 +271,9 @@ Deno.test("While the provider is down, all nodes accept the keys that any node h
 Deno.test("A flood of bad tokens causes one request a second, and delays no valid client", async () => {
   using cluster = await setUp();
   const { ask, clock, issuer, send } = cluster;
-  const startMs = clock.nowMs(), flood = [], valid = await issuer.token();
+  const startMs = clock.nowMs();
+  const flood = [];
+  const valid = await issuer.token();
   issuer.requests.length = 0;
   for (let i = 0; i < 200; i++) {
     flood.push(send(await issuer.token({}, { kid: `${i}` })));
@@ -294,7 +300,8 @@ Deno.test("The default quota limits each principal that has none of its own", as
     ) admitted.push(sub);
   }
   assert.deepEqual(admitted, ["a", "b", "big", "big"]);
-  const admin = await cluster.kafka(), entity = [{ entityType: "user", entityName: null }];
+  const admin = await cluster.kafka();
+  const entity = [{ entityType: "user", entityName: null }];
   await cluster.logIn(admin, await issuer.token({ sub: "admin" }));
   const rate = { key: "producer_byte_rate", value: 5e6 };
   await clock.settle(
@@ -323,7 +330,8 @@ Deno.test("A session ends when the provider withdraws its token's key", async ()
   using cluster = await setUp();
   const { clock, issuer } = cluster;
   await cluster.grant("oidc:billing");
-  const thief = await cluster.connect("n1"), honest = await cluster.connect("n1");
+  const thief = await cluster.connect("n1");
+  const honest = await cluster.connect("n1");
   assert.equal(await thief(`AUTH @token ${await issuer.token({ lifetimeS: 1e9 })}`), "OK");
   assert.equal(await honest(`AUTH @token ${await (await issuer.rotate()).token()}`), "OK");
   assert.equal(await thief("GET t"), "EMPTY");
@@ -335,8 +343,10 @@ Deno.test("A session ends when the provider withdraws its token's key", async ()
 
 Deno.test("Strangers that hang up can't use all connections while the provider hangs", async () => {
   using cluster = await setUp();
-  const { ask, clock, issuer } = cluster, { http } = issuer;
-  const valid = await issuer.token(), unknown = await issuer.token({}, { kid: "unknown" });
+  const { ask, clock, issuer } = cluster;
+  const { http } = issuer;
+  const valid = await issuer.token();
+  const unknown = await issuer.token({}, { kid: "unknown" });
   await cluster.restart(0, undefined, { memoryBytes: 256 * 2 ** 20 });
   Object.assign(issuer, { http: (url: string) => sleep(clock, 3900).then(() => http(url)) });
   const request = encodeHttpRequest({
@@ -379,7 +389,8 @@ Deno.test("A line stream that outlives its token gets no 401, which clients woul
     headers,
     body: "1\n2\n",
   });
-  const connection = await clock.settle(connectTo(cluster, "n1")), response = new Uint8Array(4096);
+  const connection = await clock.settle(connectTo(cluster, "n1"));
+  const response = new Uint8Array(4096);
   for (const part of [request.slice(0, -2), request.slice(-2)]) {
     await clock.settle(connection.write(part));
     await clock.runFor(5000);

@@ -38,7 +38,8 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
     nodes,
     diskLatencyMs: { min: 0.1, max: diskMsMax },
     onBytes: (machine, remote, bytes) => {
-      const to = /^n(\d+):/.exec(remote), frames = to && framesIn(bytes);
+      const to = /^n(\d+):/.exec(remote);
+      const frames = to && framesIn(bytes);
       if (frames === null) return bytes;
       for (const { bytes, method } of frames) {
         if (method !== null) tap.calls.push(method);
@@ -83,7 +84,8 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
         )),
       }],
     }).finally(() => client.close());
-    const all = responses[0]!.partitions, first = all[0]!;
+    const all = responses[0]!.partitions;
+    const first = all[0]!;
     const values = [...batchesIn(first.records!)]
       .filter((batch) => !decodeBatchHeader(batch).isControl)
       .flatMap((batch) => [...readMessages(batch)])
@@ -358,7 +360,8 @@ Deno.test("A replay doesn't query the leader for each fetch", async () => {
 Deno.test("A sealed segment is served with lag while the leader doesn't respond", async () => {
   const { clock, fetch, finish, leader, outsider, tap } = await withSealedSegment("silent");
   tap.dropped.partitionEndOffsets = leader;
-  const startMs = clock.nowMs(), last = ENTRIES_PER_SEGMENT - 1;
+  const startMs = clock.nowMs();
+  const last = ENTRIES_PER_SEGMENT - 1;
   for (let i = 0; i < 3; i++) {
     const { highWatermark, lastStableOffset, values } = await fetch(outsider, last, {
       rack: "",

@@ -117,7 +117,11 @@ Deno.test("Dead-lettering a batch takes work proportional to its number of messa
     parsed++;
     return next.call(this);
   };
-  using _restore = { [Symbol.dispose]: () => void (BatchReader.prototype.next = next) };
+  using _restore = {
+    [Symbol.dispose]: () => {
+      BatchReader.prototype.next = next;
+    },
+  };
   // As with receipts, each message becomes a separate run.
   const said = offsets.map((
     first,
@@ -138,14 +142,17 @@ function compressedBatch(bytes: number): Uint8Array {
 
 Deno.test("Dead letters of many queues are written within the node's memory limit", async () => {
   const { call, clock, finish, take, wait } = await setUpQueues("memory", "", { nodes: 1 });
-  const messageBytes = 900_000, names = Array.from({ length: 6 }, (_, at) => `q${at}`);
+  const messageBytes = 900_000;
+  const names = Array.from({ length: 6 }, (_, at) => `q${at}`);
   for (const _ of [0, 1]) {
     await call((broker) => broker.openAppends().append("t", compressedBatch(messageBytes)));
   }
   for (const queue of names) while ((await take("a", 1, queue)).length > 0);
   const pool = new MemoryPool(8 * messageBytes, clock);
-  const original = MemoryBudget.prototype.pool, { append } = ConnectionAppends.prototype;
-  let inFlight = 0, inFlightMax = 0;
+  const original = MemoryBudget.prototype.pool;
+  const { append } = ConnectionAppends.prototype;
+  let inFlight = 0;
+  let inFlightMax = 0;
   MemoryBudget.prototype.pool = function (share) {
     return share === "deadLetters" ? pool : original.call(this, share);
   };

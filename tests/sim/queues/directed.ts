@@ -44,7 +44,8 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
   const partition = () => node().inspect().metadata.partitions.get("t")!;
   let keys = 0;
   const append = (delaysMs: readonly number[], given?: string) => {
-    const writer = new BatchWriter(), timestampMs = Math.round(clock.wallMs());
+    const writer = new BatchWriter();
+    const timestampMs = Math.round(clock.wallMs());
     for (const [offset, ms] of delaysMs.entries()) {
       const key = ENCODER.encode(given ?? `${keys++}`);
       const after = { name: DELIVER_AFTER, value: ENCODER.encode(`${timestampMs + ms}`) };
@@ -59,7 +60,8 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
     partition,
     /** Appends one message as a Kafka producer does, without header validation. */
     produce: ({ headers = {}, timestampMs = clock.wallMs() }: Produced, name = "t") => {
-      const writer = new BatchWriter(), value = ENCODER.encode("job");
+      const writer = new BatchWriter();
+      const value = ENCODER.encode("job");
       const encoded = Object.entries(headers)
         .map(([name, value]) => ({ name, value: ENCODER.encode(value) }));
       writer.add({ offset: 0, timestampMs, key: null, value, headers: encoded });

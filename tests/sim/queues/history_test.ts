@@ -3,7 +3,8 @@ import { QueueHistory } from "./history.ts";
 
 /** Returns whether the check fails if a job is accepted at 1000 ms, and delivered again. */
 function fails(askedMs: number, change: { atMs: number; isFailover: boolean }): boolean {
-  const failures: string[] = [], history = new QueueHistory((text) => failures.push(text));
+  const failures: string[] = [];
+  const history = new QueueHistory((text) => failures.push(text));
   const job = { partition: 0, offset: 7, attempt: 1, askedMs, gotMs: askedMs, heldUntilMs: 0 };
   history.leaderChanged(0, change);
   history.wasAccepted(job, 1000);

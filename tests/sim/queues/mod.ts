@@ -65,7 +65,8 @@ export class QueueLoad {
   }
 
   async register(): Promise<void> {
-    const broker = this.#deps.machines[0]!.node!.broker, { queues } = broker;
+    const broker = this.#deps.machines[0]!.node!.broker;
+    const { queues } = broker;
     const configure = (name: string, settings: Record<string, string>) =>
       queues.configure(
         name,
@@ -187,7 +188,8 @@ export class QueueLoad {
 
   async #work(name: string, random: SeededRandom): Promise<void> {
     const { clock, transcript } = this.#deps;
-    const askedMs = clock.nowMs(), holder = `${name} ${askedMs}`;
+    const askedMs = clock.nowMs();
+    const holder = `${name} ${askedMs}`;
     const leaseMs = this.#isCalm ? 2000 : random.pick([150, 600, 2000]);
     const wanted = { ...wantedOf(WORK, holder), count: 1 + random.below(4), leaseMs };
     const acquired = await this.#call(random, ({ queues }) => queues.take(wanted));
@@ -209,7 +211,8 @@ export class QueueLoad {
     delivery: Delivery,
     { holder, leaseMs, random }: { holder: string; leaseMs: number; random: SeededRandom },
   ): Promise<void> {
-    const { clock, transcript } = this.#deps, { history } = this;
+    const { clock, transcript } = this.#deps;
+    const { history } = this;
     const { attempt, offset: first, partition } = delivery;
     const say = async (action: Acknowledgement["action"], ms?: number) => {
       const said = [{ first, end: first + 1, holder, action, ms }];
@@ -241,9 +244,13 @@ export class QueueLoad {
       if (await say("renew", 1500)) delivery.heldUntilMs = earliestEnd(askedMs, 1500);
       await sleep(clock, random.between(0, 800));
     }
-    if (plan === "reject" || plan === "return") return void await say(plan);
+    if (plan === "reject" || plan === "return") {
+      await say(plan);
+      return;
+    }
     if (plan === "release") {
-      const delayMs = random.pick([0, 300, 3000]), dueMs = earliestEnd(clock.nowMs(), delayMs);
+      const delayMs = random.pick([0, 300, 3000]);
+      const dueMs = earliestEnd(clock.nowMs(), delayMs);
       if (!await say("release", delayMs) || attempt >= ATTEMPTS) return;
       return history.wasReleased(delivery, { sinceMs: clock.nowMs(), dueMs });
     }
@@ -253,7 +260,8 @@ export class QueueLoad {
 
   /** Waits after the faults until all messages are acknowledged. Returns the violations. */
   async finish(): Promise<string[]> {
-    const { clock } = this.#deps, random = this.#deps.random.fork("checker");
+    const { clock } = this.#deps;
+    const random = this.#deps.random.fork("checker");
     const reportOf = async (name: typeof WORK) => {
       for (;; await sleep(clock, PAUSE_MS)) {
         const [report] = await this.#call(random, ({ queues }) => queues.reports([name])) ?? [];

@@ -97,7 +97,9 @@ Deno.test("A message that crashes its HTTP worker is the only one dead-lettered,
   });
   const sizes: number[] = [];
   let done = 0;
-  for (let acquired; (acquired = await takeJobs()).jobs.length > 0;) {
+  while (true) {
+    const acquired = await takeJobs();
+    if (acquired.jobs.length === 0) break;
     const { isolated, jobs } = acquired;
     assert.equal(isolated, jobs.some(({ attempt }) => attempt === 5));
     assert.ok(!isolated || jobs.length === 1);
@@ -158,7 +160,8 @@ Deno.test("A take request whose client disconnects before the response costs no 
     return member.hangUp;
   }];
   for (const begin of hangUps) {
-    const slow = leader(), hangUp = await begin();
+    const slow = leader();
+    const hangUp = await begin();
     slow.pause();
     await wait(20);
     hangUp();
@@ -204,9 +207,12 @@ Deno.test("A graceful node shutdown costs its share sessions no delivery attempt
 
 Deno.test("A message that keeps closing its share consumer gracefully is the only one dead-lettered", async () => {
   const { finish, join, report } = await withJobs("throws", {});
-  let done = 0, closes = 0;
+  let done = 0;
+  let closes = 0;
   let member = await join();
-  for (let jobs; (jobs = await member.poll()).length > 0;) {
+  while (true) {
+    const jobs = await member.poll();
+    if (jobs.length === 0) break;
     if (jobs.some(({ offset }) => offset === 40)) {
       assert.ok(++closes <= FREE_CLOSES_MAX + 5, "it is delivered without end");
       await member.close();
@@ -347,7 +353,8 @@ for (const frozenMs of [3000, 8000]) {
     await configure("share.delivery.count.limit", "1");
     await put(3);
     assert.deepEqual(await take("a", 1), [0]);
-    const frozen = leader(), { host } = machines.find((machine) => machine !== frozen)!;
+    const frozen = leader();
+    const { host } = machines.find((machine) => machine !== frozen)!;
     const takeOne = async () => {
       const line = `POST ${PATH}/acquire?leaseMs=20000`;
       return (await clock.settle(sendHttp(cluster, { line }, host))).json.jobs ?? [];

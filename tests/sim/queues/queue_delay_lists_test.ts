@@ -31,7 +31,8 @@ async function listInEmptySegment({ clock, delay, take, wait }: Cluster): Promis
 
 /** Changes the leader. The new leader writes a queue state record, but no message. */
 async function changeLeader(cluster: Cluster, how: "kill" | "stop"): Promise<void> {
-  const { call, clock, leader, wait } = cluster, old = leader();
+  const { call, clock, leader, wait } = cluster;
+  const old = leader();
   old[how]();
   await clock.runUntil(() => old.state === "off", { maxMs: STEP_MS_MAX });
   await wait(2500);
@@ -138,7 +139,8 @@ Deno.test("An unreadable delay list blocks only delay lists, and its accepted lo
   assert.deepEqual(await take("a"), []);
   await cluster.call(async (broker) => broker.acceptLoss(damageOf(await broker.allStatuses())[0]!));
   await wait(5000);
-  const got = await take("a"), { delayed, lostTotal, problem } = await report();
+  const got = await take("a");
+  const { delayed, lostTotal, problem } = await report();
   assert.deepEqual([got, lostTotal, delayed, problem], [[0, 1, 2, 3, 4], 0, 0, null]);
   for (const machine of machines) machine.kill();
 });
@@ -170,7 +172,9 @@ Deno.test("A delay list that fails on a full disk is retried, and no other list 
   machine!.start();
   await wait(LATER_MS);
   const got: number[] = [];
-  for (let some; (some = await take("b")).length > 0;) {
+  while (true) {
+    const some = await take("b");
+    if (some.length === 0) break;
     got.push(...some);
     await wait(10);
   }

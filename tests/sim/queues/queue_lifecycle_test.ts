@@ -45,7 +45,8 @@ Deno.test("A deleted queue stays deleted for a share group, unless Kafka's tools
   const fetch = await shareMember(cluster);
   assert.deepEqual((await fetch()).offsets, [0]);
   await call(({ queues }) => queues.delete(QUEUE, { withSettings: false }));
-  const startMs = clock.nowMs(), refused = await fetch();
+  const startMs = clock.nowMs();
+  const refused = await fetch();
   assert.deepEqual([refused.errorCode, refused.offsets], [
     ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION,
     [],

@@ -155,7 +155,8 @@ Deno.test("A single dead letter is redriven once, even after a failover or a lat
 });
 
 Deno.test("Redriving dead letters one by one uses bounded state, and leaves none behind", async () => {
-  const count = REDRIVEN_MAX + 2, shape = { nodes: 1, maxSegmentEntries: 1000 };
+  const count = REDRIVEN_MAX + 2;
+  const shape = { nodes: 1, maxSegmentEntries: 1000 };
   const { finish, kill, deadLetters, report, redriveMessages, take } = await setUp(
     "bounded",
     "",

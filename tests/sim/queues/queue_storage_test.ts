@@ -71,7 +71,8 @@ Deno.test("After a state record fails on a full disk, the next one is a snapshot
   const said = range(2000, 1).map((first): Acknowledgement => (
     { holder: LONG_HOLDER, action: "renew", first, end: first + 1, ms: HOUR_MS + first }
   ));
-  const place = { ...QUEUE, partition: 0 }, options = { isAllOrNothing: true };
+  const place = { ...QUEUE, partition: 0 };
+  const options = { isAllOrNothing: true };
   await assert.rejects(call(({ queues }) => queues.acknowledge(place, said, options)));
   machine!.drive.capacityBytes = Infinity;
   await wait(3000);
@@ -83,7 +84,8 @@ Deno.test("After a state record fails on a full disk, the next one is a snapshot
 });
 
 Deno.test("A consumer makes queues store at most twice its quota, and does not slow other users", async () => {
-  const RATE = 100_000, SECONDS = 4;
+  const RATE = 100_000;
+  const SECONDS = 4;
   const cluster = await setUp("quota", "", {
     ...LONG_SEGMENTS,
     diskLatencyMs: { min: 0.05, max: 0.1 },
@@ -98,11 +100,13 @@ Deno.test("A consumer makes queues store at most twice its quota, and does not s
   await delay(...Array(1000).fill(0));
   await wait(100);
   const brokers = machines.map(({ node }) => {
-    const { metadata, storageQuotas } = node!.inspect(), users = () => metadata.users;
+    const { metadata, storageQuotas } = node!.inspect();
+    const users = () => metadata.users;
     const caller = new UserCaller(users().byName.get("eve")!, { storageQuotas, users });
     return authorizedBroker(node!.broker, caller);
   });
-  const startMs = clock.nowMs(), before = storedBytesOf(cluster);
+  const startMs = clock.nowMs();
+  const before = storedBytesOf(cluster);
   let calls = 0;
   // Without a quota the attack would store gigabytes.
   const isOver = () =>

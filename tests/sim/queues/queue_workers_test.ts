@@ -21,14 +21,17 @@ async function deploy(times: number, attempts: number): Promise<WorkerReport> {
     settings: { "share.delivery.count.limit": attempts },
   });
   const { numbers, pause, put, run, startProcess, until } = cluster;
-  const random = new SeededRandom("handlers"), done: number[] = [], total = { ...NO_JOBS };
+  const random = new SeededRandom("handlers");
+  const done: number[] = [];
+  const total = { ...NO_JOBS };
   let sent = 0;
   const handle = async (job: Job) => {
     await pause(random.nextU32() % 8);
     done.push(numberOf(job));
   };
   const startWorker = async (way: number) => {
-    const { client, crash: exit } = await startProcess(), stopping = new AbortController();
+    const { client, crash: exit } = await startProcess();
+    const stopping = new AbortController();
     const queue = client.queue("mails", "senders", { ...strict, signal: stopping.signal });
     let mustBreak = false;
     const loop = async () => {
@@ -55,7 +58,8 @@ async function deploy(times: number, attempts: number): Promise<WorkerReport> {
   };
   const startAll = () => run(Promise.all(range(10).map(startWorker)));
   for (let deployment = 0; deployment < times; deployment++) {
-    const stops = await startAll(), count = attempts === 1 ? 10 : 100;
+    const stops = await startAll();
+    const count = attempts === 1 ? 10 : 100;
     const load = async () => {
       for (const partition of [0, 1, 0]) await Promise.all([put(count, partition), pause(4)]);
       sent += 3 * count;
@@ -105,7 +109,8 @@ Deno.test("client.close() waits for handlers, which keep their leases and can st
 Deno.test("A handler that awaits client.close() is reported, and its result counts", async () => {
   const { finish, numbers, put, run, startProcess } = await workerCluster("close in a handler");
   await run(put(1));
-  const { client } = await run(startProcess()), errors: Error[] = [];
+  const { client } = await run(startProcess());
+  const errors: Error[] = [];
   const queue = client.queue("mails", "senders", { drainMs: 500, onError: (e) => errors.push(e) });
   assert.deepEqual(await run(queue.each(() => client.close())), { ...NO_JOBS, accepted: 1 });
   assert.match(
@@ -137,9 +142,10 @@ Deno.test("A slow worker prefetches nothing, and a worker that slows down return
   await run(put(1000));
   const { client, traffic } = await run(startProcess());
   let latest = -1;
-  const working = client.queue("mails", "senders", strict).each((job) =>
-    (latest = numberOf(job)) >= 300 && pause(5000)
-  );
+  const working = client.queue("mails", "senders", strict).each((job) => {
+    latest = numberOf(job);
+    return latest >= 300 && pause(5000);
+  });
   await until(() => latest === 300);
   assert.ok((await numbers()).acquired > 100);
   await run(pause(1500));
@@ -198,7 +204,8 @@ for (
       client.queue("mails", "senders", strict).each(async (job) => {
         const isPoison = poisons.includes(numberOf(job));
         await pause(isPoison ? 50 : workMs);
-        if ((hasCrashed ||= isPoison)) await crash();
+        hasCrashed ||= isPoison;
+        if (hasCrashed) await crash();
         done.add(numberOf(job));
       }, { concurrency: 10 });
       let isOver = false;
@@ -246,7 +253,8 @@ for (const isFirst of [true, false]) {
 Deno.test("A fractional delay does not stop the worker", async () => {
   const { finish, put, run, startProcess } = await workerCluster("jitter");
   await run(put(1));
-  const { client } = await run(startProcess()), stopping = new AbortController();
+  const { client } = await run(startProcess());
+  const stopping = new AbortController();
   const queue = client.queue("mails", "senders", { ...strict, signal: stopping.signal });
   const working = queue.each((job) =>
     job.attempt === 1 ? job.release({ delayMs: 123.4 }) : stopping.abort()
@@ -279,7 +287,8 @@ for (const fault of ["freezes", "vanishes"]) {
     const victim = machines.find(({ host }) => host !== `n${leader}` && host !== "n3")!;
     const hosts = [victim, ...machines.filter((machine) => machine !== victim)];
     const { client } = await run(startProcess(hosts.map(({ host }) => cluster.addressOf(host))));
-    const begun: number[] = [], errors: Error[] = [];
+    const begun: number[] = [];
+    const errors: Error[] = [];
     const working = client.queue("mails", "senders", { onError: (e) => errors.push(e) }).each(
       (job) => begun.push(numberOf(job)) === 1 && pause(20_000),
       { concurrency: 2 },
@@ -307,7 +316,8 @@ async function finishLate(meanwhile: "nothing" | "acquire" | "stay cut off") {
   const { admin, network, pause, put, run, startProcess } = cluster;
   await run(put(1));
   const { client, host } = await run(startProcess());
-  const errors: JobError[] = [], stopping = new AbortController();
+  const errors: JobError[] = [];
+  const stopping = new AbortController();
   const onError = (error: Error) => error instanceof JobError && errors.push(error);
   const queue = client.queue("mails", "senders", { onError, signal: stopping.signal });
   const report = await run(queue.each(async (job) => {
@@ -340,7 +350,8 @@ Deno.test("A late result either counts or is reported as lost", async () => {
 Deno.test("A worker reports failed handlers, and stops gracefully if a node rejects a result", async () => {
   const { finish, numbers, pause, put, run, startProcess } = await workerCluster("refused");
   await run(put(4));
-  const { client } = await run(startProcess()), outcomes: string[] = [];
+  const { client } = await run(startProcess());
+  const outcomes: string[] = [];
   const queue = client.queue("mails", "senders", {
     onError: (error) => outcomes.push((error as JobError).outcome),
   });

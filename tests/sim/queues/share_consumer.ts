@@ -10,7 +10,8 @@ import { SimKafkaClient } from "../clients/kafka_client.ts";
 import { QUEUE, type setUp } from "./directed.ts";
 
 const FETCH_WAIT_MS = 100;
-const ACCEPT = 1, RELEASE = 2;
+const ACCEPT = 1;
+const RELEASE = 2;
 
 /** A message that the consumer has fetched. */
 export interface ShareJob {
@@ -71,7 +72,8 @@ export class ShareConsumer {
 
   /** Fetches until there are messages. Returns none after `timeoutMs`. */
   async poll(timeoutMs: number): Promise<ShareJob[]> {
-    const { clock } = this.#cluster, untilMs = clock.nowMs() + timeoutMs;
+    const { clock } = this.#cluster;
+    const untilMs = clock.nowMs() + timeoutMs;
     while (this.#buffer.length === 0 && clock.nowMs() < untilMs) {
       this.prefetch();
       await clock.settle(sleep(clock, 5));

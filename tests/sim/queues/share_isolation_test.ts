@@ -32,12 +32,15 @@ async function checkCrashes(
 ) {
   for (let round = 0; round < 3; round++) {
     const cluster = await withJobs(`crashes ${round}`, shape);
-    const finished = new Set<string>(), poison = new Set<string>();
+    const finished = new Set<string>();
+    const poison = new Set<string>();
     let handled = round;
     /** Returns whether the consumer has crashed. */
     const work = async (consumer: ShareConsumer) => {
       assert.equal(consumer.nodes, shape.nodes ?? 1);
-      for (let jobs; (jobs = await consumer.poll(IDLE_MS)).length > 0;) {
+      while (true) {
+        const jobs = await consumer.poll(IDLE_MS);
+        if (jobs.length === 0) break;
         consumer.prefetch();
         for (const job of jobs) {
           const name = `${job.partition}/${job.offset}`;

@@ -35,7 +35,8 @@ export function storedBytesOf({ leader, partition }: Cluster): number {
 
 /** Renews the lease of {@link LONG_HOLDER} on the offset until the open segment has too many queue state records. */
 export async function bloat({ call }: Pick<Cluster, "call">, offset: number): Promise<void> {
-  const place = { ...QUEUE, partition: 0 }, options = { isAllOrNothing: true };
+  const place = { ...QUEUE, partition: 0 };
+  const options = { isAllOrNothing: true };
   const said = [
     { holder: LONG_HOLDER, action: "renew", first: offset, end: offset + 1, ms: 1e7 } as const,
   ];

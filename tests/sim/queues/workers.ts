@@ -53,9 +53,11 @@ export async function workerCluster(
   const run = <T>(promise: Promise<T>) => clock.settle(promise, { maxMs: 600_000 });
   const addressOf = (host: string) => ({ host, port: CLIENT_PORT });
   const addresses = machines.map(({ host }) => addressOf(host));
-  let processes = 0, jobs = 0;
+  let processes = 0;
+  let jobs = 0;
   const startProcess = async (known = addresses): Promise<WorkerProcess> => {
-    const host = `worker${++processes}`, traffic: Traffic = { connections: 0, requests: [] };
+    const host = `worker${++processes}`;
+    const traffic: Traffic = { connections: 0, requests: [] };
     let isAlive = true;
     const ownClock: Clock = {
       nowMs: () => clock.nowMs(),

@@ -88,7 +88,10 @@ export class Checker {
     for (const { index, term, kind, data } of entries) {
       const known = { prevTerm: log.termAt(index - 1) ?? -1, kind, data: text(data) };
       let terms = this.#entries.get(index);
-      if (terms === undefined) this.#entries.set(index, terms = new Map());
+      if (terms === undefined) {
+        terms = new Map();
+        this.#entries.set(index, terms);
+      }
       const other = terms.get(term);
       if (other === undefined) terms.set(term, known);
       else if (

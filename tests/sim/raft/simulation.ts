@@ -324,7 +324,8 @@ class Simulation implements SimWorld {
     const size = this.nodes.length;
     if (random.below(2) === 0) {
       // Cut one direction between two nodes.
-      return void this.#cuts.add((1 + random.below(size)) * 16 + 1 + random.below(size));
+      this.#cuts.add((1 + random.below(size)) * 16 + 1 + random.below(size));
+      return;
     }
     const side = random.below(1 << size);
     for (let from = 1; from <= size; from++) {

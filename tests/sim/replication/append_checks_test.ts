@@ -62,7 +62,8 @@ for (const [name, value, batch, expected] of INVALID) {
 }
 
 Deno.test("PUT respects max.message.bytes, for one value and for the batches of many", async () => {
-  const cluster = await startedCluster("large put", ROOMY), { clock } = cluster;
+  const cluster = await startedCluster("large put", ROOMY);
+  const { clock } = cluster;
   await createTopic(cluster, { "max.message.bytes": "1000" });
   const client = await clock.settle(SimClient.connect(cluster, "client", "n1"));
   const sizes = [930, 931, ...Array(30).fill(100)];
@@ -71,7 +72,8 @@ Deno.test("PUT respects max.message.bytes, for one value and for the batches of 
   ));
   assert.match(responses.splice(1, 1)[0]!, /^ERR too large: .*max\.message\.bytes of 1000/);
   assert.deepEqual(new Set(responses), new Set(["OK"]));
-  const kafka = await cluster.connectKafka(), batchBytes: number[] = [];
+  const kafka = await cluster.connectKafka();
+  const batchBytes: number[] = [];
   for (let offset = 0; offset < responses.length;) {
     const { records, values } = await kafka.fetch("t", offset, { maxBytes: 1 });
     batchBytes.push(...[...batchesIn(records!)].map(({ length }) => length));
@@ -84,7 +86,8 @@ Deno.test("PUT respects max.message.bytes, for one value and for the batches of 
 for (const codec of CODECS) {
   Deno.test(`A lookup by time ignores a wrong maximum timestamp in a batch header (${codec})`, async () => {
     for (const headerMs of [-1, 1000, 5000, 1e12]) {
-      const cluster = await startedCluster("wrong header", ROOMY), { clock } = cluster;
+      const cluster = await startedCluster("wrong header", ROOMY);
+      const { clock } = cluster;
       await createTopic(cluster, {});
       const client = await connectKafka(cluster, "n2");
       const produce = async (...timesMs: number[]) => {
@@ -107,7 +110,8 @@ for (const codec of CODECS) {
 }
 
 Deno.test("A retry with an Idempotency-Key finds its first attempt after partitions are added", async () => {
-  const cluster = await startedCluster("more partitions", ROOMY), { clock } = cluster;
+  const cluster = await startedCluster("more partitions", ROOMY);
+  const { clock } = cluster;
   await createTopic(cluster, {}, 2);
   const send = async (number: number, host: string) => {
     const keys = number % 2 === 0

@@ -34,7 +34,9 @@ Deno.test("A replication backlog costs no lease and causes no election", async (
   const losses: string[] = [];
   const cluster = directedCluster("backlog", {
     diskLatencyMs: { min: 0.1, max: 1 },
-    onLine: (line) => void (line.includes("lost contact") && losses.push(line)),
+    onLine: (line) => {
+      if (line.includes("lost contact")) losses.push(line);
+    },
   });
   throttleConnections(cluster);
   await cluster.start();
@@ -45,7 +47,8 @@ Deno.test("A replication backlog costs no lease and causes no election", async (
     assert.equal(await ask("PUT t small"), "OK");
     await cluster.clock.runFor(100);
   } while (view().metadata.partitions.get("t")!.segments.at(-1)!.leader !== 1);
-  const { leader, term } = view().raft, startMs = cluster.clock.nowMs();
+  const { leader, term } = view().raft;
+  const startMs = cluster.clock.nowMs();
   assert.equal(leader, 1);
 
   const response = await ask(`PUT t ${"x".repeat(38 * TURN_BYTES)}`);

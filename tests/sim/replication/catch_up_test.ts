@@ -47,7 +47,8 @@ async function setUp(seed: string, shape: Partial<Shape> = {}) {
   const check = () =>
     administer(async (broker) => {
       // Only the queried node's status: that of a lagging node may time out.
-      const queriedNode = await broker.status(), nodes = await broker.nodes();
+      const queriedNode = await broker.status();
+      const nodes = await broker.nodes();
       return problemsOf({ ...await broker.overview(), queriedNode, statuses: [queriedNode], nodes })
         .map(({ text }) => text).filter((text) => /catching up|caught up/.test(text));
     });
@@ -142,7 +143,8 @@ Deno.test("A follower that lost acknowledged messages of an idle partition gets 
 
 for (const isLeaderBack of [true, false]) {
   Deno.test(`Nodes become ready after all were killed, ${isLeaderBack ? "with" : "without"} the old leader`, async () => {
-    const cluster = await setUp("all"), { clock, machines } = cluster;
+    const cluster = await setUp("all");
+    const { clock, machines } = cluster;
     const { leader } = openSegmentOf(cluster.partition());
     await cluster.restartBehind(["replicate"]);
     for (const machine of machines) machine.kill();

@@ -44,7 +44,8 @@ Deno.test("Replicas of sealed segments become cold, even after a restart, and ca
 Deno.test("A replica whose cold record is corrupt in both copies is replicated again, at run time or at startup", async () => {
   const shape = { monitorCheckMs: 300, replicationFactor: 3 };
   const cluster = await startedCluster("lost cold records", { shape });
-  const { ask, clock, machines } = cluster, last = machines.at(-1)!;
+  const { ask, clock, machines } = cluster;
+  const last = machines.at(-1)!;
   assert.equal(await ask("REGISTER t"), "OK");
   for (const message of MESSAGES) assert.equal(await ask(`PUT t ${message}`), "OK");
   const first = () => last.node?.inspect().store.get(segmentLogName("t", 1)) as Log & LogState;
@@ -54,7 +55,8 @@ Deno.test("A replica whose cold record is corrupt in both copies is replicated a
       maxMs: STEP_MS_MAX,
     });
   await untilCold();
-  const { bytes } = await read(), expected = bytes.slice();
+  const { bytes } = await read();
+  const expected = bytes.slice();
   for (const isFoundAtStart of [false, true]) {
     // Waits until the cold list is stable. After a restart, the log's extents are not in memory.
     await clock.runFor(6000);

@@ -190,7 +190,8 @@ export const SITUATIONS = {
       assert.equal(await scene.highWatermark(), 1);
       scene.cluster.network.firewall(scene.leader.host, scene.otherHosts);
       assertWithin(await scene.takeOver(), 0, QUICK_MS);
-      const get = await scene.send(`GET ${scene.topic}`), latest = await scene.listOffsets();
+      const get = await scene.send(`GET ${scene.topic}`);
+      const latest = await scene.listOffsets();
       assert.notEqual(await scene.highWatermark(), 1);
       await scene.wait(7000);
       assert.match(get.response!, /^ERR unavailable/);
@@ -248,7 +249,8 @@ export const SITUATIONS = {
     async (seed) => {
       const scene = await Scene.of(seed, "follows");
       scene.isLost = ({ type }) => type === "ReadRequest";
-      const get = await scene.send(`GET ${scene.topic}`), fetch = await scene.fetch(5000);
+      const get = await scene.send(`GET ${scene.topic}`);
+      const fetch = await scene.fetch(5000);
       await scene.wait(30);
       await scene.send(`PUT ${scene.topic} second`);
       await scene.wait(QUICK_MS);

@@ -84,7 +84,8 @@ Deno.test("A long failure.timeout.ms delays the failover of a dead host, but not
   for (const leadsRaft of [false, true]) {
     for (const fault of ["kill", "power failure"]) {
       const { ask, cluster, epochs, leader } = await sceneOf(LONG_MS, leadsRaft);
-      const { segment } = epochs(), startMs = cluster.clock.nowMs();
+      const { segment } = epochs();
+      const startMs = cluster.clock.nowMs();
       if (fault === "power failure") cluster.network.powerOff(leader.host);
       leader.kill();
       await cluster.clock.runUntil(() => epochs().segment > segment, { maxMs: 3 * LONG_MS });

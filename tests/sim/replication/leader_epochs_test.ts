@@ -5,7 +5,8 @@ import { SimKafkaClient } from "../clients/kafka_client.ts";
 
 Deno.test("A consumer reads across rollovers and a failover with one leader epoch, and gets no error", async () => {
   const cluster = await startedCluster("one epoch", { shape: { replicationFactor: 3 } });
-  const ask = await cluster.connect("n1"), kafka = await cluster.connectKafka("n1");
+  const ask = await cluster.connect("n1");
+  const kafka = await cluster.connectKafka("n1");
   assert.equal(await ask("REGISTER t"), "OK");
   const { leaderEpoch } = (await kafka.epochOf("t"))!;
   for (let offset = 0; offset < 6 * ENTRIES_PER_SEGMENT; offset++) {
@@ -33,7 +34,8 @@ Deno.test("A consumer reads across rollovers and a failover with one leader epoc
 });
 
 Deno.test("A consumer is told if a power failure has lost messages that it has read", async () => {
-  const cluster = directedCluster("lost messages", { nodes: 1 }), { clock } = cluster;
+  const cluster = directedCluster("lost messages", { nodes: 1 });
+  const { clock } = cluster;
   Object.assign(cluster.shape, { durability: "none", maxSegmentEntries: 1000 });
   await cluster.start();
   const put = async (count: number) => {
@@ -92,7 +94,8 @@ Deno.test("A committed offset is lowered to the end of its leader epoch, if it h
   machine!.start();
   await clock.runFor(3000);
   await put(6);
-  const kafka = await cluster.connectKafka(), { leaderEpoch } = (await kafka.epochOf("t"))!;
+  const kafka = await cluster.connectKafka();
+  const { leaderEpoch } = (await kafka.epochOf("t"))!;
   await commit("current", { leaderEpoch, offset: 5 });
   for (
     const [group, offset] of Object.entries({ none: 5, zero: 5, behind: 1, ahead: 2, current: 5 })
@@ -118,7 +121,8 @@ Deno.test("The leader rejects an invalid offset or epoch before it redirects a c
   await cluster.clock.runFor(1000);
   // Any node may be the leader in a client's metadata.
   for (const { host, nodeId } of cluster.machines) {
-    const kafka = await cluster.connectKafka(host), nearby = nodeId % 3 + 1;
+    const kafka = await cluster.connectKafka(host);
+    const nearby = nodeId % 3 + 1;
     const fetch = async (offset: number, leaderEpoch = -1) => {
       const fetched = await kafka.fetch("t", offset, { rack: `zone ${nearby}`, leaderEpoch });
       return fetched.errorCode === 0 ? fetched.preferredReadReplica : fetched.status;

@@ -179,7 +179,8 @@ export class CombinedFaults {
     // Leadership rotates, so the replica after the leader probably leads next, and queries the other one.
     const inTurn = open.replicas.toSorted((a, b) => a - b).map((id) => machines[id - 1]!);
     const at = inTurn.findIndex(({ nodeId }) => nodeId === open.replicas[0]);
-    const short = inTurn[(at + 1) % 3]!, late = inTurn[(at + 2) % 3]!;
+    const short = inTurn[(at + 1) % 3]!;
+    const late = inTurn[(at + 2) % 3]!;
     if (late.state !== "up" || late.node!.inspect().raft.role === "leader") return;
     this.#tools.note("lateAppends", `${short.host} and ${late.host}`);
     this.#isDelayingAppends = true;

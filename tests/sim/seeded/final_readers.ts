@@ -119,7 +119,8 @@ export class FinalReaders {
     const { first, next } = await reader.offsets(client, topic) ?? { first: 0, next: 0 };
     for (let offset = first; offset < next;) {
       const fetched = await reader.fetch(client, { topic, reader: "waker", offset, options: {} });
-      const status = fetched?.status, isOutOfRange = status === "OFFSET_OUT_OF_RANGE";
+      const status = fetched?.status;
+      const isOutOfRange = status === "OFFSET_OUT_OF_RANGE";
       if (status !== "records") await sleep(this.#deps.clock, 20);
       // Messages outside the retention limits can be deleted at any time.
       const isTrimmed = isOutOfRange && offset < this.#deps.knownHighWatermarks.firstOf(topic);

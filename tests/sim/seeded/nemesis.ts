@@ -262,7 +262,8 @@ export class Nemesis {
         return this.#startLater(one, random.between(3000, 8000));
       case "rollingRestart":
         this.#note(fault);
-        return void this.#restartAll();
+        void this.#restartAll();
+        return;
       case "jumpWall":
         this.#note(fault);
         return clock.jumpWall(random.between(-1e7, 1e7));
@@ -273,7 +274,8 @@ export class Nemesis {
         const all = machines.filter((other) => other !== one).map((other) => other.host);
         const others = random.chance(0.7) ? all : [random.pick(all)];
         this.#note(fault, `${one.host} | ${others}`);
-        return void clock.after(this.#drawBriefMs(), network.firewall(one.host, others));
+        clock.after(this.#drawBriefMs(), network.firewall(one.host, others));
+        return;
       }
       case "refuseNew": {
         this.#note(fault, one.host);
@@ -287,7 +289,8 @@ export class Nemesis {
       case "slowNetwork":
         this.#note(fault);
         network.options.latencyMsMax = random.between(20, 200);
-        return void clock.after(this.#drawBriefMs(), () => this.#restoreLatency());
+        clock.after(this.#drawBriefMs(), () => this.#restoreLatency());
+        return;
       case "blockRaft":
         this.#note(fault, one.host);
         return this.#blockIncoming([one], random.between(200, 4000));
@@ -311,11 +314,13 @@ export class Nemesis {
       case "replaceNode":
         if (machines.length < 4 || !this.#canSpare(one)) return;
         this.#note(fault, one.host);
-        return void this.#parts.operator.replace(one);
+        void this.#parts.operator.replace(one);
+        return;
       case "loseDisk":
         if (machines.length < 4 || !this.#canSpare(one)) return;
         this.#note(fault, one.host);
-        return void this.#parts.operator.loseDisk(one);
+        void this.#parts.operator.loseDisk(one);
+        return;
       case "flipBit":
       case "damageFile":
       case "restoreOldFile":

@@ -170,7 +170,8 @@ export class OffsetReader {
     const what = `ListOffsets ${topic} at ${client.host} → ${JSON.stringify(offsets)}`;
     transcript.add("offsets", what);
     if (typeof offsets === "string") return null;
-    const [first, next] = offsets, knownFirst = knownHighWatermarks.firstOf(topic);
+    const [first, next] = offsets;
+    const knownFirst = knownHighWatermarks.firstOf(topic);
     const isRight = first <= next && next >= knownHighWatermark && first <= knownFirst;
     if (!isRight && !knownHighWatermarks.isUnclear(topic)) {
       onFailure(`${what}, but the topic goes from ${knownFirst} to ${knownHighWatermark}`);

@@ -214,11 +214,14 @@ class Simulation {
     this.#refusals = options.refusals ?? "fails";
     const scenario = options.scenario ?? null;
     const crashScenario = scenario !== null && isCrashScenario(scenario) ? scenario : null;
-    const random = this.#random = new SeededRandom(`walrus ${crashScenario ?? options.seed}`);
-    const shape = this.#shape = crashScenario !== null
+    const random = new SeededRandom(`walrus ${crashScenario ?? options.seed}`);
+    this.#random = random;
+    const shape = crashScenario !== null
       ? shapeOf(crashScenario)
       : drawShape(random.fork("shape"), { scenario: scenario as FaultScenarioName | null });
-    const loads = this.#loads = loadsOf(shape);
+    this.#shape = shape;
+    const loads = loadsOf(shape);
+    this.#loads = loads;
     const clock = this.#clock;
     this.#transcript = new Transcript(() => clock.nowMs(), options.onLine);
     const transcript = this.#transcript;
@@ -256,15 +259,17 @@ class Simulation {
     }
     const hosts = machines.map((machine) => machine.host);
     const onFailure = (message: string) => this.fail(message);
-    const groundTruth = this.#groundTruth = new GroundTruth({
+    const groundTruth = new GroundTruth({
       state: new this.#newestBuild.metadata.MetadataState(),
       onTrim: (trim) => trim.topic.name !== TABLE_TOPIC && this.#topicAdmin.onTrim(trim),
       onFailure,
     });
-    const knownHighWatermarks = this.#knownHighWatermarks = new KnownHighWatermarks({
+    this.#groundTruth = groundTruth;
+    const knownHighWatermarks = new KnownHighWatermarks({
       groundTruth,
       shape,
     });
+    this.#knownHighWatermarks = knownHighWatermarks;
     const of = { clock, network, shape, transcript, hosts, knownHighWatermarks, onFailure };
     this.#topicAdmin = new TopicAdmin({ ...of, random: random.fork("keeper"), groundTruth });
     this.#workload = new Workload({
@@ -446,10 +451,16 @@ class Simulation {
     await this.#settle("waiting clients are woken", readers.wakeAll(), DRAIN_MS_MAX);
     await this.#settle("topics are read to their end", readers.drain(), READ_MS_MAX);
     await this.#settle("corrupt replicas are repaired", this.#scrub(), WHOLE_MS_MAX);
-    const isWhole = () => (partial = findPartialReplica(this.#machines)) === null;
+    const isWhole = () => {
+      partial = findPartialReplica(this.#machines);
+      return partial === null;
+    };
     let partial: string | null = null;
     await this.#until(() => `sealed replicas are complete (${partial})`, isWhole, WHOLE_MS_MAX);
-    const isCleanedUp = () => (leftover = this.#findLeftovers()) === null;
+    const isCleanedUp = () => {
+      leftover = this.#findLeftovers();
+      return leftover === null;
+    };
     let leftover: string | null = null;
     await this.#until(
       () => `trimmed and deleted segments are removed (${leftover})`,
@@ -463,7 +474,8 @@ class Simulation {
 
   /** Stops each kind of Kafka client after its next success. `endedMs` is the time at which the faults ended. */
   async #endKafkaClients(endedMs: number): Promise<void> {
-    const { groupMembers, kafkaProducers } = this.#loads, transactions = this.#transactions;
+    const { groupMembers, kafkaProducers } = this.#loads;
+    const transactions = this.#transactions;
     if (kafkaProducers.clients > 0) {
       const before = this.#kafkaProducers.acknowledged;
       const hasProduced = () => this.#kafkaProducers.acknowledged > before;
@@ -637,7 +649,10 @@ class Simulation {
       }
     };
     await this.#settle("all topics are deleted", deleteAll(), DRAIN_MS_MAX);
-    const isCleanedUp = () => (leftover = this.#findLeftovers()) === null;
+    const isCleanedUp = () => {
+      leftover = this.#findLeftovers();
+      return leftover === null;
+    };
     let leftover: string | null = null;
     await this.#until(
       () => `deleted topics are removed (${leftover})`,

@@ -55,7 +55,8 @@ function assertPasses(scenario: ScenarioName, seeds: readonly number[]) {
 }
 
 Deno.test("Simulated clusters uphold all guarantees under faults, and recover from them", async () => {
-  const all = testSeeds(14), range = { from: all[0]!, to: all.at(-1)!, scenario: null };
+  const all = testSeeds(14);
+  const range = { from: all[0]!, to: all.at(-1)!, scenario: null };
   const { failures, seeds, totals } = await runSeedsInParallel(range, { workers: 1 });
   assert.deepEqual(failures.map((failure) => [replayCommand(failure), failure.problems[0]]), []);
   assert.equal(seeds, all.length, "every seed has a result");

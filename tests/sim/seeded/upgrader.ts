@@ -153,7 +153,8 @@ export class Upgrader {
 
   /** UP4. */
   async #checkRefusal(machine: Machine): Promise<void> {
-    const { older, onFailure } = this.#deps, { drive } = machine;
+    const { older, onFailure } = this.#deps;
+    const { drive } = machine;
     const files = () => drive.names().map((name) => [name, drive.copyFile(name)]);
     machine.stop();
     await this.#until(() => machine.state !== "stopping");

@@ -140,7 +140,8 @@ export class Workload {
     request: { topic: string; writer: string; bytes: number; entries: number },
   ): Promise<Outcome> {
     const { clock, knownHighWatermarks } = this.#deps;
-    const { entries, topic } = request, command = "Produce";
+    const { entries, topic } = request;
+    const command = "Produce";
     const sent = this.#begin(client, request, entries);
     const values = sent.attempts.map(({ value }) => value);
     const batch = producedBatch({ values, timestampMs: Math.floor(clock.wallMs()) });
@@ -148,7 +149,8 @@ export class Workload {
     if (response === null) {
       return this.#settle(sent, { command, response: "(closed)", outcome: "unknown" });
     }
-    const { baseOffset, errorCode, errorMessage } = response, error = errorNameOf(errorCode);
+    const { baseOffset, errorCode, errorMessage } = response;
+    const error = errorNameOf(errorCode);
     if (error !== "NONE") {
       const outcome = NOT_APPENDED.has(error) ? "failed" : "unknown";
       return this.#settle(sent, { command, response: `ERR ${errorMessage} (${error})`, outcome });

@@ -75,7 +75,8 @@ class ZoneOutages {
 
   constructor({ onLine, seed }: SimOptions) {
     this.#seed = seed;
-    const random = new SeededRandom(`walrus zones ${seed}`), clock = this.#clock;
+    const random = new SeededRandom(`walrus zones ${seed}`);
+    const clock = this.#clock;
     this.#random = random.fork("faults");
     const left = [...random.pick(LAYOUTS)];
     const zones = [...left].map(() => left.splice(random.below(left.length), 1)[0]!);
@@ -87,11 +88,13 @@ class ZoneOutages {
       monitorCheckMs: 500,
       storage: LIGHT_STORAGE,
     };
-    const network = this.#network = new SimNetwork(clock, random.fork("network"), {
+    const network = new SimNetwork(clock, random.fork("network"), {
       latencyMsMin: shape.latencyMs.min,
       latencyMsMax: shape.latencyMs.max,
     });
-    const transcript = this.#transcript = new Transcript(() => clock.nowMs(), onLine);
+    this.#network = network;
+    const transcript = new Transcript(() => clock.nowMs(), onLine);
+    this.#transcript = transcript;
     const environment: MachineEnvironment = {
       clock,
       network,
@@ -101,7 +104,10 @@ class ZoneOutages {
       onFailure: (message) => this.fail(message),
       onSpecEvent: (event) => {
         const refusal = this.#problems.length === 0 ? this.#conformance.accept(event) : null;
-        if (refusal !== null) this.fail(this.#refusal = this.#conformance.describe(event, refusal));
+        if (refusal !== null) {
+          this.#refusal = this.#conformance.describe(event, refusal);
+          this.fail(this.#refusal);
+        }
       },
       onBytes: (_machine, _remote, bytes) => bytes,
       onDisk: () => {},

@@ -47,7 +47,8 @@ export class ColdListCorruption {
 
   /** May flip a bit in a copy, truncate it, or (with `mayLose`) delete it. Returns its name, or `null`. */
   maybeCorrupt(drive: SimDrive, { mayLose }: { mayLose: boolean }): string | null {
-    const random = this.#random, names = drive.names();
+    const random = this.#random;
+    const names = drive.names();
     const generations = names.flatMap((name) => coldFileGeneration(name) ?? []);
     if (generations.length === 0 || random.below(2) === 0) return null;
     const generation = generations[random.below(generations.length)]!;

@@ -18,7 +18,9 @@ export function withSlowMoves(
 ): Disk {
   const most = 1 + random.below(STEPS_MAX);
   const pause = () =>
-    new Promise<void>((resolve) => void clock.after(random.below(most) * STEP_MS, resolve));
+    new Promise<void>((resolve) => {
+      clock.after(random.below(most) * STEP_MS, resolve);
+    });
   return withMethods(disk, {
     write: async (writes) => {
       await pause();

@@ -127,7 +127,8 @@ export class StoreSimulation {
   /** Runs the simulation. Throws if the store differs from the model. */
   async run(): Promise<void> {
     // The store catches errors, and reports them like the disk faults that this simulation expects.
-    const broken: Error[] = [], disable = enableSlowAssertions((error) => broken.push(error));
+    const broken: Error[] = [];
+    const disable = enableSlowAssertions((error) => broken.push(error));
     await this.#runSessions().finally(() => {
       disable();
       if (broken.length > 0) throw broken[0];
@@ -197,7 +198,10 @@ export class StoreSimulation {
         this.#wasQuiet = false;
         return await this.#endFailed();
       }
-      for (const model of this.#models.values()) model.durable = model.acknowledged = model.end;
+      for (const model of this.#models.values()) {
+        model.acknowledged = model.end;
+        model.durable = model.acknowledged;
+      }
       for (const model of this.#models.values()) model.isDurable = true;
       this.#note("close");
       this.drive.kill();
@@ -392,7 +396,8 @@ export class StoreSimulation {
 
   /** May seal a log, even while its appends or other changes are in flight. */
   async #maybeSeal(): Promise<void> {
-    const what = this.random.below(100), logs = this.#store.list();
+    const what = this.random.below(100);
+    const logs = this.#store.list();
     if (what < 25 && logs.length > 0) {
       const log = this.#pick(logs);
       this.#note(`seal ${log.name}`);
@@ -602,7 +607,8 @@ export class StoreSimulation {
     assert(start === model.start || isTrimmed, `${name} begins at ${start}, not ${model.start}`);
     model.start = start;
     model.cut(end);
-    model.acknowledged = model.durable = end;
+    model.acknowledged = end;
+    model.durable = end;
     model.isDurable = true;
     model.change = null;
     assert.equal(log.endOffset, model.offsetAt(end), `${name}: entries`);

@@ -33,8 +33,10 @@ export async function clientCluster(
     shape: { maxSegmentEntries: 1000, maxSegmentBytes: 1e9 },
   });
   assert.equal(await cluster.ask(`REGISTER t ${settings}`), "OK");
-  const { clock, machines } = cluster, wires = cluster.network.host("client");
-  const requests: string[] = [], faults: ClientCluster["faults"] = { isLost: () => false };
+  const { clock, machines } = cluster;
+  const wires = cluster.network.host("client");
+  const requests: string[] = [];
+  const faults: ClientCluster["faults"] = { isLost: () => false };
   let connections = 0;
   const network: Pick<Network, "connect"> = {
     connect: async (...all) => {

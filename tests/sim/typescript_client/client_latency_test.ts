@@ -145,7 +145,8 @@ Deno.test("A stopping coordinator returns NOT_COORDINATOR to a transactional pro
   await clock.settle(first.ask("FindCoordinator", 3, { key: "g" }));
   await clock.runFor(1000);
   const stopping = leaderOf(cluster, INTERNAL_OFFSETS_TOPIC);
-  const producer = await connect(cluster, stopping), other = await connect(cluster, stopping);
+  const producer = await connect(cluster, stopping);
+  const other = await connect(cluster, stopping);
   const { producerEpoch, producerId } = await clock.settle(
     other.ask("InitProducerId", 4, { transactionalId: "x", transactionTimeoutMs: 60_000 }),
   );

@@ -21,7 +21,8 @@ function follow({ client }: ClientCluster, options: TailOptions = {}) {
 
 /** Calls `onRead` before each read of messages on the first node. */
 function interceptReads({ machines }: ClientCluster, onRead: (partition: string) => unknown): void {
-  const { broker } = machines[0]!.node!, fetch = broker.fetch.bind(broker);
+  const { broker } = machines[0]!.node!;
+  const fetch = broker.fetch.bind(broker);
   broker.fetch = async (partition, spec) => {
     if (spec.count > 0) await onRead(partition);
     return await fetch(partition, spec);
@@ -36,7 +37,8 @@ function leaderOf({ machines }: ClientCluster, partition: number): number {
 for (const nodes of [1, 3]) {
   Deno.test(`tail() of 200 partitions on ${nodes} nodes needs few connections, and reads no idle partition`, () =>
     clientCluster({ nodes, settings: "partitions=200" }, async (cluster) => {
-      const { client, clock, connections, requests } = cluster, reads: string[] = [];
+      const { client, clock, connections, requests } = cluster;
+      const reads: string[] = [];
       await sleep(clock, 1000);
       interceptReads(cluster, (partition) => reads.push(partition));
       const { ended, seen } = follow(cluster);
@@ -112,7 +114,8 @@ for (const fault of ["killed", "isolated"]) {
 
 Deno.test("tail() leaves a node that is isolated from the cluster", () =>
   clientCluster({ nodes: 3, settings: "partitions=24" }, async (cluster) => {
-    const { clock, network } = cluster, { seen } = follow(cluster);
+    const { clock, network } = cluster;
+    const { seen } = follow(cluster);
     await sleep(clock, 1000);
     network.partition(["n1"], ["n2", "n3"]);
     await sleep(clock, 8000);

@@ -77,7 +77,9 @@ Deno.test("produce() fails only the rejected call of a batch", () =>
 
 Deno.test("produce() and tail() neither lose nor duplicate messages while each node is killed", () =>
   clientCluster({ nodes: 3, timeoutMs: 60_000 }, async ({ client, clock, machines }) => {
-    const sent: string[] = [], calls: Promise<unknown>[] = [], read: string[] = [];
+    const sent: string[] = [];
+    const calls: Promise<unknown>[] = [];
+    const read: string[] = [];
     const reading = (async () => {
       for await (const message of client.tail("t", { from: "earliest" })) {
         if (read.push(...valuesOf([message])) && read.at(-1) === "last") return;

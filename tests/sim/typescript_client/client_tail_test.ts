@@ -33,7 +33,8 @@ Deno.test("fetch() starts inside a batch, waits for a message, blocks no other r
     await sleep(clock, 100);
     await client.put("t", "d");
     assert.deepEqual(valuesOf((await waiting).messages), ["d"]);
-    const giveUp = new AbortController(), reason = new Error("enough");
+    const giveUp = new AbortController();
+    const reason = new Error("enough");
     clock.after(100, () => giveUp.abort(reason));
     await assert.rejects(client.fetch("t", 4, { waitMs: 60_000, signal: giveUp.signal }), reason);
     clock.after(100, () => client.close());
@@ -60,7 +61,10 @@ Deno.test("tail() starts at any offset, and reports trimmed messages", () =>
       assert.equal((await read(client, { from })).join(""), values, `${from}`);
     }
     await assert.rejects(read(client, { from: 1 }), OffsetOutOfRangeError);
-    const ranges: OffsetRange[] = [], onTrimmed = (range: OffsetRange) => void ranges.push(range);
+    const ranges: OffsetRange[] = [];
+    const onTrimmed = (range: OffsetRange) => {
+      ranges.push(range);
+    };
     assert.deepEqual(await read(client, { from: 1, onTrimmed }), ["c", "d"]);
     await assert.rejects(read(client, { from: 9, onTrimmed }), OffsetOutOfRangeError);
     assert.deepEqual(ranges, [{ partition: 0, offset: 1, count: 1 }]);
@@ -69,7 +73,8 @@ Deno.test("tail() starts at any offset, and reports trimmed messages", () =>
 
 Deno.test("tail() reads added partitions, and sends no requests after its loop ends", () =>
   clientCluster({ settings: "partitions=2" }, async ({ client, clock, requests }) => {
-    const messages = client.tail("t"), first = messages.next();
+    const messages = client.tail("t");
+    const first = messages.next();
     await sleep(clock, 100);
     await client.register("t", { partitions: 3 });
     await client.produce("t/2", "new");
@@ -147,8 +152,8 @@ Deno.test("tail() ends when its client is closed, even if it has more messages",
 Deno.test("Offsets of a deleted topic are not applied to a new topic with the same name", () =>
   clientCluster({}, async ({ client }) => {
     await client.produce("t", "old");
-    const { topicId } = await client.fetch("t", 0),
-      messages = client.tail("t", { from: "earliest" });
+    const { topicId } = await client.fetch("t", 0);
+    const messages = client.tail("t", { from: "earliest" });
     await messages.next();
     await client.http("DELETE /v1/topics/t");
     await client.register("t");
@@ -196,7 +201,8 @@ Deno.test("tail() yields no message of an open or aborted transaction", () =>
         t: [{ key: null, value }],
       });
     await client.produce("t", "before");
-    const abort = await begin("aborted"), commit = await begin("committed");
+    const abort = await begin("aborted");
+    const commit = await begin("committed");
     await client.produce("t", "behind");
     assert.deepEqual(await read(client), ["before"]);
     await abort({ isCommit: false });

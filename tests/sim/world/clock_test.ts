@@ -78,7 +78,8 @@ Deno.test("SimClock.jumpWall() changes only the wall clock", () => {
 });
 
 Deno.test("SimClock stands still while Web Crypto works, whose calls complete in order", async () => {
-  const clock = new SimClock(), done: number[] = [];
+  const clock = new SimClock();
+  const done: number[] = [];
   clock.after(1, () => {});
   const derive = async (iterations: number) => {
     await saltedPassword("SCRAM-SHA-256", Uint8Array.of(1), { iterations, salt: Uint8Array.of(2) });

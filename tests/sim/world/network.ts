@@ -155,8 +155,9 @@ export class SimNetwork {
   /** Refuses new connections from `from` to `to`, as a load balancer may do. Returns a function that undoes this. */
   refuse(from: string, to: string): () => void {
     const link = linkName(from, to);
-    const add = (count: number) =>
-      void this.#refusals.set(link, Math.max(0, (this.#refusals.get(link) ?? 0) + count));
+    const add = (count: number) => {
+      this.#refusals.set(link, Math.max(0, (this.#refusals.get(link) ?? 0) + count));
+    };
     add(1);
     return () => add(-1);
   }

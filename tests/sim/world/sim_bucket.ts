@@ -209,7 +209,8 @@ export class SimBucket {
   #draw(): Fate | undefined {
     let left = this.#random.between(0, 1);
     for (const [fate, chance] of Object.entries(this.chances)) {
-      if ((left -= chance) < 0) return fate as Fate;
+      left -= chance;
+      if (left < 0) return fate as Fate;
     }
   }
 
@@ -225,7 +226,8 @@ export class SimBucket {
   }
 
   #read(name: string, range: ObjectRange): { bytes: Uint8Array; lengthBytes: number } {
-    const bytes = this.#readable(name), lengthBytes = bytes.length;
+    const bytes = this.#readable(name);
+    const lengthBytes = bytes.length;
     const { start, end } = resolveRange(range, { name, lengthBytes });
     return { bytes: bytes.slice(start, end), lengthBytes };
   }
@@ -244,7 +246,8 @@ export class SimBucket {
   }
 
   #listed(prefix: string): string[] {
-    const names = this.names(prefix), beforeMs = this.nowMs - this.listLagMs;
+    const names = this.names(prefix);
+    const beforeMs = this.nowMs - this.listLagMs;
     if (this.listLagMs === 0) return names;
     return names.filter((name) => this.objects.get(name)!.modifiedMs <= beforeMs);
   }

@@ -39,12 +39,14 @@ Deno.test("SimBucket applies each kind of fault to a request", async () => {
     repeated: [true, 1, 2],
   };
   for (const [fate, outcome] of Object.entries(expected)) {
-    const clock = new SimClock(), bucket = new SimBucket({ clock });
+    const clock = new SimClock();
+    const bucket = new SimBucket({ clock });
     let changes = 0;
     bucket.chances = { [fate]: 1 };
     bucket.onChange = () => changes++;
     const put = bucket.store().put("a", BYTES).then(() => true, () => false);
-    const isGood = await clock.settle(put, { maxMs: 1e6 }), early = changes;
+    const isGood = await clock.settle(put, { maxMs: 1e6 });
+    const early = changes;
     await clock.runFor(1e6);
     assert.deepEqual([isGood, early, changes], outcome, fate);
   }

@@ -133,7 +133,8 @@ export class SimInode {
   tellsOfLoss(descriptor: SimDescriptor): boolean {
     if (descriptor.lossesTold === this.#losses) return false;
     descriptor.lossesTold = this.#losses;
-    return this.#isLossTold = true;
+    this.#isLossTold = true;
+    return true;
   }
 
   /** Whether a power loss now would lose nothing. */
@@ -368,7 +369,10 @@ function slicesBySector(writes: PendingWrite[]): Map<number, PendingWrite[]> {
       const sector = Math.floor((offset + at) / SECTOR_BYTES);
       const end = Math.min(bytes.length, (sector + 1) * SECTOR_BYTES - offset);
       let pieces = sectors.get(sector);
-      if (!pieces) sectors.set(sector, pieces = []);
+      if (!pieces) {
+        pieces = [];
+        sectors.set(sector, pieces);
+      }
       pieces.push({ offset: offset + at, bytes: bytes.subarray(at, end) });
       at = end;
     }

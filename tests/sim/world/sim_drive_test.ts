@@ -57,7 +57,8 @@ Deno.test("SimDrive.crash() loses, tears and reorders unsynced writes", async ()
     const there = [...bytes].map((byte) => byte !== 0);
     const sectors = Array.from({ length: 8 }, (_, i) => there.slice(i * 512, i * 512 + 512));
     for (const [i, byte] of bytes.entries()) assert([0, i < 2048 ? 1 : 2].includes(byte));
-    const first = there.slice(0, 2048), second = there.slice(2048);
+    const first = there.slice(0, 2048);
+    const second = there.slice(2048);
     if (!there.includes(true)) seen.none++;
     if (!there.includes(false)) seen.all++;
     if (!first.includes(true) && !second.includes(false)) seen.secondOnly++;

@@ -75,7 +75,8 @@ export class SparseInode extends SimInode {
   }
 
   override write(offset: number, bytes: Uint8Array): void {
-    const pages = this.#allPages(), end = offset + bytes.length;
+    const pages = this.#allPages();
+    const end = offset + bytes.length;
     for (let start = pageStart(offset); start < end; start += PAGE_BYTES) {
       const page = pages.get(start / PAGE_BYTES) ?? new Uint8Array(PAGE_BYTES);
       pages.set(start / PAGE_BYTES, page);
@@ -96,7 +97,8 @@ export class SparseInode extends SimInode {
 
   #allPages(): Map<number, Uint8Array> {
     if (this.#pages !== null) return this.#pages;
-    const pages = this.#pages = new Map();
+    const pages = new Map();
+    this.#pages = pages;
     this.write(this.#first.offset, this.#first.bytes);
     return pages;
   }

@@ -152,7 +152,8 @@ export class S3Client {
           throw new ObjectStoreError(error.kind, `${what}: ${error.message}`);
         }
         const { host } = this.#urlOf(request, route);
-        const reason = reasonOf(error), advice = adviceForConnection(reason, route.settings);
+        const reason = reasonOf(error);
+        const advice = adviceForConnection(reason, route.settings);
         failure = new ObjectStoreError("unavailable", `${what}: ${host}: ${reason}`, { advice });
       }
       if (attempt === RETRIES_MAX || clock.nowMs() > endMs) throw failure;
@@ -176,7 +177,8 @@ export class S3Client {
   async #findRoute(): Promise<Route> {
     try {
       const { clock, environment } = this.#deps;
-      const settings = await readSettings(environment), { region } = settings;
+      const settings = await readSettings(environment);
+      const { region } = settings;
       const transport = openTransport(settings.caBundle);
       const credentials = new CredentialSource({ clock, environment, region, transport });
       return { settings, region, transport, credentials };
@@ -187,7 +189,8 @@ export class S3Client {
   }
 
   #urlOf({ key, query = {} }: S3Request, { region, settings }: Route): URL {
-    const bucket = this.#bucket, { addressingStyle, endpoint } = settings;
+    const bucket = this.#bucket;
+    const { addressingStyle, endpoint } = settings;
     const origin = endpoint ??
       `https://s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
     // AWS's wildcard certificate does not cover bucket names with dots.

@@ -171,7 +171,8 @@ function explainFailure(
 
 /** Trims and validates credentials. A mounted secret often ends with a line feed. */
 function sanitize(found: Credentials): Credentials {
-  const accessKeyId = found.accessKeyId.trim(), sessionToken = found.sessionToken?.trim();
+  const accessKeyId = found.accessKeyId.trim();
+  const sessionToken = found.sessionToken?.trim();
   // Validate here, because the runtime's error for an invalid header would quote the value.
   if (/[^ -~]/.test(`${accessKeyId}${sessionToken}`)) {
     const text =

@@ -21,7 +21,8 @@ async function respond(request: Request): Promise<Response> {
   const { headers, method } = request;
   const path = new URL(request.url).pathname;
   if (method === "POST") {
-    const form = new URLSearchParams(await request.text()), action = form.get("Action");
+    const form = new URLSearchParams(await request.text());
+    const action = form.get("Action");
     const proof = form.get("WebIdentityToken") ??
       /Credential=([^/]+)/.exec(headers.get("authorization")!)![1];
     return new Response(
@@ -77,7 +78,8 @@ Deno.test("CredentialSource finds each source, and uses the proxy only for STS",
       proxied.add(new URL(request.url).host);
       return respond(request);
     });
-    const url = `http://127.0.0.1:${aws.addr.port}`, token = `${folder}/token`;
+    const url = `http://127.0.0.1:${aws.addr.port}`;
+    const token = `${folder}/token`;
     await Deno.writeTextFile(token, "jwt");
     await Deno.writeTextFile(
       `${folder}/config`,
@@ -128,7 +130,8 @@ Deno.test("CredentialSource works for a user without a home directory", () =>
   }));
 
 function sourceOf(variables: Record<string, string>, clock = new SimClock()) {
-  const transport = new Transport(undefined), environment = (name: string) => variables[name];
+  const transport = new Transport(undefined);
+  const environment = (name: string) => variables[name];
   const source = new CredentialSource({ clock, environment, region: "us-east-1", transport });
   return Object.assign(source, { [Symbol.dispose]: () => transport.close() });
 }
@@ -136,7 +139,8 @@ function sourceOf(variables: Record<string, string>, clock = new SimClock()) {
 Deno.test("CredentialSource repeats the lookup after a failure or a rejection", () =>
   inFolder(async (folder) => {
     let nowMs = 0;
-    const clock = Object.assign(new SimClock(), { nowMs: () => nowMs }), path = `${folder}/keys`;
+    const clock = Object.assign(new SimClock(), { nowMs: () => nowMs });
+    const path = `${folder}/keys`;
     using source = sourceOf({ AWS_SHARED_CREDENTIALS_FILE: path, AWS_PROFILE: "p" }, clock);
     const rotate = (id: string) =>
       Deno.writeTextFile(path, `[p]\naws_access_key_id=${id}\naws_secret_access_key=s\n`);

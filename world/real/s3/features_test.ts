@@ -275,7 +275,8 @@ Deno.test("S3Store.deleteVersions() deletes nothing outside its prefix", async (
 
 /** A server with 40 objects, and their names. */
 function serverWithObjects(quirk?: Quirk): { server: FakeS3; names: string[] } {
-  const server = new FakeS3(quirk), names = Array.from({ length: 40 }, (_, n) => `a&<${n}`);
+  const server = new FakeS3(quirk);
+  const names = Array.from({ length: 40 }, (_, n) => `a&<${n}`);
   for (const name of names) server.objects.set(`prod/${name}`, ONE);
   return { server, names };
 }

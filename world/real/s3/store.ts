@@ -67,7 +67,8 @@ export class S3Store implements ObjectStore {
   }
 
   async get(name: string, range: ObjectRange): Promise<ObjectBytes> {
-    const key = this.#keyOf(name), bytesMax = bytesMaxOf(range);
+    const key = this.#keyOf(name);
+    const bytesMax = bytesMaxOf(range);
     const headers = rangeHeaderOf(range);
     const response = await this.#client.send({ method: "GET", key, headers, bytesMax }).catch(
       async (error) => {
@@ -160,7 +161,8 @@ export class S3Store implements ObjectStore {
 
   /** CopyObject supports objects up to 5 GiB. */
   async copy(from: string, to: string): Promise<void> {
-    const key = this.#keyOf(to), path = `/${this.#bucket}/${encodeKey(this.#keyOf(from))}`;
+    const key = this.#keyOf(to);
+    const path = `/${this.#bucket}/${encodeKey(this.#keyOf(from))}`;
     // A copy doesn't inherit the encryption of its source.
     await this.#features.write((features) => {
       const headers = { "x-amz-copy-source": path, ...encryptionHeaders(features) };

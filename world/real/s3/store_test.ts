@@ -154,7 +154,9 @@ Deno.test("S3Store retries after a timeout and after a truncated body", async ()
 });
 
 Deno.test("S3Store waits for a slow body while it progresses, and reuses the connection", async () => {
-  const clock = new HastyClock(), bytes = patternOf(MIB), ports = new Set<number>();
+  const clock = new HastyClock();
+  const bytes = patternOf(MIB);
+  const ports = new Set<number>();
   const listen = { hostname: "127.0.0.1", port: 0, onListen() {} };
   await using server = Deno.serve(listen, (_, { remoteAddr }) => {
     ports.add(remoteAddr.port);
@@ -202,7 +204,8 @@ testThatNeeds("openssl")(
 );
 
 Deno.test("S3Store resolves a bucket's AWS endpoint, even in another region", async () => {
-  const urls: string[] = [], realFetch = globalThis.fetch;
+  const urls: string[] = [];
+  const realFetch = globalThis.fetch;
   globalThis.fetch = (url) => {
     const status = urls.push(`${url}`) === 1 ? 301 : 200;
     const headers = { "x-amz-bucket-region": "eu-west-1" };

@@ -73,7 +73,9 @@ export class Uploader {
     const buffers = [this.#takeBuffer()];
     let upload: Upload | null = null;
     let sending = Promise.resolve();
-    let length = 0, crc = 0, objectCrc = 0;
+    let length = 0;
+    let crc = 0;
+    let objectCrc = 0;
     try {
       for await (let chunk of body instanceof Uint8Array ? [body] : body) {
         while (chunk.length > 0) {
@@ -83,7 +85,8 @@ export class Uploader {
             sending = this.#sendPart(upload, { bytes: buffers[0]!, crc });
             sending.catch(() => {}); // it is awaited later
             buffers.unshift(buffers.length === 1 ? this.#takeBuffer() : buffers.pop()!);
-            length = crc = 0;
+            length = 0;
+            crc = 0;
           }
           const taken = chunk.subarray(0, this.#partBytes - length);
           buffers[0]!.set(taken, length);
@@ -147,7 +150,8 @@ export class Uploader {
   }
 
   async #sendPart(upload: Upload, part: Part): Promise<void> {
-    const { checksum, key, parts, uploadId } = upload, body = part.bytes;
+    const { checksum, key, parts, uploadId } = upload;
+    const body = part.bytes;
     const query = { partNumber: String(parts.length + 1), uploadId };
     const headers = checksumHeaders(part, checksum);
     upload.lengthBytes += body.length;

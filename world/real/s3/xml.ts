@@ -39,7 +39,8 @@ function contentAt(xml: string, name: string, from: number): number {
 
 /** Returns the text of the first element with this name, or "" if there is none. */
 export function textIn(xml: string, name: string): string {
-  const start = contentAt(xml, name, 0), end = start < 0 ? -1 : xml.indexOf(`</${name}>`, start);
+  const start = contentAt(xml, name, 0);
+  const end = start < 0 ? -1 : xml.indexOf(`</${name}>`, start);
   const text = end < 0 ? "" : xml.slice(start, end);
   if (!text.includes("&")) return text;
   return text.replaceAll(

@@ -137,7 +137,8 @@ export class Backup {
   ): Promise<Backup> {
     // Do not retry the first request. A wrong address is more likely than a brief outage.
     const prefixes = await deps.store.prefixes("");
-    const store = withRetries(deps), related: FoundCluster[] = [];
+    const store = withRetries(deps);
+    const related: FoundCluster[] = [];
     const baseId = idOf({ clusterId: requestedId });
     for (const clusterId of prefixes.filter((name) => name.startsWith(baseId))) {
       const restorePoints = await listRestorePoints(store, clusterId);

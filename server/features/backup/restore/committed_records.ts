@@ -44,7 +44,8 @@ export async function readCommitted(
   const { backup: { crc32c }, coordinator, records } = plan;
   const outcomes = new Outcomes();
   const emit = async ({ bytes }: RecordBatch, firstOffset: number) => {
-    const reader = new RecordReader(bytes), out = new RecordBatchBuilder(bytes.length);
+    const reader = new RecordReader(bytes);
+    const out = new RecordBatchBuilder(bytes.length);
     for (let offset = firstOffset; reader.next(); offset += reader.offsets) {
       const { largestTimestampMs: timestampMs, offsets: messages } = reader;
       const isVisible = reader.isBatch && offset + messages > deleteRecordsOffset &&
@@ -103,7 +104,8 @@ class Outcomes {
     if (offset > this.#end) this.endAll(() => false);
     const reader = new RecordReader(bytes);
     for (this.#end = offset; reader.next(); this.#end += reader.offsets) {
-      const step = reader.isControl ? decodeStep(reader.payload()) : null, first = this.#end;
+      const step = reader.isControl ? decodeStep(reader.payload()) : null;
+      const first = this.#end;
       if (step?.isBegin) this.#open.set(step.producerId, { first, transaction: step.transaction });
       // ⛔ After data loss, a transaction may be aborted without a marker.
       for (const { first, last, producerId } of step?.aborts?.ranges ?? []) {
@@ -144,7 +146,8 @@ class Outcomes {
 
   #abort(producer: bigint, [first, last]: [number, number]): void {
     const { ranges } = this.#aborted.getOrInsert(producer, { ranges: [], passed: 0 });
-    const at = bisect(ranges.length, (at) => ranges[at]![0] < first), known = ranges[at];
+    const at = bisect(ranges.length, (at) => ranges[at]![0] < first);
+    const known = ranges[at];
     if (known?.[0] === first) known[1] = Math.max(known[1], last + 1);
     else ranges.splice(at, 0, [first, last + 1]);
   }

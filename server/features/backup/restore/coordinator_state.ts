@@ -93,8 +93,8 @@ export class CoordinatorState {
       .sort((a, b) => a.partition.topicEpoch - b.partition.topicEpoch);
     const newest = new Map(oldestFirst.map((each) => [each.groupId, each]));
     return Array.from(newest.values(), (stored) => {
-      const { commitMetadata, offset } = inCurrentEpoch(partition, stored),
-        { groupId: group, owner } = stored;
+      const { commitMetadata, offset } = inCurrentEpoch(partition, stored);
+      const { groupId: group, owner } = stored;
       return { group, owner, offset, metadata: commitMetadata?.metadata ?? null };
     });
   }
@@ -138,7 +138,8 @@ export class CoordinatorState {
       }
     }
     for (const stored of table.transactionalIds.values()) {
-      const { name } = stored, id = TransactionalId.decode(name, stored);
+      const { name } = stored;
+      const id = TransactionalId.decode(name, stored);
       id.restore({ wallMs, newProducerId: deps.newProducerId });
       yield [encodeIdKey(name), id.encode()];
     }

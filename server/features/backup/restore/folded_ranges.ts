@@ -132,7 +132,8 @@ async function segmentsToRestore(
 
 /** Lists the objects of the segments that have their own metadata entry, under each prefix that may contain them. */
 export async function listUnfoldedObjects({ backup, partitions }: RestorePlan): Promise<Listing> {
-  const { clusterId, store } = backup, infos = partitions.map(({ info }) => info);
+  const { clusterId, store } = backup;
+  const infos = partitions.map(({ info }) => info);
   const unfolded = infos.flatMap(({ segments }) => segments.filter((each) => !isFolded(each)));
   const listed: Listing = new Map();
   const add = ({ isArchived, name }: ObjectInfo) => listed.set(name, { isArchived });
@@ -145,11 +146,13 @@ export async function listUnfoldedObjects({ backup, partitions }: RestorePlan): 
 /** Returns the offset ranges that are incomplete in the backup, judging by listings, manifests and tail indexes. */
 export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
   const { backup: { clusterId, store }, records } = plan;
-  const all = expectedOf(plan), unfoldedRun = all.filter(({ segment }) => !isFolded(segment));
+  const all = expectedOf(plan);
+  const unfoldedRun = all.filter(({ segment }) => !isFolded(segment));
   const holes = holesOf(await records.findMissing(unfoldedRun, await listUnfoldedObjects(plan)));
   const ranges = all.filter(({ segment }) => isFolded(segment));
   await forEachConcurrently(ranges, async ({ planned, segment }) => {
-    const range = segment as FoldedRange, listed: Listing = new Map();
+    const range = segment as FoldedRange;
+    const listed: Listing = new Map();
     const wanted = await segmentsToRestore(plan, { planned, range });
     const span = { partition: planned.info, from: range.number, last: wanted.at(-1)!.segment };
     for (const prefix of new Set([range.stored!, clusterId])) {

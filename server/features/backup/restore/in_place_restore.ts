@@ -76,7 +76,8 @@ async function rangesLeftInBucket(
   const inPlace = new Map<SegmentInfo, { stored: string; sha256: string }>();
   let unfoldedCount = 0;
   await forEachConcurrently(downloadedRangesOf(plan), async (folded) => {
-    const { range } = folded, prefix = await completePrefixOf(plan, folded);
+    const { range } = folded;
+    const prefix = await completePrefixOf(plan, folded);
     if (prefix === null) unfoldedCount += segmentCountOf(range);
     if (prefix === null && unfoldedCount <= UNFOLDED_MAX) {
       await unfold(plan, folded);
@@ -90,7 +91,8 @@ async function completePrefixOf(
   { backup }: RestorePlan,
   folded: PlannedRange,
 ): Promise<string | null> {
-  const { clusterId, store } = backup, { partition, range } = folded;
+  const { clusterId, store } = backup;
+  const { partition, range } = folded;
   for (const prefix of new Set([clusterId, range.stored!])) {
     try {
       const segments = await readRange(backup, folded, prefix);

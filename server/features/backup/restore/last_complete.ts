@@ -41,7 +41,9 @@ export async function lastCompleteBefore(backup: Backup, search: Query): Promise
     .map(({ timeMs }) => timeMs);
   if (!search.isCorrupt && await check(backup, search) !== "incomplete") return null;
   // Invariant: `high` is incomplete, and `low` is either −1 or not incomplete.
-  let low = -1, high = times.length - 1, foundMs: number | null = null;
+  let low = -1;
+  let high = times.length - 1;
+  let foundMs: number | null = null;
   for (let step = 1; high - low > 1; step *= 2) {
     const at = low < 0 ? Math.max(0, high - step) : (low + high) >> 1;
     const finding = await check(backup, { ...search, timeMs: times[at]! });

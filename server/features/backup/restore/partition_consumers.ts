@@ -33,11 +33,13 @@ export async function readCursorAndQueues(
   plan: RestorePlan,
   { planned, stateBytesMax }: { planned: PlannedPartition; stateBytesMax: number },
 ): Promise<{ cursor: number; queues: RestoredQueue[] }> {
-  const { first, info } = planned, all = [...plan.state.queues.of(info.topic.name).values()];
+  const { first, info } = planned;
+  const all = [...plan.state.queues.of(info.topic.name).values()];
   const last = await scanControls(plan, { planned, number: first.segment, end: first.position });
   const cursor = last.cursor ?? info.cursor;
   if (all.length === 0) return { cursor, queues: [] };
-  let { chain } = last, isLost = !last.isComplete && chain.length === 0;
+  let { chain } = last;
+  let isLost = !last.isComplete && chain.length === 0;
   if (chain.length === 0 && info.queuesSegment !== null) {
     const number = info.queuesSegment;
     if (number < first.segment) ({ chain } = await scanControls(plan, { planned, number }));

@@ -102,7 +102,8 @@ export async function planRestore(
   backup: Backup,
   { atMs, topic }: { atMs?: number | undefined; topic?: string | undefined } = {},
 ): Promise<RestorePlan> {
-  const listed = backup.restorePointAt(atMs), hasTime = atMs !== undefined;
+  const listed = backup.restorePointAt(atMs);
+  const hasTime = atMs !== undefined;
   return await withUntrusted(listed.timeMs, () => planListed(backup, { listed, topic, hasTime }));
 }
 
@@ -228,7 +229,8 @@ function replayCycle(state: MetadataState, { commands, indexBefore }: RestorePoi
   };
   state.partitions.forEach(capture);
   for (const { bytes } of commands.filter(({ index }) => index > indexBefore)) {
-    const command = decodeCommand(bytes), changes: Change[] = [];
+    const command = decodeCommand(bytes);
+    const changes: Change[] = [];
     if (state.apply(command, changes).ok && command.kind === "sealSegment") {
       cycle.seals.set(keyOf(command.partition, command.segment), command);
     }
@@ -250,7 +252,8 @@ async function validateRequestedTopic(
   backup: Backup,
   { hasTime, ...requested }: RequestedTopic & { hasTime: boolean },
 ): Promise<void> {
-  const { restorePoint, state, topic } = requested, time = isoText(restorePoint.timeMs);
+  const { restorePoint, state, topic } = requested;
+  const time = isoText(restorePoint.timeMs);
   const exists = state.topics.has(topic) && !isInternal(topic);
   if (exists && hasTime) return;
   const lastMs = await lastTimeBeforeDeletion(backup, requested);
@@ -276,12 +279,15 @@ async function lastTimeBeforeDeletion(
   backup: Backup,
   { restorePoint, state, topic }: RequestedTopic,
 ): Promise<number | null> {
-  const next = state.deleted.get(topic), { restorePoints } = backup;
+  const next = state.deleted.get(topic);
+  const { restorePoints } = backup;
   if (next === undefined) return null;
-  let low = 0, high = restorePoints.findIndex(({ timeMs }) => timeMs === restorePoint.timeMs);
+  let low = 0;
+  let high = restorePoints.findIndex(({ timeMs }) => timeMs === restorePoint.timeMs);
   let lastMs: number | null = null;
   while (low < high) {
-    const middle = (low + high) >> 1, { timeMs } = restorePoints[middle]!;
+    const middle = (low + high) >> 1;
+    const { timeMs } = restorePoints[middle]!;
     const then = await withUntrusted(timeMs, () => readMetadata(backup, restorePoints[middle]!));
     replayCycle(then.state, then.restorePoint);
     if (then.state.deleted.get(topic) === next) high = middle;
@@ -335,7 +341,8 @@ function planPartition(
     const empty = { ...info, segments: [], producersSegment: null, queuesSegment: null };
     return { info: empty, endOffset, first, status: "excluded" };
   }
-  const { first, firstSegment, second } = surveyed, { segments } = info;
+  const { first, firstSegment, second } = surveyed;
+  const { segments } = info;
   for (let open = segments.at(-1)!; open.number < second.segment; open = segments.at(-1)!) {
     const seal = cycle.seals.get(keyOf(info.name, open.number));
     if (seal === undefined) {
@@ -360,7 +367,8 @@ function planPartition(
   }
   // An unresponsive partition may end in a segment that was sealed before the cycle.
   const at = segments.findIndex(({ number }) => number >= second.segment);
-  const last = segments[at]!, isCut = last.number === second.segment;
+  const last = segments[at]!;
+  const isCut = last.number === second.segment;
   segments.length = at + 1;
   const planned = {
     info,
@@ -440,7 +448,8 @@ async function truncateUnknownCommits(
     });
   });
   await records.read(late, (wanted, { bytes, firstOffset: offset, firstPosition: position }) => {
-    const reader = new RecordReader(bytes), { segment } = wanted.id;
+    const reader = new RecordReader(bytes);
+    const { segment } = wanted.id;
     for (; wanted.cut === null && reader.next(); position += reader.positions) {
       if (reader.isBlank) wanted.cut = wanted.step;
       const step = reader.isControl ? decodeStep(reader.payload()) : null;

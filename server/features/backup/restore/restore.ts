@@ -128,7 +128,8 @@ export async function writeCluster(
   { crc32c = crc32cByTables, ...world }: RestoreWorld,
   options: RestoreOptions & RecordSource,
 ): Promise<Restored> {
-  const { clock, disk, random } = world, { limits = {}, nodeId } = options;
+  const { clock, disk, random } = world;
+  const { limits = {}, nodeId } = options;
   const interruptedId = await requireEmpty(disk);
   const { awaitsBucket, oldClusterId, restoring, storedLogs } = options;
   const identity = { ...newIdentity(nodeId, random), format: plan.state.format };
@@ -207,7 +208,8 @@ async function deleteUnfinished(
 ): Promise<void> {
   const unfinished = new Set(store.list());
   for (const wanted of partitions.flatMap(({ wanted }) => wanted)) {
-    const { end, planned: { first, info }, segment } = wanted, log = logs.get(info, segment);
+    const { end, planned: { first, info }, segment } = wanted;
+    const log = logs.get(info, segment);
     const isComplete = log?.endPosition === end && log.certain && log.damage.length === 0;
     if (!isComplete || segment.number >= first.segment) continue;
     unfinished.delete(log);

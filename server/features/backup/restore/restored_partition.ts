@@ -121,7 +121,9 @@ export class RestoredPartition {
    * and many objects.
    */
   async markHoles(plan: RestorePlan): Promise<void> {
-    const { logs } = this.#deps, info = this.#info, { segments } = info;
+    const { logs } = this.#deps;
+    const info = this.#info;
+    const { segments } = info;
     for (const wanted of this.wanted.filter(({ end, position }) => position < end)) {
       if (wanted === this.wanted.at(-1)) await this.#salvage(wanted, plan);
       else {
@@ -150,11 +152,14 @@ export class RestoredPartition {
    * positions that they reference are no longer valid.
    */
   async #salvage(wanted: SegmentToRestore, plan: RestorePlan): Promise<void> {
-    const { logs } = this.#deps, info = this.#info, { segment } = wanted;
+    const { logs } = this.#deps;
+    const info = this.#info;
+    const { segment } = wanted;
     const { endOffset, nextSegment } = this.#planned;
     const { endOffset: count = 0, endPosition: length = 0 } = logs.get(info, segment) ?? {};
     Object.assign(segment, { count, length });
-    let end = segment.baseOffset + count, run: SegmentInfo | null = null;
+    let end = segment.baseOffset + count;
+    let run: SegmentInfo | null = null;
     const skipTo = (offset: number) => {
       if (offset > end) this.#makeHole(this.#add({ baseOffset: end, count: offset - end }));
     };
@@ -164,7 +169,8 @@ export class RestoredPartition {
         skipTo(records.firstOffset);
         run = this.#add({ baseOffset: records.firstOffset, count: 0 });
       }
-      run.length = run.count = run.count! + records.count;
+      run.count = run.count! + records.count;
+      run.length = run.count;
       run.bytes! += records.bytes.length;
       end = records.firstOffset + records.count;
       await logs.append(info, run, records);
@@ -175,7 +181,8 @@ export class RestoredPartition {
 
   /** Appends the closing segment. Resolves before the append is durable. */
   async close(): Promise<void> {
-    const { crc32c, logs, plan, wallMs } = this.#deps, info = this.#info;
+    const { crc32c, logs, plan, wallMs } = this.#deps;
+    const info = this.#info;
     const { endOffset: baseOffset, nextSegment: number } = this.#planned;
     for (const { segment } of this.wanted) {
       const { endOffset = segment.count } = logs.get(info, segment) ?? {};
@@ -184,7 +191,8 @@ export class RestoredPartition {
         `Segment ${segment.number} of ${info.name} has ${endOffset} offsets, expected ${segment.count}.`,
       );
     }
-    const last = this.wanted.at(-1)?.segment, log = last && logs.get(info, last);
+    const last = this.wanted.at(-1)?.segment;
+    const log = last && logs.get(info, last);
     if (log !== undefined) {
       const control = await lastControlOf(log);
       // A salvaged segment's size is known, and its `extraBytes` includes lost records.
@@ -231,7 +239,8 @@ export class RestoredPartition {
     Object.assign(info, { producersSegment: null, queuesSegment: null, listsFrom: null });
     const segment = this.#add({ number: this.#planned.nextSegment, baseOffset: 0, count: 0 });
     for (const records of all) {
-      segment.length = segment.count = segment.count! + records.count;
+      segment.count = segment.count! + records.count;
+      segment.length = segment.count;
       segment.bytes! += records.bytes.length;
       await this.#deps.logs.append(info, segment, records);
     }
@@ -241,7 +250,8 @@ export class RestoredPartition {
   addTo(state: MetadataState): void {
     const { advertisedLeader: _leader, assigned: _nodes, ...info } = this.#info;
     const { segments } = info;
-    const { endOffset, nextSegment } = this.#planned, last = segments.at(-1);
+    const { endOffset, nextSegment } = this.#planned;
+    const last = segments.at(-1);
     const open = this.#add({
       number: nextSegment + 1,
       baseOffset: last === undefined ? endOffset : last.baseOffset + last.count!,
@@ -268,7 +278,8 @@ export class RestoredPartition {
   }
 
   #add(fields: Pick<SegmentInfo, "baseOffset" | "count"> & Partial<SegmentInfo>): SegmentInfo {
-    const { nodeId, plan, wallMs } = this.#deps, { segments } = this.#info;
+    const { nodeId, plan, wallMs } = this.#deps;
+    const { segments } = this.#info;
     segments.push({
       number: (segments.at(-1)?.number ?? 0) + 1,
       generation: 0,
@@ -290,7 +301,8 @@ export class RestoredPartition {
   }
 
   #recordAborts({ baseOffset, count, number }: SegmentInfo, control: Control | null): void {
-    const abortedFrom = control?.transactions.abortedFrom ?? null, info = this.#info;
+    const abortedFrom = control?.transactions.abortedFrom ?? null;
+    const info = this.#info;
     if (abortedFrom === null) return;
     const endOffset = baseOffset + count!;
     info.aborted = [...info.aborted, { segment: number, abortedFrom, endOffset }];
@@ -336,11 +348,14 @@ export class RestoredPartition {
    * so whatever a worker produced before it acknowledged a message is restored too.
    */
   async #readQueueState(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
-    const { logs, plan } = this.#deps, info = this.#info, { first } = this.#planned;
+    const { logs, plan } = this.#deps;
+    const info = this.#info;
+    const { first } = this.#planned;
     const all = [...plan.state.queues.of(info.topic.name).values()];
     if (all.length === 0) return { queues: new Uint8Array(0), listsFrom: null };
     const segment = info.segments.find(({ number }) => number === first.segment);
-    const log = segment && logs.get(info, segment), control = this.#firstPassControl;
+    const log = segment && logs.get(info, segment);
+    const control = this.#firstPassControl;
     const found = log && control !== null && control.queuesAt !== null
       ? { log: referencedLog(control, { log, segment }), control }
       : await this.#findLast("queuesAt", { before: first.segment, inMetadata: info.queuesSegment });

@@ -191,9 +191,11 @@ export class KeyIndex {
 
   /** Indexes the keys from `offset` onward, at least one batch. Returns the offset after the last indexed message. */
   async #addAll(keys: ShardedKeys, records: StoredRecords, offset: number): Promise<number> {
-    const { decompression } = this.#deps.routes, scan = new KeyScan(this.#deps.scheduler);
+    const { decompression } = this.#deps.routes;
+    const scan = new KeyScan(this.#deps.scheduler);
     const open = (offset: number) => new MessageReader(records, { offset, decompression });
-    let reader = open(offset), isHolding = false;
+    let reader = open(offset);
+    let isHolding = false;
     try {
       for (;;) {
         if (!reader.next()) {
@@ -206,7 +208,8 @@ export class KeyIndex {
           isHolding = true;
           const held = decompression.hold();
           if (held !== undefined) {
-            reader = open(offset = reader.offset);
+            offset = reader.offset;
+            reader = open(offset);
             await held;
             continue;
           }

@@ -33,7 +33,8 @@ export class ShardedKeys {
 
   set(key: Uint8Array, value: number): void {
     if (this.#shards.length === 0) this.#createShards(1);
-    const shard = this.#shardOf(key), bytesBefore = shard.usedBytes;
+    const shard = this.#shardOf(key);
+    const bytesBefore = shard.usedBytes;
     shard.set(key, 0, key.length, value);
     this.usedBytes += shard.usedBytes - bytesBefore;
     if (this.#shards.length > 1 || this.usedBytes <= UNSPLIT_BYTES_MAX) return;

@@ -2,8 +2,10 @@ import assert from "node:assert/strict";
 import { ShardedKeys } from "./sharded_keys.ts";
 
 Deno.test("ShardedKeys has the newest value of each key, before and after it is split", () => {
-  const keys = new ShardedKeys(7), expected = new Map<string, number>();
-  const encoder = new TextEncoder(), decoder = new TextDecoder();
+  const keys = new ShardedKeys(7);
+  const expected = new Map<string, number>();
+  const encoder = new TextEncoder();
+  const decoder = new TextDecoder();
   for (let value = 0; value < 30_000; value++) {
     const key = `${value % 20_000}`.padStart(30, "k");
     keys.set(encoder.encode(key), value);

@@ -39,7 +39,8 @@ export class Table {
     if (rejection !== null) throw rejection.error;
     const found: Found[] = [];
     for (let partition = 0; partition < indexes.length; partition++) {
-      const index = indexes[partition]!, place = index.locationOf(key);
+      const index = indexes[partition]!;
+      const place = index.locationOf(key);
       if (place !== null) found.push({ index, partition, place });
       const pause = scan.count(key);
       if (pause !== undefined) await pause;

@@ -113,7 +113,9 @@ export class TableWatch {
   }
 
   async #check(table: Table): Promise<void> {
-    const before = this.#lastEnds!, ends = endsOf(table), { indexes } = table;
+    const before = this.#lastEnds!;
+    const ends = endsOf(table);
+    const { indexes } = table;
     this.#lastEnds = { table, ends };
     const all = [...ends.keys()];
     const grown = before.table === table ? all.filter((at) => ends[at] !== before.ends[at]) : all;

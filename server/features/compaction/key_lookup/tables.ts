@@ -142,7 +142,8 @@ export class Tables implements TableApi {
   readonly #watches: Map<string, TableWatch> = new Map();
 
   constructor(deps: TablesDeps) {
-    const { clock, keyBytesMax, routes: { memory } } = this.#deps = deps;
+    this.#deps = deps;
+    const { clock, keyBytesMax, routes: { memory } } = this.#deps;
     this.#cache = new TableCache(clock, keyBytesMax ?? memory.bytesOf("tables"));
     memory.observe("tables", () => this.#cache.usedBytes);
   }
@@ -174,7 +175,8 @@ export class Tables implements TableApi {
     const { promise: timeout, resolve } = Promise.withResolvers<void>();
     const timer = clock.after(waitMs, resolve);
     try {
-      const table = await this.#updatedTable(topic, [user]), { version } = table;
+      const table = await this.#updatedTable(topic, [user]);
+      const { version } = table;
       const places = await table.locationsOf(key, new KeyScan(clock.scheduler));
       if (stampOf(places) !== stamp) return;
       await this.#watchOf(topic).wait({ key, user, places, signal, timeout }, { table, version });
@@ -209,7 +211,9 @@ export class Tables implements TableApi {
       throw error;
     });
     if (table?.rejection !== null) return keys.map(() => all);
-    const { indexes } = table, found: number[][] = [], scan = new KeyScan(clock.scheduler);
+    const { indexes } = table;
+    const found: number[][] = [];
+    const scan = new KeyScan(clock.scheduler);
     for (const key of keys) {
       const partitions: number[] = [];
       for (const [partition, index] of indexes.entries()) {
@@ -227,7 +231,8 @@ export class Tables implements TableApi {
     const scan = new KeyScan(this.#deps.clock.scheduler);
     const keys = await firstKeys(table, selection, scan);
     const rows: TableRow[] = [];
-    let bytes = 0, done = 0;
+    let bytes = 0;
+    let done = 0;
     for (; done < Math.min(keys.length, selection.count) && bytes < selection.bytesMax; done++) {
       const { row } = await this.#lookup(table, keys[done]!, scan);
       if (row === null) continue;
@@ -290,7 +295,8 @@ export class Tables implements TableApi {
     // Wait for the next update, because one that started before this request may miss a message.
     table.nextReading ??= table.reading.catch(() => {}).then(() => {
       table.nextReading = null;
-      return table.reading = this.#read(table);
+      table.reading = this.#read(table);
+      return table.reading;
     });
     if (await withLimit(clock, UPDATE_WAIT_MS_MAX, table.nextReading)) return table;
     throw new UnavailableError(`the key index of ${name} is still being built: retry`);
@@ -314,8 +320,8 @@ export class Tables implements TableApi {
         generation = generationOf();
         // Read up to a fixed end, because a busy partition always has more data.
         const committed = await findWatermarks(routes, index.partition);
-        const end = lastStableOffsetOf(committed),
-          isUncompacted = () => generation === generationOf();
+        const end = lastStableOffsetOf(committed);
+        const isUncompacted = () => generation === generationOf();
         while (index.next < end) await this.#readAndCharge(table, index, () => index.readStable());
         while (index.end < committed.highWatermark && isUncompacted()) {
           await this.#readAndCharge(table, index, () => index.readUnstable(isUncompacted));
@@ -343,7 +349,8 @@ async function newestOf(places: readonly Found[]): Promise<TableRow | { gone: Fo
   for (const found of places) {
     let message = await found.index.messageAt(found.place.offset);
     if (message === null) return { gone: found };
-    const { timestampMs } = message, isNewer = timestampMs >= (newest?.timestampMs ?? -1);
+    const { timestampMs } = message;
+    const isNewer = timestampMs >= (newest?.timestampMs ?? -1);
     const isCandidate: boolean = isNewer && !isTombstoneCopy(message);
     // Drop a large message while reading the next one, to bound the request's memory.
     if (!isCandidate || (found !== places.at(-1) && sizeOf(message) > UNHELD_BYTES_MAX)) {
@@ -352,8 +359,8 @@ async function newestOf(places: readonly Found[]): Promise<TableRow | { gone: Fo
     if (isCandidate) newest = { found, timestampMs, message };
   }
   if (newest === null) return null;
-  const { found } = newest,
-    message = newest.message ?? await found.index.messageAt(found.place.offset);
+  const { found } = newest;
+  const message = newest.message ?? await found.index.messageAt(found.place.offset);
   return message === null ? { gone: found } : { partition: found.partition, message };
 }
 
@@ -363,7 +370,8 @@ async function firstKeys(
   { after, count, search }: KeySelection,
   scan: KeyScan,
 ): Promise<Uint8Array[]> {
-  const first: Uint8Array[] = [], matcher = new LinearSearch(search);
+  const first: Uint8Array[] = [];
+  const matcher = new LinearSearch(search);
   for (const index of indexes) {
     for (const [key, stored] of index.entries()) {
       const pause = scan.count(key);

@@ -101,7 +101,8 @@ export class SegmentOwner {
     } catch (error) {
       if (hasStarted || errorCodeOf(error) !== "notLeader" || this.isLocal) throw error;
       const { isUsable, routes, topic } = this.#deps;
-      const partition = routes.partitionNow(topic), open = partition && openSegmentOf(partition);
+      const partition = routes.partitionNow(topic);
+      const open = partition && openSegmentOf(partition);
       if (open !== undefined && (open.isSealing || !isUsable(open.leader))) throw error;
     }
   }

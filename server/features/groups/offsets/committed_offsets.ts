@@ -70,7 +70,8 @@ export function inCurrentEpoch(
   if (partition.topic.firstTopicEpoch !== undefined) {
     return afterRecopy(partition, { partition, ...stored });
   }
-  const { commitMetadata, offset } = stored, leaderEpoch = leaderEpochOf(partition);
+  const { commitMetadata, offset } = stored;
+  const leaderEpoch = leaderEpochOf(partition);
   if (commitMetadata === null || commitMetadata.leaderEpoch >= leaderEpoch) return stored;
   // Clients that track no epoch commit -1 or 0. A topic's first epoch is at least 1.
   if (commitMetadata.leaderEpoch < partition.topicEpoch) return stored;
@@ -131,9 +132,9 @@ export class CommittedOffsets {
    */
   async of(partition: PartitionInfo): Promise<Map<string, number>> {
     await this.refresh();
-    const { groups } = this.table,
-      first = logStartOffsetOf(partition),
-      found = new Map<string, number>();
+    const { groups } = this.table;
+    const first = logStartOffsetOf(partition);
+    const found = new Map<string, number>();
     await this.#routes.clock.scheduler.forEach(groups.active, (name) => {
       const stored = groups.currentOffsetIn(groups.peek(name), partition);
       if (stored) found.set(name, Math.max(inCurrentEpoch(partition, stored).offset, first));
@@ -197,7 +198,8 @@ export class CommittedOffsets {
   refresh(): Promise<void> {
     this.#nextRefresh ??= this.#refreshing.catch(() => {}).then(() => {
       this.#nextRefresh = null;
-      return this.#refreshing = this.#catchUp();
+      this.#refreshing = this.#catchUp();
+      return this.#refreshing;
     });
     return this.#nextRefresh;
   }
@@ -284,8 +286,10 @@ export class CommittedOffsets {
     entries: Awaited<ReturnType<typeof fetchPartition>>,
     spec: { offset: number },
   ): boolean {
-    const { table } = this, topic = this.#topic!;
-    const { generation, number } = segmentAt(topic, spec.offset), isCompacted = generation > 0;
+    const { table } = this;
+    const topic = this.#topic!;
+    const { generation, number } = segmentAt(topic, spec.offset);
+    const isCompacted = generation > 0;
     const isRewritten = this.#isRewritten(number, generation);
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
     // K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the

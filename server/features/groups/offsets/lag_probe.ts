@@ -23,7 +23,8 @@ export class LagProbe {
 
   /** Whether the partition is known to have messages at or after `offset`. New lag may show only in a later call. */
   hasLag(partition: string, offset: number): boolean {
-    const routes = this.#routes, info = routes.partitionNow(partition);
+    const routes = this.#routes;
+    const info = routes.partitionNow(partition);
     if (info === undefined) return false;
     if (offset < knownWatermarksOf(routes, info).highWatermark) return true;
     this.#outdated.add(info);

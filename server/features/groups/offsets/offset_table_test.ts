@@ -104,7 +104,9 @@ Deno.test("OffsetTable tracks each owner's memory usage for any sequence of reco
 
 Deno.test("OffsetAppend compresses long group ids, and prepays tombstones", () => {
   let charged = 0;
-  const charge = (_user: string, _account: string, bytes: number) => void (charged += bytes);
+  const charge = (_user: string, _account: string, bytes: number) => {
+    charged += bytes;
+  };
   const storageQuotas = { isLimited: () => true, charge };
   const deps = { storedBefore: () => -1, isNew: () => true, storageQuotas };
   const append = new OffsetAppend(0, { deps, quotaOwner: "ann" });

@@ -117,7 +117,8 @@ export class OffsetWriter {
     );
     const committed = this.#log.append(append.entries);
     const { baseOffset, index, segment } = this.#log.next;
-    const unapplied = this.#unapplied, table = this.#table;
+    const unapplied = this.#unapplied;
+    const table = this.#table;
     // The log may have rejected the append synchronously.
     if (baseOffset + index === append.end) unapplied.push(append);
     try {
@@ -215,7 +216,8 @@ export class OffsetWriter {
     commit: OffsetCommit,
     { append, owner, renewalMs }: { append: OffsetAppend; owner: string; renewalMs: number },
   ): boolean {
-    const { groupId, commitMetadata, offset, partition } = commit, table = this.#table;
+    const { groupId, commitMetadata, offset, partition } = commit;
+    const table = this.#table;
     const current = table.offsetOf(partition, groupId);
     // A commit without metadata has no timestamp, so it is always written.
     if (current?.offset !== offset || current.commitMetadata === null || commitMetadata === null) {
@@ -237,7 +239,8 @@ export class OffsetWriter {
     const pendingAt = this.#pendingAt.get(groupId) ?? this.#pendingBefore - 1;
     if (current.storedAt <= pendingAt) return false;
     // A record that is in flight or not applied to the table yet may change the committed offset.
-    const id = idOf(commit), isUpdated = ({ stored }: OffsetAppend) => stored.has(id);
+    const id = idOf(commit);
+    const isUpdated = ({ stored }: OffsetAppend) => stored.has(id);
     return table.end >= (this.#unapplied[0] ?? append).start && !isUpdated(append) &&
       !this.#unapplied.some(isUpdated);
   }
@@ -333,7 +336,8 @@ export class OffsetAppend {
   /** Adds a transactional offset, unless a later commit has superseded it. */
   commitPending(pending: OffsetRecordKey & { storedAt: number; value: Uint8Array | null }): void {
     if (this.#storedAt(pending) > pending.storedAt) return;
-    const key = encodeOffsetKey(pending), { value } = pending;
+    const key = encodeOffsetKey(pending);
+    const { value } = pending;
     this.#add(decodeOffsetRecord({ key, value }), { key, value });
   }
 

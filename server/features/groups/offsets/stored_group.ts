@@ -87,7 +87,8 @@ export class StoredGroup implements GroupSize {
     reader: ByteReader,
     { id, numbered }: { id: string; numbered: ReadonlyMap<number, NumberedPartition> },
   ): StoredGroup {
-    const group = new StoredGroup(id), partitions: NumberedPartition[] = [];
+    const group = new StoredGroup(id);
+    const partitions: NumberedPartition[] = [];
     group.owner = reader.string();
     group.diskBytes = reader.u32();
     group.count = reader.u32();
@@ -136,7 +137,8 @@ export class StoredGroup implements GroupSize {
     const { partitions, reader } = this.#encoded;
     this.#encoded = null;
     for (const partition of partitions) {
-      const offset = reader.u64(), storedAt = reader.u64();
+      const offset = reader.u64();
+      const storedAt = reader.u64();
       const commitMetadata = !reader.bool() ? null : {
         leaderEpoch: reader.u32() - 1,
         committedMs: reader.u64(),

@@ -189,7 +189,8 @@ export class StoredGroups {
 
   /** Makes the group the most recently used one. Spills others first, as far as necessary. */
   #addResident(group: StoredGroup): StoredGroup {
-    const { max, total } = this.#quotas, groups = this.#groups;
+    const { max, total } = this.#quotas;
+    const groups = this.#groups;
     const bytesMax = this.#cacheBytes ?? Math.max(CACHE_FRACTION_MIN * max, max - total);
     let idleCount = 0;
     for (const oldest of groups.resident.values()) {
@@ -202,7 +203,8 @@ export class StoredGroups {
     }
     group.accessedMs = this.#nowMs;
     groups.add(group.id, group);
-    return this.#accessed = group;
+    this.#accessed = group;
+    return group;
   }
 
   #find({ name, topicEpoch }: PartitionIdentity): NumberedPartition | undefined {

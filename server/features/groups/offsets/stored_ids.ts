@@ -37,7 +37,8 @@ const UNFINISHED_STATES: readonly number[] = [1, 2, 3];
 export function summarizeId(
   { name, state }: Pick<StoredId, "name" | "state">,
 ): { share: string; usedMs: number; isIdle: boolean } {
-  const reader = new ByteReader(state), share = shareOf(name, reader.string());
+  const reader = new ByteReader(state);
+  const share = shareOf(name, reader.string());
   const skipProducer = () => reader.u32() + reader.u32() + reader.u32();
   skipProducer();
   if (reader.bool()) skipProducer();
@@ -82,16 +83,19 @@ export class StoredIds {
   }
 
   apply(record: Exclude<OffsetRecord, { kind: "offset" }>, offset: number): void {
-    const { name } = record, ids = this.#ids;
+    const { name } = record;
+    const ids = this.#ids;
     if (record.kind === "change") {
       // The id isn't open if compaction has kept only a later state record, which supersedes the change.
       if (record.change) ids.resident.get(name)?.changes.push(record.change.slice());
       return;
     }
-    const old = ids.take(name), { state } = record;
+    const old = ids.take(name);
+    const { state } = record;
     if (old !== undefined) this.#quotas.addStored(summarizeId(old).share, -this.#chargeOf(old));
     if (state === null) return;
-    const id = { name, offset, state, changes: [] }, { isIdle, share } = summarizeId(id);
+    const id = { name, offset, state, changes: [] };
+    const { isIdle, share } = summarizeId(id);
     this.#quotas.addStored(share, this.#chargeOf(id));
     if (isIdle) ids.addSpilled(name, id);
     else ids.add(name, { ...id, state: state.slice() });

@@ -33,7 +33,8 @@ export class Sweep {
 
   /** Scans all entries, unless the last scan is too recent. */
   async maybeRun<Entry>(run: SweepRun<Entry>): Promise<void> {
-    const { entries, expire, isUrgent, retentionMs, select } = run, clock = this.#clock;
+    const { entries, expire, isUrgent, retentionMs, select } = run;
+    const clock = this.#clock;
     const isDue = clock.nowMs() - this.#last.endMs >= entries.size * PAUSE_MS_PER_ENTRY;
     if (!isDue && !isUrgent && retentionMs === this.#last.retentionMs) return;
     const names: string[] = [];

@@ -38,7 +38,8 @@ export class HashIndex {
   /** Removes an entry, which must exist. */
   remove(hash: number, position: number): void {
     const bucket = this.#buckets.get(bucketOf(hash))!;
-    const at = search(bucket, hash, (each) => each === position), last = --bucket.count;
+    const at = search(bucket, hash, (each) => each === position);
+    const last = --bucket.count;
     bucket.tags[at] = bucket.tags[last]!;
     bucket.positions[at] = bucket.positions[last]!;
     if (last === 0) this.#buckets.delete(bucketOf(hash));

@@ -30,7 +30,10 @@ import {
 } from "../../../../world/mod.ts";
 import { HashIndex } from "./hash_index.ts";
 
-const LENGTH_AT = 4, HASH_AT = 8, SEQUENCE_AT = 12, NAME_AT = 20;
+const LENGTH_AT = 4;
+const HASH_AT = 8;
+const SEQUENCE_AT = 12;
+const NAME_AT = 20;
 const CHUNK_BYTES = 512 * 1024;
 /** Maximum size of a name and its value, in bytes. With its header, an entry fills at most half a chunk. */
 export const SPILLED_BYTES_MAX: number = 240 * 1024;
@@ -95,7 +98,10 @@ export class SpillFile {
 
   find(name: string): SpilledEntry | undefined {
     let entry: SpilledEntry | undefined;
-    const matches = (position: number) => (entry = this.#readEntry(position)).name === name;
+    const matches = (position: number) => {
+      entry = this.#readEntry(position);
+      return entry.name === name;
+    };
     return this.#index.some(this.#hashOf(name), matches) ? entry : undefined;
   }
 
@@ -103,7 +109,9 @@ export class SpillFile {
   add(name: string, writeValue: (writer: ByteWriter) => void): void {
     const writer = this.#writer.clear();
     writeValue(writer.u32(0).u32(0).u32(this.#hashOf(name)).u64(++this.sequence).string(name));
-    const entry = writer.view, chunks = this.#chunks, half = this.#chunkBytes / 2;
+    const entry = writer.view;
+    const chunks = this.#chunks;
+    const half = this.#chunkBytes / 2;
     assertLocal(entry.length <= half, "an entry fills at most half a chunk");
     putU32(entry, LENGTH_AT, entry.length);
 
@@ -118,7 +126,8 @@ export class SpillFile {
   }
 
   remove({ bytes, name, position }: SpilledEntry): void {
-    const chunk = this.#chunkAt(position), chunks = this.#chunks;
+    const chunk = this.#chunkAt(position);
+    const chunks = this.#chunks;
     this.#index.remove(this.#hashOf(name), position);
     this.size--;
     chunk.liveBytes -= bytes;
@@ -137,9 +146,11 @@ export class SpillFile {
     for (let done = 0; done < lastSequence;) {
       const chunk = this.#chunks.find((each) => each.lastSequence > done);
       if (chunk === undefined) return;
-      const { end, slot } = chunk, bytes = this.#read(chunk, 0, end);
+      const { end, slot } = chunk;
+      const bytes = this.#read(chunk, 0, end);
       for (let at = 0; at < end && this.#slots[slot] === chunk;) {
-        const entry = this.#verified(chunk, bytes, at), position = this.#positionOf(chunk, at);
+        const entry = this.#verified(chunk, bytes, at);
+        const position = this.#positionOf(chunk, at);
         at += aligned(entry.length);
         if (sequenceOf(entry) <= done) continue;
         done = sequenceOf(entry);
@@ -176,7 +187,8 @@ export class SpillFile {
   }
 
   #newChunk(): Chunk {
-    const free = this.#slots.indexOf(null), slot = free < 0 ? this.#slots.length : free;
+    const free = this.#slots.indexOf(null);
+    const slot = free < 0 ? this.#slots.length : free;
     const bytes = new Uint8Array(this.#chunkBytes);
     const salt = wrapU32(++this.#chunksCreated);
     const created = { slot, salt, bytes, end: 0, liveBytes: 0, lastSequence: 0 };
@@ -195,11 +207,13 @@ export class SpillFile {
 
   /** Replaces `count` chunks with one that has their live entries. */
   #merge(first: number, count: number): void {
-    const merged = this.#newChunk(), slots = this.#slots;
+    const merged = this.#newChunk();
+    const slots = this.#slots;
     for (const chunk of this.#chunks.splice(first, count, merged)) {
       const bytes = this.#read(chunk, 0, chunk.end);
       for (let at = 0; at < chunk.end;) {
-        const entry = this.#verified(chunk, bytes, at), position = this.#positionOf(chunk, at);
+        const entry = this.#verified(chunk, bytes, at);
+        const position = this.#positionOf(chunk, at);
         at += aligned(entry.length);
         if (!this.#isLive(chunk, entry, position)) continue;
         this.#index.remove(getU32(entry, HASH_AT), position);
@@ -234,8 +248,10 @@ export class SpillFile {
   }
 
   #readEntry(position: number): SpilledEntry {
-    const chunk = this.#chunkAt(position), at = position * UNIT_BYTES % this.#chunkBytes;
-    const first = this.#read(chunk, at, FIRST_READ_BYTES), length = getU32(first, LENGTH_AT);
+    const chunk = this.#chunkAt(position);
+    const at = position * UNIT_BYTES % this.#chunkBytes;
+    const first = this.#read(chunk, at, FIRST_READ_BYTES);
+    const length = getU32(first, LENGTH_AT);
     const bytes = length > first.length ? this.#read(chunk, at, length) : first;
     return decodeEntry(this.#verified(chunk, bytes, 0), position);
   }
@@ -258,7 +274,8 @@ function sequenceOf(entry: Uint8Array): number {
 }
 
 function decodeEntry(entry: Uint8Array, position: number): SpilledEntry {
-  const reader = new ByteReader(entry.subarray(NAME_AT)), bytes = aligned(entry.length);
+  const reader = new ByteReader(entry.subarray(NAME_AT));
+  const bytes = aligned(entry.length);
   const name = reader.string();
   return { name, value: reader.rest(), sequence: sequenceOf(entry), position, bytes };
 }

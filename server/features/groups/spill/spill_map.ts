@@ -91,7 +91,8 @@ export class SpillMap<Value> {
    */
   *values(): Generator<Value, void, undefined> {
     const scan = { done: 0, last: this.#file.sequence, remaining: [...this.resident.keys()] };
-    const entries = this.#file.entries(scan.last), next = () => entries.next().value;
+    const entries = this.#file.entries(scan.last);
+    const next = () => entries.next().value;
     this.#scans.add(scan);
     try {
       for (let entry = this.#withFile(next); entry; entry = this.#withFile(next)) {

@@ -39,11 +39,16 @@ Deno.test("SpillMap equals a Map, and a scan yields each lasting name once while
   });
   const steps = fc.array(step, { maxLength: 200, size: "max" });
   fc.assert(fc.property(steps, steps, (before, during) => {
-    const { map } = newMap(), model = new Map<string, Entry>(), seen = new Set<string>();
+    const { map } = newMap();
+    const model = new Map<string, Entry>();
+    const seen = new Set<string>();
     let lasting = new Set<string>();
     const change = ({ action, name, text }: typeof before[number]) => {
       assert.deepEqual(map.take(name), model.get(name));
-      if (action === "take") return void [model.delete(name), lasting.delete(name)];
+      if (action === "take") {
+        [model.delete(name), lasting.delete(name)];
+        return;
+      }
       model.set(name, [name, text]);
       map[action === "add" ? "add" : "addSpilled"](name, [name, text]);
     };

@@ -181,7 +181,8 @@ async function routingOf(
   });
   const [current, ...earlier] = await deps.broker.partitions.recentCounts(topic);
   for (const count of earlier) {
-    const routing = routingFor(count), appends = deps.broker.openAppends();
+    const routing = routingFor(count);
+    const appends = deps.broker.openAppends();
     const found = await Promise.all(
       batchesOf(request, routing).map(async ({ partition, producer, writer }) => {
         try {
@@ -380,7 +381,8 @@ class LineAppender {
    * because clients don't retry it.
    */
   errorFor(cause: unknown): HttpError {
-    const storedLines = this.position.count, later = this.#storedAfterFailure;
+    const storedLines = this.position.count;
+    const later = this.#storedAfterFailure;
     const more = later === 0 ? "" : `, and ${later} after it`;
     const error = withDetail(cause, `${storedLines} lines were stored before the error${more}`);
     // After a 401, clients repeat the request with a new token.
@@ -403,11 +405,12 @@ class LineAppender {
     if (this.#lines === 0 || this.#failure !== null) return;
     const [writer, count, bytes] = [this.#writer, this.#lines, this.#bytes];
     this.#writer = new BatchWriter();
-    this.#lines = this.#bytes = 0;
+    this.#lines = 0;
+    this.#bytes = 0;
     const batch = { appends: this.#appends, partition: this.#partition, writer };
     const sent = appendBatch(this.#deps, batch);
     sent.catch(() => {}); // handled below, in order
-    const settled = this.#settled = this.#settled.then(() => sent).then((offset) => {
+    const settled = this.#settled.then(() => sent).then((offset) => {
       if (this.#failure !== null) {
         this.#storedAfterFailure += count;
         return;
@@ -425,6 +428,7 @@ class LineAppender {
       this.#onStored(bytes);
       this.#inFlight.delete(settled);
     });
+    this.#settled = settled;
     this.#inFlight.add(settled);
   }
 }

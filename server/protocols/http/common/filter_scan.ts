@@ -74,13 +74,15 @@ export class FilterScan {
 
   /** Whether the reader's current message matches the filter. */
   matches(reader: MessageReader): boolean | Promise<boolean> {
-    const { sizeBytes } = reader, steps = this.#filter(reader.message());
+    const { sizeBytes } = reader;
+    const steps = this.#filter(reader.message());
     if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);
     this.#startMs ??= this.#decompression.nowMs();
     let step = steps.next();
     while (!step.done) step = steps.next();
     this.#decompression.spend(FILTER_COST * sizeBytes, 0);
-    if ((this.#uncheckedBytes += sizeBytes) >= BYTES_PER_CHECK) {
+    this.#uncheckedBytes += sizeBytes;
+    if (this.#uncheckedBytes >= BYTES_PER_CHECK) {
       this.#uncheckedBytes = 0;
       const scanMs = Math.max(TURN_MS, SCAN_TO_OPEN_RATIO * (this.#startMs - this.#createdMs));
       this.isOver = this.#decompression.nowMs() - this.#startMs >= Math.min(scanMs, SCAN_MS_MAX);

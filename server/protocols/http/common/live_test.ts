@@ -16,7 +16,9 @@ Deno.test("liveEvents() retains only the pending event for a client that stops r
   const reader = {
     places: new Map([[0, 0]]),
     next: () => Promise.resolve(fake<ReadMessage>({ found })),
-    dropReadAhead: () => void calls.push("dropReadAhead"),
+    dropReadAhead: () => {
+      calls.push("dropReadAhead");
+    },
   };
   const ended = new AbortController();
   const events = liveEvents({

@@ -182,8 +182,9 @@ class PartitionSource {
     this.#steps = steps;
     this.#options = options;
     this.partition = partition;
-    const { end, start } = this.#bounds = options.bounds?.get(partition) ??
+    this.#bounds = options.bounds?.get(partition) ??
       { start: 0, end: Infinity };
+    const { end, start } = this.#bounds;
     this.position = options.isBackward ? Math.min(position, end) : Math.max(position, start);
     this.#name = partitionName(options.topic.name, partition);
   }
@@ -253,7 +254,8 @@ class PartitionSource {
     const start = Math.max(first, this.#bounds.start, this.position - count);
     let ready: ReadyMessage[] = [];
     // Track the start of a gap to skip it in one step, because it can span millions of offsets.
-    let totalBytes = 0, previous = start;
+    let totalBytes = 0;
+    let previous = start;
     for (let at = start; at < this.position;) {
       const { bytes, end, gapStart, messages } = await this.#read(at, {
         count: this.position - at,
@@ -335,8 +337,10 @@ class PartitionSource {
     { end, allowsLarge, start }: { start: number; end: number; allowsLarge: boolean },
   ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
     const { decoder, decompression, filter } = this.#options;
-    const messages: ReadyMessage[] = [], encoded: EncodedMessage[] = [];
-    let bytes = 0, next = start;
+    const messages: ReadyMessage[] = [];
+    const encoded: EncodedMessage[] = [];
+    let bytes = 0;
+    let next = start;
     const scan = filter && new FilterScan(filter, this.#options);
     try {
       while (messages.length === 0 && next < end) {
@@ -402,16 +406,19 @@ class PartitionSource {
     encoded: readonly EncodedMessage[],
     { allowsLarge, messages }: { allowsLarge: boolean; messages: ReadyMessage[] },
   ): Promise<number> {
-    const { decoder, filter, largeValues, scheduler } = this.#options, maxBytes = this.#maxBytes;
+    const { decoder, filter, largeValues, scheduler } = this.#options;
+    const maxBytes = this.#maxBytes;
     const decodeFrom = (at: number) =>
       decoder!.decode(encoded.slice(at, at + DECODED_MESSAGES).map(({ message }) => message));
     for (let at = 0, bytes = 0, next = decodeFrom(0); at < encoded.length;) {
       const results = await next;
       // The sandbox decodes the next messages while this thread filters these.
-      (next = decodeFrom(at + results.length)).catch(() => {});
+      next = decodeFrom(at + results.length);
+      next.catch(() => {});
       if (filter !== null) await scheduler.next("request");
       for (const decoded of results) {
-        const { index, message, sizeBytes: rawBytes } = encoded[at++]!, { key, value } = decoded;
+        const { index, message, sizeBytes: rawBytes } = encoded[at++]!;
+        const { key, value } = decoded;
         // Not stored in the message, which would retain the JSON of an entire read.
         const steps = filter?.({ decoded, ...message });
         let step;
@@ -425,13 +432,14 @@ class PartitionSource {
         if (step?.value === false) {
           continue;
         }
-        const sizeBytes = rawBytes + JSON.stringify(decoded).length,
-          isLarge = !allowsLarge && sizeBytes > maxBytes;
+        const sizeBytes = rawBytes + JSON.stringify(decoded).length;
+        const isLarge = !allowsLarge && sizeBytes > maxBytes;
         const found = isLarge
           ? null
           : { ...messageJson(this.partition, message, largeValues), decoded };
         messages[index] = { ...messages[index]!, found, isLarge, sizeBytes };
-        if ((bytes += sizeBytes) >= maxBytes) return index + 1;
+        bytes += sizeBytes;
+        if (bytes >= maxBytes) return index + 1;
       }
     }
     return messages.length;

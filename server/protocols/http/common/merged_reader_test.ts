@@ -61,7 +61,9 @@ async function readAll(
     decompression,
   });
   const values: string[] = [];
-  for (let read; (read = await reader.next()) !== null;) {
+  while (true) {
+    const read = await reader.next();
+    if (read === null) break;
     if (read.found !== null) values.push(read.found.value as string);
   }
   assert.equal(decompression.unreadable, 0);
@@ -217,7 +219,9 @@ Deno.test("MergedReader reports unreadable messages at their offsets", async () 
       decompression: new DecompressionBudget(clock),
     });
     const places: string[] = [];
-    for (let read; (read = await reader.next()) !== null;) {
+    while (true) {
+      const read = await reader.next();
+      if (read === null) break;
       const { found, offset, unreadable } = read;
       places.push(found ? `${offset}` : `${unreadable?.firstOffset}-${unreadable?.lastOffset}`);
     }
@@ -241,7 +245,9 @@ Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messa
     decompression: new DecompressionBudget(clock),
   });
   const times: number[] = [];
-  for (let read; (read = await reader.next()) !== null;) {
+  while (true) {
+    const read = await reader.next();
+    if (read === null) break;
     times.push(read.timestampMs);
     reader.dropReadAhead();
   }

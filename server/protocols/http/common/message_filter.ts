@@ -104,7 +104,8 @@ function substringOf(text: string): MessageFilter {
 
 /** Also matches binary data that the text denotes, so that users find a number by typing what the console shows. */
 function textSearchOf(text: string): MessageFilter {
-  const search = new LinearSearch(foldCase(text)), isLiteral = literalMatcher(text);
+  const search = new LinearSearch(foldCase(text));
+  const isLiteral = literalMatcher(text);
   return function* ({ decoded, headers, key, value }) {
     if (isLiteral(key) || isLiteral(value)) return true;
     if (
@@ -114,7 +115,8 @@ function textSearchOf(text: string): MessageFilter {
     let stepBytes = 0;
     for (const { value } of headers) {
       if (isLiteral(value) || (yield* contains(value, search))) return true;
-      if ((stepBytes += HEADER_BYTES + (value?.length ?? 0)) < STEP_BYTES) continue;
+      stepBytes += HEADER_BYTES + (value?.length ?? 0);
+      if (stepBytes < STEP_BYTES) continue;
       stepBytes = 0;
       yield;
     }

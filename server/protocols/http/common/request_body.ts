@@ -37,9 +37,11 @@ export class RequestBody {
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
     const { guard } = session.client;
-    this.#largeRequest = session.admission.body = new LargeRequest(session.client);
+    session.admission.body = new LargeRequest(session.client);
+    this.#largeRequest = session.admission.body;
     const { "content-length": length, "content-type": type } = incoming.headers;
-    const isLineStream = this.isLineStream = mediaTypeOf(type) === LINES_TYPE;
+    const isLineStream = mediaTypeOf(type) === LINES_TYPE;
+    this.isLineStream = isLineStream;
     /** Size of a line stream's incomplete line. A large line needs a reservation, like a large request. */
     let lineBytes = 0;
     const expectedBytes = () => {
@@ -99,7 +101,8 @@ export class RequestBody {
     try {
       await reserving;
     } catch (error) {
-      throw this.problem = error;
+      this.problem = error;
+      throw this.problem;
     }
     // The client may have disconnected during the wait.
     if (this.#isReleased) this.release();

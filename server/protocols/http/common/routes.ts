@@ -102,7 +102,8 @@ function callOf(
   context: Context<AppEnv, string, UntypedInput>,
   deps: HttpDeps,
 ): RouteCall & InputOf<RouteSpec> {
-  const { env: { largeValues, session }, req } = context, access = context.get("access");
+  const { env: { largeValues, session }, req } = context;
+  const access = context.get("access");
   return {
     context,
     deps,

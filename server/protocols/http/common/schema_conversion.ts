@@ -49,7 +49,8 @@ export async function decoderOf(
   call: TopicCall & { query: { decode?: string | undefined } },
 ): Promise<MessageDecoder | null> {
   if (call.query.decode !== "true" || call.deps.schemas === undefined) return null;
-  const codec = await codecFor("read", call), { closed: signal, params: { topic } } = call;
+  const codec = await codecFor("read", call);
+  const { closed: signal, params: { topic } } = call;
   return {
     hasSchema: (message) => codec.hasSchema(message),
     decode: (messages) =>

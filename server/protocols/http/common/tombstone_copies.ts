@@ -52,7 +52,9 @@ export async function tombstoneCopies(
     const found = await broker.tables.partitionsWith(topic, deleted.map(([first]) => first!.key!));
     if (found === null) continue;
     for (const [at, keyMessages] of deleted.entries()) {
-      const { key } = keyMessages[0]!, own = keyMessages.map(indexOf), origin = own.at(-1)!;
+      const { key } = keyMessages[0]!;
+      const own = keyMessages.map(indexOf);
+      const origin = own.at(-1)!;
       const headers = [{ name: TOMBSTONE_COPY_HEADER, value: ENCODER.encode(`${origin}`) }];
       for (const index of new Set([...found[at]!, ...own])) {
         if (index === origin) continue;

@@ -156,7 +156,8 @@ export const BATCH_ROUTES: readonly Route[] = [
       }),
     },
   }, async ({ broker, closed, context, params: { topic }, deps, query, session }) => {
-    const { client } = session, { budgets, clock } = client;
+    const { client } = session;
+    const { budgets, clock } = client;
     const stopSignals = [session.finishing, closed];
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
     const { offset, waitMs } = query;
@@ -205,7 +206,8 @@ function checkHeaders(
   batch: Uint8Array,
   { dateMs, decompression }: Pick<HttpDeps, "decompression"> & { dateMs: number },
 ): void {
-  const reader = new BatchReader(batch), startMs = decompression.nowMs();
+  const reader = new BatchReader(batch);
+  const startMs = decompression.nowMs();
   try {
     for (let index = 0; reader.next(); index++) {
       validateHeaders(reader.message(index).headers, { dateMs, index });

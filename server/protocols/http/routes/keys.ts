@@ -79,10 +79,10 @@ export const KEY_ROUTES: readonly Route[] = [
     const row = shown && (await broker.tables.newest(params.topic, shown)).row;
     if (row) page = { ...page, rows: [row], next: null };
     const fields = await decodedFields(
-        page.rows.map(({ message }) => message),
-        await decoderOf(call),
-      ),
-      rows = page.rows.slice(0, fields.length);
+      page.rows.map(({ message }) => message),
+      await decoderOf(call),
+    );
+    const rows = page.rows.slice(0, fields.length);
     const messages = rows.map((row, i) => ({
       ...messageJson(row.partition, row.message, largeValues),
       ...fields[i],

@@ -224,7 +224,9 @@ export const MESSAGE_ROUTES: readonly Route[] = [
         throw invalidRequest(detail);
       }
       const lines = req.raw.body ?? new ReadableStream({ start: (none) => none.close() });
-      const onStored = (bytes: number) => void (session.bodyBytes -= bytes);
+      const onStored = (bytes: number) => {
+        session.bodyBytes -= bytes;
+      };
       return await appendLines(deps, topic, { lines, onStored, partition });
     }
     if (type !== JSON_TYPE) {
@@ -270,7 +272,8 @@ async function beginReading(
   const topic = await requireTopic(broker, params.topic);
   const selection = await startOf(broker, topic, query);
   const filter = filterOf(query);
-  const { places } = selection, { scanMs = SCAN_MS_MAX, since, until } = query;
+  const { places } = selection;
+  const { scanMs = SCAN_MS_MAX, since, until } = query;
   const hasRange = since !== undefined || until !== undefined;
   const reader = new MergedReader({
     broker,
@@ -304,7 +307,10 @@ async function readPage(
   const deadlineMs = clock.nowMs() + scanMsMax;
   const messages: Message[] = [];
   const unreadable: UnreadableRange[] = [];
-  let bytes = 0, isEnd = false, scanned = 0, undecoded = 0;
+  let bytes = 0;
+  let isEnd = false;
+  let scanned = 0;
+  let undecoded = 0;
   while (
     messages.length + unreadable.length < count && bytes < bytesMax && clock.nowMs() < deadlineMs &&
     !closed.aborted

@@ -8,7 +8,8 @@ Deno.test("/metrics and /v1/metrics have the same samples, and METRICS has only 
     await (await fetch(`http://${started.address}${path}`)).text();
   await broker.register("logs");
   await broker.put("logs", [new Uint8Array(1), new Uint8Array(1)]);
-  const text = await get("/metrics"), json = JSON.parse(await get("/v1/metrics"));
+  const text = await get("/metrics");
+  const json = JSON.parse(await get("/v1/metrics"));
   for (
     const line of [
       'walrus_partition_high_watermark{topic="logs",partition="0"} 2',

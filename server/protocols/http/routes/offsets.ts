@@ -69,8 +69,8 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
   const topicId = ranges[0]!.topicId ?? (await requireTopic(broker, topic)).topicId;
   const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
   const partitions = names.map((name, i) => {
-    const { logStartOffset, highWatermark: endOffset, lastStableOffset } = ranges[i]!,
-      commit = commits?.get(name);
+    const { logStartOffset, highWatermark: endOffset, lastStableOffset } = ranges[i]!;
+    const commit = commits?.get(name);
     if (commit instanceof Error) throw commit;
     const committedOffset = commit?.offset ?? null;
     return {

@@ -140,7 +140,8 @@ class Poll {
   }
 
   async #startWait(): Promise<DataWait> {
-    const { broker } = this.#call, { offsets, partitions, topic, waitMs } = this.#options;
+    const { broker } = this.#call;
+    const { offsets, partitions, topic, waitMs } = this.#options;
     // ⛔ Check the ACL, the partition count and the topic id, because `waitForData` reports no errors. Pin the topic id, so
     // that the offsets don't apply to a recreated topic of the same name.
     this.#topicId = (await this.#localOffsets(Math.max(...partitions))).topicId!;
@@ -163,7 +164,8 @@ class Poll {
   /** Reads partitions as they become ready, until the poll is complete or the wait ends. */
   async #readDuring(wait: DataWait): Promise<void> {
     const { budgets: { scheduler }, guard } = this.#call.session.client;
-    let hasEnded = false, steps = 0;
+    let hasEnded = false;
+    let steps = 0;
     guard.detach(wait.done.then(() => {
       hasEnded = true;
       this.#wake();
@@ -193,7 +195,8 @@ class Poll {
 
   async #readOrAbandon(index: number): Promise<void> {
     const { offsets, partitions } = this.#options;
-    const partition = partitions[index]!, offset = offsets[index]!;
+    const partition = partitions[index]!;
+    const offset = offsets[index]!;
     this.#readiness[index] = "idle";
     const { promise, reject, resolve } = Promise.withResolvers<void>();
     const timer = partitions.length === 1 ? null : this.#clock.after(READ_MS_MAX, () => {

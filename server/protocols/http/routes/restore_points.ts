@@ -29,7 +29,8 @@ export const RESTORE_POINTS_ROUTE: Route = route("GET /v1/backup/restore-points"
   }),
   response: jsonOf(RestorePoints, "The latest restore points"),
 }, async ({ broker, query: { limit, until } }) => {
-  const all = await broker.restorePoints(), untilMs = until ? Date.parse(until) : Infinity;
+  const all = await broker.restorePoints();
+  const untilMs = until ? Date.parse(until) : Infinity;
   const timeOf = ({ timeMs }: { timeMs: number }) => new Date(timeMs).toISOString();
   const end = all.findLastIndex(({ timeMs }) => timeMs <= untilMs) + 1;
   return {

@@ -25,7 +25,8 @@ const PAGE = /^#[!#-[\]-~]{0,2000}$/;
 /** Creates the routes. `consoleUrl` ends with a slash. */
 export function signOnRoutes(consoleUrl: string): App {
   const app = newApp();
-  const { origin, protocol } = new URL(consoleUrl), isSecure = protocol === "https:";
+  const { origin, protocol } = new URL(consoleUrl);
+  const isSecure = protocol === "https:";
   // `Lax`, because the callback comes from the provider's site.
   const flowCookie = (name: string, value: string) =>
     `${name}=${value}; Max-Age=${value === "" ? 0 : FLOW_COOKIE_SECONDS}; HttpOnly; SameSite=Lax${

@@ -121,7 +121,9 @@ export const USER_ROUTES: readonly Route[] = [
     description: "Logs out only the clients that authenticated with the old password.",
     params: UserPath,
     response: noContent("Only the new password is valid"),
-  }, async ({ broker, params }) => void await broker.users.rotatePassword(params.name, null)),
+  }, async ({ broker, params }) => {
+    await broker.users.rotatePassword(params.name, null);
+  }),
 
   route("DELETE /v1/users/{name}", {
     summary: "Delete a user and its ACLs",

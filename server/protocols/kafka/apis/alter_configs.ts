@@ -153,8 +153,8 @@ function changedValue(
   if (current?.setting.type.name !== "list") {
     throw new KafkaError("INVALID_CONFIG", `cannot APPEND to or SUBTRACT from ${name}: not a list`);
   }
-  const tokens = value.split(","),
-    elements = current.synonyms[0]!.value.split(",");
+  const tokens = value.split(",");
+  const elements = current.synonyms[0]!.value.split(",");
   const changed = configOperation === OPERATION.append
     ? [...new Set([...elements, ...tokens])]
     : elements.filter((element) => !tokens.includes(element));

@@ -78,8 +78,10 @@ Deno.test("DeleteTopics resolves a name against current metadata, not the node's
   const broker = new MemoryBroker();
   const ids: (string | null | undefined)[] = [];
   const client = new TestClient(Object.assign(broker, {
-    deleteTopic: (_name: string, topicId?: string | null) =>
-      Promise.resolve(void ids.push(topicId)),
+    deleteTopic: (_name: string, topicId?: string | null) => {
+      ids.push(topicId);
+      return Promise.resolve();
+    },
   }));
   const { topicId } = await broker.createTopic("a", { partitions: 1, settings: {} });
   await client.ask("DeleteTopics", 5, { topicNames: ["a"] });
@@ -197,9 +199,14 @@ Deno.test("A resource that a request lists many times is described once", async 
 Deno.test("AlterPartitionReassignments handles a duplicated topic once", async () => {
   const calls: number[][] = [];
   const broker = Object.assign(new MemoryBroker(), {
-    reassign: (_name: string, { assignments }: ReassignmentTarget) =>
-      Promise.resolve(void calls.push(assignments!.map(({ index }) => index))),
-    reassignments: () => Promise.resolve(void calls.push([])).then(() => []),
+    reassign: (_name: string, { assignments }: ReassignmentTarget) => {
+      calls.push(assignments!.map(({ index }) => index));
+      return Promise.resolve();
+    },
+    reassignments: () => {
+      calls.push([]);
+      return Promise.resolve().then(() => []);
+    },
   });
   const client = new TestClient(broker);
   // A cancellation scans all partitions of its topic, and requires only the describe ACL.

@@ -134,7 +134,8 @@ export function configEntryOf(
 ): { name: string; value: string; readOnly: boolean; configSource: number; isSensitive: boolean } {
   const { source, value: text } = synonyms[0]!;
   const value = setting.type.name === "double" ? javaRatioOf(Number(text)) : text;
-  const configSource = CONFIG_SOURCE[source], readOnly = setting.isReadOnly === true;
+  const configSource = CONFIG_SOURCE[source];
+  const readOnly = setting.isReadOnly === true;
   return { name: setting.name, value, readOnly, configSource, isSensitive: false };
 }
 

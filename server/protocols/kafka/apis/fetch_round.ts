@@ -189,7 +189,8 @@ export class FetchRound implements PollResult {
     { isById, topic }: { topic: string; isById: boolean },
   ): PartitionResult | null {
     // A session builds its names from the request, so they would contain the id.
-    const name = isById ? undefined : partition.name, index = partition.partition;
+    const name = isById ? undefined : partition.name;
+    const index = partition.partition;
     if (name === undefined && !isKafkaTopicName(topic) || index < 0) return null;
     const position = positionOf(name ?? partitionName(topic, index), partition, this.#request);
     const result = emptyResult(index, ERROR_CODES.NONE);
@@ -212,7 +213,8 @@ export class FetchRound implements PollResult {
     if (this.#zone !== null && this.#zone.preferredReplica(partition) !== null) return null;
     const { broker, memory: { responses } } = this.#call;
     const leftBytes = responses.limitOf(this.#wantedBytes) - this.bytes;
-    const maxBytes = Math.min(request.partitionMaxBytes, leftBytes), { count } = NO_LIMITS;
+    const maxBytes = Math.min(request.partitionMaxBytes, leftBytes);
+    const { count } = NO_LIMITS;
     const found = broker.fetchTail(partition, { offset, count, maxBytes, isUncommitted });
     if (found === null) return null;
     if (leaderEpoch >= 0 && leaderEpoch !== found.leaderEpoch) {
@@ -308,7 +310,8 @@ export class FetchRound implements PollResult {
       position,
       (attempt) => this.#readOnce(position, attempt, request.partitionMaxBytes),
     );
-    const { found, nextOffset } = visible, reported = this.#add(visible, { position, request });
+    const { found, nextOffset } = visible;
+    const reported = this.#add(visible, { position, request });
     // A tailing consumer needs no second RPC: the leader has responded during its long poll.
     if (found.isLowerBound && found.segment !== confirmedSegment) {
       const next = { ...position, offset: nextOffset, leaderEpoch: found.leaderEpoch! };

@@ -117,7 +117,9 @@ export class FetchSession {
     if (!isAuthorized || request.isolationLevel !== this.#isolationLevel) this.unparkAll();
     this.#isolationLevel = request.isolationLevel;
     // ⛔ FS4. At least one partition is checked.
-    for (let oldest; (oldest = this.#parked.first) !== null;) {
+    while (true) {
+      const oldest = this.#parked.first;
+      if (oldest === null) break;
       this.#active.append(oldest);
       if (clock.nowMs() - oldest.value.parkedMs < RECHECK_MS) break;
     }
@@ -175,7 +177,8 @@ export class FetchSession {
     const entries = this.#byTopic.getOrInsertComputed(topic, () => new Map());
     let entry = entries.get(request.partition);
     if (entry === undefined) {
-      entries.set(request.partition, entry = new Entry(topic, request.partition));
+      entry = new Entry(topic, request.partition);
+      entries.set(request.partition, entry);
     }
     entry.currentLeaderEpoch = request.currentLeaderEpoch;
     entry.fetchOffset = request.fetchOffset;
@@ -185,7 +188,8 @@ export class FetchSession {
   }
 
   #forget(topic: string, index: number): void {
-    const entries = this.#byTopic.get(topic), entry = entries?.get(index);
+    const entries = this.#byTopic.get(topic);
+    const entry = entries?.get(index);
     if (entries === undefined || entry === undefined) return;
     this.#endWait(entry);
     entry.link.remove();
@@ -299,7 +303,8 @@ export class FetchSessionSlot {
   }
 
   #bytesMax(): number {
-    const { fetchSessions, memory } = this.#client.budgets, pool = memory.pool("connections");
+    const { fetchSessions, memory } = this.#client.budgets;
+    const pool = memory.pool("connections");
     if (pool.usedBytes > POOL_USAGE_MAX * pool.capacityBytes) return 0;
     return this.sizeBytes + Math.max(0, fetchSessions.capacityFor(this.#user));
   }

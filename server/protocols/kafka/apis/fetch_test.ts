@@ -100,8 +100,12 @@ Deno.test("Fetch holds the buffer of large batches until they are sent, includin
 });
 
 Deno.test("Fetch yields between many partitions that it redirects to another replica", async () => {
-  const clock = new RealClock(), steps: number[] = [];
-  const nextAfter = (count: number) => Promise.resolve(void steps.push(count));
+  const clock = new RealClock();
+  const steps: number[] = [];
+  const nextAfter = (count: number) => {
+    steps.push(count);
+    return Promise.resolve();
+  };
   const zone = {
     preferredReplica: (partition: string) => partition === "idle" ? null : 2,
     emptyFetchFrom: () => null,

@@ -39,7 +39,8 @@ export const ListGroups = api({
   },
 }, ({ statesFilter, typesFilter }, call) =>
   outcomeOf(async () => {
-    const hasState = filterOf(statesFilter), hasType = filterOf(typesFilter);
+    const hasState = filterOf(statesFilter);
+    const hasType = filterOf(typesFilter);
     const groups = await listingOf(call, LISTING, (add) =>
       call.broker.groups.list(({ groupId, kind: groupType, protocolType, state }) => {
         const groupState = GROUP_STATES[state];

@@ -9,7 +9,8 @@ import { type Encodable, EncodedArray, type Fields } from "../codec/mod.ts";
 import type { Call } from "./api.ts";
 
 /** Maximum size of a listing, as a fraction of the memory budget, and in bytes. */
-const BUDGET_FRACTION_MAX = 1 / 5, BYTES_MAX = 1024 ** 3;
+const BUDGET_FRACTION_MAX = 1 / 5;
+const BYTES_MAX = 1024 ** 3;
 
 /**
  * Returns the array field of a response, with the rows that `list` adds. Only the encoder can read it.

@@ -189,7 +189,8 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
         );
       }
       const batch = records ?? new Uint8Array(0);
-      const appends = call.appends(), partition = call.names.of(this.#topic, this.index);
+      const appends = call.appends();
+      const partition = call.names.of(this.#topic, this.index);
       const isRedirected = call.redirects.isDue(call.broker, partition);
       prepareBatch(batch, call.deps, { appends, isRedirected, partition });
       // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.

@@ -255,7 +255,9 @@ function acknowledgementsOf(
       throw invalidRequest(text);
     }
     for (let index = 0; index < types.length; index++) {
-      const action = ACTIONS[types[index]!]!, first = firstOffset + index, last = all.at(-1);
+      const action = ACTIONS[types[index]!]!;
+      const first = firstOffset + index;
+      const last = all.at(-1);
       const end = types.length === 1 ? lastOffset + 1 : first + 1;
       if (last?.end === first && last.action === action) last.end = end;
       else all.push({ first, end, action, holder: session.memberId });
@@ -369,7 +371,8 @@ async function topicsOf({ results, call: { broker }, session }: Context) {
 function recordsOf(acquired: readonly Taken[]) {
   const acquiredRecords: { firstOffset: number; lastOffset: number; deliveryCount: number }[] = [];
   for (const span of acquired.flatMap(({ spans }) => spans).sort((a, b) => a.first - b.first)) {
-    const last = acquiredRecords.at(-1), lastOffset = span.end - 1;
+    const last = acquiredRecords.at(-1);
+    const lastOffset = span.end - 1;
     if (last?.lastOffset === span.first - 1 && last.deliveryCount === span.attempt) {
       last.lastOffset = lastOffset;
     } else {

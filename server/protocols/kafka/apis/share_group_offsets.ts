@@ -94,7 +94,8 @@ async function offsetsOf(
       topicName,
       topicId: topic?.topicId ?? NO_TOPIC_ID,
       partitions: indexes.map((partitionIndex) => {
-        const report = found.get(partitionIndex), partition = topic?.partitions[partitionIndex];
+        const report = found.get(partitionIndex);
+        const partition = topic?.partitions[partitionIndex];
         if (report === undefined || partition === undefined) {
           return {
             partitionIndex,

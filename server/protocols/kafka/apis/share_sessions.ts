@@ -25,7 +25,8 @@ const MEMBER_CHARS_MAX = 255;
 const EPOCH_MAX = 0x7fff_ffff;
 
 /** The session epochs that open and close a session. */
-export const INITIAL_EPOCH = 0, FINAL_EPOCH = -1;
+export const INITIAL_EPOCH = 0;
+export const FINAL_EPOCH = -1;
 
 /** The request fields that identify a session. */
 export interface SessionRequest {

@@ -158,7 +158,8 @@ async function readTls(properties: Properties, read: ReadFile): Promise<Outbound
     );
   };
   const authorities = await pemOf(AUTHORITIES);
-  const certificate = (await pemOf(CERTIFICATE)).join(""), [key = ""] = await pemOf(KEY);
+  const certificate = (await pemOf(CERTIFICATE)).join("");
+  const [key = ""] = await pemOf(KEY);
   if ((certificate === "") !== (key === "")) {
     throw new RejectedError("the properties file must set both a client certificate and its key");
   }

@@ -3,7 +3,8 @@ import { RejectedError } from "../../../common/mod.ts";
 import { readSecurity } from "./client_properties.ts";
 
 const pem = (label: string) => `-----BEGIN ${label}-----\nAAAA\n-----END ${label}-----\n`;
-const CERTIFICATE = pem("CERTIFICATE"), KEY = pem("ENCRYPTED PRIVATE KEY");
+const CERTIFICATE = pem("CERTIFICATE");
+const KEY = pem("ENCRYPTED PRIVATE KEY");
 const TLS = {
   authorities: [CERTIFICATE],
   identity: { certificate: CERTIFICATE, key: KEY, passphrase: "k" },

@@ -58,7 +58,8 @@ export async function byBroker<Item, Result>(
     send: (address: string, items: Item[]) => Promise<Result[]>;
   },
 ): Promise<(Result | Failure)[]> {
-  const results = new Array<Result | Failure>(items.length), permits = new Semaphore(CONCURRENCY);
+  const results = new Array<Result | Failure>(items.length);
+  const permits = new Semaphore(CONCURRENCY);
   const shares = Map.groupBy(items.keys(), (at) => routes[at]!);
   await Promise.all(Array.from(shares, async ([route, places]) => {
     const found = typeof route !== "string"

@@ -77,7 +77,8 @@ function withAdvice(advice: string): (error: unknown) => never {
 }
 
 async function connect(target: Target, { tls }: Security): Promise<Connection> {
-  const { address, isAdvertised, world: { network } } = target, timeoutMs = CONNECT_TIMEOUT_MS;
+  const { address, isAdvertised, world: { network } } = target;
+  const timeoutMs = CONNECT_TIMEOUT_MS;
   try {
     if (tls === null) return await network.connect(address, { timeoutMs, isPlain: true });
     if (network.connectTls === undefined) throw new RejectedError("this node can't use TLS");
@@ -113,7 +114,8 @@ async function logIn(
 ): Promise<void> {
   await selectMechanism(connection, mechanism);
   const send = async (token: string) => {
-    const sentMs = world.clock.nowMs(), body = { authBytes: new TextEncoder().encode(token) };
+    const sentMs = world.clock.nowMs();
+    const body = { authBytes: new TextEncoder().encode(token) };
     const response = await connection.ask({ api: "SaslAuthenticate", body });
     // ⛔ The broker's message is omitted, because it may quote the credentials.
     if (response.errorCode !== ERROR_CODES.NONE) {
@@ -127,7 +129,10 @@ async function logIn(
     }
     return new TextDecoder().decode(response.authBytes);
   };
-  if (mechanism === "PLAIN") return void await send(`\0${user}\0${password}`);
+  if (mechanism === "PLAIN") {
+    await send(`\0${user}\0${password}`);
+    return;
+  }
   const scram = new ScramClient(mechanism, { user, password, nonce: world.random.uuid() });
   try {
     const serverFirst = await send(scram.first());

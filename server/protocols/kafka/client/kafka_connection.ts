@@ -71,7 +71,8 @@ export class KafkaConnection {
   /** Serializes writes. The kernel may accept only part of a request, and concurrent writes would then interleave. */
   #write(bytes: Uint8Array): Promise<void> {
     const write = () => this.#connection.write(bytes);
-    const written = this.#writing = this.#writing?.then(write) ?? write();
+    const written = this.#writing?.then(write) ?? write();
+    this.#writing = written;
     return written.then(() => {
       if (this.#writing === written) this.#writing = null;
     });
@@ -84,7 +85,8 @@ export class KafkaConnection {
 
   /** Sends all requests that `work` issues in a single write. */
   together<T>(work: () => T): T {
-    const buffered: Uint8Array[] = this.#buffered = [];
+    const buffered: Uint8Array[] = [];
+    this.#buffered = buffered;
     try {
       return work();
     } finally {

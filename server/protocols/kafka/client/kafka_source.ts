@@ -81,12 +81,15 @@ class KafkaSource implements Source {
     let clusterId = "";
     const send = async (chunk: readonly string[] | null) => {
       const response = await this.#brokers.metadata(chunk, { allocate });
-      const { topics, version } = response, results: SourceTopic[] = [];
+      const { topics, version } = response;
+      const results: SourceTopic[] = [];
       const entries = new Entries(topics.values().map((each) => [each.name ?? "", each]));
       clusterId = response.clusterId;
       await this.#scheduler.forEach(
         chunk ?? new Set(topics.map(({ name }) => name ?? "")),
-        (name) => void results.push(topicOf(name, { entries, version })),
+        (name) => {
+          results.push(topicOf(name, { entries, version }));
+        },
       );
       return results;
     };
@@ -110,7 +113,8 @@ class KafkaSource implements Source {
   }
 
   offsets(...[partitions, which]: Parameters<Source["offsets"]>) {
-    const allocate = callBudget(), timestamp = which === "logStartOffset" ? EARLIEST : LATEST;
+    const allocate = callBudget();
+    const timestamp = which === "logStartOffset" ? EARLIEST : LATEST;
     const isolationLevel = which === "lastStableOffset" ? READ_COMMITTED : 0;
     return this.#askLeaders(partitions.map((source) => ({ source })), async (address, chunk) => {
       const topics = byTopic(chunk, ({ source }) => (
@@ -134,7 +138,8 @@ class KafkaSource implements Source {
   }
 
   epochEnds(partitions: readonly (PartitionItem & { readonly epoch: number })[]) {
-    const allocate = callBudget(), api = "OffsetForLeaderEpoch";
+    const allocate = callBudget();
+    const api = "OffsetForLeaderEpoch";
     return this.#askLeaders(partitions, async (address, chunk) => {
       const topics = byTopic(chunk, ({ epoch, source }) => (
         { partition: source.index, currentLeaderEpoch: source.leaderEpoch, leaderEpoch: epoch }
@@ -192,7 +197,8 @@ class KafkaSource implements Source {
   }
 
   async sizes(partitions: readonly SourcePartition[]) {
-    const allocate = callBudget(), api = "DescribeLogDirs";
+    const allocate = callBudget();
+    const api = "DescribeLogDirs";
     const items = partitions.map((source) => ({ source }));
     const sizes = await this.#askLeaders(items, async (address, chunk) => {
       const body = { topics: byTopic(chunk, ({ source }) => source.index) };
@@ -216,7 +222,8 @@ class KafkaSource implements Source {
   }
 
   async groups() {
-    const allocate = callBudget(), groups = new Map<string, SourceGroup>();
+    const allocate = callBudget();
+    const groups = new Map<string, SourceGroup>();
     const listedBy = new Map<string, string | null>();
     for (const address of new Set((await this.#brokers.metadata([])).brokers.map(addressText))) {
       const response = await this.#brokers.ask(address, { api: "ListGroups", body: {}, allocate });
@@ -349,7 +356,8 @@ function byTopic<Item extends PartitionItem, Sent>(items: Item[], convert: (item
 function topicRuns<Item extends PartitionItem, Sent>(items: Item[], convert: (item: Item) => Sent) {
   const runs: { topic: string; topicId: string; partitions: Sent[] }[] = [];
   for (const item of items) {
-    const { topic, topicId } = item.source, last = runs.at(-1);
+    const { topic, topicId } = item.source;
+    const last = runs.at(-1);
     if (last?.topic === topic && last.topicId === topicId) last.partitions.push(convert(item));
     else runs.push({ topic, topicId, partitions: [convert(item)] });
   }

@@ -110,8 +110,10 @@ class FakeKafka {
     this.sockets.add(socket);
     for await (const bytes of requestsOf(socket)) {
       if (!this.sockets.has(socket)) break;
-      const reader = new WireReader(bytes), writer = new WireWriter();
-      const key = reader.int16(), version = reader.int16();
+      const reader = new WireReader(bytes);
+      const writer = new WireWriter();
+      const key = reader.int16();
+      const version = reader.int16();
       const [api, schema] = Object.entries<ApiSchema>(SOURCE_APIS).find(([, each]) =>
         each.key === key
       )!;
@@ -176,7 +178,8 @@ Deno.test("Source.fetch() keeps the order, sends epochs, and uses topic ids wher
   const other = { ...PARTITION, topic: "u", topicId: ID.replace("7", "8") };
   const partitions = [PARTITION, other, { ...PARTITION, index: 1 }];
   for (const [versions, field] of [[{}, "topicId"], [KAFKA_2_1, "topic"]] as const) {
-    const kafka = new FakeKafka(), respond = kafka.handlers.Fetch!;
+    const kafka = new FakeKafka();
+    const respond = kafka.handlers.Fetch!;
     kafka.versions = versions;
     kafka.handlers.Fetch = (body) => {
       assert.deepEqual(
@@ -204,7 +207,8 @@ Deno.test("Source.fetch() reports missing, duplicate and unsafe results", async 
 });
 
 Deno.test("Source.fetch() waits for allocate() without a timeout, delays no call, and passes its error on", async () => {
-  const kafka = new FakeKafka(), { clock, run, source } = kafka;
+  const kafka = new FakeKafka();
+  const { clock, run, source } = kafka;
   const allocate = (length: number) => sleep(clock, 600_000).then(() => new Uint8Array(length));
   const slow = source.fetch({ ...fetchOf(), allocate });
   await clock.runFor(1000);
@@ -237,7 +241,8 @@ Deno.test("Source.metadata() refuses invalid names and partition indexes", async
 });
 
 Deno.test("A source handles 10,000 topics with 50,000 partitions", async () => {
-  const nodes = [1, 2, 3], names = range(10_000).map((index) => `t${index}`);
+  const nodes = [1, 2, 3];
+  const names = range(10_000).map((index) => `t${index}`);
   const partitions = range(5).map((partitionIndex) => ({
     partitionIndex,
     replicaNodes: nodes,
@@ -297,7 +302,8 @@ Deno.test("Source.commits() handles many groups, large groups and old brokers", 
 });
 
 Deno.test("A source reconnects silently, avoids a failed broker, and refuses another cluster", async () => {
-  const kafka = new FakeKafka(), { run, source } = kafka;
+  const kafka = new FakeKafka();
+  const { run, source } = kafka;
   await kafka.fetchErrors();
   kafka.disconnect();
   assert.deepEqual(await kafka.fetchErrors(), [null]);
@@ -363,7 +369,8 @@ Deno.test("A source throws only its own errors for corrupted responses", async (
 
 Deno.test("A source bounds its connections, and close() ends them and all calls", async () => {
   const brokers = range(300).map((nodeId) => ({ nodeId, host: `b${nodeId}`, port: 1 }));
-  const kafka = new FakeKafka({ Metadata: () => ({ ...CLUSTER, brokers }) }), { source } = kafka;
+  const kafka = new FakeKafka({ Metadata: () => ({ ...CLUSTER, brokers }) });
+  const { source } = kafka;
   await kafka.run(source.groups());
   assert.equal(kafka.sockets.size, 256);
   kafka.send = () => {};

@@ -67,7 +67,8 @@ export class SourceBrokers {
   ): Promise<SourceResponse<"Metadata"> & { clusterId: string }> {
     const body = { topics: names?.map((name) => ({ name })) ?? null };
     const response = await this.askAny({ api: "Metadata", body, ...options });
-    const { brokers } = response, expected = this.#source.clusterId;
+    const { brokers } = response;
+    const expected = this.#source.clusterId;
     const clusterId = mustBeCluster(response.clusterId, { expected, name: "the source" });
     if (brokers.length === 0 || brokers.length > BROKERS_MAX) {
       this.suspectMetadata();
@@ -84,7 +85,8 @@ export class SourceBrokers {
 
   /** Selects another broker for metadata. A broker that is cut off from its controller reports stale leaders. */
   suspectMetadata(): void {
-    const nowMs = this.#world.clock.nowMs(), [first] = this.#candidates;
+    const nowMs = this.#world.clock.nowMs();
+    const [first] = this.#candidates;
     if (nowMs - this.#rotatedMs < ROTATION_MS_MIN) return;
     this.#rotatedMs = nowMs;
     this.#demote(first!);
@@ -167,7 +169,8 @@ export class SourceBrokers {
     }
     channel.connection?.close();
     if (this.#closed !== null) throw this.#closed;
-    const world = this.#world, isAdvertised = !this.#bootstrap.includes(address);
+    const world = this.#world;
+    const isAdvertised = !this.#bootstrap.includes(address);
     const parsed = ADDRESS.test(address) ? parseAddress(address) : undefined;
     if (parsed === undefined) {
       throw isAdvertised

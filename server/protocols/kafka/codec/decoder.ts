@@ -57,7 +57,9 @@ interface Assignment {
 }
 
 function structCode(layout: Layout, { scope, target }: Assignment): string {
-  let reads = "", tags = "", properties = "";
+  let reads = "";
+  let tags = "";
+  let properties = "";
   for (const field of layout) {
     const variable = scope.variable();
     reads += `let ${variable} = ${scope.constant(field.missing)};`;
@@ -75,7 +77,8 @@ function structCode(layout: Layout, { scope, target }: Assignment): string {
 }
 
 function fieldCode({ name, nullableSince, type }: FieldLayout, assignment: Assignment): string {
-  const { scope, target } = assignment, read = valueCode(type, assignment);
+  const { scope, target } = assignment;
+  const read = valueCode(type, assignment);
   if (scope.version < nullableSince) {
     return `${read} if (${target} === null) sized.fail('Non-nullable field "${name}" is null');`;
   }
@@ -87,7 +90,8 @@ function valueCode(type: TypeLayout, { scope, target }: Assignment): string {
   if (type === "bytes" || type === "records") return `${target} = sized.bytes();`;
   if (typeof type === "string") return `${target} = reader.${type}();`;
   if ("struct" in type) return structCode(type.struct, { scope, target });
-  const count = scope.variable(), element = scope.variable();
+  const count = scope.variable();
+  const element = scope.variable();
   // The array grows as its elements are decoded, because the count is untrusted.
   return `const ${count} = sized.count();
     ${target} = ${count} < 0 ? null : [];

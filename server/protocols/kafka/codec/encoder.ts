@@ -61,9 +61,12 @@ interface Operand {
 
 function structCode(layout: Layout, operand: Operand): string {
   const { scope, source } = operand;
-  let writes = "", tagCount = "0", tags = "";
+  let writes = "";
+  let tagCount = "0";
+  let tags = "";
   for (const field of layout.filter((each) => isInVersion(each, scope.version))) {
-    const write = fieldCode(field, operand), isSet = `(${source}.${field.name} !== undefined)`;
+    const write = fieldCode(field, operand);
+    const isSet = `(${source}.${field.name} !== undefined)`;
     if (field.tag < 0) writes += write;
     else {
       tagCount += ` + ${isSet}`;
@@ -77,7 +80,8 @@ function fieldCode(
   { missing, name, nullableSince, type }: FieldLayout,
   { scope, source }: Operand,
 ): string {
-  const value = scope.variable(), write = valueCode(type, { scope, source: value });
+  const value = scope.variable();
+  const write = valueCode(type, { scope, source: value });
   const load = `let { ${name}: ${value} = ${scope.constant(missing)} } = ${source};`;
   if (scope.version < nullableSince) {
     return `${load} ${value} ??= ${scope.constant(emptyValue(type))}; ${write}`;
@@ -153,7 +157,9 @@ class SizedWriter {
 
   /** Collects the following writes. The returned function writes them as a tagged field. */
   beginTagged(tag: number): () => void {
-    const outer = this.writer, inner = this.writer = new WireWriter();
+    const outer = this.writer;
+    const inner = new WireWriter();
+    this.writer = inner;
     return () => {
       this.writer = outer;
       outer.unsigned(tag);

@@ -117,11 +117,10 @@ export class WireWriter {
 
   /** Resets the writer. The slices that it returned must no longer be in use. */
   clear(): void {
-    this.#parts.length =
-      this.#partsBytes =
-      this.#start =
-      this.#end =
-        0;
+    this.#parts.length = 0;
+    this.#partsBytes = 0;
+    this.#start = 0;
+    this.#end = 0;
     if (this.#buffer.length > REUSED_BUFFER_BYTES_MAX) {
       this.#buffer = new Uint8Array(FIRST_BUFFER_BYTES);
     }

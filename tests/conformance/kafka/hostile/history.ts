@@ -112,7 +112,8 @@ export class ProducerHistory extends History {
   /** Returns the acknowledged messages that are not in the log, or not at their reported offset. */
   compare(log: Log): string[] {
     return this.acknowledged.flatMap(({ offset, partition, value }) => {
-      const values = log[partition]!, found = values.indexOf(value);
+      const values = log[partition]!;
+      const found = values.indexOf(value);
       if (found < 0) return [`${value} was acknowledged, but is not in partition ${partition}`];
       if (offset < 0 || values[offset] === value) return [];
       return [`${value} was acknowledged at ${partition}/${offset}, but is at offset ${found}`];
@@ -162,7 +163,8 @@ export class ConsumerHistory extends History {
 
   protected record(kind: string, words: readonly string[]): boolean {
     if (kind !== "consumed") return false;
-    const partition = TOPICS.indexOf(words[0]!), offset = Number(words[1]);
+    const partition = TOPICS.indexOf(words[0]!);
+    const offset = Number(words[1]);
     const expected = this.positions[partition]!;
     const isAllowedRepeat = this.mayRepeat && offset < expected;
     if (offset !== expected && !isAllowedRepeat) {

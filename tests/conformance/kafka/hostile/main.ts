@@ -194,7 +194,8 @@ class Scenario {
   /** Waits until the open producers have finished, and `count` in total. Then waits for the tail consumer. */
   async #untilProgress(count: number): Promise<void> {
     const history = this.#produced;
-    const open = [...history.open], first = history.closedCount;
+    const open = [...history.open];
+    const first = history.closedCount;
     // Each step has its own timeout, so that only a stall fails the test, and a slow host does not.
     for (let closed = first + 1; closed <= first + count; closed++) {
       await this.#until("another producer finishes", () => history.closedCount >= closed);
@@ -211,7 +212,8 @@ class Scenario {
   async #killLeader(partition: string): Promise<void> {
     const { clientPorts, nodes } = this.#running;
     // Most drivers send their first batches to the other partitions right after the first acknowledgement.
-    const { acknowledged } = this.#produced, seen = acknowledged.length;
+    const { acknowledged } = this.#produced;
+    const seen = acknowledged.length;
     await this.#until(
       "a new producer is connected",
       () => acknowledged.slice(seen).some(({ value }) => value.endsWith(":0")),
@@ -275,7 +277,8 @@ const proxies = findFreePorts(LOCAL_NODES).map((port) =>
 const environmentOf = (nodeId: number) => ({
   WALRUS_CLIENT_ADVERTISE_PORT: `${proxies[nodeId - 1]!.port}`,
 });
-let scenario: Scenario | undefined, counts = "";
+let scenario: Scenario | undefined;
+let counts = "";
 try {
   await withCluster(ENVIRONMENT, async (running) => {
     await Promise.all(proxies.map((proxy, index) => proxy.listen(running.clientPorts[index]!)));

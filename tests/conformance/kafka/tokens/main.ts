@@ -125,7 +125,8 @@ class Scenario implements AsyncDisposable {
 }
 
 async function readTopic(admin: WalrusClient, topic: string): Promise<Set<string>> {
-  const values = new Set<string>(), decoder = new TextDecoder();
+  const values = new Set<string>();
+  const decoder = new TextDecoder();
   for (const partition of PARTITIONS) {
     for (let offset = 0;;) {
       const { messages } = await admin.fetch(`${topic}/${partition}`, offset);

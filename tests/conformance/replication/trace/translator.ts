@@ -198,7 +198,8 @@ class Translator {
     const command = this.#log.commands[at]!;
     if (at === 0) {
       for (const id of command.replicas) this.#node(id);
-      return void this.#node(node);
+      this.#node(node);
+      return;
     }
     if (!command.isTold) {
       command.isTold = true;
@@ -299,7 +300,8 @@ class Translator {
     );
     const to = position + records.length;
     if (recoverer === undefined && this.#log.lengthOf(segment) >= to) {
-      return void state.late.set(segment, to);
+      state.late.set(segment, to);
+      return;
     }
     must(recoverer !== undefined, "no recovery requested this copy");
     must(position === this.#length(node, segment), "unexpected append position on a replica");
