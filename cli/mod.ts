@@ -12,7 +12,7 @@
  * | `inspect/` | `walrus verify`, `dump` and `check-bucket` |
  * | `workers/` | worker threads, and the process for schemas |
  * | `process/` | signals, memory and other limits of the process |
- * | `common/` | flag values, credentials and terminal output |
+ * | `common/` | flag values, credentials, terminal output, the version and the data directory |
  *
  * @module
  */

@@ -32,7 +32,7 @@ import {
 import type { ServeFlags } from "./serve/mod.ts";
 import { workerInSource, type WorkerSource } from "./workers/mod.ts";
 import { completionsFor, SHELLS } from "./completions.ts";
-import { type BuildInfo, commitOfSource, describeVersion } from "./version.ts";
+import { type BuildInfo, commitOfSource, describeVersion } from "./common/version.ts";
 
 /** Options of {@link runProgram}. */
 export interface ProgramOptions {

@@ -9,7 +9,7 @@ import { emptyRootStore } from "../world/real/root_store.ts";
 import { ignoreDebuggerSignal } from "./process/debugger_signal.ts";
 import { whyUnsupportedDeno, whyUnsupportedSystem } from "./process/prerequisites.ts";
 import type { ProgramOptions } from "./program.ts";
-import { VERSION } from "./version.ts";
+import { VERSION } from "./common/version.ts";
 import { maybeRestartWithV8Flags } from "./process/v8_flags.ts";
 import { SANDBOX_COMMAND, workerInSource } from "./workers/mod.ts";
 

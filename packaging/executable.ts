@@ -5,7 +5,7 @@
  */
 
 import { rm } from "node:fs/promises";
-import { commitOfSource, VERSION } from "../cli/version.ts";
+import { commitOfSource, VERSION } from "../cli/common/version.ts";
 import { buildCompiledForm, findRuntime } from "./compiled_form.ts";
 import type { Form } from "./form.ts";
 import { buildLauncherForm, buildUnpackedForm } from "./launcher_form.ts";

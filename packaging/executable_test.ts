@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { findFreePorts } from "../tools/local/mod.ts";
 import { readLines } from "../world/mod.ts";
-import { VERSION } from "../cli/version.ts";
+import { VERSION } from "../cli/common/version.ts";
 import { buildShim } from "../ffi/build.ts";
 import { buildExecutable } from "./mod.ts";
 import { mustPassSmokeCheck } from "./smoke_check.ts";

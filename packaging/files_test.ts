@@ -8,7 +8,7 @@ import {
   type ServeFlags,
   type ServePlan,
 } from "../cli/serve/serve_options.ts";
-import { VERSION } from "../cli/version.ts";
+import { VERSION } from "../cli/common/version.ts";
 import { formatAddress } from "../world/mod.ts";
 import { manPage, programForDocuments } from "./man_page.ts";
 import { makeNotice } from "./notice.ts";

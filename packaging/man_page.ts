@@ -8,7 +8,7 @@ import type { Command } from "commander";
 import { allSettings } from "../cli/serve/all_settings.ts";
 import { HELP_COLUMNS, painterFor, pathOf, withSubcommands } from "../cli/common/mod.ts";
 import { makeProgram } from "../cli/program.ts";
-import { VERSION } from "../cli/version.ts";
+import { VERSION } from "../cli/common/version.ts";
 import { defaultTextOf } from "../server/common/mod.ts";
 
 const DESCRIPTION = `

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { BuildInfo } from "../cli/version.ts";
+import type { BuildInfo } from "../cli/common/version.ts";
 import { type WorkerName, WORKERS } from "../cli/workers/mod.ts";
 import { loadConsole } from "../console/mod.ts";
 import { BuildError, DIST, firstLine, run } from "./tools.ts";

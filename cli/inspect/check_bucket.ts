@@ -10,15 +10,15 @@ import { UNFINISHED } from "../../world/real/directory_store.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { checkBucket } from "./bucket_checks.ts";
 import { openBucket } from "../workers/bucket_thread.ts";
-import { EXIT } from "../common/mod.ts";
-import type { RestoreDeps } from "../restore/restore_command.ts";
+import { EXIT, type Output } from "../common/mod.ts";
+import type { WorkerSource } from "../workers/mod.ts";
 import { counted } from "../../world/units.ts";
 import { interruptibleBySignals } from "../shell/signals.ts";
 
 /** Runs the checks and prints each finding immediately. Returns the exit code: 1 if a check failed. */
 export async function runCheckBucket(
   { json, url }: { url: string; json: boolean },
-  { output, worker }: RestoreDeps,
+  { output, worker }: { output: Output; worker?: WorkerSource | undefined },
 ): Promise<number> {
   const store = openBucket(url, worker);
   const prefix = `check-bucket-${crypto.randomUUID().slice(0, 8)}`;

@@ -25,13 +25,13 @@ import {
   type Output,
   systemReason,
 } from "../common/mod.ts";
-import { chownToDirectoryOwner, prepareDataDirectory } from "../serve/data_directory.ts";
+import { chownToDirectoryOwner, prepareDataDirectory } from "../common/data_directory.ts";
 import { describeDirectory } from "./directory_report.ts";
 import { DirectorySwap } from "./directory_swap.ts";
 import { withProgress } from "./download_progress.ts";
 import { describePausedMirror } from "./opened_backup.ts";
 import { freeSpaceOf } from "./restore_into_directory.ts";
-import { oldFilesDirectoryAt, shellWord } from "../serve/start_remedy.ts";
+import { oldFilesDirectoryAt, shellWord } from "./start_remedy.ts";
 
 /** The estimate of the new store's size: a factor for frames and preallocation, plus the journal and the reserve. */
 const SPACE_FACTOR = 1.15;

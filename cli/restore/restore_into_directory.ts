@@ -15,7 +15,7 @@ import {
 import { openDisk, type RealDisk } from "../../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import { describeError, EXIT, FailureError } from "../common/mod.ts";
-import { chownToDirectoryOwner, prepareDataDirectory, volumeOf } from "../serve/data_directory.ts";
+import { chownToDirectoryOwner, prepareDataDirectory, volumeOf } from "../common/data_directory.ts";
 import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import {
   describeLosses,

@@ -58,7 +58,7 @@ import {
   StopRequest,
   watchMemory,
 } from "../process/mod.ts";
-import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
+import { prepareDataDirectory, volumeOf } from "../common/data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { describeProcess, RecentLog } from "./process_report.ts";
 import {
@@ -71,8 +71,8 @@ import {
 import { openSockets } from "./sockets.ts";
 import { openTraceFile } from "./segment_trace_file.ts";
 import type { ServePlan, TlsFiles } from "./serve_options.ts";
-import { withSingleNodeRemedy } from "./start_remedy.ts";
-import { VERSION } from "../version.ts";
+import { withSingleNodeRemedy } from "../restore/start_remedy.ts";
+import { VERSION } from "../common/version.ts";
 import type { WorkerSource } from "../workers/mod.ts";
 import { processMetrics } from "./process_metrics.ts";
 

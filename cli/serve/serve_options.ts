@@ -46,7 +46,7 @@ import {
 } from "../common/mod.ts";
 import { type BootstrapMode, bootstrapMode } from "./bootstrap_mode.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
-import { VERSION } from "../version.ts";
+import { VERSION } from "../common/version.ts";
 import { settingsInFormat } from "../../server/metadata/mod.ts";
 import { clientCertificatesOf, issuersOf, LOGIN_SETTINGS } from "./login_options.ts";
 import { REGISTRY_SETTINGS, registryOf } from "./schema_registry.ts";

@@ -29,8 +29,9 @@ export function complete(
     return [names.filter((name) => name.startsWith(lower)).map(completeWord), last];
   }
   const name = words[0]!.toLowerCase();
-  let command = commands.find((command) => command.name() === name);
-  if (command === undefined) return [[], last];
+  const topCommand = commands.find((command) => command.name() === name);
+  if (topCommand === undefined) return [[], last];
+  let command = topCommand;
   let precedingWords = words.slice(1, -1);
   while (true) {
     const subcommand = command.commands.find((child) => child.name() === precedingWords[0]);

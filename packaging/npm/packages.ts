@@ -6,7 +6,7 @@
 
 import { rm } from "node:fs/promises";
 import { resolve } from "node:path";
-import { commitOfSource, VERSION } from "../../cli/version.ts";
+import { commitOfSource, VERSION } from "../../cli/common/version.ts";
 import config from "../../deno.json" with { type: "json" };
 import { exclusively } from "../executable.ts";
 import { makeNotice } from "../notice.ts";

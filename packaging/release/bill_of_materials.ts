@@ -5,7 +5,7 @@
  * @module
  */
 
-import { VERSION } from "../../cli/version.ts";
+import { VERSION } from "../../cli/common/version.ts";
 import { bundledPackages, licenceOf } from "../notice.ts";
 import { TOOLS } from "../target.ts";
 import { mustRun } from "../tools.ts";

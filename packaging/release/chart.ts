@@ -4,7 +4,7 @@
  * @module
  */
 
-import { VERSION } from "../../cli/version.ts";
+import { VERSION } from "../../cli/common/version.ts";
 import { writeTar } from "../archive.ts";
 import { mustRun } from "../tools.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { commitOfSource, VERSION } from "../../cli/version.ts";
+import { commitOfSource, VERSION } from "../../cli/common/version.ts";
 import { writeTar } from "../archive.ts";
 import { buildUnpacked } from "../executable.ts";
 import { DEBIAN_ARCH, type Target, TOOLS } from "../target.ts";

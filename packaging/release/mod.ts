@@ -5,7 +5,7 @@
  */
 
 import { rm } from "node:fs/promises";
-import { VERSION } from "../../cli/version.ts";
+import { VERSION } from "../../cli/common/version.ts";
 import { print } from "../../world/real/mod.ts";
 import { stageArchive, writeTar } from "../archive.ts";
 import { type Form, requestedForm } from "../form.ts";

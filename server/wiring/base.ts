@@ -24,7 +24,7 @@ import { RangeCache } from "../partitions/mod.ts";
 import type { DecompressionBudget } from "../records/mod.ts";
 import { AppendMeter, type SegmentEvents } from "../replication/mod.ts";
 import type { RpcServer } from "../rpc/mod.ts";
-import type { NodeWorld } from "../types.ts";
+import type { NodeWorld } from "./node_world.ts";
 
 /** The components that the node creates before its services. */
 export interface ServicesDeps extends NodeComponents {

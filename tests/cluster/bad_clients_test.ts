@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
-import { PIPELINED_MAX } from "../../server/protocols/http/http_session.ts";
+import { PIPELINED_MAX } from "../../server/protocols/http/common/http_session.ts";
 import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
   fetchValues,

@@ -33,7 +33,7 @@ function insert(file: string, { before, text }: { before: string; text: string }
 
 const NEW_FORMAT: readonly Edit[] = [
   { file: "server/common/metadata_version.ts", from: "FORMAT = ", to: "FORMAT = 1 + " },
-  { file: "cli/version.ts", from: "config.version;", to: 'config.version + "-next";' },
+  { file: "cli/common/version.ts", from: "config.version;", to: 'config.version + "-next";' },
   insert("server/metadata/command.ts", {
     before: "};\n\n/** The command type",
     text: "labelCluster: struct({ label: string }),",

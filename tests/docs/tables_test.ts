@@ -63,8 +63,10 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "Headers per message": "server/records/record_batch.ts HEADERS_MAX",
   "Headers per compressed batch": "server/records/record_batch.ts BATCH_HEADERS_MAX",
   "Elements per Kafka request": "server/protocols/kafka/codec/decoder.ts ELEMENTS_MAX",
-  "JSON values per HTTP produce request": "server/protocols/http/json_limit.ts MESSAGES_VALUES_MAX",
-  "Pipelined HTTP requests per connection": "server/protocols/http/http_session.ts PIPELINED_MAX",
+  "JSON values per HTTP produce request":
+    "server/protocols/http/common/json_limit.ts MESSAGES_VALUES_MAX",
+  "Pipelined HTTP requests per connection":
+    "server/protocols/http/common/http_session.ts PIPELINED_MAX",
   "Partitions per topic": "server/common/config.ts PARTITIONS_MAX",
   "Topics auto-created per Metadata request": "server/protocols/kafka/apis/metadata.ts CREATED_MAX",
   "Time to authenticate": "server/protocols/client_listener.ts LOGIN_TIMEOUT_MS",

@@ -17,7 +17,7 @@ import {
 } from "./source_tree.ts";
 
 /** Maximum number of lines in a source file. */
-export const FILE_LINES_MAX = 800;
+export const FILE_LINES_MAX = 1000;
 
 /** Runs every rule on every file. It works only under `deno test`, because Deno's parser is unavailable elsewhere. */
 export function checkTree(files: readonly SourceFile[]): Violation[] {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { VERSION } from "../../cli/version.ts";
+import { VERSION } from "../../cli/common/version.ts";
 import type { Arch } from "../../packaging/target.ts";
 import { DIST, mustRun } from "../../packaging/tools.ts";
 

@@ -3,7 +3,7 @@
  * address.
  *
  * A proxy reports it in a PROXY protocol header at the start of the connection, or in HTTP's `X-Forwarded-For`
- * (server/protocols/http/logins.ts).
+ * (server/protocols/http/common/logins.ts).
  *
  * | version | header |
  * | --- | --- |

@@ -35,9 +35,9 @@ import {
   TRIM_ROUTE,
   USER_ROUTES,
 } from "./routes/mod.ts";
-import { accessOf, BEARER, loginOriginOf } from "./logins.ts";
-import { rejectionOfJson } from "./json_limit.ts";
-import type { HttpDeps } from "./open_http.ts";
+import { accessOf, BEARER, loginOriginOf } from "./common/logins.ts";
+import { rejectionOfJson } from "./common/json_limit.ts";
+import type { HttpDeps } from "./common/http_deps.ts";
 import {
   type App,
   type AppEnv,
@@ -50,7 +50,7 @@ import {
   problemResponse,
   type Route,
 } from "./common/mod.ts";
-import { rejectionOf } from "./request_guard.ts";
+import { rejectionOf } from "./common/request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +

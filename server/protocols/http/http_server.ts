@@ -23,10 +23,10 @@ import {
   mediaTypeOf,
   RequestBody,
 } from "./common/request_body.ts";
-import type { ConnectionStream } from "./connection_stream.ts";
-import type { HttpSession, SessionServer } from "./http_session.ts";
+import type { ConnectionStream } from "./common/connection_stream.ts";
+import type { HttpSession, SessionServer } from "./common/http_session.ts";
 import { LargeValues } from "./large_values.ts";
-import type { HttpDeps } from "./open_http.ts";
+import type { HttpDeps } from "./common/http_deps.ts";
 import type { App } from "./common/routes.ts";
 
 /** Maximum size of the request line and headers, in bytes. */

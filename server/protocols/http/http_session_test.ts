@@ -21,7 +21,7 @@ import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../auth/mod.ts";
 import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
 import { testAccess, testBudgets, testGuard } from "../../../tests/helpers/protocols/mod.ts";
-import { type HttpSession, PIPELINED_MAX } from "./http_session.ts";
+import { type HttpSession, PIPELINED_MAX } from "./common/http_session.ts";
 import { openHttp } from "./mod.ts";
 
 const ENCODER = new TextEncoder();

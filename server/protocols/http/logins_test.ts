@@ -4,8 +4,8 @@ import { fake } from "../../../tests/helpers/fake.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { UnauthenticatedError } from "../../common/mod.ts";
 import { memoryUsers } from "../../../tests/helpers/users/mod.ts";
-import type { HttpSession } from "./http_session.ts";
-import { accessOf, logIn } from "./logins.ts";
+import type { HttpSession } from "./common/http_session.ts";
+import { accessOf, logIn } from "./common/logins.ts";
 
 Deno.test("accessOf() verifies credentials once per connection, until the password changes", async () => {
   const { control, users } = memoryUsers(() => ({}));

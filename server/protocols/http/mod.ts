@@ -1,7 +1,7 @@
 /**
  * The HTTP API on the client port. It uses JSON and is described by `/openapi.json`.
  *
- * - `http_session.ts` serves one connection, using `node:http`.
+ * - `http_server.ts` parses requests, using `node:http`.
  * - `app.ts` assembles the routes and middleware.
  * - `routes/` has a file for each resource, and `common/` has the code that they share.
  * - `api.ts` exports the request and response types for the console, the CLI and tests.

@@ -101,8 +101,9 @@ export class CommitTracker<Append extends SegmentPoint> {
   takeCompleted(): Append | null {
     const end = Math.min(this.committed.position, this.#writtenPosition);
     if ((this.waiting[0]?.position ?? Infinity) > end) return null;
-    this.readable = this.waiting.shift()!;
-    return this.readable;
+    const append = this.waiting.shift()!;
+    this.readable = append;
+    return append;
   }
 
   /** Freezes the commit position. */

@@ -101,8 +101,8 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   emptyGetBlocks: foundIn("unanswered", "an empty GET doesn't block during its leadership check", {
     file: CURSOR,
-    from: "return void this.#respondEmpty(consumers);",
-    to: "return await this.#respondEmpty(consumers);",
+    from: "void this.#respondEmpty(consumers);",
+    to: "await this.#respondEmpty(consumers);",
   }, {
     file: CURSOR,
     from: "confirmHighWatermark(isEmpty)",

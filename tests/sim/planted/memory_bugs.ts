@@ -96,7 +96,7 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   hangUpFreesConnection: tested("Y5: a disconnect doesn't free its connection slot", HANG_UP_TEST, {
-    file: "server/protocols/http/http_session.ts",
+    file: "server/protocols/http/common/http_session.ts",
     from: "await this.#responded;",
     to: "",
   }),

@@ -62,7 +62,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     SIMULATION,
     "HTTP worker",
   ], {
-    file: "server/protocols/http/logins.ts",
+    file: "server/protocols/http/common/logins.ts",
     from: "if (!isAcknowledgement(request)) await",
     to: "await",
   }),

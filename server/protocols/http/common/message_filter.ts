@@ -14,7 +14,7 @@ import {
 } from "../../../../world/mod.ts";
 import type { Message } from "../../../records/mod.ts";
 import { literalMatcher } from "./bytes_literal.ts";
-import { hasMoreValues } from "../json_limit.ts";
+import { hasMoreValues } from "./json_limit.ts";
 import { characterStart, type DecodedParts, timeMsOf } from "./message_json.ts";
 
 /** A message. Searches and field conditions apply to its decoded JSON instead of its bytes. */

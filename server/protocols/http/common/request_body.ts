@@ -7,8 +7,8 @@
 
 import type { IncomingMessage } from "node:http";
 import { LARGE_REQUEST_BYTES_MIN, LargeRequest } from "../../mod.ts";
-import { CHUNK_BYTES_MAX } from "../connection_stream.ts";
-import type { HttpSession } from "../http_session.ts";
+import { CHUNK_BYTES_MAX } from "./connection_stream.ts";
+import type { HttpSession } from "./http_session.ts";
 import { HttpError, invalidRequest } from "./problems.ts";
 
 /** Media type of JSON. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { z } from "@hono/zod-openapi";
 import { fake } from "../../../../tests/helpers/fake.ts";
 import { testAccess } from "../../../../tests/helpers/protocols/mod.ts";
-import type { HttpDeps } from "../open_http.ts";
+import type { HttpDeps } from "./http_deps.ts";
 import { newApp, noContent, route } from "./routes.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { AppendQuery } from "../routes/messages.ts";

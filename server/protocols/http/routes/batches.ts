@@ -22,7 +22,7 @@ import { PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
 import { longPoll } from "../../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../../features/queues/mod.ts";
 import { checkBatchSize, validateHeaders } from "../common/appends.ts";
-import type { HttpDeps } from "../open_http.ts";
+import type { HttpDeps } from "../common/http_deps.ts";
 import { invalidRequest, Problem, problemOf } from "../common/problems.ts";
 import { BYTES_TYPE } from "../common/request_body.ts";
 import { BINARY_CONTENT, jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { HttpDeps } from "../open_http.ts";
+import type { HttpDeps } from "../common/http_deps.ts";
 import { type App, newApp } from "../common/routes.ts";
 
 /** Creates the health routes. They are not part of the API, so the OpenAPI document omits them. */

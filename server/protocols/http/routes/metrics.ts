@@ -13,7 +13,7 @@ import {
   PROMETHEUS_FORMAT,
 } from "../../../metrics/mod.ts";
 import { SharedReports } from "../../../reports/mod.ts";
-import type { HttpDeps } from "../open_http.ts";
+import type { HttpDeps } from "../common/http_deps.ts";
 import { type App, type AppEnv, contentOf, newApp, PROBLEMS } from "../common/routes.ts";
 import { UNSTABLE } from "../common/schemas.ts";
 

@@ -7,12 +7,12 @@
 import { z } from "@hono/zod-openapi";
 import { bodyLimit } from "hono/body-limit";
 import { type Access, CLUSTER_OWNER, LOCAL_OWNER } from "../../../auth/mod.ts";
-import { deletedCookie, logIn } from "../logins.ts";
+import { deletedCookie, logIn } from "../common/logins.ts";
 import { HttpError } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { AclBinding, aclJson } from "./users.ts";
 import { only } from "../common/schemas.ts";
-import type { HttpDeps } from "../open_http.ts";
+import type { HttpDeps } from "../common/http_deps.ts";
 import { TOKEN_USER } from "../../../common/mod.ts";
 
 /** Maximum body size of these routes, in bytes. Keep it small, because unauthenticated clients can reach them. */

@@ -9,7 +9,7 @@ import type { Context } from "hono";
 import { getCookie } from "hono/cookie";
 import { html } from "hono/html";
 import { SIGN_ON_CALLBACK_PATH } from "../../../common/mod.ts";
-import { sessionCookie } from "../logins.ts";
+import { sessionCookie } from "../common/logins.ts";
 import { problemOf } from "../common/problems.ts";
 import { type App, type AppEnv, newApp } from "../common/routes.ts";
 

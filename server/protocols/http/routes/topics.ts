@@ -5,7 +5,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
-import type { Broker, SelectedTopics, TopicDescription } from "../../../broker/mod.ts";
+import type { Broker, SelectedTopics } from "../../../broker/mod.ts";
 import {
   type MessageCount,
   messageCountText,

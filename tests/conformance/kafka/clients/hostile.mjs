@@ -8,7 +8,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const require = createRequire(process.cwd() + "/");
 const TOPICS = ["orders-0", "orders-1", "orders-2"];
-const MESSAGES_PER_PRODUCER = 24, LOOPS = 4;
+const MESSAGES_PER_PRODUCER = 24;
+const LOOPS = 4;
 const SEND_INTERVAL_MS = 10;
 const REFRESH_MS = 100;
 const [name, bootstrap, role, start] = process.argv.slice(2);

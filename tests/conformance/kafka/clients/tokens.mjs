@@ -7,7 +7,8 @@ import { createRequire } from "node:module";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const require = createRequire(process.cwd() + "/");
-const SEND_INTERVAL_MS = 200, PARTITIONS = 3;
+const SEND_INTERVAL_MS = 200;
+const PARTITIONS = 3;
 const [name, bootstrap, tokenFile] = process.argv.slice(2);
 const brokers = bootstrap.split(",");
 const readToken = () => readFile(tokenFile, "utf8");

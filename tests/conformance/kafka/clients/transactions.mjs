@@ -49,7 +49,10 @@ async function platformatic() {
         const transaction = await producer.beginTransaction();
         await transaction.send({ messages: [{ topic, value }] });
         if (offset === undefined) return transaction;
-        if (member === undefined) await consume(member = new Consumer({ ...at, groupId: topic }));
+        if (member === undefined) {
+          member = new Consumer({ ...at, groupId: topic });
+          await consume(member);
+        }
         await transaction.addConsumer(member);
         const { coordinatorId, generationId, groupId, memberId } = member;
         const metadata = { consumer: { coordinatorId, generationId, groupId, memberId } };

@@ -7,8 +7,8 @@
  */
 
 import type { HonoRequest } from "hono";
-import { HttpError } from "./common/problems.ts";
-import { JSON_TYPE, mediaTypeOf } from "./common/request_body.ts";
+import { HttpError } from "./problems.ts";
+import { JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 
 /** Maximum number of values in a produce request. Each message has two, or three with a key. */
 const MESSAGES_VALUES_MAX = 200_000;

@@ -5,8 +5,8 @@
  */
 
 import { Duplex } from "node:stream";
-import { hostOf, joinBytes, type Scheduler } from "../../../world/mod.ts";
-import type { AcceptedClient, ClientConnection, ConnectionGuard } from "../mod.ts";
+import { hostOf, joinBytes, type Scheduler } from "../../../../world/mod.ts";
+import type { AcceptedClient, ClientConnection, ConnectionGuard } from "../../mod.ts";
 
 /** Initial read size, in bytes. An idle connection holds one such buffer. */
 const CHUNK_BYTES_MIN = 4 * 1024;

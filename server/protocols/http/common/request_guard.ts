@@ -15,7 +15,7 @@
  * @module
  */
 
-import { HttpError } from "./common/problems.ts";
+import { HttpError } from "./problems.ts";
 
 /** Read-only methods. */
 const SAFE_METHODS: readonly string[] = ["GET", "HEAD", "OPTIONS"];

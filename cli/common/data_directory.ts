@@ -10,7 +10,7 @@ import { LOCK_FILE } from "../../storage/disk/directory_lock.ts";
 import { hasIndex, makeDirectory } from "../../storage/disk/mod.ts";
 import { TEMPORARY_SUFFIX } from "../../storage/disk/small_files.ts";
 import { isStoreFile } from "../../storage/mod.ts";
-import { FailureError } from "../common/mod.ts";
+import { FailureError } from "./exit.ts";
 
 /** The configured and the active mount tables. See fstab(5) and proc_pid_mountinfo(5). */
 const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mountinfo" };

@@ -5,10 +5,10 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Access } from "../../auth/mod.ts";
-import { type AcceptedClient, Admission, type EndOptions, type Session } from "../mod.ts";
+import type { Access } from "../../../auth/mod.ts";
+import { type AcceptedClient, Admission, type EndOptions, type Session } from "../../mod.ts";
 import { ConnectionStream } from "./connection_stream.ts";
-import type { Problem } from "./common/problems.ts";
+import type { Problem } from "./problems.ts";
 
 /**
  * Maximum number of pipelined requests per connection. Above it, the connection is closed, because each request uses

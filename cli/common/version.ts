@@ -4,7 +4,7 @@
  * @module
  */
 
-import config from "../deno.json" with { type: "json" };
+import config from "../../deno.json" with { type: "json" };
 
 /** The version of the package. */
 export const VERSION: string = config.version;
@@ -41,7 +41,7 @@ export async function describeVersion(build: BuildInfo | null): Promise<string> 
 /** Returns the disk backend that `serve` would use. `openDisk` applies the same rules. */
 async function describeBackend(): Promise<string> {
   if (Deno.build.os !== "linux") return "file (io_uring requires Linux)";
-  const { openShim } = await import("../ffi/mod.ts");
+  const { openShim } = await import("../../ffi/mod.ts");
   const opened = await openShim();
   if (!opened.ok) return `file (${opened.reason})`;
   const ring = opened.shim.openRing(PROBE_RING_ENTRIES);
@@ -52,7 +52,7 @@ async function describeBackend(): Promise<string> {
 
 /** Returns the commit of the source tree that contains this file. */
 export async function commitOfSource(): Promise<string> {
-  const root = `${import.meta.dirname}/..`;
+  const root = `${import.meta.dirname}/../..`;
   const commit = await git(root, "rev-parse", "--short=12", "HEAD");
   if (commit === null) return "unknown";
   const changes = await git(root, "status", "--porcelain", "--untracked-files=no");

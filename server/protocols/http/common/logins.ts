@@ -9,8 +9,8 @@
  * @module
  */
 
-import { UnauthenticatedError } from "../../common/mod.ts";
-import type { Access } from "../../auth/mod.ts";
+import { UnauthenticatedError } from "../../../common/mod.ts";
+import type { Access } from "../../../auth/mod.ts";
 import type { HttpSession } from "./http_session.ts";
 
 const ACKNOWLEDGEMENT_URL =
