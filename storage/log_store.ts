@@ -369,8 +369,9 @@ export class WalStore implements LogStore {
 
   async sync(log: LogState): Promise<void> {
     this.#throwIfFailed();
+    const isRecorded = log.durability === "each" || !this.#commit.hasUnrecordedSync;
     // Always sync an empty log, because it may not exist on disk yet.
-    if (log.endPosition > 0 && log.durablePosition === log.endPosition) return;
+    if (log.endPosition > 0 && log.durablePosition === log.endPosition && isRecorded) return;
     await this.#commit.sync();
   }
 

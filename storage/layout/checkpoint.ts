@@ -21,8 +21,12 @@
  * | … | number of corrupt ranges (4); per range: file number (4), file offset (8), start point (24), end point (24) |
  * | 1 | whether there is a cold list, the index of sealed logs (cold_record.ts) |
  * | 4 + 8 + 4 + 4 + n | if so: its generation · length · number of records · one live bit per record |
+ * | … | to the end of the file, per synced end: log id (4), generation (4) and used bytes (8) of its extent, |
+ * |   | end point (24), the value 1 (1) |
  *
- * The format version covers the entire directory, so increment it for any change to the on-disk format. A process
+ * Releases before 0.3 ignore the synced ends. That is safe, because they only serve to detect corruption.
+ *
+ * The format version covers the entire directory, so increment it for any incompatible change. A process
  * writes both checkpoints before its first record. An older version therefore rejects the directory instead of
  * mistaking new records for a torn write.
  *
@@ -56,6 +60,7 @@ import { type Crc32c, ForeignDirectoryError, type FsyncPolicy } from "../common/
 import type { LogPoint } from "./extent.ts";
 import type {
   ColdListImage,
+  CommittedEnd,
   CorruptRangeImage,
   ExtentImage,
   LogImage,
@@ -90,6 +95,14 @@ export const FSYNC_POLICY: Field<FsyncPolicy> = mapped(
     },
   },
 );
+/** Codec for a {@link CommittedEnd}. */
+export const COMMITTED_END: Field<CommittedEnd> = struct({
+  logId: u32,
+  generation: u32,
+  usedBytes: u64,
+  end: POINT,
+  isSynced: bool,
+});
 const HEAD = struct<Omit<StoreImage, "coldList" | "logs">>({
   sequence: u64,
   storeId: string,
@@ -126,8 +139,10 @@ const LOG_HEAD = {
   start: POINT,
   knownEnd: POINT,
 };
-const LOG_WITHOUT_LISTS = struct<Omit<LogImage, "cold" | "damage" | "extents">>(LOG_HEAD);
-const LOG = struct<Omit<LogImage, "cold">>({
+const LOG_WITHOUT_LISTS = struct<Omit<LogImage, "cold" | "damage" | "extents" | "syncedEnd">>(
+  LOG_HEAD,
+);
+const LOG = struct<Omit<LogImage, "cold" | "syncedEnd">>({
   ...LOG_HEAD,
   extents: list(EXTENT),
   damage: list(DAMAGE),
@@ -180,6 +195,13 @@ export function encodeLog(out: ByteWriter, log: LogImage): void {
   for (const range of damage) DAMAGE.write(out, range);
 }
 
+/** Hand-written encoder for {@link COMMITTED_END}, because every commit calls it. */
+export function encodeCommittedEnd(out: ByteWriter, committed: CommittedEnd): void {
+  out.u32(committed.logId).u32(committed.generation).u64(committed.usedBytes);
+  writePoint(out, committed.end);
+  out.bool(committed.isSynced);
+}
+
 function writePoint(out: ByteWriter, { offset, payload, position }: Readonly<LogPoint>): void {
   out.u64(position).u64(offset).u64(payload);
 }
@@ -208,13 +230,16 @@ export function* encodeInSteps(
   const countAt = out.lengthBytes;
   out.u32(0);
   let count = 0;
+  const syncedEnds = new ByteWriter();
   for (const log of image.logs) {
     encodeLog(out, log);
+    if (log.syncedEnd !== undefined) encodeCommittedEnd(syncedEnds, log.syncedEnd);
     if (++count % logsPerStep === 0) yield;
   }
   // ⛔ Don't yield between the last log and the cold list's live bits. A log that becomes warm in between would be
   // missing from both.
   COLD_LIST.write(out, image.coldList ?? null);
+  out.raw(syncedEnds.view);
   const bytes = out.view;
   putU32(bytes, countAt, count);
   putU32(bytes, CRC_AT, crc(bytes, VERSION_AT, bytes.length, 0));
@@ -243,10 +268,22 @@ export function decodeCheckpoint(
     const from = new ByteReader(bytes.subarray(BODY_AT));
     const image: StoreImage = { ...HEAD.read(from), logs: list(LOG).read(from) };
     const coldList = COLD_LIST.read(from);
+    readSyncedEnds(from, image.logs);
     return coldList === null ? image : { ...image, coldList };
   } catch (error) {
     if (error instanceof MalformedError || error instanceof RangeError) return null;
     throw error;
+  }
+}
+
+/** Adds the synced ends to their logs. Both are in the same order. @throws {MalformedError} */
+function readSyncedEnds(from: ByteReader, logs: readonly LogImage[]): void {
+  const unvisited = logs.values();
+  while (from.remainingBytes > 0) {
+    const end = COMMITTED_END.read(from);
+    const log = unvisited.find(({ id }) => id === end.logId);
+    if (log === undefined) throw new MalformedError(`synced end of unknown log ${end.logId}`);
+    log.syncedEnd = end;
   }
 }
 

@@ -31,23 +31,12 @@ import {
   u32,
   u64,
 } from "../../world/mod.ts";
-import { POINT } from "./checkpoint.ts";
-import type { LogPoint } from "./extent.ts";
+import { COMMITTED_END, encodeCommittedEnd } from "./checkpoint.ts";
 import type { FrameKey } from "./frame.ts";
+import type { CommittedEnd } from "./store_image.ts";
 
 /** The two files. One has the last synced record, while the other is overwritten. */
 export const COMMIT_RECORD_NAMES = ["commit-a", "commit-b"] as const;
-
-/** The end of a commit's write to the extents of a log. */
-export interface CommittedEnd {
-  logId: number;
-  /** Identifies the extent within the journal epoch. */
-  generation: number;
-  usedBytes: number;
-  end: LogPoint;
-  /** Whether the write is synced. */
-  isSynced: boolean;
-}
 
 /** The contents of a commit record. */
 export interface CommitRecord {
@@ -76,15 +65,7 @@ const RECORD = struct<CommitRecord>({
   isPartial: bool,
   journalWrittenPosition: u64,
   journalSyncedPosition: u64,
-  logs: list(
-    struct<CommittedEnd>({
-      logId: u32,
-      generation: u32,
-      usedBytes: u64,
-      end: POINT,
-      isSynced: bool,
-    }),
-  ),
+  logs: list(COMMITTED_END),
 });
 
 /** Encodes a record, and returns a view of `out`. Every commit calls it, so it avoids the slower generic encoder. */
@@ -97,10 +78,7 @@ export function encodeCommitRecord(
   out.bool(record.mayLag).bool(record.isPartial);
   out.u64(record.journalWrittenPosition).u64(record.journalSyncedPosition);
   out.u32(record.logs.length);
-  for (const { end, generation, isSynced, logId, usedBytes } of record.logs) {
-    out.u32(logId).u32(generation).u64(usedBytes);
-    out.u64(end.position).u64(end.offset).u64(end.payload).bool(isSynced);
-  }
+  for (const end of record.logs) encodeCommittedEnd(out, end);
   const bytes = out.view;
   putU32(bytes, LENGTH_AT, bytes.length);
   putU32(bytes, 0, key.crc(bytes, LENGTH_AT, bytes.length, key.salt));

@@ -65,6 +65,17 @@ export interface CorruptRangeImage {
   next: LogPoint;
 }
 
+/** The end of a write to the extents of a log. */
+export interface CommittedEnd {
+  logId: number;
+  /** Identifies the extent within the journal epoch. */
+  generation: number;
+  usedBytes: number;
+  end: LogPoint;
+  /** Whether the write is synced. */
+  isSynced: boolean;
+}
+
 /** A log in a checkpoint. */
 export interface LogImage {
   id: number;
@@ -76,6 +87,8 @@ export interface LogImage {
   start: LogPoint;
   /** The point up to which the log is known to be durable. It is in the last extent that does not start after it. */
   knownEnd: LogPoint;
+  /** The end of the writes that the checkpoint synced after its mark. Replay may have to add its extent. */
+  syncedEnd?: CommittedEnd | undefined;
   extents: ExtentImage[];
   damage: CorruptRangeImage[];
   /** Set if the image is in the cold list. `extents` is then empty until it is loaded. */

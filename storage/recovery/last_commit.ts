@@ -52,16 +52,20 @@ export async function readLastCommit(
   };
 }
 
-/** Returns the ends that the logs must reach, by log id. Call it after the journal's replay, and before the scans. */
+/**
+ * Returns the ends that the logs must reach according to the commit record and the checkpoint, by log id and highest
+ * first. Call it after the journal's replay, and before the scans.
+ */
 export function committedEndsOf(
   logs: readonly LogImage[],
-  record: CommitRecord | null,
+  { journalEpoch, record }: { journalEpoch: number; record: CommitRecord | null },
 ): Map<number, CommittedEnd[]> {
   const recorded = Map.groupBy(record?.logs ?? [], ({ logId }) => logId);
   const ends = new Map<number, CommittedEnd[]>();
   for (const log of logs) {
-    const ahead = recorded.get(log.id)?.filter((end) => isAhead(end, log, record!.journalEpoch));
-    if (ahead?.length) ends.set(log.id, ahead);
+    const known = (recorded.get(log.id) ?? []).concat(log.syncedEnd ?? []);
+    const ahead = known.filter((end) => isAhead(end, log, journalEpoch));
+    if (ahead.length > 0) ends.set(log.id, ahead.sort((a, b) => b.end.position - a.end.position));
   }
   return ends;
 }

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { silentLogger } from "../../world/mod.ts";
+import { type Disk, silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
+import { withMethods } from "../../tests/helpers/storage/mod.ts";
 import { corruptText } from "../../tests/helpers/storage/corrupt_text.ts";
 import { CHECKPOINT_NAMES, COMMIT_RECORD_NAMES, dataFileName } from "../layout/mod.ts";
 import { Walrus } from "../library/mod.ts";
@@ -29,14 +30,14 @@ const LIMITS = {
 };
 
 /** A store with the log `log`, on a host that can be rebooted. */
-async function setUp(options: LogStoreOptions = {}) {
+async function setUp(options: LogStoreOptions = {}, wrap = (disk: Disk) => disk) {
   const clock = new SimClock();
   const random = new SeededRandom(1);
   const drive = new SimDrive({ clock, random });
   let boots = 1;
   const mount = () => {
     drive.kill();
-    return { disk: drive.mount(), clock, random, logger: silentLogger };
+    return { disk: wrap(drive.mount()), clock, random, logger: silentLogger };
   };
   const open = () =>
     clock.settle(openLogStore(mount(), { limits: LIMITS, bootId: `${boots}`, ...options }));
@@ -222,4 +223,106 @@ Deno.test("Walrus reports a lost last entry, and doesn't reuse its offset", asyn
   const after = await open();
   await assert.rejects(clock.settle(after.readFrom("t", 1)), CorruptionError);
   assert.equal(await append(after), 2);
+});
+
+/** One append of `TRIGGER` bytes starts a checkpoint. */
+const TRIGGER = 1200;
+const CHECKPOINT_LIMITS = {
+  ...LIMITS,
+  fileBytesMin: 256 << 10,
+  checkpointEveryJournalBytesMin: 1024,
+  checkpointEveryJournalBytes: 1024,
+};
+
+/**
+ * Acknowledges `<value>` in the journal, and starts a checkpoint. The disk hangs after `steps` more writes and syncs.
+ * `older` is the data file at the checkpoint's mark.
+ */
+async function interruptCheckpoint(steps: number) {
+  let stepsLeft = Infinity;
+  const step = <T>(run: () => Promise<T>) => {
+    stepsLeft--;
+    return stepsLeft < 0 ? new Promise<T>(() => {}) : run();
+  };
+  const world = await setUp({ limits: CHECKPOINT_LIMITS }, (disk) =>
+    withMethods(disk, {
+      commit: (writes, files) => step(() => disk.commit(writes, files)),
+      sync: (files) => step(() => disk.sync(files)),
+      write: (writes) => step(() => disk.write(writes)),
+      writeCached: (write) => step(() => disk.writeCached(write)),
+      writeSmall: (name, bytes) => step(() => disk.writeSmall(name, bytes)),
+    }));
+  const { clock, drive, log } = world;
+  const checkpoints = () => CHECKPOINT_NAMES.map((name) => drive.copyFile(name));
+  const before = checkpoints();
+  const batch = batchOf(new TextEncoder().encode("<value>".padEnd(TRIGGER)));
+  const older = await clock.settle(
+    log.append(batch).then(() => {
+      stepsLeft = steps;
+      return drive.copyFile(FILE);
+    }),
+  );
+  await clock.runFor(100);
+  const isComplete = stepsLeft >= 0;
+  if (isComplete) assert.notDeepEqual(checkpoints(), before);
+  stepsLeft = Infinity;
+  return { ...world, isComplete, older };
+}
+
+const JOURNAL_END = LIMITS.journalExtentBytesMin;
+const MOVE_DAMAGES: Record<string, (bytes: Uint8Array, older: Uint8Array) => void> = {
+  "flipped bits in a moved frame": (bytes) => {
+    bytes[JOURNAL_END + 100]! ^= 0b111;
+  },
+  "a zeroed moved frame": (bytes) => bytes.fill(0, JOURNAL_END, JOURNAL_END + LARGE),
+  "a lost extent record": (bytes, older) => bytes.set(older.subarray(0, JOURNAL_END)),
+};
+
+for (const [name, damage] of Object.entries(MOVE_DAMAGES)) {
+  for (const stop of ["kill", "power loss"]) {
+    Deno.test(`Recovery repairs or reports ${name} after a ${stop} at each step of a checkpoint`, async () => {
+      for (let steps = 0;; steps++) {
+        const { clock, cutPower, drive, isComplete, older, open } = await interruptCheckpoint(
+          steps,
+        );
+        if (stop === "kill") drive.kill();
+        else cutPower();
+        const bytes = drive.copyFile(FILE);
+        damage(bytes, older);
+        drive.putFile(FILE, bytes);
+        if (isComplete && name === "a lost extent record") {
+          await assert.rejects(open(), CorruptJournalError);
+          return;
+        }
+        const log = (await open()).get("log")!;
+        assert.deepEqual([log.endOffset, corruptRangesOf(log)], [1, isComplete ? [[0, 1]] : []]);
+        if (isComplete) return;
+        const read = await clock.settle(log.read(0, { maxBytes: LARGE }));
+        assert.match(new TextDecoder().decode(read.bytes), /<value>/);
+      }
+    });
+  }
+}
+
+Deno.test("Recovery doesn't take a truncation or a trim of moved records for a loss", async () => {
+  for (const end of [0, 1]) {
+    const { clock, log, open } = await interruptCheckpoint(Infinity);
+    await clock.settle(end === 0 ? log.truncateTail(0) : log.trimHead(1));
+    const { certain, endOffset } = (await open()).get("log")!;
+    assert.deepEqual([certain, endOffset], [true, end]);
+  }
+});
+
+Deno.test("Log.sync() records an end that an unfinished checkpoint has already synced", async () => {
+  const { append, clock, drive, log, open } = await setUp({
+    durability: "none",
+    limits: { ...LIMITS, checkpointEveryBytes: 8 * LARGE },
+  });
+  for (const file of CHECKPOINT_NAMES) drive.fail({ op: "write", code: "NoSpace", file });
+  await append(1, 10 * LARGE);
+  await clock.runFor(100);
+  assert.deepEqual([log.durablePosition, drive.clearFaults()], [1, 1]);
+  await clock.settle(log.sync());
+  drive.putFile(FILE, drive.copyFile(FILE).fill(0, JOURNAL_END, JOURNAL_END + LARGE));
+  assert.deepEqual(corruptRangesOf((await open()).get("log")!), [[0, 1]]);
 });

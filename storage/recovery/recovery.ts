@@ -280,8 +280,12 @@ class Recovery {
     this.#recordScan(scan);
     const { record } = this.#world.lastCommit;
     const end = catalog.knownEnd.position;
-    if (record !== null && end < record.journalSyncedPosition) {
-      recordLostExtentTail(catalog, { position: record.journalSyncedPosition, offset: 0 });
+    const syncedPosition = Math.max(
+      record?.journalSyncedPosition ?? 0,
+      catalog.syncedEnd?.end.position ?? 0,
+    );
+    if (end < syncedPosition) {
+      recordLostExtentTail(catalog, { position: syncedPosition, offset: 0 });
     } else if (record !== null && this.#hasLostWrites(catalog, record.journalWrittenPosition)) {
       torn ??= endLocationOf(catalog);
     }
@@ -313,7 +317,8 @@ class Recovery {
 
   /** Scans the logs' tails. Most logs end where the checkpoint says, which one small batched read per log confirms. */
   async #scanTails(logs: readonly LogImage[]): Promise<void> {
-    const ends = committedEndsOf(logs, this.#world.lastCommit.record);
+    const { record } = this.#world.lastCommit;
+    const ends = committedEndsOf(logs, { journalEpoch: this.#image.journalEpoch, record });
     const pending = logs.filter(({ id }) => ends.has(id));
     const candidates = logs.filter((log) => !ends.has(log.id) && this.#mayHaveGrown(log));
     for (let from = 0; from < candidates.length; from += PROBES_PER_BATCH) {

@@ -1,9 +1,9 @@
 /**
  * Finds the end of a log. Scans its frames from the known end through all later extents, and classifies bad frames.
  *
- * ⛔ A bad or absent frame is *corrupt* if the commit record or a later frame shows that it had been synced. Nothing is
- * truncated then: the range is recorded as corrupt, and the log continues after it. Any other bad frame is *torn*, and
- * the log is truncated there.
+ * ⛔ A bad or absent frame is *corrupt* if the checkpoint, the commit record or a later frame shows that it had been
+ * synced. Nothing is truncated then: the range is recorded as corrupt, and the log continues after it. Any other bad
+ * frame is *torn*, and the log is truncated there.
  *
  * @module
  */
@@ -30,7 +30,7 @@ export interface RecoveryDeps extends FrameSource {
   readonly limits: StorageLimits;
 }
 
-/** What the commit record and the journal say about a log. */
+/** What the checkpoint, the commit record and the journal say about a log. */
 interface ExpectedEnd {
   /** See `RecoveryReport.areEndsProven`. */
   isEndProven: boolean;

@@ -532,9 +532,12 @@ export class CheckpointManager {
 
   /** Writes a checkpoint concurrently with later cycles. All records before its mark must be in their extents. */
   async #write(active: ActiveCheckpoint): Promise<void> {
-    const { checkpointWriter } = this.#options;
-    const { clock, logger } = this.#store;
+    const { checkpointWriter, journal } = this.#options;
+    const { clock, logger, mark } = this.#store;
     this.#assertExtentsRecorded();
+    mark.finishMoving();
+    // ⛔ Only the journal after the mark has the extents of moved records. Its loss must not pass for a torn write.
+    active.journal.syncedEnd = mark.writtenEndOf(journal.log);
     active.isWriting = true;
     // ⛔ Abort if a new journal epoch has started, because its checkpoints are newer than this one.
     const throwIfSuperseded = () => {

@@ -45,6 +45,8 @@ export class GroupCommit {
   wasOutOfSpace = false;
   /** The records that are in the journal but not yet in their logs' extents. */
   readonly journaled: JournaledRecords;
+  /** Whether {@link syncWritten} has made records durable that the commit record doesn't show as synced. */
+  hasUnrecordedSync = false;
   failure: Error | null = null;
   readonly failed: Promise<Error>;
   readonly #store: StoreDeps;
@@ -283,6 +285,7 @@ export class GroupCommit {
       if (log.changes !== changes[index] || log.extentsSyncedPosition >= position) continue;
       log.extentsSyncedPosition = position;
       if (log === this.#journal || log.writtenPosition > position) continue;
+      this.hasUnrecordedSync ||= log.durablePosition < log.writtenPosition;
       log.markSynced();
       log.isUnsynced = false;
     }
@@ -290,6 +293,7 @@ export class GroupCommit {
   }
 
   #markAllSynced(): void {
+    this.hasUnrecordedSync = false;
     emptyList(this.#dirtyJournalFiles);
     for (const log of this.#unsyncedLogs) {
       log.markSynced();
@@ -475,7 +479,7 @@ export class GroupCommit {
   /** A sync finds no dirty file if a checkpoint has just synced them. It still makes the unsynced logs durable. */
   #needsCommitRecord({ mustSync }: Cycle): boolean {
     if (this.#hasWritten || this.#recorder.isSyncDue) return true;
-    return mustSync && this.#unsyncedLogs.length > 0;
+    return mustSync && (this.#unsyncedLogs.length > 0 || this.hasUnrecordedSync);
   }
 
   #writeCommitRecord({ mustSync, needsProvenEnd }: Cycle): Promise<void> {
