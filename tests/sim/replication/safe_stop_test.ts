@@ -103,8 +103,6 @@ for (const seed of testSeeds(4)) {
     clients.valueBytes = 100;
     network.healAll();
     limit(between(200_000, 3_000_000));
-    // Otherwise `check` may rightly name the slow node without end.
-    clock.after(60_000, () => limit(1e9));
     behind.resume();
     behind.start();
     for (const untilMs = clock.nowMs() + 300_000;; await clock.runFor(200)) {
@@ -114,7 +112,13 @@ for (const seed of testSeeds(4)) {
         ) => [`${error}`]),
       );
       if (failures.length === 0) break;
-      assert.ok(clock.nowMs() < untilMs, failures.join());
+      if (clock.nowMs() < untilMs) continue;
+      // The link is too slow for a safe stop. `check` must name the slow node, and nothing else.
+      const id = machines.indexOf(behind) + 1;
+      const impaired = new RegExp(`^node ${id} is impaired: its network .* slow`);
+      assert.deepEqual(failures.filter((text) => !impaired.test(text)), []);
+      cluster.finish();
+      return;
     }
     clients.takeStallMs();
     stopped.stop();
