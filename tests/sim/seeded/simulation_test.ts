@@ -32,7 +32,7 @@ const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
   fullDisks: { fillDisk: 1 },
   isolatedWriter: { isolateWriter: 1 },
   laggingReplicas: { forgetWrites: 1 },
-  lateAppends: { "appends during a sealed read": 6 },
+  lateAppends: { "appends during a sealed read": 16 },
   recreations: { deleted: 1 },
   replacements: { loseDisk: 1, replaceNode: 2 },
   retention: { trimmed: 1 },
