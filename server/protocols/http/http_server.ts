@@ -135,6 +135,8 @@ export class HttpServer implements SessionServer {
     }
     const cookies = response.headers.getSetCookie();
     if (cookies.length > 0) outgoing.setHeader("set-cookie", cookies);
+    // `node:http` would read the real clock, so a simulation could not be replayed.
+    outgoing.setHeader("Date", new Date(session.client.clock.wallMs()).toUTCString());
     outgoing.statusCode = response.status;
     // Omit Content-Length. These statuses don't allow it, and for HEAD the body's size is unknown.
     if (incoming.method === "HEAD" || response.status === 204 || response.status === 304) {
