@@ -10,6 +10,7 @@
 import { fileURLToPath } from "node:url";
 import { constants, gzipSync } from "node:zlib";
 import type { ConsoleFiles } from "../server/mod.ts";
+import { ownExecutable } from "../world/real/own_executable.ts";
 import { renderDocs } from "./docs_pages.ts";
 
 const CONSOLE = fileURLToPath(new URL(".", import.meta.url));
@@ -63,7 +64,7 @@ async function build(): Promise<void> {
   // Build in a temporary directory, because several nodes may build concurrently.
   const directory = await Deno.makeTempDir({ dir: `${OUTPUT}/..`, prefix: "console-" });
   try {
-    const { stderr, success } = await new Deno.Command(Deno.execPath(), {
+    const { stderr, success } = await new Deno.Command(ownExecutable(), {
       args: [
         "bundle",
         "-q",

@@ -17,6 +17,7 @@ import { hostTarget, type Target } from "./target.ts";
 import { BuildError, DENO_PINNED, DIST } from "./tools.ts";
 
 const SHIM_BESIDE = "walrus_shim.so";
+const LAUNCHER_HINT = "For a self-extracting executable, pass --form launcher.";
 
 /** The result of a build. */
 export interface BuiltExecutable {
@@ -77,6 +78,9 @@ async function build(options: BuildOptions): Promise<BuiltExecutable> {
     if (target.arch === Deno.build.arch) await mustPassSmokeCheck(candidate);
     else warnings.push(`The executable was not checked: this host can't run ${target.arch}.`);
     await Deno.rename(candidate, path);
+  } catch (error) {
+    if (form !== "compiled" || !(error instanceof BuildError)) throw error;
+    throw new BuildError(`${error.message}\n${LAUNCHER_HINT}`, { cause: error });
   } finally {
     await rm(candidate, { force: true });
   }
@@ -93,7 +97,7 @@ async function chooseForm(
   if (runtime.ok) return { form: "compiled", warnings: [] };
   const problem = `deno compile is unavailable: ${runtime.reason}.`;
   if (requested === "compiled") {
-    throw new BuildError(`${problem} For a self-extracting executable, pass --form launcher.`);
+    throw new BuildError(`${problem} ${LAUNCHER_HINT}`);
   }
   return { form: "launcher", warnings: [`${problem} Building with the launcher instead.`] };
 }

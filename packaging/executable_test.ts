@@ -287,14 +287,17 @@ executableTest(
     const [raft, client] = findFreePorts(2).map(String);
     const flags = ["--dev", "--raft-port", raft!, "--client-port", client!, "--log-format", "json"];
     const node = await startNode({ ...place, env: { ...place.env, TMPDIR: temporary } }, flags);
+    // The runtime of the compiled form unpacks the shim there, and keeps it for the next start.
+    const ownNames = () =>
+      names(temporary).filter((name) => !name.startsWith("deno-native-addons"));
     try {
-      assert.match(names(temporary).join(), /^walrus-dev-\w+$/);
+      assert.match(ownNames().join(), /^walrus-dev-\w+$/);
       const script = await fetch(`http://127.0.0.1:${client}/main.js`);
       assert.deepEqual([script.status, (await script.text()).length > 0], [200, true]);
     } finally {
       assert.equal((await stop(node)).code, 0);
     }
-    assert.deepEqual(names(temporary), []);
+    assert.deepEqual(ownNames(), []);
     for (const line of node.lines) assert.equal(typeof JSON.parse(line).message, "string");
   },
 );

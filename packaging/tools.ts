@@ -43,7 +43,8 @@ export async function run(
     const { success, stdout, stderr } = await new Deno.Command(command, {
       args: options.args,
       cwd: options.cwd ?? ROOT,
-      env: { NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1", ...options.env },
+      clearEnv: true,
+      env: { ...inheritedEnvironment(), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1", ...options.env },
       stdin: "null",
       signal: AbortSignal.timeout(options.timeoutMs),
     }).output();
@@ -55,6 +56,12 @@ export async function run(
       : `${error}`;
     return { success: false, stdout: "", stderr: message };
   }
+}
+
+/** Omits the variables that `deno compile` would store in the executable: startup modules, and tracing. */
+function inheritedEnvironment(): Record<string, string> {
+  const variables = Object.entries(Deno.env.toObject());
+  return Object.fromEntries(variables.filter(([name]) => !/^(NODE_OPTIONS$|OTEL_)/.test(name)));
 }
 
 /** Runs a program to completion, and returns its output. @throws {BuildError} if it fails. */

@@ -86,11 +86,7 @@ export class GarbageCollector {
 
   /** Runs a full stop-the-world collection. It pauses the node for about 2 ms per MiB of heap. */
   collectAll(): void {
-    if (this.#collectAll === undefined) {
-      // The flag applies only to contexts that are created afterwards.
-      setFlagsFromString("--expose-gc");
-      this.#collectAll = runInNewContext("gc") as () => void;
-    }
+    this.#collectAll ??= exposeCollector();
     this.#collectAll();
     trimMalloc();
   }
@@ -99,6 +95,13 @@ export class GarbageCollector {
     this.#finalizers.register(this.#sentinels.shift()!, null);
     this.#sentinels.push({});
   }
+}
+
+/** Returns a function that runs a full stop-the-world collection. */
+export function exposeCollector(): () => void {
+  // The flag applies only to contexts that are created afterwards.
+  setFlagsFromString("--expose-gc");
+  return runInNewContext("gc");
 }
 
 /** Returns free memory to the operating system. Otherwise glibc retains the memory of collected buffers. */

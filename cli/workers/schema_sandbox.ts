@@ -7,7 +7,7 @@
 
 import type { CodecRequest } from "../../server/schemas/mod.ts";
 import { readLines } from "../../world/mod.ts";
-import { readTextOrNull } from "../../world/real/mod.ts";
+import { ownExecutable, readTextOrNull } from "../../world/real/mod.ts";
 import { SANDBOX_COMMAND } from "./mod.ts";
 
 /** Time limits in milliseconds. From source, the first start may download the libraries. */
@@ -70,7 +70,7 @@ export class SchemaSandbox {
     const runtime = Deno.build.standalone
       ? []
       : ["run", "-qA", "--v8-flags=--max-old-space-size=128,--max-semi-space-size=4", ...entry];
-    const process = new Deno.Command(Deno.execPath(), {
+    const process = new Deno.Command(ownExecutable(), {
       args: [...runtime, SANDBOX_COMMAND],
       env: { DENO_NO_PROMPT: "1" },
       stdin: "piped",

@@ -7,10 +7,13 @@
 import { createContext, Script } from "node:vm";
 import { Converter } from "../../server/schemas/formats/mod.ts";
 import { readLines } from "../../world/lines.ts";
+import { exposeCollector } from "../process/garbage_collector.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
 /** Time after which a request ends the process, in milliseconds. It matters only if the node has died meanwhile. */
 const ORPHAN_MS = 30_000;
+/** Growth of the heap and its buffers that starts a collection, in bytes. The compiled form can't limit the heap. */
+const GROWTH_BYTES_MAX = 16 * 1024 * 1024;
 
 /** ⛔ Gives up all permissions for good. Call it before the first schema is read. */
 export function revokePermissions(): void {
@@ -26,6 +29,7 @@ export async function serveConversions(): Promise<void> {
   lowerPriority();
   // If the host runs out of memory, Linux then kills this process instead of the node.
   await Deno.writeTextFile("/proc/self/oom_score_adj", "1000").catch(() => {});
+  const collectGarbage = exposeCollector();
   revokePermissions();
   const converter = new Converter(() => performance.now());
   const output = Deno.stdout.writable.getWriter();
@@ -33,10 +37,20 @@ export async function serveConversions(): Promise<void> {
   const script = new Script("convert()");
   const encoder = new TextEncoder();
   await output.write(encoder.encode("\n"));
+  let liveBytes = usedBytes();
   for await (const line of readLines(Deno.stdin.readable)) {
     context.convert = () => converter.convert(JSON.parse(new TextDecoder().decode(line)));
     await output.write(
       encoder.encode(`${JSON.stringify(script.runInContext(context, { timeout: ORPHAN_MS }))}\n`),
     );
+    if (usedBytes() > liveBytes + GROWTH_BYTES_MAX) {
+      collectGarbage();
+      liveBytes = usedBytes();
+    }
   }
+}
+
+function usedBytes(): number {
+  const { external, heapUsed } = Deno.memoryUsage();
+  return heapUsed + external;
 }

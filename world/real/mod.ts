@@ -22,3 +22,4 @@ export { readTextOrNull } from "./system_files.ts";
 export { TcpNetwork } from "./tcp_network.ts";
 export { scratchIn } from "./scratch.ts";
 export { sendHttpRequest } from "./http_client.ts";
+export * from "./own_executable.ts";
