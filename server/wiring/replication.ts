@@ -67,7 +67,7 @@ export function wireReplication(base: Base, deps: ReplicationDeps): ReplicationL
     copyBytesMax: memory.bytesOf("copies"),
     isEnded: (target) => machine.isPermanentlyEnded(target),
     onFenced: (partition, segment) => segments.fenced(partition, segment),
-    onUnrepaired: (target) => later().features.salvage.check(target),
+    onUnrepaired: (target) => later().features.salvage.requestPass(target),
     requireSpaceForRewrite: (partition) => later().features.compaction.mustHaveCapacity(partition),
     isDeleteDeferred: (name) => later().features.backup.isDeleteDeferred(name),
   });

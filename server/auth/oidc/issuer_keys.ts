@@ -11,9 +11,12 @@ import type { BackgroundJob } from "../../common/mod.ts";
 import type { Metadata } from "../../metadata/mod.ts";
 import type { Provider } from "./provider.ts";
 
-/** Interval between fetches, in milliseconds. It bounds the time for which a withdrawn key is accepted. */
+/**
+ * Interval between fetches, in milliseconds. It bounds the time for which a withdrawn key is accepted. While the
+ * provider is down, the last keys stay valid without a limit.
+ */
 const REFRESH_MS = 60_000;
-/** Interval between fetches after a failure, in milliseconds. */
+/** Interval between fetches after a failure, or until metadata has the fetched keys, in milliseconds. */
 const RETRY_MS = 5000;
 /** Pause for each request to the provider, in milliseconds. Strangers can cause fetches with unknown key ids. */
 const PAUSE_MS = 1000;
@@ -46,8 +49,8 @@ export class IssuerKeys {
   readonly #source: string;
   #keys: KeySet | null = null;
   /** The stored keys at the last successful fetch. ⛔ They may be older than that fetch, so they don't replace it. */
-  #superseded: string | null = null;
-  #isFresh = false;
+  #storedAtLastFetch: string | null = null;
+  #didLastFetchSucceed = false;
   #isStoring = false;
   #isStopped = false;
   /** Schedules the next fetch. `null` during a fetch. */
@@ -66,8 +69,8 @@ export class IssuerKeys {
 
   /** The newest known keys, or `null` if no node has ever fetched them. */
   get current(): KeySet | null {
-    const stored = this.#isFresh ? null : this.#stored;
-    if (stored !== null && stored !== this.#superseded) this.#use(stored);
+    const stored = this.#didLastFetchSucceed ? null : this.#stored;
+    if (stored !== null && stored !== this.#storedAtLastFetch) this.#use(stored);
     return this.#keys;
   }
 
@@ -121,22 +124,22 @@ export class IssuerKeys {
     this.#timer = null;
     await job.run(async () => {
       const json = await this.provider.fetchKeys().then(publicKeysOf).catch((error) => {
-        this.#isFresh = false;
+        this.#didLastFetchSucceed = false;
         throw error;
       });
       this.#use(json);
-      this.#isFresh = true;
-      this.#superseded = this.#stored;
-      if (json !== this.#superseded) this.#store(json);
-      // An empty set withdraws all keys.
+      this.#didLastFetchSucceed = true;
+      this.#storedAtLastFetch = this.#stored;
+      if (json !== this.#storedAtLastFetch) this.#store(json);
+      // An empty set is a successful fetch that withdraws all keys. The error only alerts the operator.
       if (json === '{"keys":[]}') {
         throw new Error("the key set has no RSA, EC or OKP key for signatures");
       }
     }, config.name);
-    awaited?.resolve(this.#isFresh);
+    awaited?.resolve(this.#didLastFetchSucceed);
     if (this.#isStopped) return;
     this.#pauseEndMs = clock.nowMs() + PAUSE_MS * Math.max(1, this.provider.requests - requests);
-    const isSettled = this.#isFresh && this.#superseded === this.#keys?.json;
+    const isSettled = this.#didLastFetchSucceed && this.#storedAtLastFetch === this.#keys?.json;
     this.#schedule(this.#awaited !== null ? 0 : isSettled ? REFRESH_MS : RETRY_MS);
   }
 

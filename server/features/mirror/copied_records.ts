@@ -8,9 +8,9 @@
  * | messages in format v0 or v1 | a batch with the same messages and codec |
  * | an aborted batch, a marker, or nothing | a gap record |
  *
- * A gap at the end closes with a marker, because a Kafka consumer advances only by batches. Fetches hide it from
- * applications (MR13). The leader epoch field of a stored batch has -2 minus the source's epoch. No other writer stores
- * a value below -1, and reads overwrite it.
+ * A gap at the end closes with a marker, because a Kafka consumer advances only by batches. A fetch sends it only if
+ * the consumer needs it to reach the end (MR13). The leader epoch field of a stored batch has -2 minus the source's
+ * epoch. No other writer stores a value below -1, and reads overwrite it.
  *
  * @module
  */
@@ -80,8 +80,8 @@ export interface CopyDeps {
 /** Builds one append of a `PartitionCopy`. */
 export class CopiedRecords {
   end: CopyEnd;
-  /** Whether the source has removed some offsets of this range by compaction. */
-  wasCompacted = false;
+  /** Whether some offsets of this range have no readable record. Compaction is one cause. */
+  hasMissingOffsets = false;
   /** Describes the first batch that can't be copied. */
   unreadable: string | null = null;
   readonly #deps: CopyDeps;
@@ -111,7 +111,7 @@ export class CopiedRecords {
       if (out.lengthBytes > 0 && out.lengthBytes + batch.length > COPY_BYTES_MAX) return;
       // ⛔ MR3. The outcome of a later batch is not decided yet.
       if (offset >= fetched.lastStableOffset) return;
-      this.wasCompacted ||= header !== null && offset > this.end.offset;
+      this.hasMissingOffsets ||= header !== null && offset > this.end.offset;
       if (offset - this.#firstOffset > APPEND_OFFSETS_MAX) return this.skipTo(offset);
       try {
         if (header === null) {
@@ -122,7 +122,7 @@ export class CopiedRecords {
         if (!(error instanceof RecordBatchError)) throw error;
         this.unreadable ??= `the batch at offset ${offset} can't be copied: ${error.message}`;
         if (!skipsUnreadable) return;
-        // The batch's length in offsets may be corrupt too. The next batch shows where it ends.
+        // Skip one offset, because the batch's length may be corrupt too. The gap before the next batch covers the rest.
         this.skipTo(Math.max(offset, this.end.offset) + 1);
       }
     }
@@ -144,6 +144,7 @@ export class CopiedRecords {
     if (this.#firstOffset + out.entryCount === offset) return out;
     const marker = encodeGapMarker({ timestampMs, crc32c });
     this.#place(marker, offset - 1);
+    // A blank batch counts as a part of the gap.
     out.addBatch(marker, { messages: 1, timestampMs: -1, isBlank: true });
     return out;
   }
@@ -161,7 +162,7 @@ export class CopiedRecords {
       );
     }
     if (baseOffset + offsets <= this.end.offset) return;
-    this.wasCompacted ||= recordCount < offsets;
+    this.hasMissingOffsets ||= recordCount < offsets;
     const kept = isCommitted && recordCount > 0 ? await this.#messagesOf(batch, header) : null;
     const timestampMs = isTimestamp(maxTimestampMs) ? maxTimestampMs : -1;
     const epoch = leaderEpoch >= 0 && leaderEpoch <= EPOCH_MAX ? leaderEpoch : -1;

@@ -282,7 +282,7 @@ export class Fetcher {
     const only = all[0]!;
     if (only.offset < only.from.offset) {
       // The limit was lowered after the last batch was copied, so that batch can't be compared.
-      return only.copy.comparison.becomeMatched(only.from.offset, { isBehind: true });
+      return only.copy.comparison.becomeMatched(only.from.offset, { mustAppendFirst: true });
     }
     const text = `the batch at offset ${only.offset} can't be copied: ${message}`;
     if (only.copy.onUnreadable(text)) {

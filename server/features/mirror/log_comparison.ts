@@ -148,10 +148,11 @@ export class LogComparison {
     if (this.isMatched) this.state = { name: "due" };
   }
 
-  becomeMatched(endOffset: number, { isBehind }: { isBehind: boolean }): void {
+  /** With `mustAppendFirst`, a gap between fetches starts no new comparison until the next append. */
+  becomeMatched(endOffset: number, { mustAppendFirst }: { mustAppendFirst: boolean }): void {
     this.state = { name: "matched", endOffset };
     this.#wasUnobserved = false;
-    this.#wasStarved = isBehind;
+    this.#wasStarved = mustAppendFirst;
   }
 
   onAppended(): void {

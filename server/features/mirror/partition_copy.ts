@@ -49,7 +49,8 @@ const FRESH_MS = 5000;
  * | `comparing` | fetches the same messages from the source | the same |
  * | `copying` | fetches at the copy's end, and appends | |
  *
- * Any step may find that the source has lost records. The copy is then `stopped` (`copy_stops.ts`).
+ * Any step may find that the source has lost records. The copy is then `stopped` until `mirror skip`, or until
+ * `mirror recopy` if the source was truncated or re-created. A first copy skips deleted records (`copy_stops.ts`).
  */
 export type CopyPhase =
   | "readingEnd"
@@ -235,7 +236,7 @@ export class PartitionCopy {
       const endOffset = this.segment.highWatermark;
       const last = await readLastMessages(this.#context, { info: this.info, endOffset });
       this.#end ??= await this.#readEnd(endOffset);
-      if (last === null) this.comparison.becomeMatched(endOffset, { isBehind: true });
+      if (last === null) this.comparison.becomeMatched(endOffset, { mustAppendFirst: true });
       else this.comparison.state = { name: "fetching", last };
     } catch (error) {
       this.fail(`failed to read the end of the copy: ${(error as Error).message}`);
@@ -280,7 +281,9 @@ export class PartitionCopy {
           "truncated",
           `the source has another record than the copy at offset ${offset}`,
         );
-      } else if (highWatermark >= end.offset) comparison.becomeMatched(end.offset, { isBehind });
+      } else if (highWatermark >= end.offset) {
+        comparison.becomeMatched(end.offset, { mustAppendFirst: isBehind });
+      }
     } else {
       comparison.onResponse({ isBehind, wasUnobserved: this.#wasUnobserved(request.answeredMs) });
     }
@@ -343,15 +346,20 @@ export class PartitionCopy {
     this.#source = { topic: topic.name, topicId: topic.id, index, leader, leaderEpoch };
   }
 
+  /** The end that the source must still have. After `mirror recopy`, it may be beyond the copy's end. */
+  get #requiredEnd(): ReturnType<typeof requiredEndOf> {
+    return requiredEndOf(this.info, this.#end!);
+  }
+
   /** The epoch whose end in the source shows whether it still has all that was copied, or -1 if there is none. */
   get epochToValidate(): number {
-    const { epoch } = requiredEndOf(this.info, this.#end!);
+    const { epoch } = this.#requiredEnd;
     return epoch >= 0 ? epoch : this.#validEpoch ?? -1;
   }
 
   /** ⛔ MR4. Receives the end of {@link epochToValidate} from the source's current leader (KIP-320). */
   onEpochEnd({ endOffset, epoch }: { epoch: number; endOffset: number }): void {
-    const end = requiredEndOf(this.info, this.#end!);
+    const end = this.#requiredEnd;
     const { leaderEpoch } = this.#source!;
     if (leaderEpoch >= 0 && leaderEpoch < end.epoch) {
       return this.fail(
@@ -369,7 +377,7 @@ export class PartitionCopy {
   }
 
   #onTruncated(offset: number): void {
-    const end = requiredEndOf(this.info, this.#end!);
+    const end = this.#requiredEnd;
     this.#stops.onLoss(
       "truncated",
       `the source has lost offsets ${offset} to ${end.offset - 1}, which the copy has`,
@@ -384,7 +392,7 @@ export class PartitionCopy {
     const { state } = this.comparison;
     if (state.name === "fetching" && state.last.lastOffset < logStartOffset) {
       // The source has deleted all that could be compared.
-      this.comparison.becomeMatched(offset, { isBehind: false });
+      this.comparison.becomeMatched(offset, { mustAppendFirst: false });
       return false;
     }
     if (offset < logStartOffset) {
@@ -443,7 +451,7 @@ export class PartitionCopy {
   /** Resolves when the log has accepted the records. `committed` never rejects. */
   async append(copied: CopiedRecords, from: CopyEnd): Promise<{ committed?: Promise<void> }> {
     if (copied.end.offset === from.offset || !this.comparison.isMatched) return {};
-    if (copied.wasCompacted && !this.#mayPassCompacted(from)) return {};
+    if (copied.hasMissingOffsets && !this.#checkTombstoneLoss(from)) return {};
     const onError = (error: Error) => {
       this.#end = null;
       this.fail(`failed to append: ${error.message}`);
@@ -465,8 +473,11 @@ export class PartitionCopy {
     return { committed };
   }
 
-  /** After an interruption, the source may have removed a tombstone whose key the copy still has. */
-  #mayPassCompacted({ offset, timestampMs }: CopyEnd): boolean {
+  /**
+   * After an interruption, the source may have removed a tombstone whose key the copy still has. Reports that as a
+   * loss, which may stop the copy. Returns whether to append.
+   */
+  #checkTombstoneLoss({ offset, timestampMs }: CopyEnd): boolean {
     const { info } = this;
     if (!isCompacted(info.topic) || offset === logStartOffsetOf(info)) return true;
     const retentionMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, info.topic.settings);

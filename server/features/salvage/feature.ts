@@ -1,5 +1,6 @@
 /**
- * Adds the salvage of damaged segments to a node.
+ * Adds the salvage of damaged segments to a node. It rewrites a sealed segment that repair can't complete. An operator
+ * must accept any loss, except that of unsynced records. The states are in `salvager.ts`.
  *
  * @module
  */
@@ -27,10 +28,10 @@ export type ReportedDamage = DamagedSegment & { readonly node: number };
 export interface SalvageFeature
   extends Feature<{ acceptLoss(damage: ReportedDamage): Promise<void> }> {
   readonly report: () => DamagedSegment[];
-  /** Called when a segment may have no complete copy. */
-  readonly check: (target: SegmentTarget) => void;
+  /** Called when a segment may have no complete copy. Examines all such segments, unless `target` is known as one. */
+  readonly requestPass: (target: SegmentTarget) => void;
   readonly isSalvaging: (partition: string) => boolean;
-  /** See `SegmentContext.salvagedProducers`. */
+  /** Returns the producer table that the examining node has rebuilt. `null` means unknown, never empty. */
   readonly producersOf: (target: SegmentTarget) => Promise<ProducerTable | null>;
 }
 
@@ -46,10 +47,10 @@ export function salvageFeature(
   const producers = (target: SegmentTarget) => salvager.producersOf(target);
   // Until then, the node replays old metadata, in which a deleted replica seems to be missing.
   let isRegistered = false;
-  const check = (target?: SegmentTarget) => {
+  const requestPass = (target?: SegmentTarget) => {
     if (isRegistered) salvager.check(target);
   };
-  backup?.onUnreadable(check);
+  backup?.onUnreadable(requestPass);
   return {
     calls: {
       async acceptLoss({ id, node }) {
@@ -66,17 +67,18 @@ export function salvageFeature(
     })],
     onRegistered() {
       isRegistered = true;
-      check();
+      requestPass();
     },
     metadataChanged(change) {
       if ((change === null || change.kind === "node") && metadata.state.declaredLost.size > 0) {
-        check();
+        requestPass();
       }
     },
-    expire: () => Promise.resolve(backup?.unreadable().forEach((target) => check(target))),
+    // Nothing expires. This periodic call picks up unreadable backup objects.
+    expire: () => Promise.resolve(backup?.unreadable().forEach((target) => requestPass(target))),
     stop: () => salvager.stop(),
     report: () => salvager.report,
-    check,
+    requestPass,
     isSalvaging: (partition) => salvager.rewriting === partition,
     async producersOf(target) {
       const segment = segmentWith(metadata.state, target);
