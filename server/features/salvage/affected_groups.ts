@@ -5,6 +5,7 @@
  * @module
  */
 
+import { hasTopicEpoch } from "../../metadata/mod.ts";
 import { logNameOf, readIntact, targetOf } from "../../replication/mod.ts";
 import { findOffsetKeys } from "../groups/offsets/mod.ts";
 import type { CopiesDeps, Sealed } from "./copies.ts";
@@ -25,7 +26,7 @@ export async function affectedGroupsOf(
   const corruptCommits = new Map<string, number>();
   const count = (bytes: Uint8Array, step: number) => {
     for (const { groupId, partition: { name, topicEpoch } } of findOffsetKeys(bytes)) {
-      if (metadata.state.partitions.get(name)?.topicEpoch !== topicEpoch) continue;
+      if (!hasTopicEpoch(metadata.state.partitions.get(name), topicEpoch)) continue;
       corruptCommits.set(groupId, (corruptCommits.get(groupId) ?? 0) + step);
     }
   };
