@@ -21,22 +21,21 @@ export function authorizedGroups(check: Authorizer): GroupApi {
     for (const name of topics ?? []) topic("describe", name);
     return groups;
   };
+  // ⛔ A pattern or a classic subscription can select any topic, and its assignment would reveal that topic.
+  const filtered = <Request>(request: Request) => ({
+    ...request,
+    isVisible: caller.canDescribeTopic,
+  });
   return {
     // Members look up the coordinator first. All groups have the same coordinator.
     coordinator: async () => await loggedIn().groups.coordinator(),
-    async join(id, request) {
-      const filtered = { ...request, isVisible: caller.canDescribeTopic };
-      return await member(id).join(id, filtered, caller.name);
-    },
-    sync: async (id, request) => await member(id).sync(id, request),
-    heartbeat: async (id, request) => await member(id).heartbeat(id, request),
+    join: async (id, request) => await member(id).join(id, filtered(request), caller.name),
+    sync: async (id, request) => await member(id).sync(id, filtered(request)),
+    heartbeat: async (id, request) => await member(id).heartbeat(id, filtered(request)),
     leave: async (id, members) => await member(id).leave(id, members),
     mustBeMember: async (id, who) => await group("describe", id).groups.mustBeMember(id, who),
-    async consumerHeartbeat(id, request) {
-      // ⛔ Filter by ACL, because a pattern can match any topic and the response would reveal its name.
-      const filtered = { ...request, isVisible: caller.canDescribeTopic };
-      return await member(id, request.topics).consumerHeartbeat(id, filtered, caller.name);
-    },
+    consumerHeartbeat: async (id, request) =>
+      await member(id, request.topics).consumerHeartbeat(id, filtered(request), caller.name),
     shareHeartbeat: async (id, request) =>
       await member(id, request.topics).shareHeartbeat(id, request, caller.name),
     list: async (visit) =>

@@ -53,6 +53,7 @@ export class Pair {
   readonly #accepted = { endOffset: 0 };
   /** The epoch of topic `t`. It increases when the topic is re-created. */
   topicEpoch = 1;
+  topicId: string = TOPIC_ID;
   /** The open segment and its leader. */
   #open = { number: 1, leader: 1, count: null };
   readonly #segments = [this.#open];
@@ -95,7 +96,7 @@ export class Pair {
       nodeId,
       partitionNow,
       isDeleted: ({ topicEpoch }: { topicEpoch: number }) => topicEpoch < this.topicEpoch,
-      topicIds: { of: () => TOPIC_ID },
+      topicIds: { of: () => this.topicId },
       mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
       changeOf: () => new Promise<void>((resolve) => this.clock.after(20, resolve)),
       callLeader: (_: string, attempt: Attempt<unknown>) =>

@@ -19,7 +19,7 @@ import {
   STATIC_LEAVE_EPOCH,
 } from "../../server/features/groups/mod.ts";
 import { NotLeaderError } from "../../server/common/mod.ts";
-import { type Pair, TOPIC_ID } from "./coordinator_pair.ts";
+import type { Pair } from "./coordinator_pair.ts";
 
 /** Session and rebalance timeout, in milliseconds. */
 export const TIMEOUT_MS = 40_000;
@@ -110,7 +110,7 @@ export class ModelConsumer {
       topics: ["t"],
       pattern: null,
       assignor: null,
-      owned: this.owned.map((index) => partitionId(TOPIC_ID, index)),
+      owned: this.owned.map((index) => partitionId(this.#pair.topicId, index)),
     });
     this.#generation = response.epoch;
     if (response.partitions !== null) {

@@ -25,6 +25,7 @@ import {
 } from "./described_group.ts";
 import { subscribedTopics } from "./embedded_protocol.ts";
 import {
+  type ClassicRequest,
   type Group,
   GROUP_BYTES_MAX,
   type GroupDeps,
@@ -36,7 +37,7 @@ import {
   MEMBERS_MAX,
   mostFrequent,
   type Reply,
-  type TopicFilter,
+  withGeneration,
 } from "./group.ts";
 import { GroupError, rebalancing, toPersistError } from "./group_error.ts";
 import type { RebalanceReason } from "./rebalance_log.ts";
@@ -67,7 +68,7 @@ export interface HeldRequest {
 }
 
 /** A JoinGroup request. */
-export interface JoinRequest extends MemberIdentity {
+export interface JoinRequest extends Omit<ClassicRequest, "generation"> {
   readonly held?: HeldRequest;
   readonly clientId: string;
   readonly clientHost: string;
@@ -81,8 +82,6 @@ export interface JoinRequest extends MemberIdentity {
   readonly supportsMemberIdRequired: boolean;
   /** Whether the client supports {@link Joined.skipAssignment}. */
   readonly canSkipAssignment: boolean;
-  /** Restricts the topics that the coordinator assigns in a consumer protocol group. Default: all topics. */
-  readonly isVisible?: TopicFilter;
 }
 
 /** A JoinGroup response, sent when the join phase ends. */
@@ -99,7 +98,7 @@ export interface Joined extends Readonly<RebalanceResult> {
 }
 
 /** A SyncGroup request, in which a member requests its assignment. */
-export interface SyncRequest extends MemberOfGeneration {
+export interface SyncRequest extends ClassicRequest {
   readonly held?: HeldRequest;
   /** `null` if the request version lacks this field. */
   readonly protocolType: string | null;
@@ -120,7 +119,7 @@ export interface ClassicGroupDeps extends GroupDeps<SavedClassic> {
 }
 
 /** A member that moves to or from a consumer protocol group. */
-export interface MigratingMember extends Readonly<MemberInfo> {
+export interface MigratingMember extends Readonly<MemberInfo>, Pick<ClassicRequest, "isVisible"> {
   readonly sessionTimeoutMs: number;
   readonly generation: number;
   readonly protocols: readonly Protocol[];
@@ -130,6 +129,8 @@ export interface MigratingMember extends Readonly<MemberInfo> {
 interface Member extends MemberInfo {
   /** The member's epoch before a downgrade. It counts as the member's generation until the join phase ends. */
   formerEpoch: number | null;
+  /** The filter of the last JoinGroup or Heartbeat, for an upgrade. */
+  isVisible: ClassicRequest["isVisible"];
   sessionTimeoutMs: number;
   protocols: readonly Protocol[];
   /** Whether the member was restored without its metadata, and has not rejoined since. */
@@ -255,11 +256,6 @@ export class ClassicGroup implements Group {
     return [...this.#members.values()].some(isWaiting);
   }
 
-  /** See {@link GroupMembers.unconfirmedIds}. */
-  get unconfirmedIds(): Set<string> {
-    return this.#members.unconfirmedIds;
-  }
-
   get memberCount(): number {
     return this.#members.size;
   }
@@ -354,10 +350,16 @@ export class ClassicGroup implements Group {
   }
 
   /** Renews the member's session. @throws {GroupError} if the member is unknown or must rejoin. */
-  heartbeat(request: MemberOfGeneration, nowMs: number): void {
+  heartbeat(request: ClassicRequest, nowMs: number): void {
     const member = this.#requireMember(request);
+    member.isVisible = request.isVisible;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
     if (this.#state === "joining") throw rebalancing();
+  }
+
+  /** @throws {GroupError} if the member is unknown or fenced. */
+  mustContain(identity: MemberIdentity): void {
+    this.#members.mustFind(identity);
   }
 
   leave(identity: MemberIdentity, nowMs: number): void {
@@ -468,6 +470,7 @@ export class ClassicGroup implements Group {
     const isSame = haveSameProtocols(member.protocols, request.protocols);
     member.protocols = copyProtocols(request.protocols);
     member.lacksMetadata = false;
+    member.isVisible = request.isVisible;
     member.sessionTimeoutMs = request.sessionTimeoutMs;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
@@ -712,12 +715,18 @@ export class ClassicGroup implements Group {
   }
 
   #newId({ clientId, instanceId }: JoinRequest): string {
-    return `${instanceId ?? clientId}-${this.#deps.newId()}`;
+    const id = `${instanceId ?? clientId}-${this.#deps.newId()}`;
+    if (instanceId === null) return id;
+    const keepsGeneration = this.#state === "stable" &&
+      this.#members.withInstanceId(instanceId) !== undefined;
+    return withGeneration(id, this.#current.generation + (keepsGeneration ? 0 : 1));
   }
 }
 
 function memberFrom(
-  request: Omit<MemberInfo, "id"> & Pick<JoinRequest, "protocols" | "sessionTimeoutMs">,
+  request:
+    & Omit<MemberInfo, "id">
+    & Pick<JoinRequest, "isVisible" | "protocols" | "sessionTimeoutMs">,
   { id, nowMs }: { id: string; nowMs: number },
 ): Member {
   const { sessionTimeoutMs } = request;
@@ -726,6 +735,7 @@ function memberFrom(
     sessionTimeoutMs,
     protocols: copyProtocols(request.protocols),
     formerEpoch: null,
+    isVisible: request.isVisible,
     lacksMetadata: false,
     assignment: EMPTY,
     joining: null,
@@ -771,6 +781,12 @@ function copyProtocols(protocols: readonly Protocol[]): Protocol[] {
     name,
     metadata: copies.getOrInsertComputed(metadata, () => metadata.slice()),
   }));
+}
+
+/** Returns the memory that a classic group charges for a member's protocols and its assignment, in bytes. */
+export function classicChargeOf(protocols: readonly Protocol[]): number {
+  const bytes = lengthOf(shareMetadata(protocols));
+  return bytes + Math.ceil(ASSIGNMENT_FRACTION * (bytes + MEMBER_BYTES));
 }
 
 /** Returns the memory that a result of {@link shareMetadata} uses, in bytes. */

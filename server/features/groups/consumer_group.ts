@@ -24,6 +24,7 @@ import {
   assignPartitions,
   parsePartitionId,
   type PartitionId,
+  partitionId,
   type SubscribedTopic,
 } from "./assignor.ts";
 import {
@@ -43,6 +44,7 @@ import {
   type PartitionNamer,
 } from "./described_group.ts";
 import {
+  type ClassicRequest,
   type Group,
   type GroupDeps,
   GroupMembers,
@@ -212,11 +214,6 @@ export class ConsumerGroup implements Group {
     return this.#waiting.length > 0;
   }
 
-  /** See {@link GroupMembers.unconfirmedIds}. */
-  get unconfirmedIds(): Set<string> {
-    return this.#members.unconfirmedIds;
-  }
-
   get memberCount(): number {
     return this.#members.size;
   }
@@ -316,7 +313,7 @@ export class ConsumerGroup implements Group {
     // ⛔ Each JoinGroup is persisted, because the next coordinator accepts only a classic member's exact epoch.
     if (classic !== null || member.classic !== null) {
       member.classic = classic;
-      member.revokeByMs = Infinity;
+      if (!member.isRevoking) member.revokeByMs = Infinity;
       this.#isUnsaved = true;
     }
     this.#renewSession(member, nowMs);
@@ -330,7 +327,7 @@ export class ConsumerGroup implements Group {
   }
 
   /** Renews a classic member's session. @throws {GroupError} `rebalancing` if it must rejoin to make progress. */
-  heartbeatClassic(request: MemberOfGeneration, nowMs: number): void {
+  heartbeatClassic(request: ClassicRequest, nowMs: number): void {
     const member = this.#renewClassic(request, nowMs);
     // An eager member stops consuming whenever it rejoins, so it waits until all its new partitions are free.
     const isFree = (partition: PartitionId) => (this.#owners.get(partition) ?? member) === member;
@@ -342,12 +339,12 @@ export class ConsumerGroup implements Group {
 
   /** Responds with a classic member's assignment once it is durable. @throws {GroupError} */
   syncClassic(
-    request: MemberOfGeneration,
+    request: ClassicRequest,
     reply: Reply<readonly PartitionId[]>,
     nowMs: number,
   ): void {
     const member = this.#renewClassic(request, nowMs);
-    member.revokeByMs = Infinity;
+    if (!member.isRevoking) member.revokeByMs = Infinity;
     // A cooperative member stays in its epoch, and learns from the assignment which partitions to revoke.
     if (member.epoch < this.#epoch && !member.isRevoking) {
       this.#startRebalanceTimeout(member, nowMs);
@@ -376,7 +373,9 @@ export class ConsumerGroup implements Group {
 
   /** Reserves memory for a new member. @throws {GroupError} if the group would exceed a limit. */
   requireCapacityFor(joining: ConsumerHeartbeat): void {
-    this.#requireCapacity(this.#requestedSubscription(joining, NO_SUBSCRIPTION));
+    this.#requireCapacity(this.#requestedSubscription(joining, NO_SUBSCRIPTION), {
+      addedBytes: joining.classic?.reservedBytes ?? 0,
+    });
   }
 
   leave(identity: MemberIdentity, nowMs: number): void {
@@ -507,7 +506,7 @@ export class ConsumerGroup implements Group {
     const subscription = this.#requestedSubscription(request, member.subscription);
     const { pattern } = subscription;
     const isNewSubscription = subscription !== member.subscription;
-    if (isNewSubscription) this.#requireCapacity(subscription, member);
+    if (isNewSubscription) this.#requireCapacity(subscription, { member });
     member.assignor = request.assignor ?? assignor;
     const isChanged = isNewSubscription || member.assignor !== assignor;
     if (isChanged) {
@@ -516,13 +515,16 @@ export class ConsumerGroup implements Group {
       if (pattern !== "") this.#patterns.add(pattern);
       this.#isUnsaved = true;
     }
-    const { isVisible = ALL_TOPICS } = request;
-    const hasAclChange = pattern !== "" && isVisible !== member.isVisible;
+    if (isChanged || member.epoch === JOIN_EPOCH) this.#isOutdated = true;
+    this.#checkTopics(member, request.isVisible);
+  }
+
+  /** Marks the target assignment as outdated if the topics or the member's ACLs have changed. */
+  #checkTopics(member: Member, isVisible: TopicFilter = ALL_TOPICS): void {
+    const isFiltered = member.subscription.pattern !== "" || member.classic !== null;
+    const hasAclChange = isFiltered && isVisible !== member.isVisible;
     member.isVisible = isVisible;
-    const topicsChanged = this.#topicsVersion !== this.#deps.topics.version;
-    if (isChanged || hasAclChange || member.epoch === JOIN_EPOCH || topicsChanged) {
-      this.#isOutdated = true;
-    }
+    if (hasAclChange || this.#topicsVersion !== this.#deps.topics.version) this.#isOutdated = true;
   }
 
   /** Applies the request to `current`. If a member has an equal subscription, returns that object. */
@@ -559,6 +561,31 @@ export class ConsumerGroup implements Group {
         const names = new Set([...topics, ...matching.filter(isVisible)]);
         return [...names].flatMap((name) => source.find(name) ?? []);
       });
+      if (member.classic === null) continue;
+      // JoinGroup isn't rejected for a topic that the user may not describe.
+      const visible = member.topics.filter(({ name }) => member.isVisible?.(name) ?? true);
+      if (visible.length < member.topics.length) member.topics = visible;
+      this.#holdRecreatedPartitions(member);
+    }
+  }
+
+  /**
+   * ⛔ A classic member consumes by topic name, so it continues in a re-created topic. The names of deleted topics are
+   * unknown here. So until it rejoins, it holds the free partitions with the same indexes in all its topics.
+   */
+  #holdRecreatedPartitions(member: Member): void {
+    const topicIds = new Set(member.topics.map(({ id }) => id));
+    const stale = member.partitions.keys().map(parsePartitionId).filter(({ topicId }) =>
+      !topicIds.has(topicId)
+    );
+    const indexes = new Set(stale.map(({ index }) => index));
+    if (indexes.size === 0) return;
+    for (const topic of member.topics) {
+      for (let index = 0; index < topic.partitions; index++) {
+        if (!indexes.has(index)) continue;
+        const partition = partitionId(topic.id, index);
+        if (!this.#owners.has(partition)) this.#assignPartition(member, partition);
+      }
     }
   }
 
@@ -630,11 +657,11 @@ export class ConsumerGroup implements Group {
   }
 
   /** Validates a classic member's request, renews its session, and brings the target assignment up to date. */
-  #renewClassic(request: MemberOfGeneration, nowMs: number): Member {
+  #renewClassic(request: ClassicRequest, nowMs: number): Member {
     this.requireClassicDetails(request);
     const member = this.#members.mustFind(request);
     this.#renewSession(member, nowMs);
-    if (this.#topicsVersion !== this.#deps.topics.version) this.#isOutdated = true;
+    this.#checkTopics(member, request.isVisible);
     if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
     return member;
   }
@@ -706,14 +733,21 @@ export class ConsumerGroup implements Group {
   }
 
   /** Checks the group's size limits. `member` is the subscriber, if it is already in the group. */
-  #requireCapacity(requested: Subscription, member?: Member): void {
+  #requireCapacity(
+    requested: Subscription,
+    { addedBytes = 0, member }: { addedBytes?: number; member?: Member },
+  ): void {
     const all = [...this.#subscriptions(member), requested];
     if (all.length > MEMBERS_MAX) {
       const text = `group ${this.id} has reached its limit of ${MEMBERS_MAX} members`;
       throw new GroupError("full", text);
     }
     const bytes = mustMeasureSubscriptions(all, { format: this.#deps.format(), groupId: this.id });
-    this.#deps.onResize(bytes + all.length * MEMBER_BYTES);
+    const reservedBytes = this.classicMembers.reduce(
+      (sum, each) => sum + each.reservedBytes,
+      addedBytes,
+    );
+    this.#deps.onResize(bytes + reservedBytes + all.length * MEMBER_BYTES);
   }
 
   #fencedEpochError({ epoch, id }: Member, requestEpoch: number): GroupError {

@@ -29,8 +29,8 @@ export interface ConsumerHeartbeat extends MemberIdentity {
   readonly assignor: string | null;
   /** The partitions that the member currently owns. */
   readonly owned: readonly PartitionId[] | null;
-  /** Restricts the regular expression to topics that the member's user is authorized for. Default: all topics. */
-  readonly isVisible?: TopicFilter;
+  /** Restricts a pattern, or a classic member's topics, to those that the user may describe. Default: all topics. */
+  readonly isVisible?: TopicFilter | undefined;
   /** Set if the request is a translated JoinGroup. */
   readonly classic?: ClassicDetails;
 }

@@ -49,6 +49,7 @@ import {
   type SavedClassic,
 } from "./described_group.ts";
 import {
+  type ClassicRequest,
   type Group,
   isNonMember,
   type MemberIdentity,
@@ -247,7 +248,7 @@ export class GroupCoordinator implements GroupApi {
     );
   }
 
-  heartbeat(groupId: string, request: MemberOfGeneration): Promise<void> {
+  heartbeat(groupId: string, request: ClassicRequest): Promise<void> {
     return this.log.serve((nowMs) => {
       const entry = this.#mustFind(groupId);
       try {
@@ -266,8 +267,9 @@ export class GroupCoordinator implements GroupApi {
 
   /** Converts a classic group for a joining member of the consumer protocol. @throws {GroupError} */
   #upgrade(group: ClassicGroup, joining: ConsumerHeartbeat): ConsumerGroup {
-    // The member's removal may have downgraded the group. This error makes it rejoin.
     if (joining.epoch !== JOIN_EPOCH) {
+      // The group was downgraded without this member. ⛔ It may rejoin, unless another instance has fenced it.
+      group.mustContain(joining);
       throw unknownMember(group.id, joining.memberId);
     }
     const deps = this.#groupDepsOf(group.id);
@@ -658,7 +660,6 @@ export class GroupCoordinator implements GroupApi {
     const group = state.kind === "consumer"
       ? ConsumerGroup.restore(deps, state, nowMs)
       : ClassicGroup.restore(deps, state, nowMs);
-    for (const { id } of state.members) group.unconfirmedIds.add(id);
     return entryOf(group, {
       owner,
       memberBytes: record.metadata.length,

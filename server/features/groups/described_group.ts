@@ -41,6 +41,8 @@ export interface ConsumerMember extends GroupMember {
 export interface ClassicDetails {
   /** The names of the member's assignors, in order of preference. */
   readonly protocols: readonly string[];
+  /** The memory that the member needs after a downgrade. It is charged in advance. */
+  readonly reservedBytes: number;
   readonly sessionTimeoutMs: number;
 }
 

@@ -35,29 +35,41 @@ export interface EmbeddedAssignment {
   readonly hasUserData: boolean;
 }
 
+/** Bounds the work of several decodings. Each array element counts. */
+export interface DecodingBudget {
+  elementsLeft: number;
+}
+
 /** Returns an assignment's partitions, or none if they are malformed. A classic group relays any bytes. */
 export function assignedPartitions(assignment: Uint8Array): TopicPartitions {
-  return decode(assignment, (reader) => reader.partitions()) ?? [];
+  return decode(new Reader(assignment), (reader) => reader.partitions()) ?? [];
 }
 
 /** Returns a subscription's topics, or none if they are malformed. */
 export function subscribedTopics(subscription: Uint8Array): string[] {
-  return decode(subscription, (reader) => reader.names()) ?? [];
+  return decode(new Reader(subscription), (reader) => reader.names()) ?? [];
 }
 
-/** Returns `null` if the subscription is malformed. */
-export function decodeSubscription(bytes: Uint8Array): EmbeddedSubscription | null {
-  return decode(bytes, (reader, version) => {
+/** Returns `null` if the subscription is malformed, or exceeds the budget. */
+export function decodeSubscription(
+  bytes: Uint8Array,
+  budget?: DecodingBudget,
+): EmbeddedSubscription | null {
+  return decode(new Reader(bytes, budget), (reader, version) => {
     const topics = reader.names();
     reader.userData();
-    return { topics, owned: version >= 1 ? reader.partitions() : [] };
+    // kafka-go sends version 1 without the owned partitions.
+    return { topics, owned: version >= 1 && !reader.isAtEnd ? reader.partitions() : [] };
   });
 }
 
-/** Returns `null` if the assignment is malformed. No bytes mean that the leader assigned nothing. */
-export function decodeAssignment(bytes: Uint8Array): EmbeddedAssignment | null {
+/** Returns `null` if the assignment is malformed, or exceeds the budget. No bytes mean that the leader assigned nothing. */
+export function decodeAssignment(
+  bytes: Uint8Array,
+  budget?: DecodingBudget,
+): EmbeddedAssignment | null {
   if (bytes.length === 0) return { partitions: [], hasUserData: false };
-  return decode(bytes, (reader) => {
+  return decode(new Reader(bytes, budget), (reader) => {
     const partitions = reader.partitions();
     return { partitions, hasUserData: reader.userData().length > 0 };
   });
@@ -83,8 +95,7 @@ export function encodeAssignment(partitions: TopicPartitions): Uint8Array {
   return writer.finish();
 }
 
-function decode<T>(bytes: Uint8Array, read: (reader: Reader, version: number) => T): T | null {
-  const reader = new Reader(bytes);
+function decode<T>(reader: Reader, read: (reader: Reader, version: number) => T): T | null {
   try {
     return read(reader, reader.int16());
   } catch (error) {
@@ -97,11 +108,17 @@ function decode<T>(bytes: Uint8Array, read: (reader: Reader, version: number) =>
 class Reader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
+  readonly #budget: DecodingBudget;
   #position = 0;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, budget: DecodingBudget = { elementsLeft: Infinity }) {
+    this.#budget = budget;
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  }
+
+  get isAtEnd(): boolean {
+    return this.#position === this.#bytes.length;
   }
 
   int16(): number {
@@ -132,7 +149,10 @@ class Reader {
 
   #array<T>(readElement: () => T): T[] {
     const elements: T[] = [];
-    for (let left = this.#int32(); left > 0; left--) elements.push(readElement());
+    const count = Math.max(0, this.#int32());
+    this.#budget.elementsLeft -= count;
+    if (this.#budget.elementsLeft < 0) throw new RangeError("too many elements");
+    for (let left = count; left > 0; left--) elements.push(readElement());
     return elements;
   }
 

@@ -46,6 +46,12 @@ export function infoOf(
 /** Returns whether a user may describe a topic. Filters are compared by identity: changed ACLs need a new filter. */
 export type TopicFilter = (topic: string) => boolean;
 
+/** A request of a classic member. */
+export interface ClassicRequest extends MemberOfGeneration {
+  /** Restricts the topics that the coordinator assigns in a consumer protocol group. Default: all topics. */
+  readonly isVisible?: TopicFilter | undefined;
+}
+
 /** A response callback. It is called once, possibly after a long delay. */
 export type Reply<T> = (result: T | Error) => void;
 
@@ -126,16 +132,6 @@ export class GroupMembers<
   /** Static members by instance id. */
   readonly #instances: Map<string, Member> = new Map();
 
-  /**
-   * The ids of restored members that haven't contacted this coordinator yet. They fence no other instance, because
-   * fencing ends a client, and the record may be older than that instance:
-   *
-   * 1. A static member restarts during a classic rebalance, and gets a new member id.
-   * 2. The coordinator fails before the rebalance is persisted.
-   * 3. The next coordinator restores the old id. The member must rejoin.
-   */
-  readonly unconfirmedIds: Set<string> = new Set();
-
   constructor(groupId: string) {
     super();
     this.#groupId = groupId;
@@ -148,7 +144,6 @@ export class GroupMembers<
 
   remove(member: Member): void {
     this.delete(member.id);
-    this.unconfirmedIds.delete(member.id);
     if (member.instanceId !== null) this.#instances.delete(member.instanceId);
   }
 
@@ -161,12 +156,16 @@ export class GroupMembers<
   mustFind({ instanceId, memberId }: MemberIdentity): Member {
     const instance = this.withInstanceId(instanceId);
     if (instance !== undefined && instance.id !== memberId) {
-      if (this.unconfirmedIds.has(instance.id)) throw unknownMember(this.#groupId, memberId);
+      // Fencing ends a client, so an older id must not fence a newer one:
+      // 1. A static member restarts during a classic rebalance, and gets a new id.
+      // 2. The coordinator fails before the rebalance is persisted.
+      // 3. The next coordinator restores the old id. The member must rejoin.
+      const isNewer = (generationIn(memberId) ?? 0) > (generationIn(instance.id) ?? Infinity);
+      if (isNewer) throw unknownMember(this.#groupId, memberId);
       const text = `member ${memberId} of group ${this.#groupId} was fenced: ` +
         `instance id ${instanceId} now belongs to another member`;
       throw new GroupError("fencedInstance", text);
     }
-    this.unconfirmedIds.delete(memberId);
     const member = this.get(memberId);
     if (member !== undefined && (instanceId === null || instance !== undefined)) return member;
     throw unknownMember(this.#groupId, memberId);
@@ -177,6 +176,17 @@ export class GroupMembers<
     const id = memberId === "" ? this.withInstanceId(instanceId)?.id ?? "" : memberId;
     return this.mustFind({ memberId: id, instanceId });
   }
+}
+
+/** Adds the first generation in which a new member id is valid. */
+export function withGeneration(memberId: string, generation: number): string {
+  return `${memberId}.${generation}`;
+}
+
+/** The inverse of {@link withGeneration}. Returns `null` for other ids. */
+export function generationIn(memberId: string): number | null {
+  const digits = /\.(\d{1,10})$/.exec(memberId)?.[1];
+  return digits === undefined ? null : Number(digits);
 }
 
 /** Returns the most frequent name, or `undefined` if there are none. The first name wins a tie. */

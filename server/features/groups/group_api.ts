@@ -6,7 +6,7 @@
 
 import type { Joined, JoinRequest, Synced, SyncRequest } from "./classic_group.ts";
 import type { ConsumerHeartbeat, HeartbeatResult } from "./consumer_heartbeat.ts";
-import type { Group, MemberIdentity, MemberOfGeneration } from "./group.ts";
+import type { ClassicRequest, Group, MemberIdentity, MemberOfGeneration } from "./group.ts";
 import type { OffsetToCommit } from "./offset_commits.ts";
 import type { CommittedGroupOffset } from "./offsets/mod.ts";
 import type { ShareHeartbeat, ShareHeartbeatResult } from "./share_group.ts";
@@ -25,7 +25,7 @@ export interface GroupApi {
   /** See {@link ClassicGroup.sync}. */
   sync(groupId: string, request: SyncRequest): Promise<Synced>;
   /** See {@link ClassicGroup.heartbeat}. */
-  heartbeat(groupId: string, request: MemberOfGeneration): Promise<void>;
+  heartbeat(groupId: string, request: ClassicRequest): Promise<void>;
   /** Removes members. Returns an error or `null` for each. */
   leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]>;
   /** See {@link ConsumerGroup.heartbeat}. */

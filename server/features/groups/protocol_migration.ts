@@ -15,6 +15,7 @@
 
 import { type PartitionId, partitionId } from "./assignor.ts";
 import {
+  classicChargeOf,
   ClassicGroup,
   type ClassicGroupDeps,
   type Joined,
@@ -41,12 +42,13 @@ import {
 import {
   decodeAssignment,
   decodeSubscription,
+  type DecodingBudget,
   type EmbeddedSubscription,
   encodeAssignment,
   encodeSubscription,
   type TopicPartitions,
 } from "./embedded_protocol.ts";
-import { GROUP_BYTES_MAX, infoOf, type MemberOfGeneration, type Reply } from "./group.ts";
+import { type ClassicRequest, generationIn, infoOf, type Reply, withGeneration } from "./group.ts";
 import { GroupError, rebalancing, unknownMember } from "./group_error.ts";
 import { NAME_CHARS_MAX } from "./group_names.ts";
 
@@ -60,6 +62,12 @@ const PROTOCOL_NAMES_CHARS_MAX = 200;
 
 /** Maximum length of an issued member id: a client id, a UUID and an epoch. */
 const MEMBER_ID_CHARS_MAX = NAME_CHARS_MAX + 50;
+
+/** Maximum number of topics and partitions that a join, or the upgrade of a group, decodes. Both block the node. */
+const ELEMENTS_MAX = { join: 100_000, upgrade: 400_000 };
+
+/** The assignor of Kafka Streams. It needs user data, but a group has none before its first assignment. */
+const STREAMS_ASSIGNOR = "stream";
 
 /** Assignors that need no user data in assignments. librdkafka copies the subscription's user data there. */
 const STICKY_ASSIGNORS: readonly string[] = ["sticky", "cooperative-sticky"];
@@ -86,7 +94,8 @@ export function upgradeGroup(
     throw notConvertible(group, `its protocol type is ${group.protocolType}. Use another group id`);
   }
   if (deps.format() < MIGRATION_FORMAT) throw notConvertible(group, FINALIZE_HINT);
-  const decoded = group.exportMembers().map((member) => decodeMember(group, member));
+  const budget = { elementsLeft: ELEMENTS_MAX.upgrade };
+  const decoded = group.exportMembers().map((member) => decodeMember(member, { budget, group }));
 
   // ⛔ A cooperative member consumes a partition until it has revoked it. Meanwhile the partition is in no assignment,
   // but still in that member's subscription.
@@ -111,7 +120,6 @@ export function upgradeGroup(
   const epoch = group.generation + 1;
   const upgraded = ConsumerGroup.restore(deps, { kind: "consumer", epoch, members }, nowMs);
   upgraded.requireCapacityFor(joining);
-  for (const id of group.unconfirmedIds) upgraded.unconfirmedIds.add(id);
   group.close(rebalancing());
   return upgraded;
 }
@@ -137,7 +145,6 @@ export function downgradeGroup(
   });
   const { generation } = group;
   const downgraded = ClassicGroup.fromMembers(deps, { generation, members, nowMs });
-  for (const id of group.unconfirmedIds) downgraded.unconfirmedIds.add(id);
   return downgraded;
 }
 
@@ -164,8 +171,8 @@ export class ClassicAdapter implements ClassicProtocol {
       clientHost: request.clientHost,
       rebalanceTimeoutMs: request.rebalanceTimeoutMs,
       epoch: JOIN_EPOCH,
-      // ⛔ An assignment would reveal that a topic exists.
-      topics: topics.filter((topic) => request.isVisible?.(topic) ?? true),
+      topics,
+      isVisible: request.isVisible,
       pattern: "",
       assignor: null,
       owned: idsOf(owned, this.#deps.topics),
@@ -199,13 +206,14 @@ export class ClassicAdapter implements ClassicProtocol {
     }, nowMs);
   }
 
-  heartbeat(request: MemberOfGeneration, nowMs: number): void {
+  heartbeat(request: ClassicRequest, nowMs: number): void {
     this.#group.heartbeatClassic(request, nowMs);
   }
 
   #requireSubscription({ protocols, protocolType }: JoinRequest): EmbeddedSubscription {
     if (this.#deps.format() < MIGRATION_FORMAT) throw this.#inconsistentProtocol(FINALIZE_HINT);
-    const subscription = protocolType === CONSUMER ? subscriptionOf(protocols) : null;
+    const budget = { elementsLeft: ELEMENTS_MAX.join };
+    const subscription = protocolType === CONSUMER ? subscriptionOf(protocols, budget) : null;
     if (subscription === null) throw this.#inconsistentProtocol("only consumers can join");
     // After a downgrade, the members need a common assignor.
     const members = this.#group.classicMembers;
@@ -223,16 +231,16 @@ export class ClassicAdapter implements ClassicProtocol {
    */
   #requireMemberId(request: JoinRequest, owned: TopicPartitions): string {
     const { clientId, instanceId, memberId } = request;
-    const epochSuffix = `-${this.#group.generation}`;
+    const { generation } = this.#group;
     if (memberId === "") {
-      const id = `${instanceId ?? clientId}-${this.#deps.newId()}${epochSuffix}`;
+      const id = withGeneration(`${instanceId ?? clientId}-${this.#deps.newId()}`, generation);
       if (instanceId !== null || !request.supportsMemberIdRequired) return id;
       const text = "a member id is required: rejoin with the assigned id";
       throw new GroupError("memberIdRequired", text, { memberId: id });
     }
     const ownsNothing = owned.every(([, indexes]) => indexes.length === 0);
     const mayBeNew = instanceId === null && memberId.length <= MEMBER_ID_CHARS_MAX &&
-      (ownsNothing || memberId.endsWith(epochSuffix));
+      (ownsNothing || generationIn(memberId) === generation);
     if (!mayBeNew) this.#group.mustContain(request);
     return memberId;
   }
@@ -244,24 +252,37 @@ export class ClassicAdapter implements ClassicProtocol {
 }
 
 /** @throws {GroupError} if the coordinator can't take over the work of the member's assignor. */
-function decodeMember(group: ClassicGroup, member: MigratingMember) {
-  const subscription = subscriptionOf(member.protocols);
-  const assignment = decodeAssignment(member.assignment);
+function decodeMember(
+  member: MigratingMember,
+  { budget, group }: { budget: DecodingBudget; group: ClassicGroup },
+) {
+  const subscription = subscriptionOf(member.protocols, budget);
+  const assignment = decodeAssignment(member.assignment, budget);
   if (subscription === null || assignment === null) {
-    const reason = `member ${member.id} has a malformed subscription or assignment. Stop it first`;
+    const reason =
+      `member ${member.id} has a malformed subscription or assignment, or all members ` +
+      `together list over ${ELEMENTS_MAX.upgrade} topics and partitions. Stop the members first`;
     throw notConvertible(group, reason);
   }
-  if (assignment.hasUserData && !STICKY_ASSIGNORS.includes(group.protocol)) {
-    const reason = `it uses the custom assignor ${group.protocol}. Change to a default one first`;
+  const assignor = group.protocol || member.protocols[0]!.name;
+  const needsUserData = assignment.hasUserData && !STICKY_ASSIGNORS.includes(assignor);
+  if (needsUserData || assignor === STREAMS_ASSIGNOR) {
+    const reason = `it uses the custom assignor ${assignor}. Change to a default one first`;
     throw notConvertible(group, reason);
   }
-  return { member, ...subscription, assigned: assignment.partitions };
+  // The target assignment would reveal a topic that the member may not describe. ⛔ Its current partitions aren't
+  // filtered, because the filter of an expired login matches nothing.
+  const topics = subscription.topics.filter((topic) => member.isVisible?.(topic) ?? true);
+  return { member, topics, owned: subscription.owned, assigned: assignment.partitions };
 }
 
 /** Decodes the first protocol's subscription, as Kafka does. Returns `null` if it is missing, malformed or too large. */
-function subscriptionOf([first]: readonly Protocol[]): EmbeddedSubscription | null {
-  if (first === undefined || first.metadata.length > GROUP_BYTES_MAX) return null;
-  return decodeSubscription(first.metadata);
+function subscriptionOf(
+  [first]: readonly Protocol[],
+  budget: DecodingBudget,
+): EmbeddedSubscription | null {
+  if (first === undefined) return null;
+  return decodeSubscription(first.metadata, budget);
 }
 
 /** @throws {GroupError} if the assignor names are too long to persist. */
@@ -272,7 +293,11 @@ function detailsOf(member: Pick<JoinRequest, "protocols" | "sessionTimeoutMs">):
       "configure fewer assignors before you change group.protocol";
     throw new GroupError("full", text);
   }
-  return { protocols, sessionTimeoutMs: member.sessionTimeoutMs };
+  return {
+    protocols,
+    reservedBytes: classicChargeOf(member.protocols),
+    sessionTimeoutMs: member.sessionTimeoutMs,
+  };
 }
 
 /** Returns the ids of those partitions that exist. */

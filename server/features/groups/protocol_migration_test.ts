@@ -157,15 +157,41 @@ Deno.test("A mixed group removes a classic member that sends heartbeats but does
   assert.deepEqual(joiner.owned.sort(), PARTITIONS);
 });
 
-Deno.test("A mixed group assigns a classic member no topic that it may not describe", async () => {
-  const { consumers, pair } = await startGroup("consumer");
-  const join = (memberId: string) =>
-    pair.clock.settle(pair.coordinator.join("g", { ...JOIN, memberId, isVisible: () => false }));
-  const { memberId } = await join("");
+Deno.test("A mixed group assigns a topic to a classic member only once it may describe it", async () => {
+  const { consumers, pair, pair: { clock, coordinator } } = await startGroup("consumer");
+  const hidden = { ...JOIN, isVisible: () => false };
+  const { memberId } = await clock.settle(coordinator.join("g", hidden));
   await converge(pair, consumers, 3);
-  const request = { ...await join(memberId), instanceId: null, assignments: [] };
-  const { assignment } = await pair.clock.settle(pair.coordinator.sync("g", request));
+  const member = {
+    ...hidden,
+    ...await clock.settle(coordinator.join("g", { ...hidden, memberId })),
+  };
+  const { assignment } = await clock.settle(coordinator.sync("g", { ...member, assignments: [] }));
   assert.deepEqual(assignedPartitions(assignment), []);
+  const granted = coordinator.heartbeat("g", { ...member, isVisible: () => true });
+  await assert.rejects(clock.settle(granted), { problem: "rebalancing" });
+});
+
+for (const kinds of [["eager", "eager"], ["eager", "consumer"], ["consumer", "eager"]] as const) {
+  Deno.test(`A replaced static member stays fenced after a failover: ${kinds.join(" by ")}`, async () => {
+    const { pair } = await startGroup();
+    const instances = kinds.map((kind) =>
+      new ModelConsumer(pair, { isStatic: true, kind, name: "pod" })
+    );
+    for (const instance of instances) await converge(pair, [instance]);
+    pair.moveTo(2);
+    await assert.rejects(pair.clock.settle(instances[0]!.step()), { problem: "fencedInstance" });
+  });
+}
+
+Deno.test("A classic member holds its partitions of a re-created topic until it rejoins", async () => {
+  const { consumers: [classic, other], pair } = await startGroup("eager", "consumer");
+  pair.topicId = "00000000-0000-5000-8000-000000000002";
+  pair.setPartitions(PARTITIONS.length + 2);
+  await converge(pair, [other], 3);
+  assert.deepEqual(other.owned.filter((index) => classic.owned.includes(index)), []);
+  await converge(pair, [classic, other]);
+  assert.deepEqual([classic.owned.length, other.owned.length], [4, 4]);
 });
 
 const NOT_CONVERTIBLE: Record<
@@ -175,6 +201,10 @@ const NOT_CONVERTIBLE: Record<
   "protocol type is connect": { protocolType: "connect" },
   "malformed subscription": { protocols: [{ name: "range", metadata: Uint8Array.of(1) }] },
   "custom assignor": { assignment: Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 7) },
+  "assignor stream": { protocols: [{ name: "stream", metadata: SUBSCRIPTION }] },
+  "over 400000 topics and partitions": {
+    assignment: encodeAssignment([["t", Array(400_000).fill(0)]]),
+  },
   "upgrade finalize": { format: 2 },
 };
 for (const [reason, options] of Object.entries(NOT_CONVERTIBLE)) {
