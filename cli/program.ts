@@ -197,7 +197,7 @@ function makeCheckBucketCommand(deps: ProgramDeps): Command {
     .option("--json", "print the report as JSON")
     .addHelpText("after", CHECK_BUCKET_HELP)
     .action(async (url: string, { json = false }: { json?: boolean }) => {
-      const { runCheckBucket } = await import("./inspect/mod.ts");
+      const { runCheckBucket } = await import("./inspect/check_bucket.ts");
       deps.onExitCode(await runCheckBucket({ url, json }, deps));
     });
 }

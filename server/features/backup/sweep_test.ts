@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { BackgroundJobs } from "../../common/mod.ts";
@@ -14,7 +15,7 @@ Deno.test("Sweeper lists nothing if it is cancelled while it refreshes the metad
     listed.push(prefix);
     return Promise.resolve({ objects: [], hasMore: false });
   };
-  const context = {
+  const context = fake<PrefixContext>({
     clock,
     jobs: new BackgroundJobs({ clock, logger: silentLogger }),
     metadata: { refresh: () => Promise.try(() => planner.abort()) },
@@ -23,12 +24,12 @@ Deno.test("Sweeper lists nothing if it is cancelled while it refreshes the metad
     cycleMsMax: 1000,
     keepMs: 60_000,
     sweepEveryMs: 60_000,
-  } as unknown as PrefixContext;
-  const deps = {
+  });
+  const deps = fake<SweepDeps>({
     claims: { requireNoConflict: succeed, requirePrefixOwnership: succeed },
     nowMs: () => Promise.resolve(clock.nowMs()),
     signal: planner.signal,
-  } as unknown as SweepDeps;
+  });
   await clock.settle(new Sweeper(context, deps).maybeFreeSpace());
   assert.deepEqual([planner.signal.aborted, listed], [true, []]);
 });
