@@ -26,7 +26,7 @@ Deno.test("Sweeper lists nothing if it is cancelled while it refreshes the metad
     sweepEveryMs: 60_000,
   });
   const deps = fake<SweepDeps>({
-    claims: { requireNoConflict: succeed, requirePrefixOwnership: succeed },
+    claims: { requireNoConflict: succeed, requirePrefixOwnership: () => Promise.resolve(true) },
     nowMs: () => Promise.resolve(clock.nowMs()),
     signal: planner.signal,
   });
