@@ -199,6 +199,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
     summary: "generated requests to Kafka and to Walrus, whose responses must be equal",
     phases: () => [oneByOne(taskStep("test:differential", "exit code"))],
   },
+  "kafka-group-migration": filePart(
+    "real clients that roll to the consumer group protocol and back",
+    clusterFiles("group_migration"),
+  ),
   "kafka-hostile": kafkaPart(["hostile"]),
   tokens: {
     summary: "logins with the tokens of a real OpenID provider and of a Kubernetes API server",
