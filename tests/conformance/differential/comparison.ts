@@ -6,6 +6,7 @@
  */
 
 import { decodeFetched, errorNameOf } from "../../sim/clients/fetched.ts";
+import { decodeAssignment, decodeSubscription } from "./consumer_protocol.ts";
 import { type Body, isStruct, type RequestStep, type Session, textOf } from "./steps.ts";
 
 /** One field that differs. */
@@ -24,6 +25,8 @@ export interface Difference extends Pick<RequestStep, "api" | "version"> {
   readonly history: string;
   /** Whether the request is EndTxn or InitProducerId, and Kafka had an open transaction before it. */
   readonly hadOpenTransaction: boolean;
+  /** What Kafka's clients know after the response. */
+  readonly known: Session["known"];
   /** Kafka's whole response. */
   readonly kafkaResponse: string;
 }
@@ -81,6 +84,11 @@ export function normalize(
       return field === "memberId" && value !== response.memberId ? "an id" : ordinalOf(`${value}`);
     }
     if (COUNTERS.test(field) && value >= 0) return "set";
+    if (known.has("converted")) {
+      // The generation is then a member epoch, and the server has chosen the partitions.
+      if (field === "generationId" && value >= 0) return "set";
+      if (value instanceof Uint8Array) return embeddedText(value, field);
+    }
     if (/imestamp$/.test(field) && value > 0) {
       return value - startMs < 1000 ? `time ${value - startMs}` : "now";
     }
@@ -91,6 +99,15 @@ export function normalize(
       : value;
   };
   return visit(response, "");
+}
+
+/** Describes a subscription or an assignment, with the number of partitions instead of their indexes. */
+function embeddedText(bytes: Uint8Array, field: string): string {
+  const decoded = /assignment/i.test(field) ? decodeAssignment(bytes) : decodeSubscription(bytes);
+  if (decoded === null) return bytes.toHex();
+  const { owned, topicPartitions = owned, ...rest } = decoded;
+  const counts = topicPartitions.map(({ partitions, topic }: Body) => [topic, partitions.length]);
+  return textOf({ ...rest, counts });
 }
 
 /** Whether a listed group or id belongs to another sequence. */
@@ -158,7 +175,7 @@ export function* differences(
 ): Generator<
   Omit<
     Difference,
-    "api" | "hadOpenTransaction" | "history" | "kafkaResponse" | "request" | "version"
+    "api" | "hadOpenTransaction" | "history" | "kafkaResponse" | "known" | "request" | "version"
   >
 > {
   if (kafka instanceof Map && walrus instanceof Map) {

@@ -6,8 +6,8 @@
 
 import fc from "fast-check";
 import type { Arbitrary } from "fast-check-library";
-import { ERROR_CODES, WireWriter } from "../../../server/protocols/kafka/codec/mod.ts";
-import { concatBytes } from "../../../world/mod.ts";
+import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
+import { subscription } from "./consumer_protocol.ts";
 import { createTopic, PARTITION, TOPIC } from "./log_requests.ts";
 import {
   anyOf,
@@ -15,7 +15,6 @@ import {
   type Body,
   mostly,
   named,
-  Placeholder,
   request,
   type RequestStep,
   returned,
@@ -25,7 +24,7 @@ import {
 } from "./steps.ts";
 
 /** No timeout expires during a sequence. */
-const LONG_MS = 120_000;
+export const LONG_MS = 120_000;
 const GROUP = mostly(named("g"), named("other"));
 /** The empty name can't have a prefix, so no request that might create a group uses it. */
 const ANY_GROUP = mostly(GROUP, "");
@@ -86,16 +85,7 @@ const ADMIN = weighted(
 /** Groups without members. */
 export const OFFSETS: Area = { setUp: createTopic("a"), steps: ADMIN };
 
-const SUBSCRIPTION: Readonly<Placeholder> = new Placeholder("subscription to a", ({ prefix }) => {
-  const writer = new WireWriter();
-  const topic = new TextEncoder().encode(`${prefix}a`);
-  writer.int16(0);
-  writer.int32(1);
-  writer.int16(topic.length);
-  writer.raw(topic);
-  writer.int32(-1);
-  return concatBytes(writer.parts());
-});
+const SUBSCRIPTION = subscription({ version: 0 });
 
 /** Member 1 is dynamic. Member 2 is static, which needs a new version of JoinGroup. */
 function classicMember(n: number): Arbitrary<RequestStep> {

@@ -6,7 +6,7 @@
  */
 
 import type { Difference } from "./comparison.ts";
-import { type Body, isStruct, type Session, textOf } from "./steps.ts";
+import { type Body, isStruct, textOf } from "./steps.ts";
 
 /** An intended difference. The texts are Markdown. */
 export interface Intended {
@@ -18,13 +18,13 @@ export interface Intended {
   /** Whether the states diverge although the responses are equal. `summary` is "API version response". */
   readonly divergesAt?: (
     summary: string,
-    context: RequestContext & Pick<Session, "known">,
+    context: RequestContext,
   ) => boolean;
   /** Whether a sequence can continue, although the responses to a write differ. */
   readonly keepsState?: true;
 }
 
-type RequestContext = Pick<Difference, "hadOpenTransaction" | "request">;
+type RequestContext = Pick<Difference, "hadOpenTransaction" | "known" | "request">;
 type Matcher = (difference: Difference) => boolean;
 
 /** Matches the whole of "API field: Kafka's value, Walrus's value". */
@@ -50,6 +50,11 @@ function sends(pattern: RegExp): Matcher {
 
 function after(pattern: RegExp): Matcher {
   return ({ history }) => pattern.test(history);
+}
+
+/** Matches only after a KIP-848 member has joined a group that had a classic member. */
+function inMixedGroup(pattern: RegExp, condition: Matcher = () => true): Matcher {
+  return like(pattern, (each) => each.known.has("converted") && condition(each));
 }
 
 function repeatsPartition(value: Body): boolean {
@@ -336,12 +341,105 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/ConsumerGroupHeartbeat error: UNRELEASED_INSTANCE_ID, NONE/),
   },
   {
+    request: "A classic member's assignment in a KIP-848 group",
+    kafka: "Has the version of its subscription",
+    walrus: "Has version 0",
+    reason: "All versions have the same fields.",
+    matches: inMixedGroup(
+      /SyncGroup assignment: .*/,
+      ({ kafka, walrus }) => kafka.replace(/"version":\d/, '"version":0') === walrus,
+    ),
+    keepsState: true,
+  },
+  {
+    request: "A KIP-848 member joins a classic group whose sticky assignments have user data",
+    kafka: "`GROUP_ID_NOT_FOUND`",
+    walrus: "Converts the group",
+    reason: "librdkafka adds such data, but doesn't need it.",
+    matches: like(
+      /ConsumerGroupHeartbeat error: GROUP_ID_NOT_FOUND, NONE/,
+      after(/^SyncGroup .*"cooperative-sticky".*userData:1/m),
+    ),
+  },
+  {
+    request: "A KIP-848 member joins a classic group during a rebalance",
+    kafka: "May have discarded the previous assignments",
+    walrus: "Validates them, and keeps the owners",
+    reason: "A cooperative member may still consume its partitions.",
+    matches: (each) =>
+      each.known.get("is converting unsynced group") && either(
+        like(/ConsumerGroupHeartbeat assigned: (1, 0|0, 2)/),
+        like(
+          /ConsumerGroupHeartbeat error: NONE, GROUP_ID_NOT_FOUND/,
+          after(/"assignment":"(0,1,2|[^"]*userData:1)/),
+        ),
+      )(each),
+    // Kafka's downgrade has replaced the owned partitions with the target assignment.
+    divergesAt: (_, { known }) =>
+      known.get("has consumer") && known.get("classic state") === "downgraded",
+  },
+  {
+    request: "A removed classic member rejoins a KIP-848 group, and claims partitions",
+    kafka: "Accepts it as a new member",
+    walrus: "`UNKNOWN_MEMBER_ID`",
+    reason: "It must discard its positions, because others may have consumed those partitions.",
+    matches: inMixedGroup(
+      /JoinGroup error: NONE, UNKNOWN_MEMBER_ID/,
+      (each) => each.known.get("joined as new member") && sends(/owned:<classic/)(each),
+    ),
+  },
+  {
+    request: "The last KIP-848 member leaves before a classic member has reached the group epoch",
+    kafka: "Rejects that member's requests with `ILLEGAL_GENERATION`",
+    walrus: "Accepts its commits, and asks it to rejoin",
+    reason: "It still owns its partitions.",
+    matches: like(
+      /(Heartbeat|SyncGroup) error: ILLEGAL_GENERATION, (REBALANCE_IN_PROGRESS|INCONSISTENT_GROUP_PROTOCOL)|(Txn)?OffsetCommit error: ILLEGAL_GENERATION, NONE/,
+      ({ known, request }) =>
+        known.get("classic state") === "downgraded" &&
+        textOf(request.generationIdOrMemberEpoch ?? request.generationId) === '"<generation>"',
+    ),
+  },
+  {
+    request: "A member leaves a KIP-848 group, and another joins before the next heartbeat",
+    kafka: "Computes one assignment",
+    walrus: "Computes two, which may move other partitions",
+    reason: "Each assignment is computed at once.",
+    divergesAt: (summary, { known }) =>
+      /^JoinGroup .*"NONE"/.test(summary) && known.get("left since heartbeat"),
+  },
+  {
+    request: "A static classic member replaces the last KIP-848 member",
+    kafka: "May convert the group without a rebalance",
+    walrus: "Rebalances",
+    reason: "The rebalance elects a leader that knows all subscriptions.",
+    divergesAt: (_, { known }) => known.has("replaced by classic member"),
+  },
+  {
+    request: "A commit in a KIP-848 group with another member's instance id",
+    kafka: "`UNKNOWN_MEMBER_ID`",
+    walrus: "`FENCED_INSTANCE_ID`",
+    reason: "A classic group responds in the same way.",
+    matches: inMixedGroup(
+      /(Txn)?OffsetCommit error: UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID/,
+      sends(/"groupInstanceId":"/),
+    ),
+  },
+  {
+    request: "JoinGroup with an unknown member id, for an empty KIP-848 group",
+    kafka: "Rejects it, and deletes the group",
+    walrus: "Rejects it",
+    reason: "A rejected request has no effect.",
+    divergesAt: (summary, { known }) =>
+      /^JoinGroup .*UNKNOWN_MEMBER_ID/.test(summary) && known.get("is empty consumer group"),
+  },
+  {
     request: "DescribeGroups during a rebalance",
     kafka: "Has the previous assignments",
     walrus: "Has none",
     reason: "They are being revoked.",
     matches: like(
-      /DescribeGroups memberAssignment: \d+, /,
+      /DescribeGroups memberAssignment: ([\da-f]+|{.*}), /,
       ({ kafkaItem }) => kafkaItem.memberMetadata === "",
     ),
   },
@@ -370,12 +468,12 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/JoinGroup (leader|memberId|members): .*/, after(/^LeaveGroup/m)),
   },
   {
-    request: "ConsumerGroupDescribe after a member has left",
+    request: "ConsumerGroupDescribe or ListGroups after a member has left",
     kafka: "`Assigning`, until the next heartbeat",
     walrus: "Has the new target assignment",
     reason: "It is computed at once.",
     matches: like(
-      /ConsumerGroupDescribe .*/,
+      /ConsumerGroupDescribe .*|ListGroups groupState: Assigning, (Reconciling|Stable)/,
       ({ kafkaResponse }) => kafkaResponse.includes("Assigning"),
     ),
   },
@@ -450,10 +548,11 @@ export const INTENDED: readonly Intended[] = [
     kafka: "May begin a transaction",
     walrus: "Begins none",
     reason: "There is nothing to commit.",
-    divergesAt: (summary) =>
-      /^TxnOffsetCommit newest .*(ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|METADATA_TOO_LARGE)/.test(
-        summary,
-      ) || /^AddPartitionsToTxn .*Below":\[\]/.test(summary),
+    divergesAt: (summary, { known }) =>
+      !known.has("transaction stays open") &&
+        /^TxnOffsetCommit newest .*(ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|METADATA_TOO_LARGE)/.test(
+          summary,
+        ) || /^AddPartitionsToTxn .*Below":\[\]/.test(summary),
   },
   {
     request: "Produce repeats a batch after InitProducerId has raised the epoch",
@@ -535,11 +634,19 @@ export const INTENDED: readonly Intended[] = [
     kafka: "Reports one",
     walrus: "May report the other",
     reason: "The protocol defines no order.",
+    // Only Kafka issues a member id before it rejects a malformed subscription.
+    divergesAt: (summary, { known, request }) =>
+      /^JoinGroup .*MEMBER_ID_REQUIRED/.test(summary) && known.get("has consumer") &&
+      textOf(request).includes('"metadata":"0,1,2"'),
     matches: either(
       like(
         /(Txn)?OffsetCommit error: (UNKNOWN_TOPIC_OR_PARTITION, \w+_\w+|\w+_\w+, OFFSET_METADATA_TOO_LARGE)/,
       ),
       like(/JoinGroup error: INVALID_SESSION_TIMEOUT, UNKNOWN_MEMBER_ID/),
+      like(
+        /JoinGroup error: MEMBER_ID_REQUIRED, INCONSISTENT_GROUP_PROTOCOL/,
+        sends(/"metadata":"0,1,2"/),
+      ),
       like(/ListOffsets error: UNSUPPORTED_VERSION, \w+_\w+/, sends(/"timestamp":-99/)),
       like(
         /Produce error: UNKNOWN_TOPIC_OR_PARTITION, INVALID_(REQUIRED_ACKS|RECORD)|Produce error: INVALID_RECORD, INVALID_REQUIRED_ACKS/,

@@ -16,6 +16,7 @@ const NAMED: Difference = {
   request: REQUEST,
   history: `Produce {"transactionalId":"<id>"}\nInitProducerId ${JSON.stringify(REQUEST)}\n`,
   hadOpenTransaction: true,
+  known: new Map(),
   kafkaResponse: "",
 };
 

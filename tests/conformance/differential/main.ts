@@ -17,6 +17,7 @@ import type { Difference } from "./comparison.ts";
 import { CLASSIC_GROUPS, CONSUMER_GROUPS, OFFSETS } from "./group_requests.ts";
 import { INTENDED } from "./intended.ts";
 import { COMPACTED, LOG } from "./log_requests.ts";
+import { MIGRATIONS } from "./migration_requests.ts";
 import { IDEMPOTENCE, transactions } from "./producer_requests.ts";
 import { type Pair, play } from "./sequence.ts";
 import { Server } from "./server.ts";
@@ -33,6 +34,7 @@ const AREAS: Readonly<Record<string, Area>> = {
   "offsets": OFFSETS,
   "classic-groups": CLASSIC_GROUPS,
   "consumer-groups": CONSUMER_GROUPS,
+  ...MIGRATIONS,
   "transactions": transactions("newest"),
   "old-transactions": transactions("oldest"),
   "acls": ACLS,

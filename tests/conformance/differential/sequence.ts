@@ -178,12 +178,11 @@ class Sequence {
       const again = responses.with(1, this.#pair.servers[1].ask(api, requests[1], step));
       return await this.#compare({ requests, responses: again, step }, { mayBeStale: false });
     }
-    const context = { request: body, hadOpenTransaction: this.#hadOpenTransaction };
+    const { known } = this.#sessions[0]!;
+    const context = { known, request: body, hadOpenTransaction: this.#hadOpenTransaction };
     const summary = `${api} ${version} ${textOf(plain(kafka))}`;
     for (
-      const each of INTENDED.filter(({ divergesAt }) =>
-        divergesAt?.(summary, { ...context, known: this.#sessions[0]!.known })
-      )
+      const each of INTENDED.filter(({ divergesAt }) => divergesAt?.(summary, context))
     ) {
       this.#count(each);
       this.hasDiverged = true;
