@@ -166,7 +166,7 @@ function endpointsOf(components: Components): Endpoints[] {
     serveMetadata(base),
     serveJoin({ raft, metadata, peers, cluster: base }),
     serveDiscovery(peers),
-    serveAvailability({ metadata, unavailableNodes: components.unavailableNodes, answered }),
+    serveAvailability({ metadata, peers, unavailableNodes: components.unavailableNodes, answered }),
     components.secretRotation.endpoints,
     components.detector.endpoints,
     ...components.health.endpoints,

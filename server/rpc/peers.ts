@@ -51,6 +51,8 @@ const LOOPBACK_BACKOFF = new Backoff({ minMs: 100, maxMs: 200 });
  * Time after which an unreachable peer is logged as a warning, in milliseconds. A join or a restart takes less.
  */
 const WARN_AFTER_MS = 10_000;
+/** The same after an orderly shutdown. By default, the cluster then starts to replace the node's replicas. */
+const WARN_AFTER_SHUTDOWN_MS = 60_000;
 /** Maximum number of calls that wait for a connection. `outgoingBytesMax` limits their size. */
 const MAX_WAITING_CALLS = 1024;
 
@@ -152,6 +154,17 @@ export class Peers {
   /** The node's `hello` from the last connection to it. */
   helloOf(nodeId: number): Hello | undefined {
     return this.#links.get(nodeId)?.hello;
+  }
+
+  /** Records that the node's process is about to stop in an orderly way. That only lowers the level of log lines. */
+  onShutdown(nodeId: number, nodeEpoch: string): void {
+    const link = this.#links.get(nodeId);
+    if (link !== undefined) link.shutdownEpoch = nodeEpoch;
+  }
+
+  /** Whether the node's last connected process has announced its shutdown. */
+  isShutDown(nodeId: number): boolean {
+    return this.#links.get(nodeId)?.isShutDown ?? false;
   }
 
   isConnected(nodeId: number): boolean {
@@ -350,6 +363,8 @@ class PeerLink {
   readonly address: Address;
   /** The peer's `hello` from the last handshake. */
   hello: Hello | undefined;
+  /** The last node epoch that has announced its shutdown. */
+  shutdownEpoch: string | null = null;
   /** Start time of the last attempt that failed with "connection refused". */
   refusedMs = -Infinity;
   readonly #options: LinkOptions;
@@ -388,6 +403,10 @@ class PeerLink {
       peerAddress: formatAddress(peer.address),
     });
     this.#keepConnected();
+  }
+
+  get isShutDown(): boolean {
+    return this.shutdownEpoch === this.hello?.nodeEpoch;
   }
 
   get isConnected(): boolean {
@@ -510,7 +529,8 @@ class PeerLink {
           this.#connected = Promise.withResolvers();
           this.#disconnectedMs = clock.nowMs();
           this.#lastError = reason;
-          if (!this.#isStopped) this.#logger.log("warn", "connection to peer lost", { reason });
+          const level = this.isShutDown ? "info" : "warn";
+          if (!this.#isStopped) this.#logger.log(level, "connection to peer lost", { reason });
           resolve();
         },
       });
@@ -541,7 +561,8 @@ class PeerLink {
     if (rejection !== null) this.#options.onRejected?.(this.nodeId, rejection);
     if (this.#isStopped) return;
     const downMs = this.#options.clock.nowMs() - this.#disconnectedMs;
-    const level = downMs < WARN_AFTER_MS ? "info" : "warn";
+    const warnAfterMs = this.isShutDown ? WARN_AFTER_SHUTDOWN_MS : WARN_AFTER_MS;
+    const level = downMs < warnAfterMs ? "info" : "warn";
     const line = `${level} ${this.#lastError}`;
     if (line === this.#lastLogged) return;
     this.#lastLogged = line;

@@ -23,7 +23,8 @@ const AVAILABILITY_RPC = defineService("availability", {
 });
 
 /** Handles announcements from peers. `answered` resolves when no client request is in flight to the given node. */
-export function serveAvailability({ answered, metadata, unavailableNodes }: {
+export function serveAvailability({ answered, metadata, peers, unavailableNodes }: {
+  peers: Pick<Peers, "onShutdown">;
   metadata: Pick<Metadata, "refresh" | "settled">;
   unavailableNodes: UnavailableNodes;
   answered: (node: number) => Promise<void>;
@@ -44,6 +45,7 @@ export function serveAvailability({ answered, metadata, unavailableNodes }: {
      */
     awaitDrained: async (nodeEpoch, { nodeId }) => {
       unavailableNodes.record(nodeId, nodeEpoch);
+      peers.onShutdown(nodeId, nodeEpoch);
       // If the refresh fails, this node may still send RPCs to the caller later. In-flight RPCs complete in any case.
       await metadata.refresh({ timeoutMs: DRAINED_REFRESH_TIMEOUT_MS }).catch(() => {});
       await answered(nodeId);

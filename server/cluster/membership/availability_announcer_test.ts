@@ -19,10 +19,11 @@ function leaderless() {
 Deno.test("awaitDrained responds when no RPC to the node is in flight, even without a Raft leader", async () => {
   const { parts, answered, unavailableNodes } = leaderless();
   let isAnswered = false;
-  const response = serveAvailability(parts).awaitDrained!.dispatch(json().encode("nodeEpoch"), {
-    ...CALLER,
-    nodeId: 2,
-  });
+  const response = serveAvailability({ ...parts, peers: { onShutdown: () => {} } }).awaitDrained!
+    .dispatch(json().encode("nodeEpoch"), {
+      ...CALLER,
+      nodeId: 2,
+    });
   const replied = Promise.resolve(response).finally(() => isAnswered = true);
   await new Promise((resolve) => setTimeout(resolve));
   assert.equal(isAnswered, false);

@@ -87,7 +87,10 @@ const HEALTH_RPC = defineService("health", {
 export interface NodeHealthDeps {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes">;
-  peers: Pick<Peers, "addressOf" | "call" | "callAddress" | "hadContact" | "helloOf">;
+  peers: Pick<
+    Peers,
+    "addressOf" | "call" | "callAddress" | "hadContact" | "helloOf" | "isShutDown"
+  >;
   store: Pick<LogStore, "stats">;
   clock: Clock;
   timeouts: FailureTimeouts;
@@ -258,7 +261,7 @@ export class NodeHealth {
     const before = this.confirmed;
     this.#setVerdicts(links.length > 0 ? reports : new Map());
     for (const [peer, reason] of this.confirmed) {
-      if (!before.has(peer) && reports.has(peer)) {
+      if (!before.has(peer) && reports.has(peer) && !peers.isShutDown(peer)) {
         logger.log("warn", "a node is impaired", { peer, reason });
       }
     }

@@ -174,3 +174,54 @@ Deno.test("check and readiness wait until a restarted node has loaded a large of
   assert.deepEqual([reason(), await cluster.administer(failuresOfCheck)], [null, []]);
   cluster.finish();
 });
+
+/** Starts a cluster under load, and collects its warnings and errors. */
+async function startWatchedCluster(seed: string) {
+  const warnings: string[] = [];
+  const onLine = (line: string) => {
+    if (line.includes("authentication is disabled")) return; // the simulated cluster has no users
+    if (/^\S+ n\d (warn|error) /.test(line)) warnings.push(line);
+  };
+  const shape = { maxSegmentEntries: 200, maxSegmentBytes: 1e9, replicationFactor: 3 };
+  const cluster = await startedCluster(seed, { onLine, shape });
+  await cluster.administer((broker) => broker.register("t", { partitions: 3, settings: {} }));
+  const clients = new Clients(cluster, cluster.machines[1]!);
+  await cluster.clock.runFor(3000);
+  return { ...cluster, clients, warnings };
+}
+
+for (const seed of testSeeds(3)) {
+  Deno.test(`A rolling restart logs no warning (seed ${seed})`, async () => {
+    const random = new SeededRandom(`quiet restart ${seed}`);
+    const { clients, clock, finish, machines, warnings } = await startWatchedCluster(`${seed}`);
+    for (const machine of machines) {
+      clients.machine = machines.find((each) => each !== machine)!;
+      machine.stop();
+      await clock.runUntil(() => machine.node === null, { maxMs: 60_000 });
+      await clock.runFor(random.between(0, random.pick([1000, 10_000, 50_000])));
+      machine.start();
+      const check = () => clock.settle(administer(clock, clients.machine, failuresOfCheck));
+      const untilMs = clock.nowMs() + 60_000;
+      do {
+        await clock.runFor(1000);
+        assert.ok(clock.nowMs() < untilMs, "check passes");
+      } while ((await check()).length > 0);
+    }
+    assert.deepEqual(warnings, []);
+    finish();
+  });
+}
+
+Deno.test("The other nodes warn about a stopped node after a minute, and about a killed one at once", async () => {
+  const { clock, finish, machines: [machine], warnings } = await startWatchedCluster("absent");
+  machine!.stop();
+  await clock.runUntil(() => machine!.node === null, { maxMs: 60_000 });
+  await clock.runFor(65_000);
+  assert.match(warnings.splice(0).join(), /failed to connect to peer/);
+  machine!.start();
+  await clock.runFor(5000);
+  machine!.kill();
+  await clock.runFor(500);
+  assert.match(warnings.join(), /connection to peer lost/);
+  finish();
+});
