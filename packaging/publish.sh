@@ -13,12 +13,13 @@ is_prerelease=false npm_tag=latest
 if [[ $version == *-* ]]; then is_prerelease=true npm_tag=next; fi
 temporary=$(mktemp -d)
 trap 'rm -r "$temporary"' EXIT
+bash packaging/release_notes.sh "$version" >"$temporary/notes.md"
 
 cd dist/release
 sha256sum --check --strict SHA256SUMS
 cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
 # The release stays a draft until all uploads have succeeded.
-gh release create "$tag" --draft --verify-tag --prerelease="$is_prerelease" --notes-file ../../CHANGELOG.md ./*
+gh release create "$tag" --draft --verify-tag --prerelease="$is_prerelease" --notes-file "$temporary/notes.md" ./*
 
 if [ -n "${IMAGE:-}" ]; then
   export DOCKER_CONFIG=$temporary REGISTRY_AUTH_FILE=$temporary/config.json
