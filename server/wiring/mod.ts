@@ -28,7 +28,7 @@ export function wireComponents(
   { bucketCode, fences }: { bucketCode: BucketCode | undefined; fences: Fences },
 ): Components {
   const later = () => components;
-  const base = wireBase(deps, later);
+  const base: Base = wireBase(deps, () => liveness);
   const liveness = wireLiveness(base, { later });
   const replication = wireReplication(base, { ...liveness, bucketCode, fences, later });
   const routing = wireRouting(base, { ...liveness, ...replication, later });

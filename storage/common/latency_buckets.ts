@@ -34,7 +34,7 @@ export class LatencyBuckets {
       count += this.#counts[index]!;
       return {
         latencyMsMax,
-        count: count,
+        count,
       };
     });
     return { buckets, count, sumMs: this.#sumMs };
