@@ -12,13 +12,11 @@ export interface Certificates {
   key: string;
 }
 
-const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"];
+const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];
 
 /** Creates a CA and a certificate for 127.0.0.1, with the commands from the security guide. */
-export async function makeCertificates(folder: string): Promise<Certificates> {
+export async function makeCertificates(folder: string, days = 2): Promise<Certificates> {
   const authority = `${folder}/ca.crt`;
-  const certificate = `${folder}/node.crt`;
-  const key = `${folder}/node.key`;
   const ofAuthority = [
     "-subj",
     "/CN=Walrus tests",
@@ -27,11 +25,19 @@ export async function makeCertificates(folder: string): Promise<Certificates> {
     "-out",
     authority,
   ];
-  await openssl("req", "-x509", ...NEW_KEY, ...ofAuthority);
+  await openssl("req", "-x509", ...NEW_KEY, "-days", `${days}`, ...ofAuthority);
+  return renewCertificate(folder, days);
+}
+
+/** Writes a new key and certificate for 127.0.0.1, signed by the CA of {@link makeCertificates}. */
+export async function renewCertificate(folder: string, days = 2): Promise<Certificates> {
+  const authority = `${folder}/ca.crt`;
+  const certificate = `${folder}/node.crt`;
+  const key = `${folder}/node.key`;
   const ofNode = ["-subj", "/CN=node", "-keyout", key, "-out", certificate];
   const by = ["-CA", authority, "-CAkey", `${folder}/ca.key`];
   const names = ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"];
-  await openssl("req", "-x509", ...NEW_KEY, ...ofNode, ...by, ...names);
+  await openssl("req", "-x509", ...NEW_KEY, "-days", `${days}`, ...ofNode, ...by, ...names);
   return { authority, certificate, key };
 }
 
@@ -40,7 +46,16 @@ export async function makeSelfSigned(path: string): Promise<Omit<Certificates, "
   const certificate = `${path}.crt`;
   const key = `${path}.key`;
   const files = ["-subj", "/CN=store", "-keyout", key, "-out", certificate];
-  await openssl("req", "-x509", ...NEW_KEY, ...files, "-addext", "subjectAltName=IP:127.0.0.1");
+  await openssl(
+    "req",
+    "-x509",
+    ...NEW_KEY,
+    "-days",
+    "2",
+    ...files,
+    "-addext",
+    "subjectAltName=IP:127.0.0.1",
+  );
   return { certificate, key };
 }
 

@@ -7,7 +7,9 @@
 import { fileURLToPath } from "node:url";
 import { readLines } from "../../world/mod.ts";
 
-const INSTALLED = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walrus-checks`;
+/** The directory of the installed clients. */
+export const INSTALLED: string = Deno.env.get("CACHE") ??
+  `${Deno.env.get("HOME")}/.cache/walrus-checks`;
 /** A Python interpreter with librdkafka. */
 export const PYTHON = `${INSTALLED}/venv/bin/python`;
 /** The class path of the Java client. */

@@ -194,6 +194,14 @@ export const PARTS: Readonly<Record<string, Part>> = {
       environment: { WALRUS_EXECUTABLE: "dist/walrus" },
     })],
   },
+  day: {
+    summary: "all Kafka clients with default settings, through upgrades and other planned work",
+    phases: () => [oneByOne(taskStep("compile", "exit code"), {
+      name: "ordinary day",
+      args: ["run", "-A", "tests/soak/day/main.ts"],
+      report: "exit code",
+    })],
+  },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
   "kafka-differential": {
     summary: "generated requests to Kafka and to Walrus, whose responses must be equal",

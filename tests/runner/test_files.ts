@@ -13,7 +13,7 @@ const MULTI_PROCESS = [
   "tests/console",
   "tests/npm",
   "tests/release",
-  "tests/soak",
+  "tests/soak/soak_test.ts",
   "tests/docs/docs_test.ts",
   "tests/docs/guides_test.ts",
   "tests/docs/quickstart_test.ts",

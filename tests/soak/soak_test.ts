@@ -3,7 +3,7 @@
  * retention, while nodes are killed. Node 1 is never restarted, so a leak accumulates there.
  *
  * `deno task nightly soak` runs it with the executable. For another duration, give the minutes:
- * `WALRUS_EXECUTABLE=dist/walrus deno test -A tests/soak -- 45`.
+ * `WALRUS_EXECUTABLE=dist/walrus deno test -A tests/soak/soak_test.ts -- 45`.
  *
  * @module
  */
@@ -11,7 +11,6 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Cluster } from "../../server/protocols/http/api.ts";
-import { makeCertificates } from "../cluster/certificates.ts";
 import {
   pause,
   PYTHON,
@@ -24,6 +23,7 @@ import {
   withCluster,
 } from "../cluster/mod.ts";
 import { inFolder, skippable } from "../helpers/world/mod.ts";
+import { PASSWORD, prepareDeployment } from "./deployment.ts";
 import { Usage } from "./usage.ts";
 import { type Workload, WORKLOADS } from "./workloads.ts";
 
@@ -31,10 +31,8 @@ const MINUTES = Number(Deno.args[0] ?? 13);
 const SAMPLE_MS = 5000;
 const SAMPLES_BETWEEN_FAULTS = 8;
 const DOWN_MS_MAX = 10_000;
-const PASSWORD = "a password for the soak";
 /** Short intervals, so that all data has been replaced before the second half begins. */
 const ENVIRONMENT = {
-  WALRUS_MEMORY: "512MiB",
   WALRUS_BALANCE_AFTER_MS: "15000",
   WALRUS_BACKUP_INTERVAL_MS: "5000",
 };
@@ -110,21 +108,9 @@ async function assertHealthy(client: WalrusClient, { logOf, nodes }: RunningClus
 }
 
 async function soak(t: Deno.TestContext, folder: string): Promise<void> {
-  const { authority, certificate, key } = await makeCertificates(folder);
-  const bucket = `${folder}/bucket`;
+  const { access, authority, bucket, environment } = await prepareDeployment(folder);
   const usage = new Usage();
-  await Deno.mkdir(bucket);
-  await Deno.writeTextFile(`${folder}/password`, PASSWORD, { mode: 0o600 });
-  const access = { password: PASSWORD, tls: { authority: await Deno.readTextFile(authority) } };
-  const environment = {
-    ...ENVIRONMENT,
-    WALRUS_BUCKET: `file://${bucket}`,
-    WALRUS_CLUSTER_PASSWORD_FILE: `${folder}/password`,
-    WALRUS_TLS_CA: authority,
-    WALRUS_TLS_CERT: certificate,
-    WALRUS_TLS_KEY: key,
-  };
-  await withCluster(environment, async (running) => {
+  await withCluster({ ...environment, ...ENVIRONMENT }, async (running) => {
     const { addresses } = running.cluster;
     await using admin = await WalrusClient.connect(addresses, access);
     await admin.http("PUT /v1/users/soak", { password: PASSWORD });
@@ -141,7 +127,7 @@ async function soak(t: Deno.TestContext, folder: string): Promise<void> {
   for (const { isFlat, text } of usage.report()) {
     await t.step(text, () => assert.ok(isFlat, "grows"));
   }
-  const { code, error, out } = await walrus(["verify", "--bucket", `file://${bucket}`]);
+  const { code, error, out } = await walrus(["verify", "--bucket", bucket]);
   assert.equal(code, 0, out + error);
 }
 

@@ -22,12 +22,20 @@ export class Usage {
    * doesn't count, because its garbage collection runs once a day.
    */
   async sample(nodes: readonly LocalNode[]): Promise<void> {
-    const add = (name: string, value: number) => this.#series.getOrInsert(name, []).push(value);
-    add("node 1 memory, MiB", await memoryMiB(nodes[0]!, "VmRSS"));
-    add("node 1 descriptors", [...Deno.readDirSync(`/proc/${nodes[0]!.pid}/fd`)].length);
+    await this.sampleProcess("node 1", nodes[0]!);
     for (const { options: { dataDir, nodeId } } of nodes) {
-      add(`node ${nodeId} disk, MiB`, await diskMiB(dataDir));
+      this.#add(`node ${nodeId} disk, MiB`, await diskMiB(dataDir));
     }
+  }
+
+  /** Adds one sample of a running node's memory and descriptors. */
+  async sampleProcess(name: string, node: LocalNode): Promise<void> {
+    this.#add(`${name} memory, MiB`, await memoryMiB(node, "VmRSS"));
+    this.#add(`${name} descriptors`, [...Deno.readDirSync(`/proc/${node.pid}/fd`)].length);
+  }
+
+  #add(name: string, value: number): void {
+    this.#series.getOrInsert(name, []).push(value);
   }
 
   /** Returns each series as text, with the median of each eighth of the run. */

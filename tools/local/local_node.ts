@@ -28,6 +28,8 @@ export interface LocalNodeOptions {
   namespace?: NodeNamespace;
   /** The script to run from source. Default: `main.ts`. */
   script?: string;
+  /** The executable to run instead of a script. Default: `WALRUS_EXECUTABLE`. */
+  executable?: string;
   /** Added to this process's environment. */
   environment?: Record<string, string>;
   /** TLS and password for clients of this node. */
@@ -109,7 +111,8 @@ export class LocalNode {
   /** Starts the process. Use `ready()` to wait until it accepts requests. */
   start(): void {
     const { options } = this;
-    const { program, args, env } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"), options.script);
+    const executable = options.executable ?? Deno.env.get("WALRUS_EXECUTABLE");
+    const { program, args, env } = launchOptions(executable, options.script);
     args.push("serve", "--node-id", `${options.nodeId}`, "--data-dir", options.dataDir);
     args.push("--raft-port", `${options.raftPort}`, "--client-port", `${options.clientPort}`);
     const { namespace } = options;

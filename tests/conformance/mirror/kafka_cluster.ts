@@ -56,8 +56,8 @@ export class KafkaCluster implements AsyncDisposable {
     });
   }
 
-  killBroker(id: number): Promise<void> {
-    return this.#brokers[id]!.kill("SIGKILL");
+  killBroker(id: number, signal: Deno.Signal = "SIGKILL"): Promise<void> {
+    return this.#brokers[id]!.kill(signal);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

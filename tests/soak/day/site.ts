@@ -1,0 +1,174 @@
+/**
+ * One cluster of the ordinary day, with the procedures of the operator's guides.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { WalrusClient } from "../../../client/mod.ts";
+import { findFreePorts, LocalNode } from "../../../tools/local/mod.ts";
+import { renewCertificate } from "../../cluster/certificates.ts";
+import { exitCodeOf, pause, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "../../cluster/mod.ts";
+import { CERTIFICATE_DAYS, type Deployment } from "../deployment.ts";
+import type { Endpoint } from "./application.ts";
+import type { Findings } from "./findings.ts";
+
+const COMMAND_TIMEOUT = "300s";
+
+/** Owns the nodes of a cluster, and reports their warnings and errors. They use the default failure timeout. */
+export class Site implements Endpoint, Disposable {
+  readonly name: "primary" | "standby";
+  readonly deployment: Deployment;
+  readonly nodes: LocalNode[] = [];
+  readonly #findings: Findings;
+  readonly #stopping: Set<LocalNode> = new Set();
+
+  constructor(
+    name: Site["name"],
+    { deployment, findings }: { deployment: Deployment; findings: Findings },
+  ) {
+    this.name = name;
+    this.deployment = deployment;
+    this.#findings = findings;
+  }
+
+  get addresses(): string {
+    return this.nodes.map(({ clientAddress }) => clientAddress).join();
+  }
+
+  get authority(): string {
+    return this.deployment.authority;
+  }
+
+  /** Connects with the cluster password. */
+  connect(): Promise<WalrusClient> {
+    return WalrusClient.connect(this.addresses, this.deployment.access);
+  }
+
+  /** Runs `walrus cli` of a node's release against that node. @throws {Error} if the command fails. */
+  cli(words: string, node: LocalNode = this.nodes[0]!): Promise<string> {
+    const { dataDir, executable } = node.options;
+    return mustRun([executable!, "cli", "--data-dir", dataDir, ...words.split(" ")]);
+  }
+
+  /** Waits until `walrus cli check` succeeds. A failure is a finding. */
+  check(node?: LocalNode): Promise<void> {
+    return this.#findings.attempt(
+      `${this.name} check`,
+      () => this.cli("check --within 120s", node),
+    );
+  }
+
+  async verifyBackup(): Promise<void> {
+    await mustRun([
+      this.nodes[0]!.options.executable!,
+      "verify",
+      "--bucket",
+      this.deployment.bucket,
+    ]);
+  }
+
+  /** Starts a new node. The first one bootstraps the cluster. */
+  async addNode(executable: string): Promise<void> {
+    const nodeId = (this.nodes.at(-1)?.options.nodeId ?? 0) + 1;
+    const [raftPort, clientPort] = findFreePorts(2) as [number, number];
+    const { access, environment, folder } = this.deployment;
+    const node = new LocalNode({
+      nodeId,
+      raftPort,
+      clientPort,
+      executable,
+      access,
+      environment,
+      dataDir: `${folder}/node-${nodeId}`,
+      ...this.nodes[0] && { joinPort: this.nodes[0].options.raftPort },
+      onLine: (line) => this.#onLine(`${this.name} ${nodeId}`, line),
+    });
+    this.nodes.push(node);
+    await this.#start(node);
+  }
+
+  async removeNode(node: LocalNode): Promise<void> {
+    this.#findings.removedAddresses.push(node.clientAddress);
+    await this.#stop(node, async () => {
+      await this.cli(`nodes remove ${node.options.nodeId}`);
+      return exitCodeOf(node);
+    });
+    if (!node.isRunning) this.nodes.splice(this.nodes.indexOf(node), 1);
+    await this.cli(`nodes expect ${this.nodes.length}`);
+    await this.check();
+  }
+
+  /** Restarts one node after the other with an executable. */
+  async roll(executable: string): Promise<void> {
+    for (const node of this.nodes) {
+      await this.#stop(node, async () => (await node.stop({ timeoutMs: STOP_TIMEOUT_MS })).code);
+      node.options.executable = executable;
+      await this.#start(node);
+      await this.check(node);
+    }
+  }
+
+  /** Replaces the key and the certificate, and waits until each node presents the new one. */
+  async renewCertificate(): Promise<void> {
+    const { certificate } = await renewCertificate(this.deployment.folder, CERTIFICATE_DAYS);
+    const pem = await Deno.readTextFile(certificate);
+    for (const { clientAddress } of this.nodes) {
+      await until(`${clientAddress} has the new certificate`, async () => {
+        await pause(1000);
+        return (await mustRun(["openssl", "s_client", "-connect", clientAddress])).includes(pem);
+      });
+    }
+  }
+
+  [Symbol.dispose](): void {
+    for (const node of this.nodes) {
+      this.#stopping.add(node);
+      node.signal("SIGKILL");
+    }
+  }
+
+  async #start(node: LocalNode): Promise<void> {
+    const { nodeId } = node.options;
+    node.start();
+    this.#stopping.delete(node);
+    node.exit.then(({ code }) => {
+      if (!this.#stopping.has(node)) {
+        this.#findings.reporterOf(`${this.name} ${nodeId}`)("exit", `status ${code}`);
+      }
+    });
+    await node.ready({
+      timeoutMs: READY_TIMEOUT_MS,
+      isReady: (metrics) =>
+        metrics.current_leader !== null &&
+        metrics.membership_config.membership.configs.flat().includes(nodeId),
+    });
+  }
+
+  /** `stop` returns the exit code. */
+  #stop(node: LocalNode, stop: () => Promise<number>): Promise<void> {
+    const name = `stop of ${this.name} ${node.options.nodeId}`;
+    this.#findings.progress(`  ${name}`);
+    this.#stopping.add(node);
+    const attempt = () => this.#findings.attempt(name, async () => assert.equal(await stop(), 0));
+    return this.name === "primary" ? this.#findings.duringStop(attempt) : attempt();
+  }
+
+  #onLine(source: string, line: string): void {
+    this.#findings.log(source, line);
+    const [, level, text] = / (WARN|ERROR) +(.*)/.exec(line) ?? [];
+    if (text) {
+      this.#findings.reporterOf(source)(level === "WARN" ? "node warning" : "node error", text);
+    }
+  }
+}
+
+/** The error includes the standard output, where `check` prints its problems. */
+async function mustRun(command: readonly string[]): Promise<string> {
+  const args = [COMMAND_TIMEOUT, ...command];
+  const { stderr, stdout, success } = await new Deno.Command("timeout", { args, stdin: "null" })
+    .output();
+  const text = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes)).join("");
+  assert.ok(success, text || `${command.join(" ")} failed`);
+  return text;
+}

@@ -1,0 +1,124 @@
+/**
+ * Checks a topic that one producer fills with consecutive numbers, and one consumer reads.
+ *
+ * @module
+ */
+
+import type { Reporter } from "./findings.ts";
+
+const KEYS = 100;
+/** One of this many messages has a key of its own, so it must survive all compactions. */
+const UNIQUE_KEY_INTERVAL = 10;
+/** Maximum time from a send to its delivery. It is below the usual request timeout of 30 seconds. */
+const STALL_MS = 20_000;
+const ACKED = 1;
+const FAILED = 2;
+const CONSUMED = 4;
+
+/** A message and its position. */
+export interface Stored {
+  readonly number: number;
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** Returns the key of a message. */
+export function keyOf(number: number): number {
+  return number % UNIQUE_KEY_INTERVAL === 0 ? number : number % KEYS;
+}
+
+/** Owns the state of each message of a topic, in two numbers. The load's fixed rate bounds their count. */
+export class TopicHistory {
+  readonly name: string;
+  readonly isCompacted: boolean;
+  /** The longest time from a send to its delivery. The reader resets it. */
+  delayMsMax = 0;
+  consumedCount = 0;
+  readonly #report: Reporter;
+  readonly #sentMs: number[] = [];
+  readonly #flags: number[] = [];
+  /** The highest offset and number that were consumed in each partition. */
+  readonly #ends: { offset: number; number: number }[] = [];
+
+  constructor(name: string, { isCompacted, report }: { isCompacted: boolean; report: Reporter }) {
+    this.name = name;
+    this.isCompacted = isCompacted;
+    this.#report = (kind, text, timeMs) => report(kind, `${name}: ${text}`, timeMs);
+  }
+
+  /** Whether each send has a result, and the consumer has all acknowledged messages. */
+  get isDrained(): boolean {
+    return this.#flags.every((flags) => flags & (ACKED | FAILED)) &&
+      this.#unconsumed().length === 0;
+  }
+
+  /** Returns the number of a new message. */
+  send(): number {
+    this.#flags.push(0);
+    return this.#sentMs.push(Date.now()) - 1;
+  }
+
+  onAcked(number: number): void {
+    this.#flags[number]! |= ACKED;
+  }
+
+  onFailed(number: number, reason: string): void {
+    this.#flags[number]! |= FAILED;
+    this.#report("failed send", reason);
+  }
+
+  onConsumed({ number, offset, partition }: Stored): void {
+    const text = `message ${number} at ${partition}/${offset}`;
+    const sentMs = this.#sentMs[number];
+    if (sentMs === undefined) return this.#report("wrong content", `nobody sent ${text}`);
+    const end = this.#ends[partition] ?? { offset: -1, number: -1 };
+    this.#ends[partition] = {
+      offset: Math.max(end.offset, offset),
+      number: Math.max(end.number, number),
+    };
+    if (this.#flags[number]! & CONSUMED) {
+      return this.#report(offset > end.offset ? "duplicate" : "redelivery", text);
+    }
+    this.#flags[number]! |= CONSUMED;
+    this.consumedCount++;
+    if (offset <= end.offset) {
+      this.#report("reorder", `${text} is delivered after offset ${end.offset}`);
+    } else if (number < end.number) {
+      this.#report("reorder", `${text} is stored after ${end.number}`);
+    }
+    // The first message waits for the clients to start.
+    const delayMs = number === 0 ? 0 : Date.now() - sentMs;
+    this.delayMsMax = Math.max(this.delayMsMax, delayMs);
+    if (delayMs > STALL_MS) this.#report("stall", `${text} took ${delayMs} ms`, sentMs + STALL_MS);
+  }
+
+  /** Reports the acknowledged messages that the log or the consumer lacks, in the phase of their send. */
+  checkEnd(log: readonly Stored[]): void {
+    const stored = new Set(log.map(({ number }) => number));
+    const lost = new Set(this.#missing((number) => stored.has(number)));
+    for (const number of lost.union(new Set(this.#unconsumed()))) {
+      const text = `message ${number} is not ${lost.has(number) ? "in the log" : "consumed"}`;
+      this.#report("loss", text, this.#sentMs[number]);
+    }
+    for (const [number, flags] of this.#flags.entries()) {
+      if (flags & (ACKED | FAILED)) continue;
+      this.#report("stall", `the send of ${number} has no result`, this.#sentMs[number]);
+    }
+  }
+
+  #unconsumed(): number[] {
+    return this.#missing((number) => (this.#flags[number]! & CONSUMED) !== 0);
+  }
+
+  /** In a compacted topic, a later message with the same key replaces a message. */
+  #missing(has: (number: number) => boolean): number[] {
+    const laterKeys = new Set<number>();
+    const missing: number[] = [];
+    for (let number = this.#flags.length - 1; number >= 0; number--) {
+      const isReplaced = this.isCompacted && laterKeys.has(keyOf(number));
+      if (has(number)) laterKeys.add(keyOf(number));
+      else if (this.#flags[number]! & ACKED && !isReplaced) missing.push(number);
+    }
+    return missing.reverse();
+  }
+}
