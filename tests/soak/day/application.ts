@@ -26,6 +26,11 @@ import { keyOf, TopicHistory } from "./topic_history.ts";
 
 const VALUE_BYTES = 200;
 const RESTART_MS = 2000;
+/**
+ * Platformatic's JoinGroup times out after 30 seconds, while the group waits 60 seconds for the crashed member. So an
+ * earlier restart crashes again, forever, also on Kafka.
+ */
+const PLATFORMATIC_RESTART_MS = 62_000;
 /** A producer with this much unread input gets no more messages. */
 const INPUT_BYTES_MAX = 1024 * 1024;
 
@@ -103,7 +108,7 @@ export class Application {
       const [code, signal] = await once(driver, "close");
       if (this.#isStopped) return;
       this.#report("exit", `${role}: status ${signal ?? code}`);
-      await pause(RESTART_MS);
+      await pause(this.client === "platformatic" ? PLATFORMATIC_RESTART_MS : RESTART_MS);
     }
   }
 

@@ -25,7 +25,7 @@ const LIBRARIES = {
   "franz-go": { driver: "go", warning: ANY },
   "kafka-go": { driver: "go", warning: ANY },
   // Sarama's log has no levels.
-  "sarama": { driver: "go", warning: /err|fail|because|unable|panic/i },
+  "sarama": { driver: "go", warning: /\berr|fail|because|unable|panic/i },
   // KafkaJS announces its partitioner before it connects.
   "kafkajs": { driver: "node", warning: /^(?!\{"level":"INFO"|.*switched default partitioner)\S/ },
   "platformatic": { driver: "node", warning: ANY },

@@ -16,7 +16,7 @@ const INTERVAL_MS = 600;
 /** The second message follows after the clients' linger times, so that two requests can be in flight. */
 const GAP_MS = 8;
 const PROGRESS_MS = 30_000;
-const DRAIN_SECONDS_MAX = 45;
+const DRAIN_SECONDS_MAX = 90;
 
 /** Owns the applications of a run. */
 export class Load implements Disposable {

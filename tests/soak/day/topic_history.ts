@@ -11,6 +11,8 @@ const KEYS = 100;
 const UNIQUE_KEY_INTERVAL = 10;
 /** Maximum time from a send to its delivery. It is below the usual request timeout of 30 seconds. */
 const STALL_MS = 20_000;
+/** A stall belongs to the phase in which the message was due, this long after its send. */
+const DUE_MS = 5000;
 const ACKED = 1;
 const FAILED = 2;
 const CONSUMED = 4;
@@ -89,7 +91,7 @@ export class TopicHistory {
     // The first message waits for the clients to start.
     const delayMs = number === 0 ? 0 : Date.now() - sentMs;
     this.delayMsMax = Math.max(this.delayMsMax, delayMs);
-    if (delayMs > STALL_MS) this.#report("stall", `${text} took ${delayMs} ms`, sentMs + STALL_MS);
+    if (delayMs > STALL_MS) this.#report("stall", `${text} took ${delayMs} ms`, sentMs + DUE_MS);
   }
 
   /** Reports the acknowledged messages that the log or the consumer lacks, in the phase of their send. */

@@ -136,7 +136,7 @@ function aclsOf(user: string): AclBinding[] {
       { operation: "read", resource: "topic", name: "*" },
       { operation: "describe", resource: "topic", name: "*" },
       { operation: "describe", resource: "group", name: "*" },
-      // In 0.2.0, only a superuser can list the ACLs.
+      // Only a superuser can list the ACLs.
       { operation: "alter", resource: "cluster", name: "" },
     ];
   }

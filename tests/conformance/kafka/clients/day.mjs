@@ -23,13 +23,31 @@ function deliver({ offset, partition, topic, value }) {
 }
 
 function kafkajs() {
-  const { Kafka } = require("kafkajs");
+  const { Kafka, Partitioners } = require("kafkajs");
   const kafka = new Kafka({ brokers, ssl: tls, sasl });
   return {
     async open() {
       const producer = kafka.producer();
       await producer.connect();
-      return (topic, messages) => producer.send({ topic, messages });
+      const admin = kafka.admin();
+      const metadata = await admin.fetchTopicMetadata({ topics });
+      await admin.disconnect();
+      const partitionOf = Partitioners.DefaultPartitioner();
+      // A retry skips each broker that has responded, even if it now leads a failed partition. The log line tells
+      // this loss from a broker's.
+      return async (topic, messages) => {
+        const responses = await producer.send({ topic, messages });
+        const partitionMetadata = metadata.topics.find((each) => each.name === topic).partitions;
+        for (const message of messages) {
+          const partition = partitionOf({ topic, partitionMetadata, message });
+          if (responses.some((each) => each.partition === partition)) continue;
+          console.error(
+            `send() succeeded, but no broker acknowledged message ${
+              Number(message.value)
+            } of ${topic}`,
+          );
+        }
+      };
     },
     async consume() {
       const consumer = kafka.consumer({ groupId: name });
