@@ -37,7 +37,9 @@ export class Load implements Disposable {
     for (const application of this.#applications) {
       application.start(endpoint);
       for (const topic of application.topics) application.send(topic);
-      await pause(application.client.startsWith("java") ? 3000 : 500);
+      // JVMs that start together exceed their connection timeout.
+      if (application.client.startsWith("java")) await this.#drain();
+      else await pause(INTERVAL_MS);
     }
     await this.#drain();
     for (const application of this.#applications) {
