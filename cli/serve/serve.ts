@@ -179,9 +179,7 @@ async function serveFrom(
       ...plan.bucket,
       dataDir,
     });
-  const ownerListener = await openOwnerSocket(dataDir, logger);
   const world: NodeWorld = {
-    ...(ownerListener && { ownerListener }),
     clock,
     random: new RealRandom(),
     network,
@@ -233,6 +231,7 @@ async function serveFrom(
     reload: (file) => reloadFiles([file], { cause: "file changed", job: reloadJob, logger }),
   });
   const certificateWatch = watchCertificate({ clock, endMs: () => endMs ?? Infinity, logger });
+  let ownerListener: UnixListener | null = null;
   try {
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     // UP4. Refuse the directory of a newer release before its owner token is replaced.
@@ -251,6 +250,9 @@ async function serveFrom(
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
       ...createOwnerToken(dataDir, logger),
     };
+    // Listen only now. Otherwise a waiting CLI would connect with the previous token, and its login would fail.
+    ownerListener = await openOwnerSocket(dataDir, logger);
+    if (ownerListener !== null) world.ownerListener = ownerListener;
     const node = await startNode(config, world, { signal: signals.stop }).catch((error) => {
       const refused = { dataDir, bucketUrl: plan.bucket?.url ?? null, wallMs: clock.wallMs() };
       throw identity === null ? error : withSingleNodeRemedy(error, { ...refused, identity });
