@@ -368,5 +368,6 @@ function mustSucceed(errorCode: number, action: string): void {
   if (errorCode === ERROR_CODES.NONE) return;
   const problem = `the source did not ${action} (${errorName(errorCode)})`;
   if (errorCode !== ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED) throw new UnavailableError(problem);
-  throw new RejectedError(`${problem}; grant the mirror's user Describe on the cluster`);
+  const advice = "grant the mirror's user Describe on the cluster (for ACLs in Walrus: Alter)";
+  throw new RejectedError(`${problem}; ${advice}`);
 }
