@@ -416,6 +416,17 @@ export const INTENDED: readonly Intended[] = [
     divergesAt: (_, { known }) => known.has("replaced by classic member"),
   },
   {
+    request: "A KIP-848 heartbeat for a classic group, with the instance id of a classic member",
+    kafka: "`GROUP_ID_NOT_FOUND`",
+    walrus: "`FENCED_INSTANCE_ID`",
+    reason: "Both end the client. This error names the cause.",
+    matches: like(
+      /ConsumerGroupHeartbeat error: GROUP_ID_NOT_FOUND, FENCED_INSTANCE_ID/,
+      sends(/"instanceId":"/),
+    ),
+    keepsState: true,
+  },
+  {
     request: "A commit in a KIP-848 group with another member's instance id",
     kafka: "`UNKNOWN_MEMBER_ID`",
     walrus: "`FENCED_INSTANCE_ID`",
