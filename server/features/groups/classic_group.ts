@@ -23,7 +23,7 @@ import {
   type RebalanceResult,
   type SavedClassic,
 } from "./described_group.ts";
-import { subscribedTopics } from "./embedded_protocol.ts";
+import { revokesPartitions, subscribedTopics } from "./embedded_protocol.ts";
 import {
   type ClassicRequest,
   type Group,
@@ -444,7 +444,12 @@ export class ClassicGroup implements Group {
     this.#members.add(member);
     const formerLeader = this.#current.leader;
     if (this.#current.leader === old.id) this.#current.leader = member.id;
-    if (this.#state !== "stable" || this.#selectProtocol() !== this.#current.protocol) {
+    // The old instance would have rejoined after its revocation. Without that, those partitions get no owner (KIP-429).
+    const wasRevoking = this.#current.protocolType === CONSUMER &&
+      revokesPartitions(old.assignment, this.#metadataOf(old));
+    if (
+      this.#state !== "stable" || wasRevoking || this.#selectProtocol() !== this.#current.protocol
+    ) {
       this.#deps.onRebalance("joined", member);
       return this.#joinNow(member, reply, nowMs);
     }

@@ -19,6 +19,9 @@ const DECODER = new TextDecoder();
 const ENCODER = new TextEncoder();
 const NO_USER_DATA = -1;
 
+/** Maximum number of topics and partitions that one JoinGroup decodes. Decoding blocks the node. */
+export const JOIN_ELEMENTS_MAX = 100_000;
+
 /** Partition indexes grouped by topic. Full partition names would make an RPC ten times as large. */
 export type TopicPartitions = readonly (readonly [topic: string, partitions: readonly number[]])[];
 
@@ -73,6 +76,16 @@ export function decodeAssignment(
     const partitions = reader.partitions();
     return { partitions, hasUserData: reader.userData().length > 0 };
   });
+}
+
+/** Whether the assignment lacks a partition that the subscription owns. False if either can't be decoded. */
+export function revokesPartitions(assignment: Uint8Array, subscription: Uint8Array): boolean {
+  const budget = { elementsLeft: JOIN_ELEMENTS_MAX };
+  const owned = decodeSubscription(subscription, budget)?.owned;
+  const assigned = decodeAssignment(assignment, budget)?.partitions;
+  if (owned === undefined || assigned === undefined) return false;
+  const kept = new Map(assigned.map(([topic, indexes]) => [topic, new Set(indexes)]));
+  return owned.some(([topic, indexes]) => indexes.some((index) => !kept.get(topic)?.has(index)));
 }
 
 /** Encodes version 1, without user data. */

@@ -46,6 +46,7 @@ import {
   type EmbeddedSubscription,
   encodeAssignment,
   encodeSubscription,
+  JOIN_ELEMENTS_MAX,
   type TopicPartitions,
 } from "./embedded_protocol.ts";
 import { type ClassicRequest, generationIn, infoOf, type Reply, withGeneration } from "./group.ts";
@@ -64,7 +65,7 @@ const PROTOCOL_NAMES_CHARS_MAX = 200;
 const MEMBER_ID_CHARS_MAX = NAME_CHARS_MAX + 50;
 
 /** Maximum number of topics and partitions that a join, or the upgrade of a group, decodes. Both block the node. */
-const ELEMENTS_MAX = { join: 100_000, upgrade: 400_000 };
+const ELEMENTS_MAX = { join: JOIN_ELEMENTS_MAX, upgrade: 400_000 };
 
 /** The assignor of Kafka Streams. It needs user data, but a group has none before its first assignment. */
 const STREAMS_ASSIGNOR = "stream";

@@ -224,3 +224,19 @@ for (const [reason, options] of Object.entries(NOT_CONVERTIBLE)) {
     await clock.settle(coordinator.heartbeat("g", member));
   });
 }
+
+Deno.test("A static member that restarts between two cooperative rebalances leaves no partition behind", async () => {
+  const { pair } = await startGroup();
+  const start = (name: string) =>
+    new ModelConsumer(pair, { isStatic: true, kind: "cooperative", name });
+  const revoking = start("a");
+  const other = start("b");
+  await converge(pair, [revoking]);
+  // Both join and sync. The first one stops before it rejoins.
+  await pair.clock.settle(Promise.all([other.step(), revoking.step().then(() => revoking.step())]));
+  await converge(pair, [revoking, other], 1);
+  assert.deepEqual(other.owned, []);
+  const restarted = start("a");
+  await converge(pair, [restarted, other]);
+  assert.deepEqual([...restarted.owned, ...other.owned].sort(), PARTITIONS);
+});
