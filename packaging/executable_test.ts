@@ -287,7 +287,7 @@ executableTest(
     const [raft, client] = findFreePorts(2).map(String);
     const flags = ["--dev", "--raft-port", raft!, "--client-port", client!, "--log-format", "json"];
     const node = await startNode({ ...place, env: { ...place.env, TMPDIR: temporary } }, flags);
-    // The runtime of the compiled form unpacks the shim there, and keeps it for the next start.
+    // The runtime of the compiled form extracts the shim there, and caches it for the next start.
     const ownNames = () =>
       names(temporary).filter((name) => !name.startsWith("deno-native-addons"));
     try {
