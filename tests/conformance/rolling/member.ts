@@ -9,6 +9,7 @@
  *
  *     assigned|revoked|lost PARTITION TIME_US
  *     lost generation
+ *     interrupted
  *     processed POSITION
  *     aborted REASON
  *
@@ -52,10 +53,12 @@ export async function installMembers(): Promise<Commands> {
 export class Member {
   readonly processed: string[] = [];
   readonly ownerships: Ownership[] = [];
-  /** What the member has lost without a regular revocation. */
+  /** What the member has lost without a regular revocation, except through an interrupted JoinGroup. */
   readonly losses: string[] = [];
   readonly #owned: Map<string, Ownership> = new Map();
   readonly #program: Program;
+  /** The number of losses before the last assignment. */
+  #earlierLossCount = 0;
   #status: Deno.CommandStatus | null = null;
 
   constructor(readonly name: string, command: readonly string[]) {
@@ -92,11 +95,13 @@ export class Member {
     const [event, subject = "", timeUs] = words;
     if (event === "processed") this.processed.push(subject);
     if (event === "lost") this.losses.push(`${this.name}: ${subject}`);
+    if (event === "interrupted") this.losses.length = this.#earlierLossCount;
     if (event === "assigned") this.#acquire(subject, Number(timeUs));
     if (event === "revoked" || event === "lost") this.#release(subject, Number(timeUs));
   }
 
   #acquire(partition: string, startUs: number): void {
+    this.#earlierLossCount = this.losses.length;
     if (this.#owned.has(partition)) return;
     const ownership = { member: this.name, partition, startUs, endUs: Infinity };
     this.#owned.set(partition, ownership);

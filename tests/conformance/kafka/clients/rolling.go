@@ -47,6 +47,9 @@ func poll(running context.Context, client *kgo.Client) kgo.Fetches {
 	// Kafka may change the generation when it converts a group back. The client loses its partitions, and rejoins.
 	if errors.Is(fetches.Err(), kerr.IllegalGeneration) {
 		fmt.Println("lost generation")
+	} else if errors.Is(fetches.Err(), kerr.RebalanceInProgress) {
+		// A conversion interrupts a waiting JoinGroup, also on Kafka. The client loses its partitions, and rejoins.
+		fmt.Println("interrupted")
 	} else if running.Err() == nil {
 		must(fetches.Err())
 	}
