@@ -13,7 +13,7 @@ import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/m
 import {
   BackgroundJobs,
   CLIENT_DRAIN_TIMEOUT_MS,
-  COORDINATOR_MOVE_MS,
+  CLIENTS_MOVE_MS,
   DirectoryRejectedError,
   DRAIN_TIMEOUT_MS,
   type FailureTimeouts,
@@ -716,19 +716,20 @@ export class RunningNode implements Node {
   async #handOver(): Promise<void> {
     if (!this.#services || !this.#hasAvailablePeer) return;
     const { clock } = this.#world;
-    const lingerUntilMs = clock.nowMs() + COORDINATOR_MOVE_MS;
+    const lingerUntilMs = clock.nowMs() + CLIENTS_MOVE_MS;
     await this.#services.availability.announceStop();
     const isDone = await withLimit(clock, HANDOVER_TIMEOUT_MS, this.#services.segments.handOver());
     if (!isDone) this.#logger.log("warn", "leadership transfer timed out; stopping anyway");
     await this.#services.raftLeadership.transfer();
-    const lingerMs = Math.max(0, lingerUntilMs - clock.nowMs());
-    await this.#clients?.dismiss(CLIENT_DRAIN_TIMEOUT_MS, { lingerMs });
+    const mayLinger = () => clock.nowMs() < lingerUntilMs && this.#hasAvailablePeer;
+    await this.#clients?.dismiss(CLIENT_DRAIN_TIMEOUT_MS, { mayLinger });
   }
 
   /** Transfers the leadership that this node gained while it drained its clients. */
   async #handOverRemaining(): Promise<void> {
     if (!this.#services || !this.#hasAvailablePeer) return;
-    const transfer = this.#services.segments.handOver({ isLast: true });
+    const { raftLeadership, segments } = this.#services;
+    const transfer = segments.handOver({ isLast: true }).then(() => raftLeadership.transfer());
     await withLimit(this.#world.clock, LAST_HANDOVER_TIMEOUT_MS, transfer).catch(() => {});
     await this.#services.availability.awaitDrained();
   }

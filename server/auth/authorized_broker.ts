@@ -90,7 +90,8 @@ function withAcls(check: Authorizer): Broker {
       const readable = bounds.filter(({ position }) => mayRead(position.partition));
       if (readable.length > 0) await broker.raiseLowerBounds(readable);
     },
-    mustRedirect: (name) => canDescribeTopic(name) && broker.mustRedirect(name),
+    redirectReason: (name, connection) =>
+      canDescribeTopic(name) ? broker.redirectReason(name, connection) : null,
     isLedByPeer: (name) => canDescribeTopic(name) && broker.isLedByPeer(name),
     waitForData(waits, waitMs, options) {
       const allowed = waits.filter(({ partition }) => mayRead(partition));

@@ -256,7 +256,7 @@ Deno.test("authorizedBroker() denies all protected calls to a client without ACL
             "emptyFetchFrom",
             "fetchTail",
             "isLedByPeer",
-            "mustRedirect",
+            "redirectReason",
             "raiseLowerBounds",
             "queues.rejectionOf",
             "isOffsetVisible",

@@ -87,7 +87,7 @@ const BROKER_COSTS: Costs<Broker> = {
     "fetch",
     "fetchTail",
     "isLedByPeer",
-    "mustRedirect",
+    "redirectReason",
     "raiseLowerBounds",
     "zoneFetch",
     "confirmLeadership",

@@ -68,6 +68,8 @@ import type { ImportApi } from "./topic_imports.ts";
 import type {
   ClusterDescription,
   NewTopic,
+  RedirectedConnection,
+  RedirectReason,
   SelectedTopics,
   TopicDescription,
   TopicOffsets,
@@ -129,10 +131,10 @@ export interface Broker {
   /** Whether Kafka clients are told that another available node leads the partition, according to local metadata. */
   isLedByPeer(partition: string): boolean;
   /**
-   * Whether Kafka clients must be sent to the partition's leader, because this node alone is impaired. Without an error,
-   * they would keep using this node until their next metadata refresh, which takes minutes.
+   * Returns why a Kafka client must be sent to the partition's leader, or `null`. Without an error, it would keep using
+   * this node until its next metadata refresh, which takes minutes.
    */
-  mustRedirect(partition: string): boolean;
+  redirectReason(partition: string, connection: RedirectedConnection): RedirectReason | null;
   /** Replaces the locally known watermarks in a fetch response with those of the leaders. Never rejects. */
   raiseLowerBounds(bounds: readonly LowerBound[]): Promise<void>;
   /** Waits for new data in any of the partitions (long poll). Call it after an empty fetch. */

@@ -87,3 +87,19 @@ export interface NewTopic {
   /** Explicit replica assignment (see `PartitionInfo.assigned`). By default the cluster places the replicas. */
   readonly assigned?: Assignments | undefined;
 }
+
+/**
+ * Why a node sends Kafka clients to a partition's leader.
+ *
+ * - `impaired`: no other node is impaired, but this one is.
+ * - `leaving`: it is stopping or being removed, and the leader advertises another address.
+ */
+export type RedirectReason = "impaired" | "leaving";
+
+/** The connection of a Kafka client that may be redirected. */
+export interface RedirectedConnection {
+  /** The index of the listener that accepted it. */
+  readonly listener: number;
+  /** Whether the node is about to close it. */
+  readonly isClosing: boolean;
+}

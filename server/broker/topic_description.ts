@@ -49,7 +49,7 @@ export function topicDescriptionOf(
         index: partition.index,
         leader: fallbackLeader ?? (isUsable(leader) ? leader : null),
         advertisedLeader: fallbackLeader ??
-          (isUsable(leader) ? advertisedLeaderOf(partition, { rankOf, isUsable }) : null),
+          (isUsable(leader) ? advertisedLeaderOf(partition, { rankOf, isUsable, state }) : null),
         leaderEpoch: leaderEpochOf(partition),
         replicas,
         liveReplicas,
@@ -65,12 +65,13 @@ export function topicDescriptionOf(
 /** Returns the node to which Kafka clients should send their requests. See `PartitionInfo.advertisedLeader`. */
 export function advertisedLeaderOf(
   partition: PartitionInfo,
-  { rankOf, isUsable }: Pick<TopicView, "rankOf" | "isUsable">,
+  { rankOf, isUsable, state }: Pick<TopicView, "rankOf" | "isUsable" | "state">,
 ): number {
   const { advertisedLeader } = partition;
   if (advertisedLeader !== undefined && isUsable(advertisedLeader)) {
     const rank = rankOf(advertisedLeader);
-    if (rank !== RANK.withdrawn && rank !== RANK.impaired) return advertisedLeader;
+    const isLeaving = rank === RANK.withdrawn || state.draining.has(advertisedLeader);
+    if (!isLeaving && rank !== RANK.impaired) return advertisedLeader;
   }
   const { leader, replicas } = openSegmentOf(partition);
   if (rankOf(leader) !== RANK.impaired) return leader;

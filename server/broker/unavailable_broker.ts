@@ -45,7 +45,7 @@ export function unavailableBroker(reason: string): Broker {
     fetchTail: () => null,
     zoneFetch: () => null,
     raiseLowerBounds: () => Promise.resolve(),
-    mustRedirect: () => false,
+    redirectReason: () => null,
     isLedByPeer: () => false,
     waitForData: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });

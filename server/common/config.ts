@@ -234,18 +234,13 @@ export const HANDOVER_TIMEOUT_MS = 2000;
 /** Step 3: timeout for transferring Raft leadership, in milliseconds. */
 export const TRANSFER_TIMEOUT_MS = 1000;
 /**
- * Time from the start of the shutdown until step 4 for transactional Kafka producers, in milliseconds. They use the
- * time that steps 1 to 3 leave over to find the new coordinator.
+ * Time from the start of the shutdown until step 4, in milliseconds. Kafka clients use the time that steps 1 to 3
+ * leave over to find the new leaders and the new coordinator. It exceeds their default heartbeat interval.
  */
-export const COORDINATOR_MOVE_MS = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS +
+export const CLIENTS_MOVE_MS = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS +
   TRANSFER_TIMEOUT_MS;
 /** Step 4: maximum wait for a gap between the requests of Kafka producers, in milliseconds. */
 export const CLIENT_DRAIN_TIMEOUT_MS = 200;
-/**
- * Step 4, continued: time for those producers to reconnect to other nodes, in milliseconds. This node's exit adds load
- * to the other nodes, which would delay their first responses.
- */
-export const CLIENTS_MOVE_MS = 100;
 /** Step 4, continued: timeout for sending the remaining responses to clients, in milliseconds. */
 export const DRAIN_TIMEOUT_MS = 1000;
 /** Step 5: timeout for transferring segments that were assigned during the shutdown, in milliseconds. */
@@ -453,7 +448,7 @@ export function checkConfig(config: NodeConfig): void {
     "failover starts before repair",
   );
   const stopMs = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS + TRANSFER_TIMEOUT_MS +
-    CLIENT_DRAIN_TIMEOUT_MS + CLIENTS_MOVE_MS + DRAIN_TIMEOUT_MS +
+    CLIENT_DRAIN_TIMEOUT_MS + DRAIN_TIMEOUT_MS +
     LAST_HANDOVER_TIMEOUT_MS + AWAIT_DRAINED_TIMEOUT_MS;
   assert(stopMs < STOP_MS_MAX, "a controlled shutdown ends before a supervisor kills the process");
 }

@@ -15,12 +15,10 @@ import {
   NetworkError,
   networkOf,
   PendingConnections,
-  sleep,
   type Timer,
 } from "../../world/mod.ts";
 import type { Access } from "../auth/mod.ts";
 import {
-  CLIENTS_MOVE_MS,
   errorCodeOf,
   isBug,
   type MemoryBudget,
@@ -60,6 +58,8 @@ export const LOGIN_TIMEOUT_MS = 10_000;
 const UNAUTHENTICATED_MAX = 1024;
 /** Interval of the check for revoked logins and excess buffer memory, in milliseconds. */
 export const CHECK_MS = 250;
+/** Interval at which a stopping node checks whether its Kafka clients may stay, in milliseconds. */
+const LINGER_POLL_MS = 50;
 /** Fraction of the `connections` budget that new responses may add before buffer memory is checked early. */
 const UNCHECKED_FRACTION_MAX = 1 / 8;
 /** Weight of a slow reader's buffers when sessions are closed. Otherwise the newest response is often the largest. */
@@ -202,21 +202,20 @@ export class ClientListener {
   }
 
   /**
-   * Stops accepting connections and closes Kafka connections between requests, so that their clients refresh metadata
-   * from another node. Resolves when all are closed or after `limitMs`, because a busy producer is never idle.
-   * Sessions with `mustLinger` are first served for another `lingerMs`.
+   * Stops accepting connections, and redirects Kafka clients while `mayLinger`. Then closes their connections between
+   * requests. Resolves when all are closed, or after another `limitMs`, because a busy producer is never idle.
    */
-  async dismiss(limitMs: number, { lingerMs }: { lingerMs: number }): Promise<void> {
+  async dismiss(limitMs: number, { mayLinger }: { mayLinger: () => boolean }): Promise<void> {
     this.#stopAccepting();
     const kafkaSessions = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
+    const ended = Promise.all(kafkaSessions.map(([, { ended }]) => ended));
     const { clock } = this.#deps;
-    await Promise.all(kafkaSessions.map(async (entry) => {
-      const [{ mustLinger }, { ended }] = entry;
-      if (mustLinger && await withLimit(clock, lingerMs, ended)) return;
-      this.#forEachSession((session) => session.finishWhenIdle(), [entry]);
-      await withLimit(clock, limitMs, ended);
-    }));
-    if (kafkaSessions.length > 0) await sleep(clock, CLIENTS_MOVE_MS);
+    this.#forEachSession((session) => session.redirect());
+    while (mayLinger()) {
+      if (await withLimit(clock, LINGER_POLL_MS, ended)) break;
+    }
+    this.#forEachSession((session) => session.finishWhenIdle());
+    await withLimit(clock, limitMs, ended);
   }
 
   #stopAccepting(): void {
@@ -419,7 +418,7 @@ export class ClientListener {
 
   /** Schedules the periodic check, which runs only while there are sessions. */
   #armCheck(): void {
-    if (this.#checkTimer !== null || this.#isClosed || this.#sessions.size === 0) return;
+    if (this.#checkTimer !== null || this.#sessions.size === 0) return;
     this.#checkTimer = this.#deps.clock.after(CHECK_MS, () => {
       this.#checkTimer = null;
       this.#forEachSession((_, { endIfLoggedOut }) => endIfLoggedOut());

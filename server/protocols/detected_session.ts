@@ -135,8 +135,8 @@ export class DetectedSession implements Session {
     this.#session?.finishWhenIdle?.();
   }
 
-  get mustLinger(): boolean {
-    return this.#session?.mustLinger ?? false;
+  redirect(): void {
+    this.#session?.redirect?.();
   }
 
   /** Before detection, sends the reason as a text response. Clients of other protocols read it as an invalid length. */

@@ -45,8 +45,8 @@ export interface Session {
   finish(): void;
   /** Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on disconnect. */
   finishWhenIdle?(): void;
-  /** Whether a stopping node delays `finishWhenIdle`, so that the client can find the new coordinator first. */
-  readonly mustLinger?: boolean;
+  /** Sends the client to the new leaders. A stopping node calls it some time before `finishWhenIdle`. */
+  redirect?(): void;
   /** Ends the requests of a login that is no longer valid. For protocols that authenticate each request. */
   onLoggedOut?(): void;
   /** Closes the connection, after sending the reason to the client if possible. */

@@ -56,6 +56,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/disk-full.md", diskProblems([queriedNode])],
     ["runbooks/node-down.md", nodeProblems(nodes, queriedNode.id)],
     ["runbooks/node-down.md", impairmentProblems(view)],
+    ["runbooks/node-down.md", shutdownProblems(all)],
     ["runbooks/disk-full.md", diskProblems(others)],
     ["runbooks/lost-messages.md", damageProblems(all)],
     ["runbooks/corrupt-data.md", readErrorProblems(all)],
@@ -107,6 +108,15 @@ function impairmentProblems(
       ? "Repair its network or disk. Several nodes are affected, so check the links between them first. " +
         "If a link can't be repaired, stop only one of its ends, and run: walrus cli check"
       : `Repair its network or disk. If that is impossible, stop it and run: walrus cli nodes remove ${node}`,
+  }));
+}
+
+/** Reports stopping nodes. They count as live while their clients move. */
+function shutdownProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
+  return statuses.filter(({ isStopping }) => isStopping).map(({ id }) => ({
+    severity: "error",
+    text: `node ${id} is stopping`,
+    advice: "Start it again before you stop another node",
   }));
 }
 

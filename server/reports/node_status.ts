@@ -85,6 +85,8 @@ export interface NodeStatus {
   readonly impaired?: readonly { readonly node: number; readonly reason: string }[];
   /** Whether a read from the disk has failed in the last minute. Absent from a node that runs 0.1.0. */
   readonly hasRecentReadError?: boolean;
+  /** Whether a controlled shutdown has begun. Absent from a node that runs 0.2.0. */
+  readonly isStopping?: boolean;
   readonly openTransactions: readonly WaitingPartition[];
   readonly queues: readonly QueueRow[];
   readonly limits: readonly LimitReport[];
@@ -116,6 +118,7 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   mirrors: () => MirrorReport[];
   impaired: () => ReadonlyMap<number, string>;
   hasRecentReadError: () => boolean;
+  isStopping: () => boolean;
   bucket: () => BucketReport | null;
   queues: () => Promise<readonly QueueRow[]>;
 }
@@ -156,6 +159,7 @@ export async function nodeStatus(
     mirrors: deps.mirrors().map(briefReport),
     impaired: [...deps.impaired()].map(([node, reason]) => ({ node, reason })),
     hasRecentReadError: deps.hasRecentReadError(),
+    isStopping: deps.isStopping(),
     openTransactions,
     certificateLeftMs: expiryMs === null ? null : expiryMs - deps.clock.wallMs(),
     access: accessReport(state),

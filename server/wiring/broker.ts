@@ -83,6 +83,7 @@ export function wireBroker(base: Base, deps: BrokerDeps): BrokerLayer {
       mirrors: features.mirror.report,
       impaired: () => health.confirmed,
       hasRecentReadError: () => health.disk.hasRecentReadError,
+      isStopping: () => deps.availability.isStopping,
       queues: queues.report,
     },
   });

@@ -130,7 +130,7 @@ export async function underLoad(
     errors.push(error);
   };
   // Tests with the last release's client also restart its nodes. A 0.2.0 node disconnects transactional producers at
-  // once, which can hang librdkafka (see `KafkaSession.mustLinger`). Remove the setting after the next release.
+  // once, which can hang librdkafka (see `redirects.ts`). Remove the setting after the next release.
   const settings = clientRoot === WORKING_TREE ? [] : ["metadata.recovery.strategy=none"];
   await using kafka = startKafkaClients(addresses, { onError, settings });
   const { history, load } = await loadTopics(clientPorts, ["text"], { pauseMs: FEED_MS });

@@ -99,6 +99,8 @@ export class Machine {
   volumeBytes = Infinity;
   /** The node's `--zone` and `--machine`, effective at the next start. */
   location: Pick<NodeConfig, "zone" | "machine"> = {};
+  /** The host that the node advertises to clients instead of its own, effective at the next start. */
+  advertisedHost: string | undefined;
   /** The code that the node runs, effective at the next start. */
   build: Build = CURRENT_BUILD;
   /** Resolves when the last start has succeeded or failed. */
@@ -307,7 +309,10 @@ export class Machine {
       nodeId: this.nodeId,
       raft: { host: this.host, port: RAFT_PORT },
       raftAdvertiseHost: this.host,
-      clients: [{ listen: { host: this.host, port: CLIENT_PORT } }],
+      clients: [{
+        listen: { host: this.host, port: CLIENT_PORT },
+        ...this.advertisedHost && { advertised: { host: this.advertisedHost, port: CLIENT_PORT } },
+      }],
       ...this.location,
       join: this.#join,
       bootstrapWaitMs: this.#drives > 1 ? BOOTSTRAP_WAIT_MS : 0,

@@ -78,6 +78,10 @@ export class AvailabilityAnnouncer {
     return this.#isDiskFull;
   }
 
+  get isStopping(): boolean {
+    return this.#isStopping;
+  }
+
   /** Whether this node must not be assigned new segments. */
   get isLeaving(): boolean {
     return this.#isStopping || this.#isDiskFull || this.#isDiskStalled;

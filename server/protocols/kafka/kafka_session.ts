@@ -125,8 +125,8 @@ export class KafkaSession implements Session {
   #isFinishing = false;
   /** Whether to shut down as soon as no Produce request is in flight. */
   #finishesWhenIdle = false;
-  /** Whether the client has sent TxnOffsetCommit, and so may have cached this node as its group coordinator. */
-  #isCachedCoordinator = false;
+  /** Whether the current request must not wait for data, because it predates the redirect. */
+  #isInterrupted = false;
   /** Whether the client was ever authenticated or allowed anonymous access. */
   #wasServed = false;
   /** The error that caused the node to close the connection. */
@@ -158,7 +158,7 @@ export class KafkaSession implements Session {
       isBigEndian: true,
       mayRetain: (bytes) => retained.mayRetain(bytes),
     });
-    this.#redirects = new Redirects(client.clock);
+    this.#redirects = new Redirects(client);
     this.#responses = new ResponseSender(client.connection, client.clock);
     const login = new SaslLogin(client.access);
     this.#login = login;
@@ -183,7 +183,7 @@ export class KafkaSession implements Session {
       fetchSession: () => this.#fetchSession ??= new FetchSessionSlot(client),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       blockNextRequest: (until) => this.#appendsStarted = until,
-      isFinishing: () => this.#isFinishing || this.#isInputClosed,
+      isFinishing: () => this.#mustEndWaits,
       held: (payloads) => this.#held(payloads),
       wait: (dataWait) => this.#waitFor(dataWait),
     };
@@ -256,16 +256,10 @@ export class KafkaSession implements Session {
     this.#client.guard.detach(closed);
   }
 
-  /**
-   * A transactional producer must get NOT_COORDINATOR before its connection closes, as it does from Kafka. It then
-   * connects to the new coordinator. Otherwise librdkafka 2.16 can hang in a rolling restart:
-   *
-   * 1. The other nodes restart. The client doesn't need them, so it doesn't reconnect and still counts them as down.
-   * 2. This connection closes. All brokers are now down, so the client discards them and bootstraps again.
-   * 3. Its coordinator cache still holds this node's discarded broker, for which the next TxnOffsetCommit waits.
-   */
-  get mustLinger(): boolean {
-    return this.#isCachedCoordinator;
+  redirect(): void {
+    this.#redirects.onClosing();
+    this.#isInterrupted = true;
+    this.#wait?.cancel();
   }
 
   /** Shuts down once no request is in flight. A producer would resend a dropped request only after a 0.1 s backoff. */
@@ -469,7 +463,7 @@ export class KafkaSession implements Session {
   }
 
   async #handleAfterProduces(request: Request): Promise<void> {
-    this.#isCachedCoordinator ||= request.api === "TxnOffsetCommit";
+    this.#isInterrupted = false;
     if (this.#inFlight > 0) await this.#awaitInFlight();
     await this.#handle(request);
     if (this.#mustWait) await this.#awaitCapacity();
@@ -667,9 +661,13 @@ export class KafkaSession implements Session {
     return this.#appends.ordered;
   }
 
+  get #mustEndWaits(): boolean {
+    return this.#isFinishing || this.#isInputClosed || this.#isInterrupted;
+  }
+
   async #waitFor(dataWait: DataWait): Promise<void> {
     this.#wait = dataWait;
-    if (this.#isFinishing || this.#isInputClosed) dataWait.cancel();
+    if (this.#mustEndWaits) dataWait.cancel();
     else this.#readAhead();
     await dataWait.done;
     this.#wait = null;

@@ -248,7 +248,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     batch: Uint8Array,
     { appends, broker, redirects }: {
       appends: OrderedAppends;
-      broker: Pick<Broker, "mustRedirect">;
+      broker: Pick<Broker, "redirectReason">;
       redirects: Redirects;
     },
   ): void {
@@ -256,7 +256,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     try {
       const partition = this.#deps.names.of(this.topic, this.index);
       this.#partition = partition;
-      const isRedirected = redirects.isDue(broker, partition);
+      const isRedirected = redirects.rejectsProduce(broker, partition, this.expectsResponse);
       prepareBatch(batch, this.#deps, { appends, isRedirected, partition });
     } catch (error) {
       return this.reject(error);

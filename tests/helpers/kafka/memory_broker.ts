@@ -144,8 +144,8 @@ export class MemoryBroker implements Partial<Broker> {
     return CONFIRMED;
   }
 
-  mustRedirect(): boolean {
-    return false;
+  redirectReason(): null {
+    return null;
   }
 
   fetchTail(): null {

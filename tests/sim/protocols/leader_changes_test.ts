@@ -170,7 +170,7 @@ for (const load of ["idle", "busy"]) {
       for (const topic of topics) await cluster.rotate(topic);
     };
     cluster.machines[2]!.stop();
-    await cluster.wait(4000);
+    await cluster.wait(8000);
     await cluster.start();
     await rotateAll();
     assert.ok(!(await cluster.advertisedOf(topics)).includes(3));
@@ -292,5 +292,15 @@ Deno.test("On five nodes, a partition that a Kafka client writes holds more than
     assert.equal(errorMessage, null, `after ${bytes} bytes`);
     await cluster.wait(50);
   }
+  cluster.finish();
+});
+
+Deno.test("A node that is being removed is no longer advertised, even if it has no open segment", async () => {
+  const cluster = await kafkaCluster("draining", { nodes: 5 });
+  const first = cluster.leader().nodeId;
+  while (openSegmentOf(cluster.partition()).replicas.includes(first)) await cluster.rotate();
+  assert.equal(await cluster.advertisedAt(first), first);
+  await cluster.removeNode(first);
+  assert.notEqual(await cluster.advertisedAt(first), first);
   cluster.finish();
 });

@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../../client/mod.ts";
-import { CLIENTS_MOVE_MS, COORDINATOR_MOVE_MS } from "../../../server/common/mod.ts";
+import { CLIENTS_MOVE_MS } from "../../../server/common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import {
@@ -17,6 +17,7 @@ import {
   POST_FAILOVER_WAIT_MS,
 } from "../../../server/partitions/mod.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
+import { problemsOf } from "../../../server/reports/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
 import { sleep } from "../../../world/mod.ts";
@@ -24,6 +25,7 @@ import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "../directed_c
 import "../clients/http_client.ts";
 import { CLIENT_PORT, type Machine } from "../machine.ts";
 
+const { NONE, NOT_LEADER_OR_FOLLOWER } = ERROR_CODES;
 const PARTITIONS = 3;
 const SEND_EVERY_MS = 4;
 /** Shorter than any retry backoff, in milliseconds. */
@@ -105,36 +107,115 @@ async function timed<T>({ clock }: DirectedCluster, asked: Promise<T>): Promise<
   );
 }
 
-Deno.test("A stopping node closes a Kafka producer's connection between requests, after it has transferred leadership", async () => {
-  const cluster = await start("a Kafka producer at a node that stops");
-  const { clock, machines } = cluster;
-  const first = await connect(cluster, machines[0]!);
-  await clock.settle(first.ask("FindCoordinator", 3, { key: "g" }));
-  const stopping = leaderOf(cluster, INTERNAL_OFFSETS_TOPIC);
-  const producer = await connect(cluster, stopping);
-  const index = [0, 1, 2].find((i) => leaderOf(cluster, i === 0 ? "t" : `t/${i}`) === stopping)!;
-  const topicData = [{ name: "t", partitionData: [{ index, records: producedBatch() }] }];
-  const produce = () => producer.ask("Produce", 9, { acks: -1, topicData });
+/** Connects to the leader of partition 0. The requests return their error code. */
+async function clientOfLeader(cluster: DirectedCluster) {
+  const leader = leaderOf(cluster, "t");
+  const client = await connect(cluster, leader);
+  const topicData = [{ name: "t", partitionData: [{ index: 0, records: producedBatch() }] }];
+  const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }];
+  return {
+    leader,
+    async produce(): Promise<number> {
+      const { responses } = await client.ask("Produce", 9, { acks: -1, topicData });
+      return responses[0]!.partitionResponses[0]!.errorCode;
+    },
+    /** No response comes, so this rejects when the connection closes. */
+    produceWithoutAcks: () => client.ask("Produce", 9, { acks: 0, topicData }),
+    async fetch(maxWaitMs: number): Promise<number> {
+      const topics = [{ topic: "t", partitions }];
+      const { responses } = await client.ask("Fetch", 11, { maxWaitMs, minBytes: 1, topics });
+      return responses[0]!.partitions[0]!.errorCode;
+    },
+  };
+}
+
+/** Stops the leader under a producer that doesn't move. Returns the error codes, without consecutive repeats. */
+async function codesDuringStop(cluster: DirectedCluster): Promise<number[]> {
+  const { clock } = cluster;
+  const { leader, produce } = await clientOfLeader(cluster);
   await clock.settle(produce());
-  stopping.stop();
-  // Each request is sent before the previous response arrives, until well after the leadership transfer.
-  const answers = [];
-  for (const endMs = clock.nowMs() + 100; clock.nowMs() < endMs; await clock.runFor(0.2)) {
-    answers.push(
-      produce().then(({ responses }) => responses[0]!.partitionResponses[0]!.errorCode, String),
-    );
+  leader.stop();
+  const responses = [];
+  for (const endMs = clock.nowMs() + CLIENTS_MOVE_MS - 100; clock.nowMs() < endMs;) {
+    responses.push(produce());
+    await clock.runFor(SEND_EVERY_MS);
   }
-  assert.deepEqual(new Set(await clock.settle(Promise.all(answers))), new Set([ERROR_CODES.NONE]));
-  await clock.runFor(1);
-  await assert.rejects(clock.settle(produce()));
-  await clock.runFor(CLIENTS_MOVE_MS / 2);
-  assert.notEqual(stopping.node, null, "it stays while its clients move");
-  const other = await connect(cluster, machines.find((machine) => machine !== stopping)!);
+  const codes = await clock.settle(Promise.all(responses));
+  const other = await connect(cluster, cluster.machines.find((machine) => machine !== leader)!);
   const { topics } = await clock.settle(other.ask("Metadata", 12, { topics: [{ name: "t" }] }));
-  const { nodeId } = await clock.settle(other.ask("FindCoordinator", 3, { key: "g" }));
-  for (const id of [nodeId, ...topics[0]!.partitions.map(({ leaderId }) => leaderId)]) {
-    assert.equal(machines[id - 1]?.state, "up");
+  for (const { leaderId } of topics[0]!.partitions) {
+    assert.equal(cluster.machines[leaderId - 1]?.state, "up");
   }
+  await clock.runFor(500);
+  assert.equal(leader.state, "off");
+  return codes.filter((code, i) => code !== codes[i - 1]);
+}
+
+Deno.test("A stopping node transfers leadership, and then rejects all batches until it disconnects", async () => {
+  const cluster = await start("a Kafka producer at a node that stops");
+  assert.deepEqual(await codesDuringStop(cluster), [NONE, NOT_LEADER_OR_FOLLOWER]);
+  cluster.finish();
+});
+
+Deno.test("A stopping node redirects no producer if all nodes advertise one load balancer", async () => {
+  const cluster = await start("a Kafka producer behind a load balancer");
+  for (const machine of cluster.machines) {
+    machine.advertisedHost = "balancer";
+    await restart(cluster, machine);
+  }
+  assert.deepEqual(await codesDuringStop(cluster), [NONE]);
+  cluster.finish();
+});
+
+Deno.test("A stopping node redirects a waiting fetch, and serves a consumer that stays and acks=0", async () => {
+  const cluster = await start("a Kafka consumer at a node that stops");
+  const { clock } = cluster;
+  const { fetch, leader } = await clientOfLeader(cluster);
+  const { produceWithoutAcks } = await clientOfLeader(cluster);
+  const waiting = fetch(10_000);
+  await clock.runFor(100);
+  leader.stop();
+  const [code, waitMs] = await timed(cluster, waiting);
+  assert.equal(code, NOT_LEADER_OR_FOLLOWER);
+  assert.ok(waitMs < 100, `the fetch waited ${waitMs} ms`);
+  const closed = assert.rejects(produceWithoutAcks());
+  await clock.runFor(1000);
+  const [nextCode, nextWaitMs] = await timed(cluster, fetch(10_000));
+  assert.equal(nextCode, NONE);
+  assert.ok(nextWaitMs < 100, "the fetch finds the batch");
+  await clock.settle(closed);
+  await clock.runUntil(() => leader.state === "off", { maxMs: STEP_MS_MAX });
+  cluster.finish();
+});
+
+Deno.test("check fails while a node redirects its clients, which ends when no other node is left", async () => {
+  const cluster = await start("all nodes stop");
+  const { clock, machines } = cluster;
+  const { leader, produce } = await clientOfLeader(cluster);
+  const others = machines.filter((machine) => machine !== leader);
+  await clock.settle(produce());
+  leader.stop();
+  await clock.runFor(500);
+  const problems = await cluster.administer(async (broker) => {
+    const statuses = await broker.allStatuses();
+    const nodes = await broker.nodes();
+    return problemsOf({ ...await broker.overview(), queriedNode: statuses[0]!, statuses, nodes });
+  }, others[0]!.host);
+  assert.ok(problems.some(({ text }) => text === `node ${leader.nodeId} is stopping`));
+  for (const machine of others) machine.stop();
+  await clock.runFor(1000);
+  assert.equal(leader.state, "off");
+  cluster.finish();
+});
+
+Deno.test("A node that is being removed redirects its producers", async () => {
+  const cluster = await start("a Kafka producer at a node that is removed");
+  const { clock } = cluster;
+  const { leader, produce } = await clientOfLeader(cluster);
+  let code = await clock.settle(produce());
+  await cluster.removeNode(leader.nodeId);
+  while (code === NONE) code = await clock.settle(produce());
+  assert.equal(code, NOT_LEADER_OR_FOLLOWER);
   cluster.finish();
 });
 
@@ -159,8 +240,7 @@ Deno.test("A stopping coordinator returns NOT_COORDINATOR to a transactional pro
   };
   assert.equal(await commit(), ERROR_CODES.NONE);
   stopping.stop();
-  await clock.runFor(COORDINATOR_MOVE_MS - 100);
-  await assert.rejects(clock.settle(other.ask("Metadata", 12, { topics: [] })));
+  await clock.runFor(CLIENTS_MOVE_MS - 100);
   assert.equal(await commit(), ERROR_CODES.NOT_COORDINATOR);
   const { nodeId } = await clock.settle(producer.ask("FindCoordinator", 3, { key: "g" }));
   assert.equal(machines[nodeId - 1]?.state, "up");

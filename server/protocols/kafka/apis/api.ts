@@ -91,7 +91,7 @@ export interface Call {
    * @param payloads The request's binary fields. They are views of its buffer, which is freed during the wait.
    */
   held(payloads: readonly Uint8Array[]): HeldRequest;
-  /** Whether the node is shutting down. If so, requests don't wait. */
+  /** Whether the request must not wait, because the connection is about to close. */
   isFinishing(): boolean;
   /** Calls `release` when the response is sent or dropped, or as soon as `buffer` is sent. */
   onSent(release: () => void, buffer?: ArrayBufferLike): void;

@@ -191,7 +191,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
       const batch = records ?? new Uint8Array(0);
       const appends = call.appends();
       const partition = call.names.of(this.#topic, this.index);
-      const isRedirected = call.redirects.isDue(call.broker, partition);
+      const isRedirected = call.redirects.rejectsProduce(call.broker, partition, acks !== 0);
       prepareBatch(batch, call.deps, { appends, isRedirected, partition });
       // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);
@@ -261,7 +261,9 @@ export function prepareBatch(
   }
   if (target.isRedirected) {
     target.appends.postpone(target.partition)();
-    throw new UnavailableError("this node is impaired: send the batch to the partition's leader");
+    throw new UnavailableError(
+      "this node is leaving or impaired: send the batch to the partition's leader",
+    );
   }
   markKafkaProduced(batch);
 }

@@ -1,6 +1,15 @@
 /**
- * Limits the errors that send a Kafka client away from an impaired node. Some clients can't follow them: one behind a
- * load balancer returns to the same node, and `@platformatic/kafka` retries there until its consumer fails.
+ * Decides when a Kafka client gets `NOT_LEADER_OR_FOLLOWER`. Normally, any node serves any partition.
+ *
+ * A node that leaves must send its clients away before it closes their connections, as Kafka does. Otherwise
+ * `@platformatic/kafka` spends its retries on the closed port, and librdkafka can fail in a rolling restart:
+ *
+ * 1. The other nodes restart. The client doesn't need them, so it doesn't reconnect and still counts them as down.
+ * 2. This connection closes, so all brokers are down. kcat exits, and librdkafka 2.16 discards its brokers.
+ * 3. Its coordinator cache still holds this node's discarded broker, for which the next TxnOffsetCommit waits.
+ *
+ * Some clients can't follow the error: one behind a load balancer returns to the same node, and the consumer of
+ * `@platformatic/kafka` retries there until it fails. So rejecting alternates with serving.
  *
  * @module
  */
@@ -13,19 +22,40 @@ const REJECTING_MS = 250;
 /** Time for which a client that has stayed is served, in milliseconds. */
 const SERVING_MS = 5000;
 
-/** Alternates between rejecting and serving one connection. A request starts each phase, so none is skipped. */
+type Leaders = Pick<Broker, "redirectReason">;
+
+/** Owns the redirects of one connection. A request starts each phase, so none is skipped. */
 export class Redirects {
   readonly #clock: Pick<Clock, "nowMs">;
+  readonly #connection: { readonly listener: number; isClosing: boolean };
   #isRejecting = false;
   #phaseEndMs = -Infinity;
 
-  constructor(clock: Pick<Clock, "nowMs">) {
+  constructor({ clock, listener }: { clock: Pick<Clock, "nowMs">; listener: number }) {
     this.#clock = clock;
+    this.#connection = { listener, isClosing: false };
   }
 
-  /** Whether a Produce or Fetch of the partition gets `NOT_LEADER_OR_FOLLOWER` now. */
-  isDue(broker: Pick<Broker, "mustRedirect">, partition: string): boolean {
-    if (!broker.mustRedirect(partition)) return false;
+  /** Called when the stopping node has transferred its partitions, so one metadata refresh finds all new leaders. */
+  onClosing(): void {
+    this.#connection.isClosing = true;
+    this.#isRejecting = false;
+    this.#phaseEndMs = -Infinity;
+  }
+
+  rejectsFetch(broker: Leaders, partition: string): boolean {
+    return broker.redirectReason(partition, this.#connection) !== null && this.#isDue();
+  }
+
+  /** @param expectsResponse `false` with acks=0. A leaving node accepts such a batch, because nobody would resend it. */
+  rejectsProduce(broker: Leaders, partition: string, expectsResponse: boolean): boolean {
+    const reason = broker.redirectReason(partition, this.#connection);
+    // ⛔ No alternation: an accepted batch would overtake the rejected ones.
+    if (reason === "leaving") return expectsResponse;
+    return reason === "impaired" && this.#isDue();
+  }
+
+  #isDue(): boolean {
     const nowMs = this.#clock.nowMs();
     if (nowMs >= this.#phaseEndMs) {
       this.#isRejecting = !this.#isRejecting;
