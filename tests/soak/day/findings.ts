@@ -10,8 +10,12 @@ import { type Finding, type Kind, verdictOf, VERDICTS } from "./verdicts.ts";
 /** Maximum number of distinct findings of one source in one phase. Further ones are only counted. */
 const TEXTS_MAX = 40;
 const TEXT_LENGTH_MAX = 400;
-/** Clients may react to a stop until this long after the node has exited. */
-const AFTER_STOP_MS = 60_000;
+/** Clients may react to a stop until this long after the node has exited. It covers the restart of a driver. */
+const AFTER_STOP_MS = 90_000;
+/** A producer may still hold a message that it got this long before a stop. */
+const BEFORE_STOP_MS = 3000;
+/** Clients may react to a balancing step for this long. */
+const AFTER_BALANCING_MS = 20_000;
 
 /** Reports a finding of one source. `timeMs` selects the phase. Default: now. */
 export type Reporter = (kind: Kind, text: string, timeMs?: number) => void;
@@ -31,18 +35,23 @@ export class Findings {
   /** Addresses of removed nodes. They remain in the clients' bootstrap lists. */
   readonly removedAddresses: string[] = [];
   readonly #phases: PhaseRecord[] = [];
-  readonly #stops: { startMs: number; endMs: number }[] = [];
+  readonly #stops: { startMs: number; endMs: number; isOld: boolean }[] = [];
+  #balancedMs = -Infinity;
 
   beginPhase(name: string, { hasOldNodes = false }: { hasOldNodes?: boolean } = {}): void {
     this.#phases.push({ name, hasOldNodes, startMs: Date.now(), sources: new Map() });
     this.progress(`phase: ${name}`);
   }
 
-  /** Runs `stop`, which stops a node that has clients. */
-  async duringStop(stop: () => Promise<unknown>): Promise<void> {
-    const period = { startMs: Date.now(), endMs: Infinity };
+  /** Runs `stop`, which stops a node that has clients. `isOld`: the node runs the last release. */
+  async duringStop(stop: () => Promise<unknown>, { isOld = false } = {}): Promise<void> {
+    const period = { startMs: Date.now() - BEFORE_STOP_MS, endMs: Infinity, isOld };
     this.#stops.push(period);
     await stop().finally(() => period.endMs = Date.now() + AFTER_STOP_MS);
+  }
+
+  onBalancing(): void {
+    this.#balancedMs = Date.now();
   }
 
   /** Runs a step. Its failure is a finding, and the run continues. */
@@ -58,9 +67,17 @@ export class Findings {
   reporterOf(source: string): Reporter {
     return (kind, text, timeMs = Date.now()) => {
       const phase = this.#phases.findLast(({ startMs }) => startMs <= timeMs)!;
-      const isNearStop = this.removedAddresses.some((address) => text.includes(address)) ||
-        this.#stops.some(({ endMs, startMs }) => startMs <= timeMs && timeMs <= endMs);
-      const finding = { source, kind, text, isNearStop, hasOldNodes: phase.hasOldNodes };
+      const stop = this.#stops.findLast((each) => each.startMs <= timeMs && timeMs <= each.endMs);
+      const namesRemovedNode = this.removedAddresses.some((address) => text.includes(address));
+      const finding = {
+        source,
+        kind,
+        text,
+        hasOldNodes: phase.hasOldNodes,
+        isNearStop: stop !== undefined || namesRemovedNode,
+        isNearOldStop: stop?.isOld ?? false,
+        isNearBalancing: timeMs <= this.#balancedMs + AFTER_BALANCING_MS,
+      };
       const verdict = verdictOf(finding);
       const shapes = phase.sources.getOrInsert(source, new Map());
       const shape = `${verdict} ${kind} ${shapeOf(text)}`;

@@ -14,6 +14,8 @@ import type { Endpoint } from "./application.ts";
 import type { Findings } from "./findings.ts";
 
 const COMMAND_TIMEOUT = "300s";
+/** A saturated host moves only five segments per second. */
+const REMOVAL_MS_MAX = 300_000;
 
 /** Owns the nodes of a cluster, and reports their warnings and errors. They use the default failure timeout. */
 export class Site implements Endpoint, Disposable {
@@ -21,15 +23,21 @@ export class Site implements Endpoint, Disposable {
   readonly deployment: Deployment;
   readonly nodes: LocalNode[] = [];
   readonly #findings: Findings;
+  readonly #oldExecutable: string;
   readonly #stopping: Set<LocalNode> = new Set();
 
   constructor(
     name: Site["name"],
-    { deployment, findings }: { deployment: Deployment; findings: Findings },
+    { deployment, findings, oldExecutable }: {
+      deployment: Deployment;
+      findings: Findings;
+      oldExecutable: string;
+    },
   ) {
     this.name = name;
     this.deployment = deployment;
     this.#findings = findings;
+    this.#oldExecutable = oldExecutable;
   }
 
   get addresses(): string {
@@ -92,6 +100,8 @@ export class Site implements Endpoint, Disposable {
     this.#findings.removedAddresses.push(node.clientAddress);
     await this.#stop(node, async () => {
       await this.cli(`nodes remove ${node.options.nodeId}`);
+      const endMs = Date.now() + REMOVAL_MS_MAX;
+      while (node.isRunning && Date.now() < endMs) await pause(1000);
       return exitCodeOf(node);
     });
     if (!node.isRunning) this.nodes.splice(this.nodes.indexOf(node), 1);
@@ -151,11 +161,16 @@ export class Site implements Endpoint, Disposable {
     this.#findings.progress(`  ${name}`);
     this.#stopping.add(node);
     const attempt = () => this.#findings.attempt(name, async () => assert.equal(await stop(), 0));
-    return this.name === "primary" ? this.#findings.duringStop(attempt) : attempt();
+    if (this.name === "standby") return attempt();
+    const isOld = node.options.executable === this.#oldExecutable;
+    return this.#findings.duringStop(attempt, { isOld });
   }
 
   #onLine(source: string, line: string): void {
     this.#findings.log(source, line);
+    if (this.name === "primary" && line.includes("to reduce leader imbalance")) {
+      this.#findings.onBalancing();
+    }
     const [, level, text] = / (WARN|ERROR) +(.*)/.exec(line) ?? [];
     if (text) {
       this.#findings.reporterOf(source)(level === "WARN" ? "node warning" : "node error", text);

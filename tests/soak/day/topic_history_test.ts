@@ -41,7 +41,14 @@ Deno.test("TopicHistory lets compaction remove only a message that a later one r
 });
 
 Deno.test("verdictOf() excuses a duplicate only with old nodes, and never a loss", () => {
-  const finding = { source: "java-classic", text: "", isNearStop: true, hasOldNodes: true };
+  const finding = {
+    source: "java-classic",
+    text: "",
+    isNearStop: true,
+    isNearOldStop: false,
+    isNearBalancing: false,
+    hasOldNodes: true,
+  };
   assert.equal(verdictOf({ ...finding, kind: "loss" }), "Failures");
   assert.equal(verdictOf({ ...finding, kind: "duplicate" }), "With nodes of the last release");
   assert.equal(verdictOf({ ...finding, kind: "duplicate", hasOldNodes: false }), "Failures");

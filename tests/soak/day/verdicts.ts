@@ -30,6 +30,10 @@ export interface Finding {
   readonly hasOldNodes: boolean;
   /** Whether a node has just stopped, or the text names a removed node. */
   readonly isNearStop: boolean;
+  /** Whether the node that has just stopped ran the last release. */
+  readonly isNearOldStop: boolean;
+  /** Whether the balancer has just moved leaders. */
+  readonly isNearBalancing: boolean;
 }
 
 /** The sections of the report. Only the last one fails the run. */
@@ -43,14 +47,36 @@ export const VERDICTS = [
 /** The effects of the rollovers of 0.2.0. Remove them after the next release. */
 const OLD_FAULTS: readonly Kind[] = ["reorder", "duplicate", "redelivery"];
 
-/** What clients do when a broker stops. Add an entry only if `main.ts --kafka` has shown it. */
-const ON_KAFKA: readonly [source: RegExp, kind: Kind, text: RegExp][] = [
+type Pattern = readonly [source: RegExp, kind: Kind, text: RegExp];
+
+/** A stopping node of 0.2.0 closes its connections without a redirect. Remove these after the next release. */
+const OLD_STOP_FAULTS: readonly Pattern[] = [
+  [/./, "client log", /connect|\bEOF\b|broker transport failure|SSL routines/i],
+  [/^platformatic$/, "failed send", /ECONNREFUSED/],
+  // All brokers are down for kcat. Its next instance waits for the session timeout.
+  [/^kcat$/, "exit", /^consume/],
+  [/^kcat$/, "stall", / took /],
+  [/^kcat$/, "redelivery", /./],
+];
+
+/** What happens when a leader moves, which takes another form on Kafka. */
+const LEADER_MOVES: readonly Pattern[] = [
+  // The reader logs one error, and reconnects. On Kafka, the error is Not Leader For Partition.
+  [/^kafka-go$/, "client log", /reading partition .*: unexpected EOF$/],
+  // The old leader forwards a batch with acks=0, which may then arrive late. Kafka drops it.
+  [/^kafka-go$/, "reorder", /is stored after/],
+];
+
+/** What clients do when a broker stops. Add an entry only if Kafka has shown it, as in `main.ts --kafka`. */
+const ON_KAFKA: readonly Pattern[] = [
   [
     /^java-/,
     "client log",
     /Connection to node .* could not be established|not the correct coordinator/,
   ],
   [/^java-/, "client log", /NOT_LEADER_OR_FOLLOWER|NotLeaderOrFollowerException/],
+  [/^java-/, "client log", /retrying .* OUT_OF_ORDER_SEQUENCE_NUMBER|coordinator is loading/],
+  [/^java-consumer$/, "client log", /Auto-commit of offsets .* failed/],
   [/^(confluent-kafka|kcat|franz-go|kafka-go|sarama)$/, "client log", /connection refused/i],
   [/^kcat$/, "client log", /Disconnected \(after \d+ms in state UP/],
   [
@@ -69,16 +95,22 @@ const ON_KAFKA: readonly [source: RegExp, kind: Kind, text: RegExp][] = [
     "client log",
     /broken pipe|closed network connection|Not Coordinator|Not Leader|Leader Not Available/,
   ],
-  [/^sarama$/, "client log", /broken pipe|\bEOF$|not the leader/],
+  [/^kafka-go$/, "client log", /commit error: EOF|operation was canceled|Group Load In Progress/],
+  [/^sarama$/, "client log", /broken pipe|\bEOF$|not the leader|broker not connected|closeNotify/],
   [
     /^kafkajs$/,
     "client log",
     /\] Connection error: connect ECONNREFUSED|not the correct coordinator|not the leader|is loading/,
   ],
-  // This producer is not idempotent by default.
-  [/^confluent-kafka$/, "duplicate", /./],
+  // This producer uses acks=0 by default.
+  [/^kafka-go$/, "loss", /is not in the log/],
+  // These producers are not idempotent by default.
+  [/^(confluent-kafka|kafkajs)$/, "duplicate", /./],
+  [/^confluent-kafka$/, "reorder", /is stored after/],
+  // See `day.mjs`. To see it on Kafka, put a message for each partition into each send.
+  [/^kafkajs$/, "failed send", /no broker acknowledged/],
   // These consumers rejoin when the coordinator moves, and resume at the committed offset.
-  [/^(kafkajs|kafka-go)$/, "redelivery", /./],
+  [/^(kafkajs|kafka-go|platformatic)$/, "redelivery", /./],
   // This consumer fails when its leader or its coordinator moves.
   [
     /^platformatic$/,
@@ -99,10 +131,15 @@ export function verdictOf(finding: Finding): typeof VERDICTS[number] {
   if (finding.source === "java-streams" && STREAMS_ADVICE.test(finding.text)) {
     return "Also on Kafka";
   }
-  const isOnKafka = ON_KAFKA.some(([source, kind, text]) =>
-    source.test(finding.source) && kind === finding.kind && text.test(finding.text)
-  );
-  if (finding.isNearStop && isOnKafka) return "Also on Kafka";
+  const matches = ([source, kind, text]: Pattern) =>
+    source.test(finding.source) && kind === finding.kind && text.test(finding.text);
+  if (finding.isNearStop && ON_KAFKA.some(matches)) return "Also on Kafka";
+  if ((finding.isNearStop || finding.isNearBalancing) && LEADER_MOVES.some(matches)) {
+    return "Also on Kafka";
+  }
+  if (finding.isNearOldStop && OLD_STOP_FAULTS.some(matches)) {
+    return "With nodes of the last release";
+  }
   if (finding.hasOldNodes && OLD_FAULTS.includes(finding.kind)) {
     return "With nodes of the last release";
   }

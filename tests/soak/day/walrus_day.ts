@@ -24,7 +24,8 @@ import { Site } from "./site.ts";
 
 const SAMPLE_MS = 2000;
 const GROWTH_SAMPLES_MIN = 16;
-const SEGMENT_AGE = "30s";
+/** Each partition has about this many rollovers in a day of any length. */
+const SEGMENTS = 20;
 /** An hour has the default `balance.after.ms`, and a shorter day has proportionally less. */
 const BALANCE_SHARE = 1 / 30;
 /** Minimum time after the work of a phase, even if the day is behind its schedule. */
@@ -119,7 +120,7 @@ async function startSite(name: Site["name"], run: Run & { executable: string }):
   const { clients, durationMs, executable, findings, stack } = run;
   const deployment = await prepareDeployment(`${findings.folder}/${name}`);
   deployment.environment["WALRUS_BALANCE_AFTER_MS"] = `${Math.round(durationMs * BALANCE_SHARE)}`;
-  const site = stack.use(new Site(name, { deployment, findings }));
+  const site = stack.use(new Site(name, { deployment, findings, oldExecutable: executable }));
   for (let i = 0; i < LOCAL_NODES; i++) await site.addNode(executable);
   await using admin = await site.connect();
   for (const user of [READER, ...clients]) {
@@ -149,11 +150,12 @@ function aclsOf(user: string): AclBinding[] {
   ];
 }
 
-async function createTopics({ clients, primary }: Day): Promise<void> {
+async function createTopics({ clients, durationMs, primary }: Day): Promise<void> {
+  const ageMs = Math.round(durationMs / SEGMENTS);
   await using admin = await primary.connect();
   for (const client of clients) {
     for (const [name, { partitions, policy }] of Object.entries(TOPICS)) {
-      const settings = { "segment.ms": SEGMENT_AGE, "cleanup.policy": policy };
+      const settings = { "segment.ms": `${ageMs}`, "cleanup.policy": policy };
       await admin.register(`${client}-${name}`, { partitions, settings });
     }
   }

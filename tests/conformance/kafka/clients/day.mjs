@@ -33,7 +33,7 @@ function kafkajs() {
       const metadata = await admin.fetchTopicMetadata({ topics });
       await admin.disconnect();
       const partitionOf = Partitioners.DefaultPartitioner();
-      // A retry skips each broker that has responded, even if it now leads a failed partition. The log line tells
+      // A retry skips each broker that has responded, even if it now leads a failed partition. The error tells
       // this loss from a broker's.
       return async (topic, messages) => {
         const responses = await producer.send({ topic, messages });
@@ -41,11 +41,7 @@ function kafkajs() {
         for (const message of messages) {
           const partition = partitionOf({ topic, partitionMetadata, message });
           if (responses.some((each) => each.partition === partition)) continue;
-          console.error(
-            `send() succeeded, but no broker acknowledged message ${
-              Number(message.value)
-            } of ${topic}`,
-          );
+          throw new Error(`send() succeeded, but no broker acknowledged partition ${partition}`);
         }
       };
     },
