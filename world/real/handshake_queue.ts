@@ -6,10 +6,12 @@
  */
 
 import { networkOf } from "../accept.ts";
+import type { Clock } from "../clock.ts";
 import type { Connection } from "../network.ts";
+import { RealClock } from "./clock.ts";
 
 /**
- * Maximum delay between handshakes, in milliseconds. The delay equals the duration of the last handshake, to leave time
+ * Maximum delay between rounds, in milliseconds. The delay equals the duration of the last handshake, to leave time
  * for established connections. The cap matters if the process was paused during the handshake.
  */
 const PAUSE_MS_MAX = 20;
@@ -18,6 +20,13 @@ const PAUSE_MS_MAX = 20;
  * one is then waiting for its client, and uses no CPU.
  */
 const EXCLUSIVE_MS_MAX = 50;
+/**
+ * A round gets another handshake for each of these periods by which it starts late. On a busy node, a round takes whole
+ * turns of the event loop. With one handshake each, the clients of a stopped peer would time out.
+ */
+const LATE_MS_PER_HANDSHAKE = 2;
+/** Maximum number of handshakes in a round. */
+const ROUND_SIZE_MAX = 8;
 
 interface Waiter {
   connection: Connection;
@@ -25,11 +34,18 @@ interface Waiter {
   resolve: (isNext: boolean) => void;
 }
 
-/** Runs the TLS handshakes of all of a process's listeners, one at a time. */
+/** Runs the TLS handshakes of all of a process's listeners, in rounds. An idle node runs one at a time. */
 export class HandshakeQueue {
   /** Waiting connections by host, oldest first. */
   readonly #waiting: Map<string, Waiter[]> = new Map();
   #isBusy = false;
+  /** The number of handshakes that the current round waits for. */
+  #runningCount = 0;
+  readonly #clock: Pick<Clock, "after" | "nowMs">;
+
+  constructor(clock: Pick<Clock, "after" | "nowMs"> = new RealClock()) {
+    this.#clock = clock;
+  }
 
   /** Calls `perform` when the connection is selected. Returns false if the connection was closed before that. */
   async run(connection: Connection, perform: () => Promise<void>): Promise<boolean> {
@@ -42,13 +58,22 @@ export class HandshakeQueue {
   }
 
   async #endTurnAfter(handshake: Promise<void>): Promise<void> {
-    const startMs = performance.now();
+    const startMs = this.#clock.nowMs();
+    this.#runningCount++;
     const { promise: timeout, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, EXCLUSIVE_MS_MAX);
+    const timer = this.#clock.after(EXCLUSIVE_MS_MAX, resolve);
     await Promise.race([handshake, timeout]).catch(() => {});
-    clearTimeout(timer);
-    const tookMs = performance.now() - startMs;
-    setTimeout(() => this.#startNext(), Math.min(tookMs, PAUSE_MS_MAX));
+    timer.cancel();
+    if (--this.#runningCount > 0) return;
+    const endMs = this.#clock.nowMs();
+    const pauseMs = Math.min(endMs - startMs, PAUSE_MS_MAX);
+    this.#clock.after(pauseMs, () => this.#startRound(this.#clock.nowMs() - endMs - pauseMs));
+  }
+
+  #startRound(lateMs: number): void {
+    const size = 1 + Math.floor(Math.max(0, lateMs) / LATE_MS_PER_HANDSHAKE);
+    this.#isBusy = this.#waiting.size > 0;
+    for (let left = Math.min(size, ROUND_SIZE_MAX); left > 0; left--) this.#startNext();
   }
 
   /** Removes a closed connection. Does nothing if it is not in the queue. */
@@ -80,7 +105,6 @@ export class HandshakeQueue {
     for (const entry of this.#waiting) {
       if (shortest === null || entry[1].length < shortest[1].length) shortest = entry;
     }
-    this.#isBusy = shortest !== null;
     if (shortest === null) return;
     const [host, waiters] = shortest;
     const next = waiters.pop()!;
