@@ -35,6 +35,7 @@ import { batchOf } from "../../../storage/common/mod.ts";
 import { DATA_RECORD_BYTES, writeDataRecord } from "../../../storage/layout/catalog_record.ts";
 import { CHECKPOINT_NAMES, encodeCheckpoint } from "../../../storage/layout/checkpoint.ts";
 import { coldFileNames, encodeColdRecord } from "../../../storage/layout/cold_record.ts";
+import { COMMIT_RECORD_NAMES, encodeCommitRecord } from "../../../storage/layout/commit_record.ts";
 import { encodeFileFooter } from "../../../storage/layout/file_footer.ts";
 import { frameBytes, sealFrame } from "../../../storage/layout/frame.ts";
 import { crc32cByTables as crc, openLogStore } from "../../../storage/mod.ts";
@@ -49,6 +50,19 @@ const UUID = "00112233-4455-6677-8899-aabbccddeeff";
 const SHA256 = "0123456789abcdef".repeat(4);
 const LARGE = 2 ** 40 + 1;
 const SEGMENT = { partition: "t", topicEpoch: 1, segment: 2, baseOffset: 3, generation: 4 };
+const STORE = {
+  sequence: 1,
+  storeId: UUID,
+  salt: 2,
+  journalEpoch: 3,
+  nextGeneration: 4,
+  nextLogId: 5,
+  isClean: true,
+  bootId: "boot",
+  durability: { ms: 6 },
+  logs: [],
+  coldList: { generation: 7, lengthBytes: 8, records: 9, live: BYTES },
+};
 
 /** Returns the bytes that a function writes. */
 export function written(write: (out: ByteWriter) => unknown): Uint8Array {
@@ -60,7 +74,7 @@ export function written(write: (out: ByteWriter) => unknown): Uint8Array {
 /** Returns what this build writes at a metadata version. Pass `format` to each encoder that depends on it. */
 export async function vectorsAt(format: number): Promise<unknown> {
   return plainOf({
-    disk: { ...files(), logs: await internalLogs() },
+    disk: { ...files(), ...committedEnds(), logs: await internalLogs() },
     records: records(),
     bucket: { ...objects(), names: objectNames() },
     nodes: {
@@ -101,19 +115,7 @@ function files() {
       sealFrame({ bytes, view: new DataView(bytes.buffer) }, 0, { header, key });
       return bytes;
     }),
-    checkpoint: encodeCheckpoint({
-      sequence: 1,
-      storeId: UUID,
-      salt: 2,
-      journalEpoch: 3,
-      nextGeneration: 4,
-      nextLogId: 5,
-      isClean: true,
-      bootId: "boot",
-      durability: { ms: 6 },
-      logs: [],
-      coldList: { generation: 7, lengthBytes: 8, records: 9, live: BYTES },
-    }, crc),
+    checkpoint: encodeCheckpoint(STORE, crc),
     coldRecord: written((out) =>
       encodeColdRecord(out, { key, ordinal: 3, writeBody: () => out.raw(BYTES) })
     ),
@@ -125,6 +127,37 @@ function files() {
       powerLossLogName("each"),
       powerLossLogName("none"),
     ],
+  };
+}
+
+function committedEnds() {
+  const point = { position: LARGE, offset: 1, payload: 2 };
+  const syncedEnd = { logId: 3, generation: 4, usedBytes: 5, end: point, isSynced: true };
+  const log = {
+    id: 3,
+    name: "log",
+    durability: null,
+    isUncertain: false,
+    start: point,
+    knownEnd: point,
+    syncedEnd,
+    extents: [],
+    damage: [],
+  };
+  const record = {
+    journalEpoch: 6,
+    sequence: 7,
+    checkpointSequence: 8,
+    mayLag: true,
+    isPartial: false,
+    journalWrittenPosition: 10,
+    journalSyncedPosition: 9,
+    logs: [syncedEnd],
+  };
+  return {
+    checkpointWithEnds: encodeCheckpoint({ ...STORE, logs: [log] }, crc),
+    commitRecord: written((out) => encodeCommitRecord(record, { key: { crc, salt: 1 }, out })),
+    commitRecordNames: COMMIT_RECORD_NAMES,
   };
 }
 

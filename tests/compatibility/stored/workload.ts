@@ -9,6 +9,7 @@ import assert from "node:assert/strict";
 import { pbkdf2Sync } from "node:crypto";
 import { credentialOfSalted } from "../../../server/auth/scram.ts";
 import { ANONYMOUS, EVERYONE, NO_QUOTA } from "../../../server/common/mod.ts";
+import { encodeSubscription } from "../../../server/features/groups/embedded_protocol.ts";
 import { DELIVER_AFTER } from "../../../server/features/queues/control_headers.ts";
 import { isFolded } from "../../../server/metadata/mod.ts";
 import { BatchWriter } from "../../../server/records/mod.ts";
@@ -238,6 +239,21 @@ async function groups(site: Site): Promise<FeatureContents> {
   const { epoch } = await join(member.memberId);
   // Its record refers to the equal subscription of the first member.
   await join("second");
+  const classic = { protocols: ["range"], sessionTimeoutMs: 600_000 };
+  const metadata = encodeSubscription({ topics: ["orders"], owned: [] });
+  const third = await call(site, () =>
+    groups.join("billing", {
+      memberId: "",
+      instanceId: "third",
+      clientId: "client",
+      clientHost: "client",
+      sessionTimeoutMs: classic.sessionTimeoutMs,
+      rebalanceTimeoutMs: 60_000,
+      protocolType: "consumer",
+      protocols: [{ name: "range", metadata }],
+      supportsMemberIdRequired: false,
+      canSkipAssignment: false,
+    }));
   const offsets = [{ partition: "orders", offset: 3, leaderEpoch: -1, metadata: "note" }];
   assert.deepEqual(
     await call(site, () => groups.commit("billing", { ...member, generation: epoch }, offsets)),
@@ -248,7 +264,9 @@ async function groups(site: Site): Promise<FeatureContents> {
       json: { offsets: [{ topic: "orders", committedOffset: 3 }] },
     }]],
     opened: [["group", "billing", {
-      members: ["member", "second"].map((id) => ({ id, clientId: "client", topics: ["orders"] })),
+      members: [{ id: "member" }, { id: "second" }, { id: third.memberId, classic }].map((
+        each,
+      ) => ({ ...each, clientId: "client", topics: ["orders"] })),
     }]],
   };
 }
