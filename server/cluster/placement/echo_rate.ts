@@ -9,13 +9,18 @@ import type { Address, Clock } from "../../../world/mod.ts";
 import { type FailureTimeouts, PeerUnavailableError } from "../../common/mod.ts";
 import { defineService, type Endpoints, type Peers, RAW, rpc, serve } from "../../rpc/mod.ts";
 
-/** The echo sizes. A measurement ends at the first slow one, so it adds little load to a slow link. */
+/** The echo sizes. A measurement ends at the first long one, so it adds little load to a slow link. */
 const SIZES_BYTES = [16 * 1024, 64 * 1024, 256 * 1024, 1024 * 1024];
 /**
  * An echo is slow if it takes this many milliseconds more than this many empty echoes. The latter cover TCP's slow
  * start, so distance alone doesn't make a link slow.
  */
 const SLOW_ECHO = { extraMs: 50, emptyEchoes: 3 };
+/**
+ * Only an echo of this many milliseconds ends a measurement early. A busy host delays echoes of all sizes alike, so a
+ * small one would understate the rate by up to 64 times.
+ */
+const LONG_ECHO_MS = 400;
 /** A slow echo is repeated if it took less than this many milliseconds, because a brief pause could explain it. */
 const REPEAT_BELOW_MS = 1000;
 
@@ -81,12 +86,13 @@ export class EchoRates {
     );
     let bytesPerMs = 0;
     for (const bytes of SIZES_BYTES) {
+      const limitMs = bytes === SIZES_BYTES.at(-1) ? slowMs : Math.max(slowMs, LONG_ECHO_MS);
       let echoMs = await this.#echoMs(peer, bytes);
-      if (echoMs > slowMs && echoMs < REPEAT_BELOW_MS) {
+      if (echoMs > limitMs && echoMs < REPEAT_BELOW_MS) {
         echoMs = Math.min(echoMs, await this.#echoMs(peer, bytes));
       }
       bytesPerMs = bytes / Math.max(1, echoMs - emptyMs, echoMs / 2);
-      if (echoMs > slowMs) return { bytesPerMs, isLimited: true };
+      if (echoMs > limitMs) return { bytesPerMs, isLimited: true };
     }
     return { bytesPerMs, isLimited: false };
   }

@@ -161,6 +161,8 @@ export class NodeHealth {
   #stalledAt: number[] = [];
   /** The earliest start of the next comparison. Infinity while one runs. */
   #compareAt = 0;
+  /** The last tick at which the process was busy. */
+  #busyAt = -Infinity;
   /** Until then, this node's network is slow, and it reports all of its links as faulty. */
   #slowUntil = 0;
   #timer: Timer | null = null;
@@ -213,7 +215,8 @@ export class NodeHealth {
       this.#report = { ...this.#report, ...this.disk.tick(isBusy) };
       this.#judge();
       for (const [peer, link] of this.#links) if (!link.isProbing) this.#probe(peer, link);
-      if (!isBusy) this.#maybeCompare();
+      if (isBusy) this.#busyAt = this.#ticks;
+      else this.#maybeCompare();
       if (this.#hasFailingLink) this.#reference.maybeTest();
       else this.#reference.reset();
       if (this.impaired.size > 0) onImpaired();
@@ -343,9 +346,12 @@ export class NodeHealth {
       .sort((a, b) => probeMsOf(a) - probeMsOf(b));
     if (first === undefined || second === undefined) return;
     this.#compareAt = Infinity;
+    const startedAt = this.#ticks;
     const slowdown = await this.#rates.slowdown(first, second).catch(() => null);
     this.#compareAt = this.#ticks + COMPARE_EVERY_TICKS[slowdown === null ? "failed" : "completed"];
     if (slowdown === null) return;
+    // ⛔ Overload is no fault: this node's own delays would count against its network.
+    if (!isSlow && this.#busyAt > startedAt) return;
     const limit = isSlow ? SLOWDOWN.ends : SLOWDOWN.begins;
     this.#slowUntil = slowdown >= limit ? this.#ticks + SLOW_TICKS : 0;
   }
