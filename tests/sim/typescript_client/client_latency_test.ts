@@ -121,9 +121,9 @@ async function clientOfLeader(cluster: DirectedCluster) {
     },
     /** No response comes, so this rejects when the connection closes. */
     produceWithoutAcks: () => client.ask("Produce", 9, { acks: 0, topicData }),
-    async fetch(maxWaitMs: number): Promise<number> {
+    async fetch(maxWaitMs: number, version = 10): Promise<number> {
       const topics = [{ topic: "t", partitions }];
-      const { responses } = await client.ask("Fetch", 11, { maxWaitMs, minBytes: 1, topics });
+      const { responses } = await client.ask("Fetch", version, { maxWaitMs, minBytes: 1, topics });
       return responses[0]!.partitions[0]!.errorCode;
     },
   };
@@ -178,6 +178,7 @@ Deno.test("A stopping node redirects a waiting fetch, and serves a consumer that
   const [code, waitMs] = await timed(cluster, waiting);
   assert.equal(code, NOT_LEADER_OR_FOLLOWER);
   assert.ok(waitMs < 100, `the fetch waited ${waitMs} ms`);
+  assert.equal(await clock.settle(fetch(0, 11)), NONE, "a follower may serve this version");
   const closed = assert.rejects(produceWithoutAcks());
   await clock.runFor(1000);
   const [nextCode, nextWaitMs] = await timed(cluster, fetch(10_000));

@@ -194,7 +194,7 @@ export class FetchRound implements PollResult {
     if (name === undefined && !isKafkaTopicName(topic) || index < 0) return null;
     const position = positionOf(name ?? partitionName(topic, index), partition, this.#request);
     const result = emptyResult(index, ERROR_CODES.NONE);
-    const mustRedirect = this.#call.redirects.rejectsFetch(this.#call.broker, position.partition);
+    const mustRedirect = this.#call.redirects.rejectsFetch(this.#call, position);
     switch (mustRedirect ? "cutOff" : this.#idle.probe(position, result)) {
       case "needsRead":
         return this.#readTail(position, partition);

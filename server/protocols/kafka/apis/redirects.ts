@@ -5,7 +5,7 @@
  * `@platformatic/kafka` spends its retries on the closed port, and librdkafka can fail in a rolling restart:
  *
  * 1. The other nodes restart. The client doesn't need them, so it doesn't reconnect and still counts them as down.
- * 2. This connection closes, so all brokers are down. kcat exits, and librdkafka 2.16 discards its brokers.
+ * 2. This connection closes, so all brokers are down. librdkafka 2.16 discards its brokers.
  * 3. Its coordinator cache still holds this node's discarded broker, for which the next TxnOffsetCommit waits.
  *
  * Some clients can't follow the error: one behind a load balancer returns to the same node, and the consumer of
@@ -21,6 +21,8 @@ import type { Broker } from "../../../broker/mod.ts";
 const REJECTING_MS = 250;
 /** Time for which a client that has stayed is served, in milliseconds. */
 const SERVING_MS = 5000;
+/** The first Fetch version that Kafka's followers serve. */
+const FOLLOWER_FETCH_SINCE = 11;
 
 type Leaders = Pick<Broker, "redirectReason">;
 
@@ -43,8 +45,17 @@ export class Redirects {
     this.#phaseEndMs = -Infinity;
   }
 
-  rejectsFetch(broker: Leaders, partition: string): boolean {
-    return broker.redirectReason(partition, this.#connection) !== null && this.#isDue();
+  /**
+   * A leaving node serves a fetch that Kafka would serve as a follower: one without a leader epoch (KIP-392). KafkaJS
+   * sends those, and would rebalance its group after an error.
+   */
+  rejectsFetch(
+    { broker, version }: { broker: Leaders; version: number },
+    { leaderEpoch, partition }: { leaderEpoch: number; partition: string },
+  ): boolean {
+    const reason = broker.redirectReason(partition, this.#connection);
+    if (reason === "leaving" && version >= FOLLOWER_FETCH_SINCE && leaderEpoch < 0) return false;
+    return reason !== null && this.#isDue();
   }
 
   /** @param expectsResponse `false` with acks=0. A leaving node accepts such a batch, because nobody would resend it. */
