@@ -12,6 +12,8 @@ const TEXTS_MAX = 40;
 const TEXT_LENGTH_MAX = 400;
 /** Clients may react to a stop until this long after the node has exited. It covers the restart of a driver. */
 const AFTER_STOP_MS = 90_000;
+/** Sarama notices a closed idle connection at its next metadata refresh. */
+const REFRESH_MS = 600_000;
 /** A producer may still hold a message that it got this long before a stop. */
 const BEFORE_STOP_MS = 3000;
 /** Clients may react to a balancing step for this long. */
@@ -75,6 +77,7 @@ export class Findings {
         text,
         hasOldNodes: phase.hasOldNodes,
         isNearStop: stop !== undefined || namesRemovedNode,
+        isAfterStop: this.#stops.some((each) => timeMs <= each.endMs + REFRESH_MS),
         isNearOldStop: stop?.isOld ?? false,
         isNearBalancing: timeMs <= this.#balancedMs + AFTER_BALANCING_MS,
       };

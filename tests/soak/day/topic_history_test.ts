@@ -45,6 +45,7 @@ Deno.test("verdictOf() excuses a duplicate only with old nodes, and never a loss
     source: "java-classic",
     text: "",
     isNearStop: true,
+    isAfterStop: true,
     isNearOldStop: false,
     isNearBalancing: false,
     hasOldNodes: true,

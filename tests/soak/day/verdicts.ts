@@ -30,6 +30,8 @@ export interface Finding {
   readonly hasOldNodes: boolean;
   /** Whether a node has just stopped, or the text names a removed node. */
   readonly isNearStop: boolean;
+  /** Whether a node has stopped since the last periodic metadata refresh. */
+  readonly isAfterStop: boolean;
   /** Whether the node that has just stopped ran the last release. */
   readonly isNearOldStop: boolean;
   /** Whether the balancer has just moved leaders. */
@@ -53,10 +55,6 @@ type Pattern = readonly [source: RegExp, kind: Kind, text: RegExp];
 const OLD_STOP_FAULTS: readonly Pattern[] = [
   [/./, "client log", /connect|\bEOF\b|broker transport failure|SSL routines/i],
   [/^platformatic$/, "failed send", /ECONNREFUSED/],
-  // All brokers are down for kcat. Its next instance waits for the session timeout.
-  [/^kcat$/, "exit", /^consume/],
-  [/^kcat$/, "stall", / took /],
-  [/^kcat$/, "redelivery", /./],
 ];
 
 /** What happens when a leader moves, which takes another form on Kafka. */
@@ -102,6 +100,10 @@ const ON_KAFKA: readonly Pattern[] = [
     "client log",
     /\] Connection error: connect ECONNREFUSED|not the correct coordinator|not the leader|is loading/,
   ],
+  // kcat exits when it has seen each broker go down. Its next instance waits for the session timeout.
+  [/^kcat$/, "client log", /^consume: .* All broker connections are down/],
+  [/^kcat$/, "exit", /^consume/],
+  [/^kcat$/, "stall", / took /],
   // This producer uses acks=0 by default.
   [/^kafka-go$/, "loss", /is not in the log/],
   // These producers are not idempotent by default.
@@ -110,29 +112,38 @@ const ON_KAFKA: readonly Pattern[] = [
   // See `day.mjs`. To see it on Kafka, put a message for each partition into each send.
   [/^kafkajs$/, "failed send", /no broker acknowledged/],
   // These consumers rejoin when the coordinator moves, and resume at the committed offset.
-  [/^(kafkajs|kafka-go|platformatic)$/, "redelivery", /./],
+  [/^(kafkajs|kafka-go|kcat|platformatic)$/, "redelivery", /./],
   // This consumer fails when its leader or its coordinator moves.
   [
     /^platformatic$/,
     "client log",
-    /^consume: uncaught: ((fetch|joinGroup) failed \d times|Request timed out)/,
+    /^consume: uncaught: ((fetch|joinGroup) failed \d times|.*Request timed out)/,
   ],
   [/^platformatic$/, "exit", /^consume/],
   [/^platformatic$/, "stall", / took /],
 ];
 
-/** Streams warns about its own defaults when it starts. */
-const STREAMS_ADVICE =
-  /Explicit naming for internal|exception handler is not enabled|Using an OS temp directory/;
+const CLOSED_WHILE_IDLE: Pattern = [/^sarama$/, "client log", /broken pipe$|metadata: EOF$/];
+
+/** What clients log about themselves, with any broker. */
+const OWN_WARNINGS: readonly Pattern[] = [
+  [
+    /^java-streams$/,
+    "client log",
+    /Explicit naming for internal|exception handler is not enabled|Using an OS temp directory/,
+  ],
+  [/^sarama$/, "client log", /consuming was taking too long/],
+];
 
 /** Returns the section of the report for a finding. */
 export function verdictOf(finding: Finding): typeof VERDICTS[number] {
-  if (finding.kind === "node warning") return "Node warnings";
-  if (finding.source === "java-streams" && STREAMS_ADVICE.test(finding.text)) {
-    return "Also on Kafka";
-  }
+  // No node of the day is impaired. Only a node of the last release says so of a restarting peer.
+  const isFalseVerdict = !finding.hasOldNodes && /is impaired|lost leadership/.test(finding.text);
+  if (finding.kind === "node warning" && !isFalseVerdict) return "Node warnings";
   const matches = ([source, kind, text]: Pattern) =>
     source.test(finding.source) && kind === finding.kind && text.test(finding.text);
+  if (OWN_WARNINGS.some(matches)) return "Also on Kafka";
+  if (finding.isAfterStop && matches(CLOSED_WHILE_IDLE)) return "Also on Kafka";
   if (finding.isNearStop && ON_KAFKA.some(matches)) return "Also on Kafka";
   if ((finding.isNearStop || finding.isNearBalancing) && LEADER_MOVES.some(matches)) {
     return "Also on Kafka";
