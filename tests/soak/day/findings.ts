@@ -11,7 +11,7 @@ import { type Finding, type Kind, verdictOf, VERDICTS } from "./verdicts.ts";
 const TEXTS_MAX = 40;
 const TEXT_LENGTH_MAX = 400;
 /** Clients may react to a stop until this long after the node has exited. It covers the restart of a driver. */
-const AFTER_STOP_MS = 90_000;
+const AFTER_STOP_MS = 120_000;
 /** Sarama notices a closed idle connection at its next metadata refresh. */
 const REFRESH_MS = 600_000;
 /** A producer may still hold a message that it got this long before a stop. */

@@ -77,6 +77,8 @@ const ON_KAFKA: readonly Pattern[] = [
   [/^java-consumer$/, "client log", /Auto-commit of offsets .* failed/],
   [/^(confluent-kafka|kcat|franz-go|kafka-go|sarama)$/, "client log", /connection refused/i],
   [/^kcat$/, "client log", /Disconnected \(after \d+ms in state UP/],
+  // The port closes while a new process connects. To see it on Kafka, run `kcat -L` in a loop.
+  [/^kcat$/, "client log", /^produce: .* SSL handshake failed: (Disconnected|.*unexpected eof)/],
   [
     /^aiokafka$/,
     "client log",
