@@ -7,7 +7,10 @@
 import type { LocalNode } from "../../tools/local/mod.ts";
 import { memoryMiB } from "../cluster/mod.ts";
 
-/** Growth from the third to the last quarter of the run that counts as flat. Single values vary with leadership. */
+/**
+ * Growth of the last quarter of the run over the highest earlier one that counts as flat. Values vary with leadership,
+ * and resident memory falls and rises in cycles of minutes.
+ */
 const GROWTH_MAX = 1.1;
 /** Absolute growth that counts as flat, in the unit of any series. */
 const NOISE = 5;
@@ -41,10 +44,12 @@ export class Usage {
   /** Returns each series as text, with the median of each eighth of the run. */
   report(): { text: string; isFlat: boolean }[] {
     return [...this.#series].map(([name, values]) => {
-      const [, , third, last] = medians(values, 4);
+      const quarters = medians(values, 4);
+      const last = quarters.pop()!;
+      const earlier = Math.max(...quarters);
       return {
         text: `${name}: ${medians(values, REPORTED_PARTS).map(Math.round).join(" ")}`,
-        isFlat: last! <= Math.max(GROWTH_MAX * third!, third! + NOISE),
+        isFlat: last <= Math.max(GROWTH_MAX * earlier, earlier + NOISE),
       };
     });
   }
