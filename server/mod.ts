@@ -26,6 +26,7 @@
 export * from "./common/config.ts";
 export * from "./common/errors.ts";
 export { IDENTITY_FILES } from "./cluster/membership/identity.ts";
+export { loadHttpCode } from "./protocols/http/mod.ts";
 export { startNode } from "./start_node.ts";
 export { Passwords } from "./common/passwords.ts";
 export type { SegmentEvent, SegmentEvents } from "./replication/segment/segment_events.ts";

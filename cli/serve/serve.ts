@@ -6,6 +6,8 @@
 
 import {
   type ConsoleFiles,
+  loadHttpCode,
+  membersOf,
   type Node,
   type NodeWorld,
   Passwords,
@@ -236,6 +238,9 @@ async function serveFrom(
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     // UP4. Refuse the directory of a newer release before its owner token is replaced.
     const identity = await readIdentity(disk);
+    // On a busy host, peers would take this pause for a failure if it came with the first request.
+    const peers = [...membersOf(plan.config), ...identity?.peers ?? []];
+    if (peers.length > 0) await loadHttpCode();
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const collector = new GarbageCollector();
 

@@ -9,7 +9,7 @@
  * To add a route, add its schema and handler to `routes/`, a broker method that owns the state, and that method's ACL
  * and audit rule in `auth/authorized_broker.ts`.
  *
- * The HTTP libraries are loaded when the first HTTP client connects. Uses `broker/`, `auth/`, `records/` and the limits
+ * A single node loads the HTTP libraries for its first HTTP client. Uses `broker/`, `auth/`, `records/` and the limits
  * that all protocols share.
  *
  * @module

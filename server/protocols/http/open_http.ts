@@ -17,8 +17,12 @@ export function openHttp(deps: HttpDeps): OpenSession {
   };
 }
 
-/** Loads the HTTP server lazily, because its libraries cost 20 MB and 100 ms. */
+/** Loads the HTTP server's code. Its libraries cost 20 MB, and block the event loop for up to 0.3 s of CPU time. */
+export function loadHttpCode(): Promise<typeof import("./http_server.ts")> {
+  return import("./http_server.ts");
+}
+
 async function load(deps: HttpDeps) {
-  const { HttpServer } = await import("./http_server.ts");
+  const { HttpServer } = await loadHttpCode();
   return new HttpServer(deps);
 }
