@@ -55,6 +55,7 @@ type Pattern = readonly [source: RegExp, kind: Kind, text: RegExp];
 const OLD_STOP_FAULTS: readonly Pattern[] = [
   [/./, "client log", /connect|\bEOF\b|broker transport failure|SSL routines/i],
   [/^platformatic$/, "failed send", /ECONNREFUSED/],
+  [/^platformatic$/, "client log", /^consume: uncaught: .* \(reading 'host'\)/],
 ];
 
 /** What happens when a leader moves, which takes another form on Kafka. */
@@ -135,6 +136,7 @@ const OWN_WARNINGS: readonly Pattern[] = [
     /Explicit naming for internal|exception handler is not enabled|Using an OS temp directory/,
   ],
   [/^sarama$/, "client log", /consuming was taking too long/],
+  [/^kafka-python$/, "client log", /It is blocking the event loop/],
 ];
 
 /** Returns the section of the report for a finding. */
