@@ -34,6 +34,7 @@ import {
 import { DiskHealth } from "./disk_health.ts";
 import { EchoRates } from "./echo_rate.ts";
 import { blameDisks, findImpaired, findSuspects, type HealthReport } from "./impairment.ts";
+import { LoopDelay } from "./loop_delay.ts";
 import { ReferenceLink } from "./reference_link.ts";
 
 /** Larger than a jumbo frame. */
@@ -50,6 +51,8 @@ const REPORT_TICKS = 5;
 const FLAPPING = { outages: 3, ticks: 30 };
 /** Delay of a tick at which the process counts as busy, in milliseconds. */
 const BUSY_MS = 25;
+/** A comparison starts no fault if the event loop was late for this part of it. */
+const BUSY_SHARE = 0.3;
 /** A probe has stalled if it takes this many milliseconds longer than the link's fastest one. */
 const STALL_MS = 25;
 /** This node compares its links with its peers' link after stalls in this many of its last ticks. */
@@ -161,8 +164,6 @@ export class NodeHealth {
   #stalledAt: number[] = [];
   /** The earliest start of the next comparison. Infinity while one runs. */
   #compareAt = 0;
-  /** The last tick at which the process was busy. */
-  #busyAt = -Infinity;
   /** Until then, this node's network is slow, and it reports all of its links as faulty. */
   #slowUntil = 0;
   #timer: Timer | null = null;
@@ -215,8 +216,7 @@ export class NodeHealth {
       this.#report = { ...this.#report, ...this.disk.tick(isBusy) };
       this.#judge();
       for (const [peer, link] of this.#links) if (!link.isProbing) this.#probe(peer, link);
-      if (isBusy) this.#busyAt = this.#ticks;
-      else this.#maybeCompare();
+      if (!isBusy) this.#maybeCompare();
       if (this.#hasFailingLink) this.#reference.maybeTest();
       else this.#reference.reset();
       if (this.impaired.size > 0) onImpaired();
@@ -346,12 +346,20 @@ export class NodeHealth {
       .sort((a, b) => probeMsOf(a) - probeMsOf(b));
     if (first === undefined || second === undefined) return;
     this.#compareAt = Infinity;
-    const startedAt = this.#ticks;
+    const loop = new LoopDelay(this.#deps.clock);
     const slowdown = await this.#rates.slowdown(first, second).catch(() => null);
+    loop.stop();
     this.#compareAt = this.#ticks + COMPARE_EVERY_TICKS[slowdown === null ? "failed" : "completed"];
     if (slowdown === null) return;
+    const { lateShare } = loop;
+    if (slowdown >= SLOWDOWN.begins && !isSlow) {
+      this.#deps.logger.log("info", "this node's links are slower than those of its peers", {
+        factor: Math.round(slowdown),
+        busyPercent: Math.round(100 * lateShare),
+      });
+    }
     // ⛔ Overload is no fault: this node's own delays would count against its network.
-    if (!isSlow && this.#busyAt > startedAt) return;
+    if (!isSlow && lateShare >= BUSY_SHARE) return;
     const limit = isSlow ? SLOWDOWN.ends : SLOWDOWN.begins;
     this.#slowUntil = slowdown >= limit ? this.#ticks + SLOW_TICKS : 0;
   }
