@@ -92,7 +92,8 @@ export interface NewTopic {
  * Why a node sends Kafka clients to a partition's leader.
  *
  * - `impaired`: no other node is impaired, but this one is.
- * - `leaving`: it is stopping or being removed, and the leader advertises another address.
+ * - `leaving`: it is stopping or being removed, or the client must follow the leader for another reason. It applies only
+ *   if the leader advertises another address.
  */
 export type RedirectReason = "impaired" | "leaving";
 
@@ -100,6 +101,6 @@ export type RedirectReason = "impaired" | "leaving";
 export interface RedirectedConnection {
   /** The index of the listener that accepted it. */
   readonly listener: number;
-  /** Whether the node is about to close it. */
-  readonly isClosing: boolean;
+  /** Whether the node is about to close it, or its consumer still fetches from a former leader. */
+  readonly mustLeave: boolean;
 }

@@ -464,6 +464,7 @@ export class KafkaSession implements Session {
 
   async #handleAfterProduces(request: Request): Promise<void> {
     this.#isInterrupted = false;
+    this.#redirects.hasNegotiated ||= request.api === "ApiVersions";
     if (this.#inFlight > 0) await this.#awaitInFlight();
     await this.#handle(request);
     if (this.#mustWait) await this.#awaitCapacity();

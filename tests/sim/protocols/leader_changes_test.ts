@@ -149,6 +149,40 @@ Deno.test("After a leader has moved, only one of two waiting fetches gets a mess
   cluster.finish();
 });
 
+Deno.test("A former leader redirects a consumer that is behind, and serves one that stays", async () => {
+  const cluster = await kafkaCluster("move", { balanceAfterMs: 1000 });
+  const { clientOf, clock } = cluster;
+  const old = cluster.leader().nodeId;
+  const next = old % 3 + 1;
+  const other = next % 3 + 1;
+  assert.equal(await cluster.ask("PUT t a"), "OK");
+  const { leaderEpoch } = (await clock.settle(clientOf(old).epochOf("t")))!;
+  const fetchAt = (node: number) =>
+    clock.settle(clientOf(node).fetch("t", 0, { leaderEpoch, waitMs: 500 }));
+  const moveTo = async (leader: number, follower: number) => {
+    const assignments = [{ index: 0, nodes: [leader, follower, other] }];
+    await cluster.call((broker) => broker.reassign("t", { replicationFactor: 3, assignments }));
+    await clock.runUntil(() => cluster.leader().nodeId === leader, { maxMs: STEP_MS_MAX });
+    await cluster.wait(100);
+  };
+  await fetchAt(old);
+  await moveTo(next, old);
+  assert.deepEqual((await fetchAt(old)).values, ["a"], "@platformatic/kafka gets no error");
+  await moveTo(old, next);
+  for (const node of [old, other]) await clock.settle(clientOf(node).ask("ApiVersions", 3, {}));
+  for (const pollMs of [1000, 6000, 60_000]) {
+    for (const node of [old, other]) assert.deepEqual((await fetchAt(node)).values, ["a"]);
+    await moveTo(next, old);
+    assert.equal((await fetchAt(old)).status, "NOT_LEADER_OR_FOLLOWER");
+    for (let poll = 0; poll < 3; poll++) {
+      await cluster.wait(pollMs);
+      assert.deepEqual((await fetchAt(old)).values, ["a"], `polls every ${pollMs} ms`);
+    }
+    await moveTo(old, next);
+  }
+  cluster.finish();
+});
+
 Deno.test("Rotations never make the balancer move an advertised leader", async () => {
   const cluster = await kafkaCluster("churn", { balanceAfterMs: 500, monitorCheckMs: 200 });
   const random = new SeededRandom("churn");

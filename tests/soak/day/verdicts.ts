@@ -58,8 +58,13 @@ const OLD_STOP_FAULTS: readonly Pattern[] = [
   [/^platformatic$/, "client log", /^consume: uncaught: .* \(reading 'host'\)/],
 ];
 
-/** What happens when a leader moves, which takes another form on Kafka. */
+/** What happens when a leader moves. */
 const LEADER_MOVES: readonly Pattern[] = [
+  [
+    /^(aiokafka|kafka-python|kafka-go|sarama)$/,
+    "client log",
+    /^consume: .*(Not ?Leader|not the leader)/,
+  ],
   // The reader logs one error, and reconnects. On Kafka, the error is Not Leader For Partition.
   [/^kafka-go$/, "client log", /reading partition .*: unexpected EOF$/],
   // The old leader forwards a batch with acks=0, which may then arrive late. Kafka drops it.

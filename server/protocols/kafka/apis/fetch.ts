@@ -19,9 +19,9 @@ export const Fetch = api(FETCH, async (request, call) => {
   if (typeof session === "number") return { errorCode: session, responses: [] };
   const zone = request.rackId === "" ? null : broker.zoneFetch(request.rackId);
   const idle = new IdlePartitions(broker, zone);
-  const state = { request, call, idle, zone };
   // A consumer in this node's zone reads from a follower on purpose.
   const staleFetches = zone?.isLocal ? null : call.staleFetches;
+  const state = { request, call, idle, staleFetches, zone };
   let last: FetchRound;
   let hasWaited = false;
   const poll = async () =>

@@ -38,6 +38,7 @@ import {
   type TopicResult,
 } from "./fetch_schema.ts";
 import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
+import type { StaleFetches } from "./stale_fetches.ts";
 
 /** Maximum response size across all partitions, in bytes. A single large batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
@@ -71,6 +72,8 @@ export interface FetchState {
   readonly request: FetchRequest;
   readonly call: Call;
   readonly idle: IdlePartitions;
+  /** `null` if the client reads from a follower on purpose. */
+  readonly staleFetches: StaleFetches | null;
   /** `null` if the client specified no rack. */
   readonly zone: ZoneFetch | null;
 }
@@ -101,8 +104,10 @@ export class FetchRound implements PollResult {
   #retainedBytes = 0;
   readonly #zone: ZoneFetch | null;
   readonly #idle: IdlePartitions;
+  readonly #staleFetches: StaleFetches | null;
 
-  private constructor({ call, idle, request, zone }: FetchState) {
+  private constructor({ call, idle, request, staleFetches, zone }: FetchState) {
+    this.#staleFetches = staleFetches;
     this.#zone = zone;
     this.#idle = idle;
     this.#request = request;
@@ -194,8 +199,7 @@ export class FetchRound implements PollResult {
     if (name === undefined && !isKafkaTopicName(topic) || index < 0) return null;
     const position = positionOf(name ?? partitionName(topic, index), partition, this.#request);
     const result = emptyResult(index, ERROR_CODES.NONE);
-    const mustRedirect = this.#call.redirects.rejectsFetch(this.#call, position);
-    switch (mustRedirect ? "cutOff" : this.#idle.probe(position, result)) {
+    switch (this.#mustRedirect(position) ? "cutOff" : this.#idle.probe(position, result)) {
       case "needsRead":
         return this.#readTail(position, partition);
       case "idle":
@@ -206,6 +210,14 @@ export class FetchRound implements PollResult {
         this.hasError = true;
         return emptyResult(index, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
     }
+  }
+
+  #mustRedirect(position: ConsumerPosition): boolean {
+    const { broker, clock, redirects } = this.#call;
+    if (redirects.rejectsFetch(this.#call, position)) return true;
+    if (!this.#staleFetches?.hasMoved(position.partition, broker)) return false;
+    return redirects.canRedirectFetch(this.#call, position) &&
+      this.#staleFetches.isRedirecting(position.partition, clock.nowMs());
   }
 
   #readTail(position: ConsumerPosition, request: PartitionRequest): PartitionResult | null {

@@ -45,7 +45,7 @@ async function response(
     broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
     delayMs: () => 0,
     redirects: { rejectsFetch: () => false },
-    staleFetches: { maybeWithhold: () => {} },
+    staleFetches: { hasMoved: () => false, maybeWithhold: () => {} },
     fetchSession: () => ({ resolve: () => null }),
     isFinishing: () => false,
     supportsVectoredWrites: () => supportsVectoredWrites,

@@ -11,6 +11,8 @@
  * Some clients can't follow the error: one behind a load balancer returns to the same node, and the consumer of
  * `@platformatic/kafka` retries there until it fails. So rejecting alternates with serving.
  *
+ * A former leader also redirects its consumers, but only once: see `stale_fetches.ts`.
+ *
  * @module
  */
 
@@ -25,37 +27,52 @@ const SERVING_MS = 5000;
 const FOLLOWER_FETCH_SINCE = 11;
 
 type Leaders = Pick<Broker, "redirectReason">;
+type FetchCall = { readonly broker: Leaders; readonly version: number };
+type Position = { readonly leaderEpoch: number; readonly partition: string };
+
+/**
+ * Whether Kafka would serve the fetch as a follower, because it has no leader epoch (KIP-392). KafkaJS sends those, and
+ * would rebalance its group after an error. So only an impaired node rejects them.
+ */
+function isFollowerFetch({ version }: FetchCall, { leaderEpoch }: Position): boolean {
+  return version >= FOLLOWER_FETCH_SINCE && leaderEpoch < 0;
+}
 
 /** Owns the redirects of one connection. A request starts each phase, so none is skipped. */
 export class Redirects {
+  /**
+   * Whether the connection has sent ApiVersions. The fetch connections of `@platformatic/kafka` don't. After an error,
+   * that client repeats the fetch with its old offsets, and so delivers a second of messages twice.
+   */
+  hasNegotiated = false;
   readonly #clock: Pick<Clock, "nowMs">;
-  readonly #connection: { readonly listener: number; isClosing: boolean };
+  readonly #connection: { readonly listener: number; mustLeave: boolean };
   #isRejecting = false;
   #phaseEndMs = -Infinity;
 
   constructor({ clock, listener }: { clock: Pick<Clock, "nowMs">; listener: number }) {
     this.#clock = clock;
-    this.#connection = { listener, isClosing: false };
+    this.#connection = { listener, mustLeave: false };
   }
 
   /** Called when the stopping node has transferred its partitions, so one metadata refresh finds all new leaders. */
   onClosing(): void {
-    this.#connection.isClosing = true;
+    this.#connection.mustLeave = true;
     this.#isRejecting = false;
     this.#phaseEndMs = -Infinity;
   }
 
-  /**
-   * A leaving node serves a fetch that Kafka would serve as a follower: one without a leader epoch (KIP-392). KafkaJS
-   * sends those, and would rebalance its group after an error.
-   */
-  rejectsFetch(
-    { broker, version }: { broker: Leaders; version: number },
-    { leaderEpoch, partition }: { leaderEpoch: number; partition: string },
-  ): boolean {
-    const reason = broker.redirectReason(partition, this.#connection);
-    if (reason === "leaving" && version >= FOLLOWER_FETCH_SINCE && leaderEpoch < 0) return false;
+  rejectsFetch(call: FetchCall, position: Position): boolean {
+    const reason = call.broker.redirectReason(position.partition, this.#connection);
+    if (reason === "leaving" && isFollowerFetch(call, position)) return false;
     return reason !== null && this.#isDue();
+  }
+
+  /** Whether Kafka would reject the fetch, and its client can follow the error to another address. */
+  canRedirectFetch(call: FetchCall, position: Position): boolean {
+    const connection = { ...this.#connection, mustLeave: true };
+    return this.hasNegotiated && !isFollowerFetch(call, position) &&
+      call.broker.redirectReason(position.partition, connection) === "leaving";
   }
 
   /** @param expectsResponse `false` with acks=0. A leaving node accepts such a batch, because nobody would resend it. */
