@@ -142,6 +142,8 @@ const OWN_WARNINGS: readonly Pattern[] = [
   ],
   [/^sarama$/, "client log", /consuming was taking too long/],
   [/^kafka-python$/, "client log", /It is blocking the event loop/],
+  // kcat exits while it logs in on a spare connection. To see it on Kafka, delay one bootstrap address.
+  [/^kcat$/, "client log", /^produce: .* SaslAuthenticateRequest failed: .* handle destroyed/],
 ];
 
 /** Returns the section of the report for a finding. */
