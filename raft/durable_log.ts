@@ -268,6 +268,7 @@ export class DurableRaftLog {
     // The snapshot is durable, so the entries that it covers can be removed.
     if (trimTo > this.#log.startPosition) {
       this.#log.trimHead(trimTo).catch((error) => {
+        if (this.#closed) return; // the next snapshot trims these entries too
         this.#logger.log("warn", "raft: failed to trim the log", { error: String(error) });
       });
     }
