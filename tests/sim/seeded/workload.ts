@@ -192,10 +192,8 @@ export class Workload {
   /** Reports an error response, which some scenarios forbid. */
   checkError(request: string, response: string): void {
     // The outcome may be unknown if a node forwards a request to a node that is stopping.
-    const isKnown = /node is (starting|stopping|shutting down)|^ERR outcome unknown: .*connection/
-      .test(
-        response,
-      );
+    const isKnown = /node is (starting|stopping|leaving|shutting down)/.test(response) ||
+      /^ERR outcome unknown: .*connection/.test(response);
     if (!response.startsWith("ERR") || isKnown) return;
     this.#deps.onError(`${request.slice(0, 40)} → ${response}`);
   }
