@@ -55,7 +55,6 @@ type Pattern = readonly [source: RegExp, kind: Kind, text: RegExp];
 const OLD_STOP_FAULTS: readonly Pattern[] = [
   [/./, "client log", /connect|\bEOF\b|broker transport failure|SSL routines/i],
   [/^platformatic$/, "failed send", /ECONNREFUSED/],
-  [/^platformatic$/, "client log", /^consume: uncaught: .* \(reading 'host'\)/],
 ];
 
 /** What happens when a leader moves. */
