@@ -1,6 +1,6 @@
 /**
- * Measures how busy the event loop is during a network measurement. A large echo takes dozens of turns, so many short
- * delays look like a slow link.
+ * Measures event loop delay during a network measurement. A large echo spans dozens of loop iterations. Their delays
+ * add up, and look like a slow link.
  *
  * @module
  */
