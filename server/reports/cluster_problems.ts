@@ -52,6 +52,9 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
   if (failure !== null) return withRunbook("runbooks/storage-failed.md", [failure]);
   const others = statuses.filter(({ id }) => id !== queriedNode.id);
   const all = [queriedNode, ...others];
+  // Without a majority no node catches up, and most background jobs fail. That would obscure the cause.
+  // ⛔ Use the snapshot that reports the cause. The status may predate an election, and `check` would pass.
+  const showsEffects = hasRaftLeader(nodes);
   const sources: [runbook: string, problems: ClusterProblem[]][] = [
     ["runbooks/disk-full.md", diskProblems([queriedNode])],
     ["runbooks/node-down.md", nodeProblems(nodes, queriedNode.id)],
@@ -62,7 +65,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/corrupt-data.md", readErrorProblems(all)],
     ["runbooks/under-replicated-segments.md", replicaProblems(view)],
     ["runbooks/mirror-lag.md", mirrorProblems(all)],
-    ["upgrade.md#catching-up", catchUpProblems(queriedNode, others)],
+    ["upgrade.md#catching-up", showsEffects ? catchUpProblems(queriedNode, others) : []],
     [
       "runbooks/misplaced-replicas.md",
       misplacementProblems(view.misplaced.zone, "spread over too few zones"),
@@ -73,11 +76,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ],
     ["runbooks/offline-partitions.md", partitionProblems(unhealthy)],
     ["runbooks/backup-lag.md", backupProblems(all)],
-    // Without a majority most background jobs fail, and their errors would obscure the cause.
-    [
-      "runbooks/background-job-failing.md",
-      queriedNode.raftLeader === null ? [] : all.flatMap(jobProblems),
-    ],
+    ["runbooks/background-job-failing.md", showsEffects ? all.flatMap(jobProblems) : []],
     ["backup.md", queriedNode.bucket ? exclusionProblems(view.notBackedUp) : []],
     ["runbooks/possible-data-loss.md", lossProblems(unhealthy)],
     ["retention.md", view.settingConflicts.map(settingProblem)],
@@ -94,10 +93,16 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
   return sources.flatMap((source) => withRunbook(...source));
 }
 
-/** Reports the impaired nodes, except those that are reported as down. */
-function impairmentProblems(
-  { nodes, queriedNode: { impaired = [] } }: ClusterView,
-): ClusterProblem[] {
+/**
+ * Reports the impaired nodes, except those that are reported as down. A node that only blames itself counts too,
+ * because it moves its partitions away.
+ */
+function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): ClusterProblem[] {
+  const own = statuses.flatMap(({ id, impaired = [] }) =>
+    impaired.filter(({ node }) => node === id)
+  );
+  const verdicts = [...own, ...queriedNode.impaired ?? []];
+  const impaired = [...new Map(verdicts.map((each) => [each.node, each])).values()];
   return impaired.filter(({ node }) => nodes.some(({ id, isLive }) => id === node && isLive)).map((
     { node, reason },
   ) => ({
@@ -138,10 +143,14 @@ function diskProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
   }));
 }
 
+function hasRaftLeader(nodes: readonly NodeReport[]): boolean {
+  return nodes.some(({ raftRole }) => raftRole === "leader");
+}
+
 /** Returns the problems of the nodes, from the view of node `queriedId`. */
 export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): ClusterProblem[] {
   const problems: ClusterProblem[] = [];
-  if (!nodes.some((node) => node.raftRole === "leader")) {
+  if (!hasRaftLeader(nodes)) {
     problems.push({
       severity: "error",
       text: `node ${queriedId} has no Raft leader: ` +
@@ -237,10 +246,9 @@ export function replicaProblems(view: ReplicaView): ClusterProblem[] {
 
 /** Reports nodes that lack messages. Metadata counts their replicas as present. */
 function catchUpProblems(
-  { laggingNodes = [], raftLeader }: NodeStatus,
+  { laggingNodes = [] }: NodeStatus,
   others: readonly NodeStatus[],
 ): ClusterProblem[] {
-  if (raftLeader === null) return []; // no node can catch up, and the cause is reported
   // The queried node may not have polled the latest measurements yet.
   const measured = others.flatMap((other) => other.laggingNodes ?? []).filter((
     { partitionCount },

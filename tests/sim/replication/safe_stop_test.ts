@@ -75,7 +75,8 @@ async function setUp(seed: string, maxSegmentEntries: number): Promise<DirectedC
   return cluster;
 }
 
-for (const seed of testSeeds(4)) {
+// In seed 74840682, a node learns of the Raft leader while `check` queries it.
+for (const seed of new Set([74840682, ...testSeeds(4)])) {
   Deno.test(`An orderly stop stalls no client once check passes (seed ${seed})`, async () => {
     const random = new SeededRandom(`safe stop ${seed}`);
     const between = (min: number, max: number) =>

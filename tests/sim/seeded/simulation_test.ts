@@ -87,7 +87,8 @@ Deno.test("Simulated clusters uphold all guarantees through moves, folds, power 
 });
 
 Deno.test("Simulated clusters survive consecutive zone outages", async () => {
-  await assertPasses("zoneOutages", testSeeds(4));
+  // In seed 74840687, a node still blames itself when the Raft leader considers it healthy.
+  await assertPasses("zoneOutages", [74840687, ...testSeeds(4)]);
 });
 
 Deno.test("A seed replays a cluster with a bucket and its restores exactly", async () => {

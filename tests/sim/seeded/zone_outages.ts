@@ -213,7 +213,7 @@ class ZoneOutages {
       await broker.nodes(),
       await broker.overview(),
     ];
-    const view = { ...overview, queriedNode, nodes, statuses: [] };
+    const view = { ...overview, queriedNode, nodes, statuses: await broker.allStatuses() };
     const problem = problemsOf(view).find(({ severity }) => severity !== "note");
     if (problem !== undefined) throw new Error(problem.text);
   }
