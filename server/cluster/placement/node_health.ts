@@ -264,10 +264,18 @@ export class NodeHealth {
     const before = this.confirmed;
     this.#setVerdicts(links.length > 0 ? reports : new Map());
     for (const [peer, reason] of this.confirmed) {
-      if (!before.has(peer) && reports.has(peer) && !peers.isShutDown(peer)) {
+      if (!before.has(peer) && reports.has(peer) && !this.#isRestarting(peer)) {
         logger.log("warn", "a node is impaired", { peer, reason });
       }
     }
+  }
+
+  /** Whether the peer has announced its shutdown, or its new process is not registered yet. */
+  #isRestarting(peer: number): boolean {
+    const { metadata, peers } = this.#deps;
+    const hello = peers.helloOf(peer);
+    if (hello === undefined) return false;
+    return peers.isShutDown(peer) || hello.nodeEpoch !== metadata().nodes.get(peer)?.nodeEpoch;
   }
 
   #setVerdicts(reports: ReadonlyMap<number, HealthReport>): void {
