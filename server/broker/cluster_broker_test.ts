@@ -37,6 +37,9 @@ class StaleNode {
   /** Commands that are committed, but not yet applied locally. */
   news: Command[] = [];
   isNetworkIsolated = false;
+  /** The state of the peers that aren't live. */
+  silentMs = Infinity;
+  isPortClosed = false;
   topicsVersion = 0;
   liveNodes: number[] = [];
   readonly voters = [1, 2, 3];
@@ -74,6 +77,10 @@ class StaleNode {
     };
     const node = fake<IsolationDetectorDeps>({
       metadata,
+      peers: {
+        hadContact: (_: number, withinMs: number) => this.silentMs <= withinMs,
+        epochIfPortClosed: () => this.isPortClosed ? "epoch" : null,
+      },
       random: new SeededRandom("behind"),
       isLive: (node: number) => this.liveNodes.includes(node),
       raft: { status: { config: { voters: this.voters } } },
@@ -345,4 +352,15 @@ Deno.test("An isolated ClusterBroker advertises any node as leader, and only oth
     named[2].add(await broker.groups.coordinator());
   }
   assert.deepEqual(named.map((ids) => [...ids].sort()), [[2, 3], [1, 2, 3], [2, 3]]);
+});
+
+Deno.test("A newly isolated ClusterBroker advertises itself only if a peer's port is closed", () => {
+  const node = new StaleNode();
+  for (const id of [1, 2, 3]) node.state.apply(registration(id), []);
+  node.liveNodes = [1];
+  node.silentMs = 30_000;
+  const leader = () => node.broker.describeTopics()[0]!.partitions[0]!.leader;
+  assert.deepEqual(new Set(Array.from({ length: 100 }, leader)), new Set([2, 3]));
+  node.isPortClosed = true;
+  assert.deepEqual(new Set(Array.from({ length: 100 }, leader)), new Set([1, 2, 3]));
 });

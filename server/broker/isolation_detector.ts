@@ -7,11 +7,16 @@
 import type { RaftNode } from "../../raft/mod.ts";
 import type { Random } from "../../world/mod.ts";
 import type { MetadataState } from "../metadata/mod.ts";
+import type { Peers } from "../rpc/mod.ts";
+
+/** Time in which the clients of an isolated node find another one: twice Kafka's default `request.timeout.ms`. */
+const CLIENT_MOVE_MS = 60_000;
 
 /** Dependencies of {@link IsolationDetector}. */
 export interface IsolationDetectorDeps {
   readonly raft: Pick<RaftNode, "status">;
   readonly metadata: { readonly state: Pick<MetadataState, "nodes"> };
+  readonly peers: Pick<Peers, "epochIfPortClosed" | "hadContact">;
   readonly random: Random;
   /** Whether this node has recent contact with `node`. */
   readonly isLive: (node: number) => boolean;
@@ -38,10 +43,11 @@ export class IsolationDetector {
    * that node refreshes its metadata, and any live node accepts its requests. The choice varies because some clients,
    * such as KafkaJS, never move away from an unresponsive node.
    *
-   * This node is also a candidate: if the others are down, clients can still read its local data.
+   * If the others are down, clients can still read this node's local data. So it is also a candidate, but only if a
+   * peer's port is closed, or its clients have had time to move.
    */
   get fallbackLeader(): number | null {
-    return this.#randomNode(() => true);
+    return this.#randomNode((id) => !this.#deps.isLive(id) || this.#mayPeerBeDown);
   }
 
   /**
@@ -50,6 +56,13 @@ export class IsolationDetector {
    */
   get fallbackCoordinator(): number | null {
     return this.#randomNode((id) => !this.#deps.isLive(id));
+  }
+
+  get #mayPeerBeDown(): boolean {
+    const { isLive, metadata, peers } = this.#deps;
+    return metadata.state.nodes.keys().filter((id) => !isLive(id)).some((id) =>
+      !peers.hadContact(id, CLIENT_MOVE_MS) || peers.epochIfPortClosed(id) !== null
+    );
   }
 
   #randomNode(isEligible: (id: number) => boolean): number | null {

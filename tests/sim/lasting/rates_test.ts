@@ -18,7 +18,8 @@ const CRAWLING: RateCase = {
 };
 
 // In seed 239, only the probes of the node's peers stall. In seed 211, some echoes pass.
-for (const seed of new Set([211, 239, ...testSeeds(8)])) {
+// In seed 25653416, a producer keeps asking the slow node for the leader.
+for (const seed of new Set([211, 239, 25653416, ...testSeeds(8)])) {
   Deno.test(`A slow node leaves half of the rate, seed ${seed}`, () =>
     runRateCase(drawRateCase(seed)));
 }
