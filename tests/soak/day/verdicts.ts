@@ -55,6 +55,7 @@ type Pattern = readonly [source: RegExp, kind: Kind, text: RegExp];
 const OLD_STOP_FAULTS: readonly Pattern[] = [
   [/./, "client log", /connect|\bEOF\b|broker transport failure|SSL routines/i],
   [/^platformatic$/, "failed send", /ECONNREFUSED/],
+  [/^aiokafka$/, "client log", /GroupCoordinatorNotAvailableError/],
 ];
 
 /** What happens when a leader moves. */
@@ -107,6 +108,9 @@ const ON_KAFKA: readonly Pattern[] = [
     "client log",
     /\] Connection error: connect ECONNREFUSED|not the correct coordinator|not the leader|is loading/,
   ],
+  // On a busy host, a TLS handshake exceeds this client's timeout of 1 s. It then uses the closed socket.
+  // To see all of these on Kafka, delay its handshakes by about a second.
+  [/^kafkajs$/, "client log", /Connection timeout|write after end|before secure TLS connection/],
   // kcat exits when it has seen each broker go down. Its next instance waits for the session timeout.
   [/^kcat$/, "client log", /^consume: .* All broker connections are down/],
   [/^kcat$/, "exit", /^consume/],
@@ -126,6 +130,8 @@ const ON_KAFKA: readonly Pattern[] = [
     "client log",
     /^consume: uncaught: ((fetch|joinGroup) failed \d times|.*Request timed out)/,
   ],
+  // It never looks for a new coordinator. To see this on Kafka, pause it while its coordinator stops.
+  [/^platformatic$/, "client log", /^consume: uncaught: .*\(reading 'host'\)/],
   [/^platformatic$/, "exit", /^consume/],
   [/^platformatic$/, "stall", / took /],
 ];
