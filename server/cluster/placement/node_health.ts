@@ -152,6 +152,8 @@ export class NodeHealth {
   readonly #reference: ReferenceLink;
   /** Whether a link of this node fails, or any node reports a faulty link. */
   #hasFailingLink = false;
+  /** The confirmed verdicts that need no further log line. */
+  #logged: Set<number> = new Set();
   readonly #links: Map<number, Link> = new Map();
   #report: HealthReport = { reached: [], faulty: [], commitMs: null, hasReadErrors: false };
   #ticks = 0;
@@ -261,12 +263,12 @@ export class NodeHealth {
     this.#suspects = findSuspects(reports);
     this.#hasFailingLink = reports.values().some(({ faulty }) => faulty.length > 0) ||
       links.some(([, link]) => link.isProbing || link.failingSince < Infinity);
-    const before = this.confirmed;
     this.#setVerdicts(links.length > 0 ? reports : new Map());
+    this.#logged = this.#logged.intersection(this.confirmed);
     for (const [peer, reason] of this.confirmed) {
-      if (!before.has(peer) && reports.has(peer) && !this.#isRestarting(peer)) {
-        logger.log("warn", "a node is impaired", { peer, reason });
-      }
+      if (this.#logged.has(peer) || this.#isRestarting(peer)) continue;
+      this.#logged.add(peer);
+      if (reports.has(peer)) logger.log("warn", "a node is impaired", { peer, reason });
     }
   }
 
