@@ -60,6 +60,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/node-down.md", nodeProblems(nodes, queriedNode.id)],
     ["runbooks/node-down.md", impairmentProblems(view)],
     ["runbooks/node-down.md", shutdownProblems(all)],
+    ["runbooks/node-down.md", showsEffects ? missingStatusProblems(view) : []],
     ["runbooks/disk-full.md", diskProblems(others)],
     ["runbooks/lost-messages.md", damageProblems(all)],
     ["runbooks/corrupt-data.md", readErrorProblems(all)],
@@ -98,9 +99,9 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
  * because it moves its partitions away.
  */
 function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): ClusterProblem[] {
-  const own = statuses.flatMap(({ id, impaired = [] }) =>
-    impaired.filter(({ node }) => node === id)
-  );
+  // A node of 0.2 also blames itself if all links are equally slow.
+  const newer = statuses.filter(({ isStopping }) => isStopping !== undefined);
+  const own = newer.flatMap(({ id, impaired = [] }) => impaired.filter(({ node }) => node === id));
   const verdicts = [...own, ...queriedNode.impaired ?? []];
   const impaired = [...new Map(verdicts.map((each) => [each.node, each])).values()];
   return impaired.filter(({ node }) => nodes.some(({ id, isLive }) => id === node && isLive)).map((
@@ -113,6 +114,19 @@ function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): Clus
       ? "Repair its network or disk. Several nodes are affected, so check the links between them first. " +
         "If a link can't be repaired, stop only one of its ends, and run: walrus cli check"
       : `Repair its network or disk. If that is impossible, stop it and run: walrus cli nodes remove ${node}`,
+  }));
+}
+
+/** Reports live nodes whose own problems are unknown, except those that are reported as impaired. */
+function missingStatusProblems({ nodes, queriedNode, statuses }: ClusterView): ClusterProblem[] {
+  const covered = new Set([queriedNode, ...statuses].map(({ id }) => id));
+  for (const { node } of queriedNode.impaired ?? []) covered.add(node);
+  return nodes.filter(({ id, isLive }) => isLive && !covered.has(id)).map(({ id }) => ({
+    severity: "warning",
+    text: `node ${id} did not report its status in time`,
+    advice:
+      "Wait before you stop another node. If this persists, check that node's load, network and log",
+    isPending: true,
   }));
 }
 

@@ -49,6 +49,15 @@ function isSegmentObject(name: string, topic: string): boolean {
   return name.includes(`/segments/${topic}~`);
 }
 
+Deno.test("check doesn't pass without the status of a live node", async () => {
+  const cluster = await setUp("no status", "", { nodes: 3 });
+  await cluster.wait(5000);
+  assert.equal(await cluster.check(), "");
+  cluster.machines[2]!.pause();
+  assert.match(await cluster.check(), /^warning node 3 did not report its status/);
+  cluster.finish();
+});
+
 Deno.test("check reports segment uploads that the bucket rejects, and the uploads back off", async () => {
   const cluster = await setUp("refused", OFFLOADED, { bucket: BUCKET, nodes: 1 });
   let refused = 0;

@@ -41,7 +41,7 @@ Deno.test("Replicas and voters move off a shared host when another host joins, a
     administer(async (broker) => {
       const [queriedNode, nodes] = [await broker.status(), await broker.nodes()];
       const overview = await broker.overview();
-      const view = { ...overview, queriedNode, nodes, statuses: [] };
+      const view = { ...overview, queriedNode, nodes, statuses: await broker.allStatuses() };
       const misplaced = (domain: string) =>
         metricValue(broker, "walrus_misplaced_segments", { domain });
       return {
