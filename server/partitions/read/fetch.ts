@@ -148,7 +148,7 @@ async function retryWhileStale(
       leaderEpoch: leaderEpochOf(info),
     };
     // ⛔ MR14. The new copy may start later than the one that the consumer was reading.
-    if (spec.maySkipToStart && spec.offset < recopyStartOf(info)) {
+    if (spec.maySkipToStart && spec.offset >= 0 && spec.offset < recopyStartOf(info)) {
       spec = { ...spec, offset: place.startOffset };
     }
     try {

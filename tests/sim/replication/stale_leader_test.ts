@@ -70,4 +70,5 @@ Deno.test("A consumer that reads a message before it reaches the leader's disk g
   assert.equal(await fetch(2, 100), "end");
   assert.equal(await clock.settle(put), "OK");
   assert.equal(await fetch(3), "OFFSET_OUT_OF_RANGE");
+  assert.equal(await fetch(-1), "OFFSET_OUT_OF_RANGE");
 });
