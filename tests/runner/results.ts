@@ -36,6 +36,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   java: "default-jre-headless",
   javac: "default-jdk-headless",
   liburing: "liburing-dev",
+  cp: "coreutils",
   mkfifo: "coreutils",
   mvn: "maven",
   nginx: "nginx-light",

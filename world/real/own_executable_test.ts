@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { inFolder, skippable } from "../../tests/helpers/world/mod.ts";
+import { inFolder, skippable, whyNotInstalled } from "../../tests/helpers/world/mod.ts";
 
 Deno.test({
   ...skippable(
     "ownExecutable() starts the executable after its file was deleted",
-    Deno.build.os === "linux" ? null : "needs Linux",
+    Deno.build.os === "linux" ? whyNotInstalled("cp") : "needs Linux",
   ),
   fn: () =>
     inFolder(async (folder) => {
