@@ -6,7 +6,7 @@ import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { OidcProvider } from "../helpers/oidc_provider.ts";
-import { inFolder } from "../helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { makeCertificates, makeClientCertificate } from "./certificates.ts";
 import { startCommand } from "./command.ts";
 import { READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "./mod.ts";
@@ -47,7 +47,9 @@ Deno.test("authorize() refuses a remote provider without TLS", async () => {
   await assert.rejects(authorize(flow, deps), /expected an https URL/);
 });
 
-Deno.test("The CLI logs in with certificates and with single sign-on", (t) =>
+const test = testThatNeeds("openssl");
+
+test("The CLI logs in with certificates and with single sign-on", (t) =>
   inFolder(async (folder) => {
     await using resources = new AsyncDisposableStack();
     const { authority, certificate, key } = await makeCertificates(folder);

@@ -10,7 +10,7 @@ import type { Connection } from "../../world/mod.ts";
 import { RealClock, RealNetwork, sendHttpRequest } from "../../world/real/mod.ts";
 import { S3Store } from "../../world/real/s3/store.ts";
 import { s3Environment } from "../helpers/world/s3_server.ts";
-import { inFolder } from "../helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { startCommand } from "./command.ts";
 import { until } from "./mod.ts";
 import { type Chain, type Chains, makeChains } from "./server_chains.ts";
@@ -138,7 +138,9 @@ async function assertTable(path: Path, chains: Chains, verifiesHost: boolean): P
   }
 }
 
-Deno.test("Only a server with a valid certificate receives anything", (t) =>
+const test = testThatNeeds("openssl");
+
+test("Only a server with a valid certificate receives anything", (t) =>
   inFolder(async (folder) => {
     const chains = await makeChains(folder);
     for (const [name, path] of Object.entries(pathsOf(chains))) {
