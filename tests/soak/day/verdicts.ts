@@ -109,7 +109,7 @@ const ON_KAFKA: readonly Pattern[] = [
     /\] Connection error: connect ECONNREFUSED|not the correct coordinator|not the leader|is loading/,
   ],
   // On a busy host, a TLS handshake exceeds this client's timeout of 1 s. It then uses the closed socket.
-  // To see all of these on Kafka, delay its handshakes by about a second.
+  // To see these on Kafka, overload the host. For `write after end`, delay the handshakes by a second.
   [/^kafkajs$/, "client log", /Connection timeout|write after end|before secure TLS connection/],
   // kcat exits when it has seen each broker go down. Its next instance waits for the session timeout.
   [/^kcat$/, "client log", /^consume: .* All broker connections are down/],
