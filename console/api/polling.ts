@@ -17,8 +17,8 @@ export interface Polled<T> {
   readonly value: T | null;
   /** Error of the latest request. If it is set, `value` may be stale. */
   readonly error: RequestError | null;
-  /** Polls immediately. */
-  refresh(): void;
+  /** Polls again. Resolves when a poll that began after the call has ended, or if the tab is hidden. */
+  refresh(): Promise<void>;
 }
 
 /**
@@ -55,12 +55,12 @@ export function usePolled<T>(path: string | null, everyMs: number): Polled<T> {
 
 /**
  * Calls `read` immediately, and then every `everyMs` while the tab is visible, with backoff after failures. Restarts
- * when `key` changes. Returns a function that triggers an immediate call.
+ * when `key` changes. Returns a function like {@link Polled.refresh}.
  */
 export function usePolling(
   read: (signal: AbortSignal) => Promise<void>,
   { everyMs, key }: { everyMs: number; key: string | null },
-): () => void {
+): () => Promise<void> {
   const latest = useRef(read);
   latest.current = read;
   const polling = useRef<Polling | null>(null);
@@ -68,7 +68,7 @@ export function usePolling(
     polling.current = new Polling((signal) => latest.current(signal), everyMs);
     return () => polling.current?.stop();
   }, [key, everyMs]);
-  return useCallback(() => polling.current?.readNow(), []);
+  return useCallback(async () => await polling.current?.refresh(), []);
 }
 
 class Polling {
@@ -77,27 +77,33 @@ class Polling {
   readonly #stopped = new AbortController();
   #timer = 0;
   #failures = 0;
-  #isReading = false;
+  #reading: Promise<unknown> | null = null;
 
   constructor(read: (signal: AbortSignal) => Promise<void>, everyMs: number) {
     this.#read = read;
     this.#everyMs = everyMs;
     const { signal } = this.#stopped;
-    document.addEventListener("visibilitychange", () => this.readNow(), { signal });
-    this.readNow();
+    document.addEventListener("visibilitychange", () => this.#readNow(), { signal });
+    this.#readNow();
   }
 
-  readNow(): void {
+  async refresh(): Promise<void> {
+    // A read in progress may predate the caller's change.
+    await this.#reading;
+    this.#readNow();
+    await this.#reading;
+  }
+
+  #readNow(): void {
     globalThis.clearTimeout(this.#timer);
-    if (document.hidden || this.#isReading || this.#stopped.signal.aborted) return;
-    this.#isReading = true;
-    this.#read(this.#stopped.signal)
+    if (document.hidden || this.#reading !== null || this.#stopped.signal.aborted) return;
+    this.#reading = this.#read(this.#stopped.signal)
       .then(() => this.#failures = 0, () => this.#failures++)
       .finally(() => {
-        this.#isReading = false;
+        this.#reading = null;
         if (this.#stopped.signal.aborted) return;
         const waitMs = this.#failures === 0 ? this.#everyMs : BACKOFF.ceilingMs(this.#failures);
-        this.#timer = Number(globalThis.setTimeout(() => this.readNow(), waitMs));
+        this.#timer = Number(globalThis.setTimeout(() => this.#readNow(), waitMs));
       });
   }
 

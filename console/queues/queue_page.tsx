@@ -98,7 +98,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
             ))}
           </nav>
           {tab === "settings"
-            ? <QueueSettings queue={queue} onChange={close} />
+            ? <QueueSettings queue={queue} onChange={polled.refresh} />
             : (
               <div class="scroll queue">
                 {warningsOf(queue).map((text) => <Notice key={text} isWarning>{text}</Notice>)}

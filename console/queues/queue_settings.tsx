@@ -35,9 +35,9 @@ const REFRESH_MS = 30_000;
 /** Maximum number of topic names to suggest or list. */
 const TOPICS_MAX = 10;
 
-/** A form for a queue's settings. */
+/** A form for a queue's settings. `onChange` resolves when `queue` is up to date. */
 export function QueueSettings(
-  { onChange, queue }: { queue: QueueDetails; onChange: () => void },
+  { onChange, queue }: { queue: QueueDetails; onChange: () => Promise<void> },
 ): JSX.Element {
   const [edits, setEdits] = useState<SettingEdits>({});
   const [isSaved, setSaved] = useState(false);
@@ -47,9 +47,10 @@ export function QueueSettings(
   const { problem, run: save } = useAction(async (event: Event) => {
     event.preventDefault();
     await request(apiPath(pathOf(queue)), { method: "PUT", body: { settings: edits } });
-    setEdits({});
+    await onChange();
+    // Keep what the user has typed during the save.
+    setEdits((current) => current === edits ? {} : current);
     setSaved(true);
-    onChange();
   });
   // These apply only to consumer groups.
   const settings = queue.settings.filter(({ name }) => !name.startsWith("consumer."));

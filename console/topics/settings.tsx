@@ -45,7 +45,8 @@ interface Update {
 export function Settings({ nodeCount, onChanged, topic }: {
   topic: TopicDetails;
   nodeCount: number | null;
-  onChanged: () => void;
+  /** Resolves when `topic` is up to date. */
+  onChanged: () => Promise<void>;
 }): JSX.Element {
   const [update, setUpdate] = useState<Update>({ settings: {} });
   const may = useMay();
@@ -66,10 +67,11 @@ export function Settings({ nodeCount, onChanged, topic }: {
     if (replicationFactor !== undefined) {
       await request(replicationPath, { method: "PUT", body: { replicationFactor } });
     }
+    await onChanged();
     setPending(null);
-    setUpdate({ settings: {} });
+    // Keep what the user has typed during the save.
+    setUpdate((current) => current === update ? { settings: {} } : current);
     setSaved(true);
-    onChanged();
   };
   const { problem, run: save } = useAction(async (event: Event) => {
     event.preventDefault();

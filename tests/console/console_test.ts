@@ -9,7 +9,13 @@ import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Topic } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
-import { openTransaction, type RunningCluster, stepsOf, withCluster } from "../cluster/mod.ts";
+import {
+  openTransaction,
+  pause,
+  type RunningCluster,
+  stepsOf,
+  withCluster,
+} from "../cluster/mod.ts";
 import { BROWSER_PATH, faultsOf, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { usersBy } from "../helpers/users.ts";
@@ -84,8 +90,21 @@ Deno.test({
 
         await field.fill("9d");
         await page.getByText("9 days").waitFor();
+        // A poll that began before the save must not bring the old value back.
+        const polled = Promise.withResolvers<void>();
+        await page.route(/topics\/orders$/, async (route) => {
+          const response = await route.fetch();
+          polled.resolve();
+          await page.waitForResponse((each) =>
+            each.url() === response.url() && each.request().method() === "PATCH"
+          );
+          await pause(500);
+          await route.fulfill({ response });
+        }, { times: 1 });
+        await polled.promise;
         await field.press("Enter");
         await page.getByText("Saved.").waitFor();
+        assert.equal(await field.inputValue(), `${9 * 86_400_000}`);
 
         await field.fill("7");
         await field.press("Enter");
