@@ -67,9 +67,8 @@ export const PARTS: Readonly<Record<string, Part>> = {
     phases: () => [onAllCpus(...Object.keys(CRASH_SCENARIOS).map(allCrashesStep))],
   },
   rates: {
-    ...filePart("500 simulations of a slow link or disk, which must leave half of the rate", [
-      SLOW_NODES,
-    ]),
+    summary: "500 simulations of a slow link or disk, which must leave half of the rate",
+    phases: () => [onAllCpus(...shardsOf(SLOW_NODES))],
     effort: 63,
   },
   lasting: {
@@ -260,6 +259,14 @@ export const PARTS: Readonly<Record<string, Part>> = {
 
 function filePart(summary: string, files: readonly string[]): Part {
   return { summary, phases: () => [oneByOne(...files.map(fileStep))] };
+}
+
+/** Splits a file's tests by the last digit of their seed, so that no step reaches its timeout. */
+function shardsOf(file: string): Step[] {
+  return [/[0-2]$/, /[3-5]$/, /[6-8]$/, /[^0-8]$/].map((names, i) => ({
+    ...filteredStep(file, names),
+    name: `${file}, shard ${i + 1}`,
+  }));
 }
 
 function sweepPart(summary: string, flags: readonly string[]): Part {
