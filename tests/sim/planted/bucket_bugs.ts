@@ -111,7 +111,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   sameIdAfterRestore: bug("rule 8: a restored cluster has a new id", "Rule 8", {
     file: "server/features/backup/restore/restore.ts",
     from: "if (ids.tag !== old.tag) return ids;",
-    to: "identity.clusterId = plan.backup.clusterId;\n    return ids;",
+    to: "identity.clusterId = oldClusterId;\n    return ids;",
   }),
   noNumbersSkipped: bug(
     "rule 8: a restored cluster skips the numbers that clients may have seen",
