@@ -35,7 +35,7 @@ const REFRESH_MS = 30_000;
 /** Maximum number of topic names to suggest or list. */
 const TOPICS_MAX = 10;
 
-/** A form for a queue's settings. `onChange` resolves when `queue` is up to date. */
+/** A form for a queue's settings. `onChange` resolves when `queue` has been polled again. */
 export function QueueSettings(
   { onChange, queue }: { queue: QueueDetails; onChange: () => Promise<void> },
 ): JSX.Element {

@@ -45,7 +45,7 @@ interface Update {
 export function Settings({ nodeCount, onChanged, topic }: {
   topic: TopicDetails;
   nodeCount: number | null;
-  /** Resolves when `topic` is up to date. */
+  /** Resolves when `topic` has been polled again. */
   onChanged: () => Promise<void>;
 }): JSX.Element {
   const [update, setUpdate] = useState<Update>({ settings: {} });
@@ -67,8 +67,8 @@ export function Settings({ nodeCount, onChanged, topic }: {
     if (replicationFactor !== undefined) {
       await request(replicationPath, { method: "PUT", body: { replicationFactor } });
     }
-    await onChanged();
     setPending(null);
+    await onChanged();
     // Keep what the user has typed during the save.
     setUpdate((current) => current === update ? { settings: {} } : current);
     setSaved(true);
