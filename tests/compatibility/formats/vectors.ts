@@ -23,7 +23,11 @@ import { PartsWriter } from "../../../server/features/queues/delay_list_part.ts"
 import { defaultDeadLetterTopicOf } from "../../../server/metadata/dead_letter_topics.ts";
 import { offloadedSegment } from "../../../server/metadata/mod.ts";
 import { encodeMarker } from "../../../server/records/marker.ts";
-import { Fences, powerLossLogName } from "../../../server/replication/follower/fences.ts";
+import {
+  Fences,
+  markerLogNames,
+  powerLossLogName,
+} from "../../../server/replication/follower/fences.ts";
 import * as control from "../../../server/replication/segment/control_record.ts";
 import { ProducerTable } from "../../../server/replication/segment/producer_table.ts";
 import { logNameOf, replacementLogName } from "../../../server/replication/segment/segment_name.ts";
@@ -38,7 +42,7 @@ import { coldFileNames, encodeColdRecord } from "../../../storage/layout/cold_re
 import { COMMIT_RECORD_NAMES, encodeCommitRecord } from "../../../storage/layout/commit_record.ts";
 import { encodeFileFooter } from "../../../storage/layout/file_footer.ts";
 import { frameBytes, sealFrame } from "../../../storage/layout/frame.ts";
-import { crc32cByTables as crc, openLogStore } from "../../../storage/mod.ts";
+import { crc32cByTables as crc, openLogStore, type RecoveryReport } from "../../../storage/mod.ts";
 import { ByteWriter, silentLogger } from "../../../world/mod.ts";
 import { LIGHT_STORAGE } from "../../sim/shape.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../sim/world/mod.ts";
@@ -158,6 +162,7 @@ function committedEnds() {
     checkpointWithEnds: encodeCheckpoint({ ...STORE, logs: [log] }, crc),
     commitRecord: written((out) => encodeCommitRecord(record, { key: { crc, salt: 1 }, out })),
     commitRecordNames: COMMIT_RECORD_NAMES,
+    unprovenLogNames: markerLogNames({ areEndsProven: false } as RecoveryReport),
   };
 }
 
@@ -173,7 +178,8 @@ function internalLogs() {
   };
   const write = async () => {
     const store = await openLogStore(world, { limits: LIGHT_STORAGE });
-    await (await Fences.open(store)).add({ partition: "t", segment: 2 });
+    const fences = await Fences.open(store);
+    await fences.add({ partition: "t", segment: 2 });
     const { log } = await DurableRaftLog.open(store, world);
     await log.persist({
       snapshot: null,
@@ -181,9 +187,17 @@ function internalLogs() {
       entries: [{ kind: "command", index: 1, term: 2, data: BYTES }],
     });
     const logs: Record<string, string> = {};
-    for (const each of store.list()) {
-      logs[each.name] = (await each.read(0, { maxBytes: 1000 })).bytes.toHex();
-    }
+    const readLogs = async () => {
+      for (const each of store.list()) {
+        logs[each.name] = (await each.read(0, { maxBytes: 1000 })).bytes.toHex();
+      }
+    };
+    await readLogs();
+    await fences.renew(
+      [{ partition: "t", segment: 3 }, { partition: "t", segment: 4, isOnlyUnproven: true }],
+      () => false,
+    );
+    await readLogs();
     return logs;
   };
   return clock.settle(write());

@@ -432,10 +432,16 @@ async function users(site: Site): Promise<FeatureContents> {
   for (const name of [USER, ANONYMOUS]) {
     await call(site, ({ users }) => users.alterAcls(name, { add: acls }));
   }
+  const wildcard = { operation: "all", resource: "topic", isPrefix: false, name: "open" } as const;
+  await call(site, ({ users }) => users.alterAcls(EVERYONE, { add: [wildcard] }));
   return {
-    always: [["user", USER, { quota, acls }], ["password", password, true], ["http", "/v1/users", {
-      status: 403,
-    }]],
+    always: [
+      ["user", USER, { quota, acls }],
+      ["user", EVERYONE, { acls: [wildcard] }],
+      ["user", ANONYMOUS, { acls }],
+      ["password", password, true],
+      ["http", "/v1/users", { status: 403 }],
+    ],
   };
 }
 
@@ -505,6 +511,7 @@ async function mirror(site: Site): Promise<FeatureContents> {
   };
   await call(site, ({ mirrors }) => mirrors.start(spec));
   for (const topic of topics) await awaitOffset(site, { topic, offset: 1 });
+  const recopied = await recopy(site, "copied");
   await call(
     site,
     ({ mirrors }) => mirrors.promote({ name: MIRROR, topics: ["promoted"], isForced: false }),
@@ -537,11 +544,21 @@ async function mirror(site: Site): Promise<FeatureContents> {
       ["http", "/v1/groups/moved", {
         json: { offsets: [{ topic: "promoted", committedOffset: 1 }] },
       }],
+      ...recopied,
       ["isWritable", "copied", false],
       ["isWritable", "promoted", true],
     ],
     last: [["resumeMirror", "copied", null], ["messages", "copied", ["1 k=v1", "2 k=v2"]]],
   };
+}
+
+/** A group keeps the offset that it has committed for the replaced copy. */
+async function recopy(site: Site, topic: string): Promise<Contents> {
+  const coordinator = await coordinatorOf(site);
+  await call(site, () => commit(coordinator, { group: "recopied", partition: topic, offset: 2 }));
+  await call(site, ({ mirrors }) => mirrors.recopy(MIRROR, [topic]));
+  await awaitOffset(site, { topic, offset: 1 });
+  return [["http", "/v1/groups/recopied", { json: { offsets: [{ topic, committedOffset: 2 }] } }]];
 }
 
 async function externalLogins(site: Site): Promise<FeatureContents> {
