@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { LocalNode } from "../../tools/local/mod.ts";
-import { exportLastRelease, WORKING_TREE, writeNextBuild } from "../compatibility/builds.ts";
+import {
+  exportRelease,
+  SECOND_RELEASE,
+  WORKING_TREE,
+  writeNextBuild,
+} from "../compatibility/builds.ts";
 import { NEXT_FORMAT } from "../compatibility/next_build.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
@@ -152,8 +157,9 @@ Deno.test("A cluster under load is upgraded, rolled back, upgraded again and fin
   });
 });
 
-Deno.test("The last release is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup", async () => {
-  const release = exportLastRelease();
+// Use the last release with an older metadata version, or there is nothing to finalize.
+Deno.test("0.2.0 is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup", async () => {
+  const release = exportRelease(SECOND_RELEASE);
   await withClusterOf(
     release,
     (running) =>

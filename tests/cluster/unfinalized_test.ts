@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { LocalNode } from "../../tools/local/mod.ts";
 import {
-  exportLastRelease,
   exportRelease,
   FIRST_RELEASE,
+  SECOND_RELEASE,
   WORKING_TREE,
 } from "../compatibility/builds.ts";
 import { serveTestIssuer } from "../helpers/users/test_issuer.ts";
@@ -65,7 +65,7 @@ Deno.test("New features ask for the finalization, and don't prevent a rollback t
       (await fetch(`http://${node.clientAddress}/v1/topics/t/messages?offset=0`)).text();
     const roll = async (root: string, added = {}) => {
       // Nodes may differ by only one version, so each direction passes through 0.2.
-      for (const build of [exportLastRelease(), root]) {
+      for (const build of [exportRelease(SECOND_RELEASE), root]) {
         for (const each of nodes) {
           await install(each, build);
           each.options.environment = { ...environment, ...added };

@@ -1,12 +1,11 @@
 // In 0.2.0, the ACLs of `*` also applied to unauthenticated clients.
 import assert from "node:assert/strict";
 import type { LocalNode } from "../../tools/local/mod.ts";
-import { exportRelease, WORKING_TREE } from "../compatibility/builds.ts";
+import { exportRelease, SECOND_RELEASE, WORKING_TREE } from "../compatibility/builds.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { until, walrus, withCluster } from "./mod.ts";
 import { install, nextRestorePoint, withClusterOf } from "./upgrades.ts";
 
-const RELEASE = { version: "0.2.0", commit: "e14c23fde480dc9d2fbc727a6477cd9542918cd1" };
 const ALICE = { authorization: `Basic ${btoa("alice:sesame")}` };
 
 async function cli({ options: { dataDir } }: LocalNode, words: string): Promise<string> {
@@ -49,7 +48,7 @@ async function finalizeAndClose(nodes: readonly LocalNode[]): Promise<void> {
 }
 
 Deno.test("Clients that 0.2.0 admitted through * keep their access in an upgrade, a rollback and a restore", () => {
-  const release = exportRelease(RELEASE);
+  const release = exportRelease(SECOND_RELEASE);
   return inFolder((folder) =>
     withClusterOf(release, async (running) => {
       const { bucket, cluster, nodes, restart } = running;

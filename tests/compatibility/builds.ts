@@ -22,6 +22,12 @@ export const FIRST_RELEASE = {
   commit: "690c7a9b47f506038592702526bb5fd888b6280c",
 } as const;
 
+/** The only release with metadata version 2. */
+export const SECOND_RELEASE = {
+  version: "0.2.0",
+  commit: "e14c23fde480dc9d2fbc727a6477cd9542918cd1",
+} as const;
+
 /** Like {@link exportRelease}, for the commit in `last_release.json`. */
 export function exportLastRelease(): string {
   return exportRelease(LAST_RELEASE);

@@ -15,6 +15,7 @@ import {
   exportLastRelease,
   exportRelease,
   FIRST_RELEASE,
+  SECOND_RELEASE,
   writeNextBuild,
 } from "../compatibility/builds.ts";
 
@@ -43,13 +44,18 @@ const WORLD_ERRORS = ["DiskError", "NetworkError", "ObjectStoreError"] as const;
 
 /**
  * Returns the builds that a scenario mixes, or `null` if it runs only the working tree. Directed tests use
- * `firstRelease` for metadata version 1.
+ * `firstRelease` and `secondRelease` for metadata versions 1 and 2.
  */
 export async function buildsOf(scenario: string | null | undefined): Promise<BuildPair | null> {
   switch (scenario) {
     case "firstRelease":
       return {
         older: await loadBuild(scenario, exportRelease(FIRST_RELEASE)),
+        newer: CURRENT_BUILD,
+      };
+    case "secondRelease":
+      return {
+        older: await loadBuild(scenario, exportRelease(SECOND_RELEASE)),
         newer: CURRENT_BUILD,
       };
     case "lastRelease":

@@ -48,7 +48,7 @@ for (const scenario of ["lastRelease", "nextBuild"] as const) {
 }
 
 Deno.test("A node that is upgraded after a kill catches up on the empty segments of older leaders", async () => {
-  const { newer, older } = await buildsOf("lastRelease") as BuildPair;
+  const { newer, older } = await buildsOf("secondRelease") as BuildPair;
   const cluster = directedCluster("upgrade after a kill", { nodes: 3 });
   const [first, , last] = cluster.machines as [Machine, Machine, Machine];
   for (const machine of cluster.machines) machine.build = older;
