@@ -85,6 +85,9 @@ const ON_KAFKA: readonly Pattern[] = [
   [/^kcat$/, "client log", /Disconnected \(after \d+ms in state UP/],
   // The port closes while a new process connects. To see it on Kafka, run `kcat -L` in a loop.
   [/^kcat$/, "client log", /^produce: .* SSL handshake failed: (Disconnected|.*unexpected eof)/],
+  // The same in a later step of the login. To see these on Kafka, also delay the requests.
+  [/^kcat$/, "client log", /^produce: .*(Disconnected|unexpected eof).* state (APIVERSION|AUTH)_/],
+  [/^kcat$/, "client log", /^produce: .* SASL .* failed: Local: Broker transport failure/],
   [
     /^aiokafka$/,
     "client log",
