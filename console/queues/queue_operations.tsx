@@ -118,7 +118,9 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
     apiPath(pathOf(queue, "dead-letters"), { after }),
     REFRESH_MS,
   );
-  useEffect(() => void page.refresh(), [queue.deadLetters]);
+  useEffect(() => {
+    page.refresh();
+  }, [queue.deadLetters]);
   const [selected, choose] = useState<DeadLetter | null>(null);
   const close = () => {
     choose(null);
