@@ -4,7 +4,13 @@
  * @module
  */
 
-import { type Address, isLoopback, type Listener, type Network } from "../world/mod.ts";
+import {
+  type Address,
+  isLoopback,
+  type Listener,
+  type Network,
+  NetworkError,
+} from "../world/mod.ts";
 import type { NodeConfig } from "./common/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
 import type { Broker } from "./broker/mod.ts";
@@ -96,9 +102,21 @@ async function bindClientPorts(
     }
   } catch (error) {
     for (const listener of listeners) listener.close();
-    throw error;
+    const port = listeners.length === 0 ? "--client-port" : "--client-listener";
+    throw withListenFlag(error, { host: "--client-host", port });
   }
   return { addresses, listeners };
+}
+
+/** Adds the flag that the operator must change to the error of a failed listen. */
+export function withListenFlag(error: unknown, flags: { host: string; port: string }): unknown {
+  if (!(error instanceof NetworkError)) return error;
+  const flag = error.code === "AddressNotAvailable"
+    ? `${flags.host} <host>`
+    : `${flags.port} <port>`;
+  return new NetworkError(error.code, `${error.message} Choose another with ${flag}.`, {
+    cause: error,
+  });
 }
 
 function schemasOf({ clock, openSchemas }: NodeWorld): (() => Promise<SchemaCodec>) | undefined {

@@ -69,7 +69,7 @@ import {
   RpcDispatcher,
   RpcServer,
 } from "./rpc/mod.ts";
-import { listenForClients } from "./client_ports.ts";
+import { listenForClients, withListenFlag } from "./client_ports.ts";
 import { openNodeStore } from "./open_node_store.ts";
 import { startErasure } from "./cluster/repair/mod.ts";
 import { rolledBackText } from "./rpc/node_epochs.ts";
@@ -236,6 +236,9 @@ export class RunningNode implements Node {
       clock: this.#world.clock,
       checkIntervalMs: this.#config.monitorCheckMs,
     });
+    if (this.#identity.clusterId === null && membersOf(this.#config).length > 0) {
+      this.#identity.isJoining = true; // saved with the node epoch
+    }
     const uuid = random.uuid();
     this.#epochs = await NodeEpochHistory.begin(this.#identityFile, { uuid, logger: this.#logger });
     this.#secret = new NodeSecret(this.#identityFile);
@@ -424,6 +427,8 @@ export class RunningNode implements Node {
       handler: this.#dispatcher.handle,
       onContact: (nodeId, address) => this.#peers?.onContact(nodeId, address),
       onCallerDisconnected: (nodeId) => this.#peers?.onCallerDisconnected(nodeId),
+    }).catch((error) => {
+      throw withListenFlag(error, { host: "--raft-host", port: "--raft-port" });
     });
     this.#self = {
       id: this.nodeId,
@@ -529,6 +534,7 @@ export class RunningNode implements Node {
       this.#isAnnounced = true;
       await joinCluster(identity, deps, { addresses, self: this.#self });
     } else await this.#bootstrapGuard.makeCluster(identity, this.#config, deps);
+    delete identity.isJoining;
     await this.#identityFile.save();
   }
 

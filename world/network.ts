@@ -147,10 +147,7 @@ export class NetworkError extends Error {
 
 /** The code and the reason of a {@link NetworkError}, by system error. */
 const SYSTEM_ERRORS: Readonly<Record<string, readonly [NetworkError["code"], string]>> = {
-  EADDRINUSE: [
-    "AddressInUse",
-    "the port is in use by another process. Stop that process or choose another port",
-  ],
+  EADDRINUSE: ["AddressInUse", "the port is in use by another process"],
   EADDRNOTAVAIL: ["AddressNotAvailable", "the address is not available on this host"],
   ECONNREFUSED: ["Refused", "connection refused"],
   ENOTFOUND: ["AddressNotAvailable", "unknown host"],

@@ -72,7 +72,7 @@ const HINTS: readonly (readonly [words: string, hint: string])[] = [
   ],
   [
     "connection refused",
-    " Start a node (for example with serve --dev), or specify another node with --addr.",
+    " Start a node (for example with walrus serve), or specify another node with --addr.",
   ],
 ];
 

@@ -1,5 +1,5 @@
 /**
- * The getting-started hints that a node logs in `--dev` mode.
+ * The getting-started hints that a new node logs with `--dev`, or without `--node-id`.
  *
  * @module
  */
@@ -7,10 +7,16 @@
 import { ADDRESS_DEFAULT } from "../common/mod.ts";
 import type { ServePlan } from "./serve_options.ts";
 
+interface NewNode extends Pick<ServePlan, "passwordFile" | "tls"> {
+  address: string;
+  /** Whether the first `put` creates its topic. */
+  createsTopics: boolean;
+}
+
 /** Returns the hint lines. @param program The command that the user runs to invoke this program. */
 export function firstSteps(
   program: string,
-  { address, passwordFile, tls }: { address: string } & Pick<ServePlan, "passwordFile" | "tls">,
+  { address, createsTopics, passwordFile, tls }: NewNode,
 ): string[] {
   const words = [program, "cli"];
   if (address !== ADDRESS_DEFAULT) words.push("--addr", address);
@@ -18,9 +24,10 @@ export function firstSteps(
   if (tls !== null) words.push("--tls-ca", tls.authority ?? tls.certificate);
   if (passwordFile !== null) words.push("--password-file", passwordFile);
   const cli = words.join(" ");
+  const commands = ["put logs hello", "tail logs --from earliest"];
+  if (!createsTopics) commands.unshift("topics create logs");
   return [
-    `Try: ${cli} put logs hello`,
-    `Then: ${cli} tail logs --from earliest`,
+    ...commands.map((command, index) => `${index === 0 ? "Try" : "Then"}: ${cli} ${command}`),
     `Or open ${tls === null ? "http" : "https"}://${address} in a browser`,
   ];
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { resolve } from "node:path";
 import {
   type ConsoleFiles,
   loadHttpCode,
@@ -16,7 +17,7 @@ import {
 import { readIdentity } from "../../server/cluster/membership/identity.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import type { BackgroundJob } from "../../server/common/mod.ts";
-import { formatAddress, isLoopback, type Logger } from "../../world/mod.ts";
+import { DiskError, formatAddress, isLoopback, type Logger } from "../../world/mod.ts";
 import {
   bootId,
   LineLogger,
@@ -62,6 +63,7 @@ import {
 } from "../process/mod.ts";
 import { prepareDataDirectory, volumeOf } from "../common/data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
+import { chooseNodeId } from "./node_id.ts";
 import { describeProcess, RecentLog } from "./process_report.ts";
 import {
   FileChanges,
@@ -115,7 +117,7 @@ export async function serve(
   });
   const deps = { ...log, ...bundled, signals };
   if (plan.dataDir !== null) {
-    return await serveFrom({ ...plan, dataDir: plan.dataDir, hintProgram: null }, deps)
+    return await serveFrom({ ...plan, dataDir: plan.dataDir, program }, deps)
       .catch((error) => {
         // The caller writes the error to stderr, which may be unmonitored if there is a log file.
         const reason = describeError(error, { withStack: true });
@@ -129,7 +131,7 @@ export async function serve(
   // This listener also runs when a second Ctrl-C forces an exit.
   globalThis.addEventListener("unload", () => removeDevData(dataDir, logger));
   logger.log("info", "--dev: the data directory is temporary, and will be deleted at shutdown");
-  return await serveFrom({ ...plan, dataDir, hintProgram: program }, deps);
+  return await serveFrom({ ...plan, dataDir, program }, deps);
 }
 
 function removeDevData(directory: string, logger: Logger): void {
@@ -142,8 +144,8 @@ function removeDevData(directory: string, logger: Logger): void {
 
 interface ResolvedPlan extends ServePlan {
   dataDir: string;
-  /** The program name for the getting-started hints, or `null` to log no hints. */
-  hintProgram: string | null;
+  /** The program name for the getting-started hints. */
+  program: string;
 }
 
 async function serveFrom(
@@ -175,6 +177,12 @@ async function serveFrom(
     disableUring,
     watcher: reactor,
     ...(shimPath && { shimPath }),
+  }).catch((error) => {
+    if (!(error instanceof DiskError) || error.code !== "Locked") throw error;
+    throw new FailureError(
+      `The data directory ${resolve(dataDir)} is in use by another process. ` +
+        "Stop that process, or give this node its own --data-dir, --client-port and --raft-port.",
+    );
   });
   const objectStore = plan.bucket &&
     (await import("../workers/bucket_thread.ts")).openBucket(plan.bucket.url, worker, {
@@ -206,8 +214,6 @@ async function serveFrom(
     volume: () => volumeOf(dataDir),
     describeProcess: () => describeProcess(plan, recentLog),
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
-    ...(traceDirectory !== null &&
-      { segmentEvents: openTraceFile(traceDirectory, plan.config.nodeId) }),
   };
   let endMs = tls && tls.certificateExpiryMs;
   const reloadableFiles: ReloadedFile[] = [];
@@ -235,9 +241,12 @@ async function serveFrom(
   const certificateWatch = watchCertificate({ clock, endMs: () => endMs ?? Infinity, logger });
   let ownerListener: UnixListener | null = null;
   try {
-    logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     // UP4. Refuse the directory of a newer release before its owner token is replaced.
     const identity = await readIdentity(disk);
+    const nodeId = chooseNodeId(plan, identity);
+    plan = { ...plan, config: { ...plan.config, nodeId } };
+    logger.log("info", `Walrus ${VERSION}`, { node: nodeId, dataDir: resolve(dataDir) });
+    if (traceDirectory !== null) world.segmentEvents = openTraceFile(traceDirectory, nodeId);
     // On a busy host, peers would take this pause for a failure if it came with the first request.
     const peers = [...membersOf(plan.config), ...identity?.peers ?? []];
     if (peers.length > 0) await loadHttpCode();
@@ -273,7 +282,10 @@ async function serveFrom(
     signals.stop.addEventListener("abort", () => node.stop());
     // The signal may have arrived after startup finished but before the listener was added.
     if (signals.stop.aborted) node.stop();
-    return await runNode(node, logger, plan);
+    const { isAutoCreateForText, isNodeIdImplicit } = plan.config;
+    const showsFirstSteps = Boolean(isAutoCreateForText || isNodeIdImplicit) &&
+      !identity?.clusterId;
+    return await runNode(node, plan, { logger, showsFirstSteps });
   } catch (error) {
     if (error instanceof StopRequest) return EXIT.ok;
     throw error;
@@ -331,8 +343,8 @@ function readTls(
 
 async function runNode(
   node: Node,
-  logger: Logger,
-  { hintProgram: program, ...plan }: ResolvedPlan,
+  plan: ResolvedPlan,
+  { logger, showsFirstSteps }: { logger: Logger; showsFirstSteps: boolean },
 ): Promise<number> {
   const address = formatAddress(node.clientAddress);
   // `performance.now()` counts from process start. Users' tests parse this line: see docs/guides/integration-tests.md.
@@ -340,8 +352,12 @@ async function runNode(
     clients: address,
     raft: formatAddress(node.raftAddress),
   });
-  if (program !== null) {
-    for (const line of firstSteps(program, { ...plan, address })) logger.log("info", line);
+  if (showsFirstSteps) {
+    const createsTopics = plan.config.isAutoCreateForText === true;
+    logger.log("info", `The data is in ${resolve(plan.dataDir)}`);
+    for (const line of firstSteps(plan.program, { ...plan, address, createsTopics })) {
+      logger.log("info", line);
+    }
   }
   const failure = await node.stopped;
   if (failure !== null) throw new FailureError(`The node stopped: ${failure.message}`);

@@ -52,7 +52,7 @@ import { clientCertificatesOf, issuersOf, LOGIN_SETTINGS } from "./login_options
 import { REGISTRY_SETTINGS, registryOf } from "./schema_registry.ts";
 
 const DATA_DIR_DEFAULT = "./data";
-const DEV_NODE_ID = 1;
+const NODE_ID_DEFAULT = 1;
 const LOOPBACK = "127.0.0.1";
 /** Wildcard listen addresses. They can't be advertised, because a peer would connect to its own host. */
 const WILDCARD_HOSTS: readonly string[] = ["0.0.0.0", "::"];
@@ -86,6 +86,7 @@ export interface ServeFlags {
   clusterPasswordFile?: string;
   join?: Address[];
   joinToken?: string;
+  initialPeer?: string;
   logFile?: string;
   logFormat: LogFormat;
   auditLog?: string;
@@ -107,6 +108,8 @@ export interface ServePlan {
   config: NodeConfig;
   /** `null` selects a temporary directory, which is removed when the node stops. */
   dataDir: string | null;
+  /** The flag that shows that this node is meant for a cluster with others, or `null`. */
+  joinFlag: "--join" | "--join-token" | "--initial-peer" | null;
   /** `null` disables backups. `bytesPerSecond` is the upload rate limit. */
   bucket: { url: string; bytesPerSecond: number } | null;
   bootstrap: BootstrapMode;
@@ -148,7 +151,7 @@ export function makeServeCommand(): Command {
     .option("--dev", "run a single node with temporary data")
     .option(
       "--node-id <n>",
-      "unique node id; required without --dev",
+      "unique id (default: the stored id, or 1)",
       integerBetween(1, NODE_ID_MAX),
     )
     .option("--data-dir <path>", `data directory (default: ${DATA_DIR_DEFAULT})`)
@@ -217,10 +220,11 @@ export function makeServeCommand(): Command {
 Flags and settings can also be environment variables, such as WALRUS_NODE_ID.
 
 Examples:
-  walrus serve --dev                  # a temporary node for the next two lines
+  walrus serve                        # a node with its data in ./data
+  walrus cli topics create logs
   walrus cli put logs hello
   kcat -C -b 127.0.0.1:8080 -t logs   # any Kafka client works
-  walrus serve --node-id 1            # a node with persistent data`,
+  walrus serve --dev                  # a node with temporary data`,
     );
 }
 
@@ -236,10 +240,10 @@ function makeOption(flags: string, description?: string): Option {
   return Deno.env.get(variable) ? option.env(variable) : option;
 }
 
-/** `--dev --client-port 0` must not bind any fixed port, so that tests can start nodes in parallel. */
+/** A `--dev` node has no peers, so nobody needs to know its Raft port. */
 function maybeUseFreeRaftPort(command: Command): void {
-  const { clientPort, dev } = command.opts<ServeFlags>();
-  if (dev && clientPort === 0 && command.getOptionValueSource("raftPort") === "default") {
+  const { dev } = command.opts<ServeFlags>();
+  if (dev && command.getOptionValueSource("raftPort") === "default") {
     command.setOptionValue("raftPort", 0);
   }
 }
@@ -356,7 +360,8 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
   return {
     config: {
       ...settings,
-      nodeId: flags.nodeId ?? DEV_NODE_ID,
+      nodeId: flags.nodeId ?? NODE_ID_DEFAULT,
+      isNodeIdImplicit: flags.nodeId === undefined && !isDev,
       raft: { host: flags.raftHost, port: flags.raftPort },
       raftAdvertiseHost,
       clients: clientListeners(flags, raftAdvertiseHost),
@@ -375,6 +380,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       version: VERSION,
     },
     dataDir: isDev ? null : flags.dataDir ?? DATA_DIR_DEFAULT,
+    joinFlag: joinFlagOf(flags),
     bucket: flags.bucket === undefined
       ? null
       : { url: flags.bucket, bytesPerSecond: settings.backupBytesPerSecond },
@@ -453,6 +459,12 @@ function otherNodes(
   return { join: first, ...(others.length > 0 && { otherMembers: others }) };
 }
 
+function joinFlagOf({ initialPeer, join, joinToken }: ServeFlags): ServePlan["joinFlag"] {
+  if (join !== undefined) return "--join";
+  if (joinToken !== undefined) return "--join-token";
+  return initialPeer === undefined ? null : "--initial-peer";
+}
+
 /** Returns how long to wait before bootstrapping. With `--dev` there are no other nodes to wait for. */
 function bootstrapWaitMs({ dev }: ServeFlags, raftAdvertiseHost: string): number {
   if (dev === true) return 0;
@@ -504,18 +516,12 @@ function clusterSettingsIn(configured: SettingValues): SettingValues {
 }
 
 function checkDev(flags: ServeFlags): void {
-  if (flags.dev !== true) {
-    if (flags.nodeId !== undefined) return;
-    throw new UsageError(
-      "walrus serve requires --node-id <n>, a number that is unique in the cluster. " +
-        "To try Walrus with temporary data, use --dev.",
-    );
-  }
+  if (flags.dev !== true) return;
   // A cluster must not depend on a node whose data is temporary.
   const conflictingFlag = flags.dataDir !== undefined ? "--data-dir" : flags.join && "--join";
   if (conflictingFlag === undefined) return;
   throw new UsageError(
-    `--dev runs a single node with temporary data: omit ${conflictingFlag}, or use --node-id <n> instead of --dev.`,
+    `--dev runs a single node with temporary data: omit ${conflictingFlag} or --dev.`,
   );
 }
 

@@ -13,6 +13,7 @@ Deno.test("planServe() applies the documented defaults", () => {
   deepStrictEqual(rest, {
     openSchemas: undefined,
     dataDir: "./data",
+    joinFlag: null,
     proxies: null,
     tls: null,
     passwordFile: null,
@@ -83,6 +84,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
   deepStrictEqual(rest, {
     openSchemas: undefined,
     dataDir: "/d",
+    joinFlag: "--join",
     tls: { certificate: "/c", key: "/k", authority: "/a" },
     passwordFile: "/p",
     disableUring: true,
@@ -218,12 +220,14 @@ Deno.test("planServe() falls back to RUST_LOG, and ignores what it doesn't under
 
 Deno.test("planServe() accepts --port and --initial-peer of the original Walrus", () => {
   const original = "--node-id 1 --port 9091 --initial-peer n2:6002 --initial-peer n3:6003";
-  deepStrictEqual(plan(original.split(" ")), plan(["--node-id", "1", "--client-port", "9091"]));
+  deepStrictEqual(plan(original.split(" ")), {
+    ...plan(["--node-id", "1", "--client-port", "9091"]),
+    joinFlag: "--initial-peer",
+  });
 });
 
 Deno.test("planServe() rejects invalid settings, and names them", () => {
   const refused: [string, RegExp, Record<string, string>?][] = [
-    ["", /--node-id/],
     ["--dev --data-dir ./data", /omit --data-dir/],
     ["--dev --join h:1", /omit --join/],
     ["--node-id 1 --log-format xml", /text, json/],

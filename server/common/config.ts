@@ -44,6 +44,8 @@ export interface NodeConfig
     Partial<Omit<NodeSettingValues, RequiredSetting>> {
   /** Node id, from 1 to 2^31 − 1. Unique in the cluster. */
   nodeId: number;
+  /** Whether the operator specified no id. An empty data directory may then replace that of any node. */
+  isNodeIdImplicit?: boolean;
   /** Listen address for inter-node traffic. Port 0 selects an ephemeral port. */
   raft: Address;
   /** The host advertised to other nodes. It may differ from the bound host. */

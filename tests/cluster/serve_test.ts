@@ -54,7 +54,6 @@ Deno.test("walrus serve with invalid flags prints one line and exits with code 2
   await inFolder(async (folder) => {
     const dataDir = ["--data-dir", `${folder}/data`];
     const wrong: [string[], RegExp][] = [
-      [[], /--node-id/],
       [["--node-id", "zero"], /--node-id.*zero/],
       [["--node-id", "1", "--bogus"], /--bogus/],
       [["--node-id", "1", "--raft-port", "70000"], /--raft-port.*70000/],
@@ -89,7 +88,8 @@ Deno.test("walrus serve prints a startup failure in one line and exits with code
     for (const [raft, client] of [[taken, free], [free, taken]] as const) {
       const more = ["--raft-port", raft, "--client-port", client];
       const ended = await start(`${folder}/data`, more);
-      assertErrorExit(ended, 1, new RegExp(`${taken}: the port is in use`));
+      const flag = raft === taken ? "--raft-port" : "--client-port";
+      assertErrorExit(ended, 1, new RegExp(`${taken}: the port is in use.* ${flag} `));
     }
     listener.close();
   });
@@ -100,7 +100,7 @@ Deno.test("A data directory can be used by one process at a time, and only by it
     const { dataDir } = running.nodes[0]!.options;
     const ports = ["--raft-port", "0", "--client-port", "0"];
     const second = await serve(["--node-id", "1", "--data-dir", dataDir, ...ports]);
-    assertErrorExit(second, 1, /another process|in use|locked/);
+    assertErrorExit(second, 1, /in use by another process.* --data-dir/);
     assert.equal(await requestOnce(running.clientPorts[0]!, "REGISTER logs"), "OK");
 
     assert.equal((await running.nodes[0]!.stop({ timeoutMs: STOP_TIMEOUT_MS })).code, 0);
@@ -129,7 +129,7 @@ Deno.test("SIGTERM and SIGINT shut a node down gracefully, with code 0 and a cle
   });
 });
 
-Deno.test("SIGTERM stops a node that is waiting to join a cluster, with code 0", async () => {
+Deno.test("SIGTERM stops a node that is waiting to join, and no default makes it bootstrap", async () => {
   await inFolder(async (folder) => {
     const [raftPort, clientPort, joinPort] = findFreePorts(3) as [number, number, number];
     const lines: string[] = [];
@@ -137,7 +137,7 @@ Deno.test("SIGTERM stops a node that is waiting to join a cluster, with code 0",
       lines.push(line);
     };
     const ports = { raftPort, clientPort, joinPort };
-    const node = new LocalNode({ nodeId: 2, dataDir: `${folder}/data`, ...ports, onLine });
+    const node = new LocalNode({ nodeId: 1, dataDir: `${folder}/data`, ...ports, onLine });
     node.start();
     try {
       await until("it waits", () => lines.some((line) => line.includes("waiting to join")));
@@ -146,6 +146,8 @@ Deno.test("SIGTERM stops a node that is waiting to join a cluster, with code 0",
       assert.deepEqual(exit, { code: 0, signal: null }, lines.join("\n"));
     }
     assert.match(lines.at(-1)!, /stopped/);
+    const withoutFlags = await serve(["--data-dir", `${folder}/data`]);
+    assertErrorExit(withoutFlags, 2, /no cluster yet.* --node-id 1 --join/);
   });
 });
 

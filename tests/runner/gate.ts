@@ -67,11 +67,11 @@ const CLUSTER_FILES = [
 /** Builds the executable, and tests a cluster of it. */
 export const EXECUTABLE_STEPS: readonly Step[] = [
   taskStep("compile", "exit code"),
-  {
-    ...fileStep("tests/cluster/protocol_test.ts"),
-    name: "protocol of the executable",
+  ...["protocol", "first_start"].map((name) => ({
+    ...fileStep(`tests/cluster/${name}_test.ts`),
+    name: `${name} of the executable`,
     environment: { WALRUS_EXECUTABLE: "dist/walrus" },
-  },
+  })),
 ];
 
 /** The steps that documents refer to with `run-by: .ci/run`. */

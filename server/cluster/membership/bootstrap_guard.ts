@@ -27,6 +27,8 @@ const CALLERS_MAX = 100;
 /** Time after which a connection attempt expires, in milliseconds. Cluster members retry every few seconds. */
 export const CALLER_TTL_MS = 60_000;
 
+type GuardConfig = Pick<NodeConfig, "bootstrapWaitMs" | "isNodeIdImplicit" | "nodeId">;
+
 /** Tracks connection attempts from existing clusters, and delays the bootstrap while they continue. */
 export class BootstrapGuard {
   readonly #clock: Clock;
@@ -52,18 +54,20 @@ export class BootstrapGuard {
   /**
    * Returns a caller whose cluster lists this node as a member. A cluster is ignored if it already has a running node
    * with this id, which has also connected. That cluster is only contacting an address that one of its nodes once had.
+   * ⛔ A default id proves nothing: this node may have had another one before it lost its disk.
    */
-  #claimant(nodeId: number): Hello | undefined {
+  #claimant({ isNodeIdImplicit, nodeId }: GuardConfig): Hello | undefined {
     const sinceMs = this.#clock.nowMs() - CALLER_TTL_MS;
     for (const [key, { atMs }] of this.#callers) if (atMs <= sinceMs) this.#callers.delete(key);
     const callers = [...this.#callers.values()].map(({ hello }) => hello);
+    if (isNodeIdImplicit) return callers[0];
     return callers.find(({ clusterId }) => !this.#callers.has(`${clusterId} ${nodeId}`));
   }
 
   /** Bootstraps a new cluster after {@link waitUntilUnclaimed}. */
   async makeCluster(
     identity: Identity,
-    config: Pick<NodeConfig, "nodeId" | "bootstrapWaitMs">,
+    config: GuardConfig,
     { logger, random, signal }: { logger: Logger; random: Random; signal: AbortSignal },
   ): Promise<void> {
     await this.waitUntilUnclaimed(config, { logger, signal });
@@ -80,9 +84,10 @@ export class BootstrapGuard {
    * @throws the signal's reason if it aborts.
    */
   async waitUntilUnclaimed(
-    { nodeId, bootstrapWaitMs: waitMs = 0 }: Pick<NodeConfig, "nodeId" | "bootstrapWaitMs">,
+    config: GuardConfig,
     { logger, signal }: { logger: Logger; signal: AbortSignal },
   ): Promise<void> {
+    const waitMs = config.bootstrapWaitMs ?? 0;
     if (waitMs > 0) {
       logger.log("info", "waiting for connections from an existing cluster before bootstrapping", {
         waitMs,
@@ -91,18 +96,24 @@ export class BootstrapGuard {
     const warnings = new LogLimiter({ intervalMs: CALLER_TTL_MS });
     for (let i = 0, claimant: Hello | undefined; i < WAIT_STEPS || claimant !== undefined; i++) {
       if (waitMs > 0) await sleep(this.#clock, waitMs / WAIT_STEPS, signal);
-      claimant = this.#claimant(nodeId);
+      claimant = this.#claimant(config);
       if (claimant === undefined || !warnings.admit(this.#clock.nowMs())) continue;
-      logger.log("warn", claimText(nodeId, claimant));
+      logger.log("warn", claimText(config, claimant));
     }
   }
 }
 
-function claimText(nodeId: number, { nodeId: caller, clusterId, raftAddress }: Hello): string {
-  return `bootstrap is delayed: node ${caller} at ${
-    formatAddress(raftAddress)
-  } reports that its cluster ${clusterId} has node ${nodeId} as a ` +
-    `member, but the data directory is empty. Check that the correct volume is mounted. If the data is lost, run walrus cli ` +
-    `nodes remove ${nodeId} in that cluster, and start this node with --join. If you don't recognize node ${caller}, block its access to ` +
+function claimText(
+  { isNodeIdImplicit, nodeId }: GuardConfig,
+  { nodeId: caller, clusterId, raftAddress }: Hello,
+): string {
+  const member = isNodeIdImplicit
+    ? "a member at this node's --raft-port"
+    : `node ${nodeId} as a member`;
+  const id = isNodeIdImplicit ? "<id>" : nodeId;
+  return `bootstrap is delayed: node ${caller} at ${formatAddress(raftAddress)} reports that ` +
+    `its cluster ${clusterId} has ${member}, but the data directory is empty. ` +
+    `Check that the correct volume is mounted. If the data is lost, run walrus cli ` +
+    `nodes remove ${id} in that cluster, and start this node with --join. If you don't recognize node ${caller}, block its access to ` +
     `this port, or give all nodes a --cluster-password-file`;
 }

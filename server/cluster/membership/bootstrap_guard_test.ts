@@ -14,7 +14,7 @@ const CALL_MS = 4000;
  */
 async function madeAfterMs(
   callers: readonly Pick<Hello, "clusterId" | "nodeId">[],
-  logged: string[] = [],
+  { isNodeIdImplicit = false, logged = [] as string[] } = {},
 ): Promise<number> {
   const clock = new SimClock();
   const guard = new BootstrapGuard(clock);
@@ -27,7 +27,11 @@ async function madeAfterMs(
   };
   const { signal } = new AbortController();
   const parts = { logger, random: new SeededRandom(1), signal };
-  const made = guard.makeCluster(identity, { nodeId: 1, bootstrapWaitMs: WAIT_MS }, parts);
+  const made = guard.makeCluster(identity, {
+    nodeId: 1,
+    isNodeIdImplicit,
+    bootstrapWaitMs: WAIT_MS,
+  }, parts);
   clock.after(CALL_MS, () => {
     const raftAddress = { host: "db2", port: 6000 };
     for (const caller of callers) guard.recordCaller({ ...caller, raftAddress } as Hello);
@@ -45,7 +49,7 @@ Deno.test("BootstrapGuard bootstraps if only joining nodes connect", async () =>
 // The caller is unauthenticated, so one attempt must neither stop the node nor block it forever.
 Deno.test("BootstrapGuard waits and logs advice while another cluster claims this node", async () => {
   const logged: string[] = [];
-  const madeMs = await madeAfterMs([{ nodeId: 2, clusterId: "a" }], logged);
+  const madeMs = await madeAfterMs([{ nodeId: 2, clusterId: "a" }], { logged });
   assert.ok(madeMs >= CALL_MS + CALLER_TTL_MS && madeMs < CALL_MS + 2 * CALLER_TTL_MS);
   assert.equal(logged.length, 1);
   assert.match(logged[0]!, /node 2 at db2:6000 .* nodes remove 1 .* --join/);
@@ -55,4 +59,11 @@ Deno.test("BootstrapGuard ignores a cluster whose own node with this id has also
   const itself = { nodeId: 1, clusterId: "a" };
   assert.equal(await madeAfterMs([{ nodeId: 3, clusterId: "a" }, itself]), WAIT_MS);
   assert.notEqual(await madeAfterMs([itself, { nodeId: 2, clusterId: "b" }]), WAIT_MS);
+});
+
+Deno.test("BootstrapGuard waits for any cluster if the node's id is only the default", async () => {
+  const logged: string[] = [];
+  const callers = [{ nodeId: 1, clusterId: "a" }];
+  assert.ok(await madeAfterMs(callers, { isNodeIdImplicit: true, logged }) > CALLER_TTL_MS);
+  assert.match(logged[0]!, /--raft-port.* nodes remove <id> /);
 });

@@ -8,6 +8,7 @@
  * | `nodeId` | the value of `--node-id` when the directory was initialized |
  * | `incarnation` | UUID generated when the directory was initialized |
  * | `clusterId` | UUID of the cluster; null until the node has created or joined one |
+ * | `isJoining` | set by a start with `--join`; absent once the node has a cluster |
  * | `secret` | the cluster secret (cluster_keys.ts); absent until the node has a cluster |
  * | `rotation` | the rotation that introduced `secret`, in Base64 (sealed_secret.ts); absent for the initial secret |
  * | `nodeKey` | {current, previous, isRegistered}: private keys that decrypt the next secret (node_secret.ts) |
@@ -62,6 +63,7 @@ export interface Identity {
   nodeId: number;
   incarnation: string;
   clusterId: string | null;
+  isJoining?: boolean;
   secret?: string;
   rotation?: string;
   nodeKey: { current: string; previous: string | null; isRegistered: boolean };
