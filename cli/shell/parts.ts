@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Command } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
 import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../client/wire/mod.ts";
 import { printableJson } from "../../world/mod.ts";
@@ -51,9 +52,12 @@ export interface CommandTexts {
   examples: readonly [string, string];
 }
 
+type Action = Parameters<Command["action"]>[0];
+
 /** A `walrus cli` command. */
 export class ShellCommand extends SuggestingCommand {
   readonly #deps: ShellDeps;
+  #action: Action | null = null;
 
   constructor(name: string, deps: ShellDeps) {
     super(name);
@@ -63,6 +67,30 @@ export class ShellCommand extends SuggestingCommand {
       const hasJson = subcommand.options.some(({ long }) => long === "--json");
       if (hasJson && this.opts<JsonFlag>().json) subcommand.setOptionValue("json", true);
     });
+  }
+
+  override action(action: Action): this {
+    this.#action = action;
+    return super.action(action);
+  }
+
+  /**
+   * Adds `list` and `ls` to a noun that has both subcommands and an action of its own. They run that action with the
+   * same arguments, so `groups list list` shows the group that is named `list`.
+   */
+  maybeAddListCommand(): void {
+    const action = this.#action;
+    if (action === null || this.commands.length === 0) return;
+    const noun = this.name();
+    const list = shellCommand(this.#deps, {
+      name: "list",
+      summary: `Same as ${noun} without a command.`,
+      examples: [`${noun} list`, `${noun} ls`],
+    }).aliases(["ls", "LS"]);
+    for (const argument of this.registeredArguments) list.addArgument(argument);
+    for (const option of this.options) list.addOption(option);
+    // The noun consumes its flags, even if they follow the subcommand.
+    this.addCommand(list.action(() => action.call(this, ...list.processedArgs, this.opts(), this)));
   }
 
   /** Like `action()`, but connects first, and passes the client before the arguments and flags. */

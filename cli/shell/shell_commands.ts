@@ -9,7 +9,7 @@ import { clusterCommands } from "./cluster_commands.ts";
 import { groupsCommand } from "./group_commands.ts";
 import { messageCommands } from "./message_commands.ts";
 import { mirrorCommand } from "./mirror_commands.ts";
-import type { ShellDeps } from "./parts.ts";
+import { ShellCommand, type ShellDeps } from "./parts.ts";
 import { queuesCommand } from "./queue_commands.ts";
 import { registerCommand, topicsCommand } from "./topic_commands.ts";
 import { transactionsCommand } from "./transaction_commands.ts";
@@ -18,7 +18,7 @@ import { whoamiCommand } from "./whoami.ts";
 
 /** Creates new command objects on each call, because a command retains the values that it has parsed. */
 export function shellCommands(deps: ShellDeps): Command[] {
-  return [
+  const commands = [
     registerCommand(deps),
     ...messageCommands(deps),
     topicsCommand(deps),
@@ -30,4 +30,8 @@ export function shellCommands(deps: ShellDeps): Command[] {
     ...userCommands(deps),
     whoamiCommand(deps),
   ];
+  for (const command of commands) {
+    if (command instanceof ShellCommand) command.maybeAddListCommand();
+  }
+  return commands;
 }
