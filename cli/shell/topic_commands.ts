@@ -75,14 +75,29 @@ export function registerCommand(deps: ShellDeps): Command {
       "Run topics --settings to list all settings.",
     examples: ["register logs", "register orders --config retention.ms=7d"],
   })).option("-y, --yes", "don't prompt for confirmation")
-    .clientAction(async (client, topic: string, flags: CreateFlags & YesFlag) => {
-      const { config = {}, yes, ...options } = flags;
-      const question = () => registerQuestion(client, { ...flags, topic });
-      await requireConfirmation(deps, { question, yes });
-      await client.register(topic, { ...options, settings: config });
-      maybeWarnOfCompression(deps, flags.config?.[COMPRESSION]);
-      printOk(deps.output);
-    });
+    .argument("[k=v...]", "settings as in --config, or partitions=<n>", addSetting)
+    .clientAction(
+      async (client, topic: string, settings: [string, string][], flags: CreateFlags & YesFlag) => {
+        if (settings.length > 0) {
+          flags.config = { ...Object.fromEntries(settings), ...flags.config };
+        }
+        const { config = {}, yes, ...options } = flags;
+        const question = () => registerQuestion(client, { ...flags, topic });
+        await requireConfirmation(deps, { question, yes });
+        await client.register(topic, { ...options, settings: config });
+        maybeWarnOfCompression(deps, flags.config?.[COMPRESSION]);
+        printOk(deps.output);
+      },
+    );
+}
+
+/** Parses a setting in the syntax of the text protocol, and appends it to the previous ones. @throws {UsageError} */
+function addSetting(text: string, previous: readonly [string, string][] = []): [string, string][] {
+  const equals = text.indexOf("=");
+  if (equals > 0) return [...previous, [text.slice(0, equals), text.slice(equals + 1)]];
+  throw new UsageError(
+    `Invalid setting ${JSON.stringify(text)}: use name=value, such as partitions=3.`,
+  );
 }
 
 function maybeWarnOfCompression({ warn }: ShellDeps, codec: string | undefined): void {
