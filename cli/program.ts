@@ -56,16 +56,30 @@ export async function runProgram(
   const word = args[0] === "help" ? args[1] : args[0];
   const isNeeded = (name: string) => name === word || word === "completions";
   try {
-    const program = await makeProgram({ ...options, onExitCode, output }, isNeeded);
+    const deps = { ...options, onExitCode, output };
+    const program = await makeProgram(deps, isNeeded);
     if (args.length === 0) {
       program.outputHelp({ error: true });
       return EXIT.usage;
     }
+    if (!isTopLevelCommand(args, program)) await rejectClientCommand(args, deps);
     await program.parseAsync([...args], { from: "user" });
     return exitCode;
   } catch (error) {
     return reportError(error, output);
   }
+}
+
+function isTopLevelCommand([word, next]: readonly string[], program: Command): boolean {
+  const isHelp = word === "help" || word === "--help" || (word === "-h" && next === undefined);
+  return isHelp || program.commands.some((command) => command.name() === word);
+}
+
+/** @throws {UsageError} that shows the right command, if `walrus cli` has an equivalent of `args`. */
+async function rejectClientCommand(args: readonly string[], deps: ProgramDeps): Promise<void> {
+  const { rejectGuess } = await import("./shell/mod.ts");
+  const { commands } = await makeProgram(deps, (name) => name === "cli");
+  rejectGuess(args, commands.find((command) => command.name() === "cli")!);
 }
 
 async function buildConsole(): Promise<ConsoleFiles> {

@@ -201,7 +201,6 @@ Deno.test("walrus reports a usage error in one line, and returns 2", async () =>
     [["cli", "delete", "t", "--yes"], /Did you mean topics delete\?/],
     [["cli", "add-user", "bob"], /Did you mean users add\?/],
     [["cli", "topics", "descibe", "t"], /Did you mean describe\?/],
-    [["cli", "topics", "list"], /Did you mean walrus cli topics\?/],
     [["cli", "groups", "describe", "g"], /Did you mean walrus cli groups \[group\]\?/],
     [["cli", "queues", "take", "t", "q"], /Did you mean acquire\?/],
     [["cli", "topics", "alter", "t"], /at least one of/],
@@ -590,4 +589,79 @@ Deno.test("walrus cli --wait chooses the address of a node that is ready", async
   // If it waited for the first node, the test would not end.
   const { code } = await run("cli", "--addr", addresses, "--wait", "3600s", "register", "t");
   deepStrictEqual([code, ready.node.topics.has("t")], [0, true]);
+});
+
+// The guesses for the interactive shell are in `shell/script_test.ts`.
+Deno.test("walrus shows its equivalent of an rpk, nats, kcat or redis-cli command", async () => {
+  const guesses = [
+    ["topic list", "topics"],
+    ["topic create orders -p 3", "topics create <topic>"],
+    ["topic produce logs", "put <topic> <message>"],
+    ["topic consume logs -n 1", "tail <topic> --from earliest"],
+    ["cli topic describe logs", "topics describe <topic>"],
+    ["cli topic delete old", "topics delete <topic>"],
+    ["cli group list", "groups"],
+    ["cli group describe billing", "groups [group]"],
+    ["cluster info", "nodes"],
+    ["cli acl user list", "users"],
+    ["pub logs hello", "put <topic> <message>"],
+    ["sub logs", "tail <topic>"],
+    ["stream ls", "topics"],
+    ["cli stream add orders", "topics create <topic>"],
+    ["cli stream info logs", "topics describe <topic>"],
+    ["cli stream purge logs", "topics trim <topic> <offset>"],
+    ["cli consumer ls logs", "groups"],
+    ["cli consumer next logs billing", "tail <topic> --group <group> -n 1"],
+    ["server list", "nodes"],
+    ["cli publish logs hello", "put <topic> <message>"],
+    ["-L", "topics"],
+    ["-b localhost:9091 -L", "--addr <host:port> topics"],
+    ["-P -t logs", "put <topic> <message>"],
+    ["-C -t logs", "tail <topic> --from earliest"],
+    ["cli -L", "topics"],
+    ["cli -C -t logs -o beginning -e", "tail <topic> --from earliest"],
+    ["cli -G billing logs", "tail <topic> --group <group>"],
+    ["cli consume -t logs", "tail <topic> --from earliest"],
+    ["cli produce -t logs", "put <topic> <message>"],
+    ["cli consume logs -o beginning -c 1", "tail <topic> --from earliest"],
+    ["ping", "check"],
+    ["cli -h localhost -p 9091 ping", "--addr <host:port> [command]"],
+    ["cli info", "nodes"],
+  ] as const;
+  for (const [guess, usage] of guesses) {
+    const { code, out, error } = await run(...guess.split(" "));
+    deepStrictEqual([code, out, error.split("Did you mean ")[1]], [
+      2,
+      "",
+      `walrus cli ${usage}?\n`,
+    ]);
+  }
+  for (const help of ["-h", "-h serve", "cli -h", "cli -h put", "cli put -h logs"]) {
+    strictEqual((await run(...help.split(" "))).code, 0, help);
+  }
+});
+
+testCli("walrus cli accepts list and ls after each noun that lists", async (cli) => {
+  await cli("register", "list");
+  await cli("groups", "reset", "list", "list", "--to", "earliest");
+  await cli("queues", "set", "list", "ls");
+  for (
+    const noun of [
+      "topics",
+      "groups",
+      "queues",
+      "transactions",
+      "nodes",
+      "damage",
+      "upgrade",
+      "mirror",
+      "users",
+    ]
+  ) {
+    const keysOf = async (...words: string[]) =>
+      Object.keys(JSON.parse((await cli(noun, ...words, "--json")).out));
+    for (const word of ["list", "ls"]) deepStrictEqual(await keysOf(word), await keysOf(), noun);
+  }
+  strictEqual(JSON.parse((await cli("groups", "list", "list", "--json")).out).name, "list");
+  strictEqual(JSON.parse((await cli("queues", "list", "list", "ls", "--json")).out).name, "ls");
 });

@@ -21,7 +21,7 @@ const COMMANDS = promptCommands({
   confirm: null,
   promptSecret: null,
   warn: nothing,
-}, nothing);
+}, { logIn: () => Promise.resolve(), onExit: nothing });
 
 const KNOWN = {
   topics: ["web", "logs", "lost"],
@@ -39,7 +39,7 @@ Deno.test("complete() offers commands, then topics or nodes, and then nothing", 
     ["register ", "revoke "],
     "re",
   ]);
-  deepStrictEqual(candidates("users "), ["add ", "delete ", "password ", "quota "]);
+  deepStrictEqual(candidates("users "), ["add ", "delete ", "password ", "quota ", "list "]);
   deepStrictEqual(candidates("users quota --pr"), ["--producer-byte-rate "]);
   deepStrictEqual(complete("GE", COMMANDS, KNOWN), [["get "], "GE"]);
   deepStrictEqual(candidates("get lo"), ["logs ", "lost "]);

@@ -5,3 +5,4 @@
  */
 
 export { makeShellCommand } from "./shell_command.ts";
+export { rejectGuess } from "./unknown_command.ts";

@@ -1,17 +1,29 @@
 /**
- * Commands of the interactive shell: all `walrus cli` commands, plus `help`, `exit` and `quit`.
+ * Commands of the interactive shell: all `walrus cli` commands, plus `ping`, `auth`, `help`, `exit` and `quit`.
  *
  * @module
  */
 
 import type { Command } from "commander";
 import { formatArgument, type Output } from "../common/mod.ts";
-import { shellCommand, type ShellDeps } from "./parts.ts";
+import { printOk, shellCommand, type ShellDeps } from "./parts.ts";
+import { equivalentOf } from "./other_tools.ts";
+import { putArguments } from "./put_line.ts";
+import { splitWords } from "./words.ts";
 import { unknownCommandError } from "./unknown_command.ts";
 import { shellCommands } from "./shell_commands.ts";
 
+/** The arguments of `auth`. Without a user, the password is the cluster password. */
+export interface Login {
+  user?: string;
+  password: string;
+}
+
 /** Creates the commands. `exit` and `quit` call `onExit`. */
-export function promptCommands(deps: ShellDeps, onExit: () => void): Command[] {
+export function promptCommands(
+  deps: ShellDeps,
+  { logIn, onExit }: { logIn: (login: Login) => Promise<void>; onExit: () => void },
+): Command[] {
   const commands = shellCommands(deps);
   const exitCommand = (name: string, summary: string) =>
     shellCommand(deps, { name, summary, examples: ["exit", "quit"] }).action(onExit);
@@ -21,21 +33,77 @@ export function promptCommands(deps: ShellDeps, onExit: () => void): Command[] {
     examples: ["help", "help put"],
   }).argument("[command]").action((name: string | undefined) => {
     if (name === undefined) return deps.output.out(listOf(commands, deps.output));
-    requireCommand(commands, name).outputHelp();
+    requireCommand(commands, [name]).outputHelp();
   });
   commands.push(
+    pingCommand(deps),
+    authCommand(deps, logIn),
     help,
     exitCommand("exit", "Exit the shell (same as Ctrl-D)."),
-    exitCommand("quit", "Exit the shell."),
+    exitCommand("quit", "Exit the shell (same as q).").alias("q"),
   );
   return commands;
 }
 
-/** Finds a command by name, ignoring case. @throws {UsageError} with a suggestion if it is unknown. */
-export function requireCommand(commands: readonly Command[], name: string): Command {
-  const found = commands.find((command) => command.name() === name.toLowerCase());
+function pingCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "ping",
+    summary: "Check that a node responds.",
+    examples: ["ping", "PING"],
+  }).clientAction(async (client) => {
+    // This route needs no ACL.
+    await client.http("GET /v1/session");
+    printOk(deps.output);
+  });
+}
+
+function authCommand(deps: ShellDeps, logIn: (login: Login) => Promise<void>): Command {
+  return shellCommand(deps, {
+    name: "auth",
+    summary: "Log in with a password.",
+    note:
+      "The line is not saved in the history. To hide the password while you type it,\nstart the shell with --user.",
+    examples: ["auth alice sesame", "auth sesame"],
+  })
+    .argument("<login>", "a user and a password, or only the cluster password")
+    .action(async (text: string) => {
+      const space = text.indexOf(" ");
+      await logIn({
+        ...space > 0 && { user: text.slice(0, space) },
+        password: text.slice(space + 1),
+      });
+      printOk(deps.output);
+    });
+}
+
+/** Whether the line is an `auth` command, and so contains a password. */
+export function isAuthLine(line: string): boolean {
+  return /^\s*["']?auth\b/i.test(line);
+}
+
+/** Returns the command's arguments, which begin at `start`. Messages and passwords are not split into words. */
+export function argumentsOf(
+  command: Command,
+  { line, start, warn }: Pick<ShellDeps, "warn"> & { line: string; start: number },
+): string[] {
+  if (command.name() === "put") {
+    return putArguments(line, { options: command.options, start, warn });
+  }
+  const rest = line.slice(start).trim();
+  if (command.name() === "auth" && rest !== "" && rest !== "--help") return ["--", rest];
+  return splitWords(line).slice(1);
+}
+
+/** Finds the command that the first word names, ignoring case. @throws {UsageError} with a suggestion if it is unknown. */
+export function requireCommand(
+  commands: readonly Command[],
+  words: readonly [string, ...string[]],
+): Command {
+  const name = words[0].toLowerCase();
+  const found = commands.find((command) => [command.name(), ...command.aliases()].includes(name));
   if (found !== undefined) return found;
-  throw unknownCommandError(name, { commands, helpHint: "help" });
+  const equivalent = equivalentOf(words, commands);
+  throw unknownCommandError(words[0], { commands, equivalent, helpHint: "help" });
 }
 
 function listOf(commands: readonly Command[], { paint }: Output): string {

@@ -40,7 +40,7 @@ export function sourceOf(
   flags: PutFlags,
   { standardInput }: { standardInput: (() => AsyncIterable<Uint8Array>) | null },
 ): () => Promise<PutSource> {
-  const isDash = words.length === 1 && words[0] === STANDARD_INPUT;
+  const isDash = standardInput !== null && words.length === 1 && words[0] === STANDARD_INPUT;
   const isStream = flags.file !== undefined || isDash;
   if (words.length > 0 && flags.file !== undefined) {
     throw new UsageError("Specify either a message or --file <path>, not both.");

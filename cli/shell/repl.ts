@@ -27,9 +27,15 @@ import { complete, pathsFrom } from "./completion.ts";
 import { historyPath, loadHistory, saveHistory } from "./history.ts";
 import { listOf } from "./lists.ts";
 import type { Interruptible, ShellDeps } from "./parts.ts";
-import { promptCommands, requireCommand } from "./prompt_commands.ts";
+import {
+  argumentsOf,
+  isAuthLine,
+  type Login,
+  promptCommands,
+  requireCommand,
+} from "./prompt_commands.ts";
 import { withTopicHint } from "./topic_hint.ts";
-import { splitWords } from "./words.ts";
+import { requireWord } from "./words.ts";
 
 /** Maximum number of topic names cached for completion. */
 const TOPICS_MAX = 1000;
@@ -42,6 +48,8 @@ export interface ReplOptions {
   isInteractive: boolean;
   /** Name of the node in the greeting. Default: its address. */
   targetName?: string | undefined;
+  /** Connects with another login, for `auth`. The shell closes that client. */
+  connectAs: (login: Login) => Promise<WalrusClient>;
 }
 
 /** Runs commands until `exit`, `quit` or the end of input. Returns the exit code. */
@@ -62,7 +70,7 @@ export async function runRepl(options: ReplOptions): Promise<number> {
   });
   editor.on("history", (lines: string[]) => {
     // `readline` adds a password to the history like any other line, so remove it.
-    if (session.isPromptingSecret) lines.shift();
+    if (session.isPromptingSecret || isAuthLine(lines[0] ?? "")) lines.shift();
     if (path !== null) saveHistory(path, lines);
   });
   editor.on("SIGINT", () => {
@@ -85,6 +93,7 @@ export async function runRepl(options: ReplOptions): Promise<number> {
     if (!session.hasExited && isInteractive) output.out("\n");
   } finally {
     editor.close();
+    await session.close();
   }
   return session.hasFailed && !isInteractive ? EXIT.failure : EXIT.ok;
 }
@@ -94,7 +103,10 @@ class ReplSession {
   hasExited = false;
   /** Whether the next line is a password, which must not be echoed or saved. */
   isPromptingSecret = false;
-  readonly #client: WalrusClient;
+  #client: WalrusClient;
+  /** The client of the last `auth`. The caller owns the initial client. */
+  #ownedClient: WalrusClient | null = null;
+  readonly #connectAs: ReplOptions["connectAs"];
   readonly #output: Output;
   readonly #deps: ShellDeps;
   readonly #topics = new Set<string>();
@@ -103,15 +115,16 @@ class ReplSession {
   /** Aborts the running command on Ctrl-C. `null` if no interruptible command is running. */
   #currentCommand: AbortController | null = null;
 
-  constructor({ client, output, isInteractive }: ReplOptions) {
+  constructor({ client, connectAs, output, isInteractive }: ReplOptions) {
     this.#client = client;
+    this.#connectAs = connectAs;
     this.#output = output;
     this.#deps = {
       output,
       prefix: "",
       standardInput: null,
       withClient: async (action) => {
-        await withTopicHint(client, () => action(client));
+        await withTopicHint(this.#client, () => action(this.#client));
       },
       interruptible: (action, options) => this.#interruptible(action, options),
       confirm: isInteractive
@@ -169,15 +182,29 @@ class ReplSession {
     }
   }
 
+  async close(): Promise<void> {
+    await this.#ownedClient?.close();
+  }
+
+  /** A failed login leaves the previous one in effect. */
+  async #logIn(login: Login): Promise<void> {
+    const client = await this.#connectAs(login);
+    await this.close();
+    this.#client = client;
+    this.#ownedClient = client;
+    await this.fetchCompletionNames();
+  }
+
   async #handleLine(line: string): Promise<void> {
     try {
-      const { words: [name, ...words], isQuoted: [, ...isQuoted] } = splitWords(line);
-      if (name === undefined) return;
-      const command = requireCommand(this.#commands(), name);
+      if (line.trim() === "") return;
+      const { text: name, end } = requireWord(line, line.search(/\S/));
+      const words = line.slice(end).trim().split(/\s+/, 1);
+      const command = requireCommand(this.#commands(), [name, ...words]);
       const root = new Command(SHELL_ROOT_NAME).exitOverride().helpCommand(false).addCommand(
         command,
       );
-      const args = withEndOfOptions(command, { words, isQuoted });
+      const args = argumentsOf(command, { line, start: end, warn: this.#deps.warn });
       await root.parseAsync([command.name(), ...args], { from: "user" });
       this.#cacheTopic(command, words[0]);
     } catch (error) {
@@ -192,7 +219,10 @@ class ReplSession {
   }
 
   #commands(): Command[] {
-    const commands = promptCommands(this.#deps, () => this.hasExited = true);
+    const commands = promptCommands(this.#deps, {
+      logIn: (login) => this.#logIn(login),
+      onExit: () => this.hasExited = true,
+    });
     const printError = (line: string, command: Command) =>
       this.#printError(`${line} (see help ${pathOf(command).split(" ")[0]})`);
     for (const command of commands.flatMap(withSubcommands)) {
@@ -256,16 +286,6 @@ class ReplSession {
     this.hasFailed = true;
     this.#output.error(`${this.#output.paintError("red", "ERR")} ${text}\n`);
   }
-}
-
-/** Inserts `--` before the first quoted word that starts with a dash, so that a message isn't parsed as flags. */
-function withEndOfOptions(
-  command: Command,
-  { words, isQuoted }: { words: readonly string[]; isQuoted: readonly boolean[] },
-): string[] {
-  const at = words.findIndex((word, i) => isQuoted[i] && word.startsWith("-"));
-  if (at < 0 || command.name() !== "put") return [...words];
-  return [...words.slice(0, at), "--", ...words.slice(at)];
 }
 
 /**

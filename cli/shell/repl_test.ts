@@ -224,6 +224,30 @@ test("walrus cli prompts for a password without echoing or saving it", async () 
   });
 });
 
+test("AUTH changes the shell's user, and is not saved in the history", async () => {
+  await inFolder(async (home) => {
+    await using node = await startTestNode({}, { dataDir: home });
+    const environment = { WALRUS_ADDR: node.address, XDG_STATE_HOME: home };
+    await Deno.writeTextFile(`${home}/password`, "it's  sesame");
+    const add = `--data-dir ${home} users add alice --yes --new-password-file ${home}/password`;
+    strictEqual(await new Terminal(add, environment).exitCode(), 0);
+    // Without a login, the shell cannot see that the node is ready.
+    const prompt = new Terminal("--wait 0s", environment);
+    const steps = [["AUTH alice it's  sesame", "OK"], ["auth alice wrong", "ERR"], [
+      "whoami",
+      "user     alice",
+    ]] as const;
+    for (const [line, response] of steps) {
+      await prompt.shows("walrus> ");
+      await prompt.type(`${line}\r`);
+      await prompt.shows(response);
+    }
+    await prompt.type("q\r");
+    strictEqual(await prompt.exitCode(), 0);
+    strictEqual(await Deno.readTextFile(`${home}/walrus/history`), "whoami\nq\n");
+  });
+});
+
 test("walrus cli topics delete prompts for confirmation on a terminal", async () => {
   await using node = await startTestNode();
   await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);

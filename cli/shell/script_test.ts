@@ -1,4 +1,4 @@
-import { deepStrictEqual, strictEqual } from "node:assert/strict";
+import { deepStrictEqual, match, strictEqual } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { startFakeNode } from "../../tests/helpers/client/mod.ts";
 import { clientWithTopic, startTestNode } from "../../tests/helpers/test_node.ts";
@@ -45,4 +45,86 @@ Deno.test("walrus cli stops a script when its output pipe is closed", async () =
   ]);
   deepStrictEqual([code, said], [1, ""]);
   strictEqual(standIn.node.topics.get("t")!.cursor, 1);
+});
+
+/** Runs the lines in the interactive shell, and returns the lines of its output. */
+async function runScript(
+  address: string,
+  lines: readonly string[],
+): Promise<{ out: string[]; errors: string[] }> {
+  const child = startScript(address);
+  await type(child, `${lines.join("\n")}\n`);
+  const { stdout, stderr } = await child.output();
+  const linesOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes).split("\n").slice(0, -1);
+  return { out: linesOf(stdout), errors: linesOf(stderr) };
+}
+
+Deno.test("the shell accepts the commands of the text protocol", async () => {
+  await using node = await startTestNode();
+  const lines = [
+    "PING",
+    "REGISTER t partitions=3 retention.ms=7d",
+    "PUT t/2 it's",
+    "GET t",
+    "q",
+    "PING",
+  ];
+  deepStrictEqual(await runScript(node.address, lines), {
+    out: ["OK", "OK", "OK partition 2, offset 0", "it's"],
+    errors: [],
+  });
+});
+
+Deno.test("the shell stores a message as typed, unless it is one quoted string", async () => {
+  await using node = await startTestNode();
+  const verbatim = [
+    "it's Bob's",
+    'say  "hi"',
+    '"a","b"',
+    '"open',
+    '{"a":  "x --key y", "b": -0}',
+    'msg="curl -k x"',
+    "ls -l - -0.5 -- x",
+    "C:\\new",
+  ];
+  const cases = [
+    ...verbatim.map((text) => [text, `|${text}`]),
+    ['"a  \\"b\\""', '|a  "b"'],
+    [`'"a"'`, '|"a"'],
+    ['""', "|"],
+    ['"-"', "|-"],
+    ["-- curl -k x", "|curl -k x"],
+    ["it's --key 'a b'", "a b|it's"],
+    ['-ka "-x"', "a|-x"],
+    ["x --key=a y", "a|x y"],
+  ];
+  const { out, errors } = await runScript(node.address, [
+    "register t",
+    ...cases.map(([typed]) => `PUT t ${typed}`),
+    "put t x --kye a",
+    "put t x --key",
+    "put t -",
+    'tail t --from earliest --no-follow --format "%k|%s\\n"',
+  ]);
+  deepStrictEqual(out.slice(1 + cases.length), cases.map(([, stored]) => stored), errors.join());
+  match(
+    errors.join("\n"),
+    /^NOTE Words.*\nERR unknown option.*\nERR .*missing.*\nERR .*standard input.*$/,
+  );
+});
+
+Deno.test("the shell shows its equivalent of a redis-cli command", async () => {
+  await using node = await startTestNode();
+  const guesses = {
+    "KEYS *": "topics",
+    "XADD logs * msg hello": "put <topic> <message>",
+    "XRANGE logs - +": "tail <topic> --from earliest --no-follow",
+    "XLEN logs": "topics describe <topic>",
+    "DEL old": "topics delete <topic>",
+  };
+  const { errors } = await runScript(node.address, Object.keys(guesses));
+  deepStrictEqual(
+    errors.map((line) => /Did you mean (.*)\?/.exec(line)?.[1]),
+    Object.values(guesses),
+  );
 });

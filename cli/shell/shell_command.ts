@@ -22,11 +22,14 @@ import {
   OWNER_SOCKET_ADDRESS,
   passwordPrompt,
   promptSecretAtTerminal,
+  tlsOf,
+  UsageError,
 } from "../common/mod.ts";
 import type { LocalNode } from "../../server/protocols/http/api.ts";
 import { loginCommand, type LoginDeps, logoutCommand } from "./login_commands.ts";
+import type { Login } from "./prompt_commands.ts";
 import type { ShellDeps } from "./parts.ts";
-import { SuggestingCommand } from "./unknown_command.ts";
+import { CliCommand } from "./unknown_command.ts";
 import { shellCommands } from "./shell_commands.ts";
 import { interruptibleBySignals } from "./signals.ts";
 import { withTopicHint } from "./topic_hint.ts";
@@ -46,7 +49,7 @@ interface ShellFlags extends AccessFlags {
 
 /** Creates the `cli` command. `onExitCode` receives the exit code of a subcommand. */
 export function makeShellCommand(output: Output, onExitCode: (code: number) => void): Command {
-  const shell = new SuggestingCommand("cli")
+  const shell = new CliCommand("cli")
     .addOption(addressOption("nodes to connect to"))
     .addOption(
       durationOption("--timeout", {
@@ -95,13 +98,18 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
       : null,
     warn: (line) => output.error(`walrus: ${printableText(line)}\n`),
   };
+  const connectAs = (login: Login) => {
+    const flags = shell.opts<ShellFlags>();
+    if (flags.dataDir) throw new UsageError("auth can't be used with --data-dir: use --addr.");
+    return connect(flags, { access: () => ({ ...tlsOf(flags), ...login }), ...NO_RETRY });
+  };
   shell.action(async () => {
     await withClient(async (client) => {
       const { runRepl } = await import("./repl.ts");
       const isInteractive = Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
       const { dataDir } = shell.opts<ShellFlags>();
       const targetName = dataDir ? `the node in ${dataDir}` : undefined;
-      return await runRepl({ client, output, isInteractive, targetName });
+      return await runRepl({ client, connectAs, output, isInteractive, targetName });
     });
   });
   for (const command of shellCommands(deps)) shell.addCommand(command);

@@ -4,8 +4,9 @@
  * @module
  */
 
-import { Command, type ErrorOptions } from "commander";
+import { Command, type ErrorOptions, type HelpContext } from "commander";
 import { formatArgument, nearest, pathOf, UsageError } from "../common/mod.ts";
+import { equivalentOf } from "./other_tools.ts";
 
 /** Maps the command names of other tools to their equivalents. The first one that exists at that level applies. */
 const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
@@ -13,14 +14,12 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   add: ["create", "set"],
   alter: ["set"],
   append: ["put"],
-  consume: ["get"],
   create: ["add", "set"],
   delete: ["topics delete", "remove"],
+  info: ["describe"],
   key: ["lookup"],
   list: ["topics"],
   ls: ["topics"],
-  produce: ["put"],
-  publish: ["put"],
   read: ["get"],
   remove: ["topics delete", "delete"],
   rm: ["topics delete", "delete", "remove"],
@@ -29,8 +28,8 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   take: ["queues acquire", "acquire"],
 };
 
-/** Subcommands of other tools that are the parent command itself here: `groups list` is `groups`. */
-const LISTING_WORDS = ["list", "ls", "describe"];
+/** Subcommands of other tools that are the parent command itself here: `groups describe` is `groups`. */
+const DESCRIBING_WORDS = ["describe", "info"];
 
 /** A command that reports an unknown subcommand. The parser would report excess arguments or an unknown option. */
 export class SuggestingCommand extends Command {
@@ -42,21 +41,54 @@ export class SuggestingCommand extends Command {
       return super.error(message, options);
     }
     const usage = [pathOf(this), ...registeredArguments.map(formatArgument)].join(" ");
-    const fallback = LISTING_WORDS.includes(word) ? usage : undefined;
+    const fallback = DESCRIBING_WORDS.includes(word) ? usage : undefined;
     throw unknownCommandError(word, { commands, fallback, helpHint: `${pathOf(this)} --help` });
   }
 }
 
-/** Creates the error for an unknown command. It suggests a similar one of `commands`, or else `fallback`. */
+/** `walrus cli` itself, which also recognizes the commands and flags of other tools. */
+export class CliCommand extends SuggestingCommand {
+  override error(message: string, options?: ErrorOptions): never {
+    const isUnknown = ["commander.excessArguments", "commander.unknownOption"].includes(
+      options?.code ?? "",
+    );
+    if (isUnknown) rejectGuess(this.args, this);
+    return super.error(message, options);
+  }
+
+  override helpInformation(context?: HelpContext): string {
+    if (this.args[0] === "-h") rejectGuess(this.args, this);
+    return super.helpInformation(context);
+  }
+}
+
+/** Takes words that are not a valid command. @throws {UsageError} if `walrus cli` has an equivalent. */
+export function rejectGuess(words: readonly string[], cli: Command): void {
+  const [word = "", next = "-"] = words;
+  // `-h` requests help, unless a host follows it as in redis-cli.
+  const commands = [...cli.commands, ...cli.parent?.commands ?? []];
+  const isHost = !next.startsWith("-") && !commands.some((command) => command.name() === next);
+  if (word === "-h" && !isHost) return;
+  const equivalent = equivalentOf(words, cli.commands);
+  if (equivalent === undefined) return;
+  const kind = word.startsWith("-") ? "option" : "command";
+  // The value of an unknown option may be a password.
+  const name = JSON.stringify(word.split("=")[0]);
+  const problem = word === "-h" ? "-h takes no host" : `Unknown ${kind} ${name}`;
+  throw new UsageError(`${problem}. Did you mean ${pathOf(cli)} ${equivalent}?`);
+}
+
+/** Creates the error for an unknown command. It suggests `equivalent`, a similar one of `commands`, or `fallback`. */
 export function unknownCommandError(
   word: string,
-  { commands, fallback, helpHint }: {
+  { commands, equivalent, fallback, helpHint }: {
+    equivalent?: string | undefined;
     commands: readonly Command[];
     fallback?: string | undefined;
     helpHint: string;
   },
 ): UsageError {
-  const suggestion = suggestionFor(word.toLowerCase(), commands) ?? fallback;
+  const suggestion = equivalent ?? suggestionFor(word.toLowerCase(), commands) ?? fallback;
   const hint = suggestion === undefined ? `See ${helpHint}.` : `Did you mean ${suggestion}?`;
   return new UsageError(`Unknown command ${JSON.stringify(word)}. ${hint}`);
 }

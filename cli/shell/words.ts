@@ -14,22 +14,20 @@ const ESCAPES: Record<string, string> = { n: "\n", r: "\r", t: "\t", "0": "\0" }
  *
  * @throws {UsageError} if a quote is not closed.
  */
-export function splitWords(line: string): { words: string[]; isQuoted: boolean[] } {
+export function splitWords(line: string): string[] {
   const words: string[] = [];
-  const isQuoted: boolean[] = [];
   let at = 0;
   while (true) {
     while (at < line.length && /\s/.test(line[at]!)) at++;
-    if (at === line.length) return { words, isQuoted };
-    const word = readWord(line, at);
-    if (word === null) throw new UsageError(`Unterminated quote at column ${at + 1}.`);
+    if (at === line.length) return words;
+    const word = requireWord(line, at);
     words.push(word.text);
-    isQuoted.push(line[at] === '"' || line[at] === "'");
     at = word.end;
   }
 }
 
-function readWord(line: string, start: number): { text: string; end: number } | null {
+/** Reads the word at `start`. @throws {UsageError} if a quote is not closed. */
+export function requireWord(line: string, start: number): { text: string; end: number } {
   let at = endOfJson(line, start);
   let text = line.slice(start, at);
   let quote: string | null = null;
@@ -43,11 +41,12 @@ function readWord(line: string, start: number): { text: string; end: number } | 
       text += ESCAPES[escaped] ?? escaped;
     } else text += unit;
   }
-  return quote === null ? { text, end: at } : null;
+  if (quote !== null) throw new UsageError(`Unterminated quote at column ${start + 1}.`);
+  return { text, end: at };
 }
 
 /** Returns the index after the bracket that matches the one at `start`, or `start` if there is no such pair. */
-function endOfJson(line: string, start: number): number {
+export function endOfJson(line: string, start: number): number {
   if (line[start] !== "{" && line[start] !== "[") return start;
   let depth = 0;
   for (const { 0: token, index } of line.slice(start).matchAll(/"(?:[^"\\]|\\.)*"|[{}[\]]/g)) {
