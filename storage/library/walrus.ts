@@ -17,7 +17,9 @@ import {
 } from "../common/mod.ts";
 import { openDisk } from "../disk/mod.ts";
 import { type LogStoreOptions, type LogStoreWorld, openLogStore } from "../open_log_store.ts";
+import { directoryNameOf } from "./namespace.ts";
 import { PendingAppends } from "./pending_appends.ts";
+import { SIGNATURES } from "./signatures.ts";
 import { logNameOf, Topic, type TopicEntry, type TopicHost, topicNameOf } from "./topic.ts";
 
 /** The default `maxBytes` of `batchReadForTopic` and `readFrom`. */
@@ -35,6 +37,11 @@ const RESERVE_BYTES = 4 << 20;
 export interface WalrusOptions {
   /** The data directory. Default: `./walrus-data`. */
   dataDir?: string;
+  /**
+   * Opens an isolated log in a subdirectory of `dataDir`. Any text of 1 to 80 bytes in UTF-8 is valid. Each namespace
+   * has its own topics, read positions and lock. Omit the option to open the log in `dataDir` itself.
+   */
+  namespace?: string;
   /**
    * Persist the read position after this many entries. With 1, the default, it is durable before an entry is returned,
    * so no entry is returned twice. With a larger value, up to that many entries are redelivered after a crash.
@@ -57,6 +64,8 @@ export interface WalrusOptions {
  * Concurrent appends share one fsync. Each topic has one durable read position, which `readNext` and
  * `batchReadForTopic` advance. The space before that position is freed. Reads by offset (`readFrom`, `entries`) do not
  * advance it.
+ *
+ * An argument of the wrong type, an unknown option or a surplus argument causes a `TypeError`.
  *
  * ⚠ In a Worker, await `close()` before calling `terminate()`. With native I/O, a running commit outlives the Worker
  * and accesses memory and descriptors that may have been reused, which usually crashes the process. `disableUring`
@@ -86,13 +95,15 @@ export class Walrus implements AsyncDisposable {
 
   private constructor(
     store: LogStore,
-    { clock, disk, host, durability }: {
+    deps: {
       clock: Clock;
       disk: Disk;
       host: TopicHost;
       durability: FsyncPolicy;
     },
   ) {
+    if (deps?.host === undefined) throw SIGNATURES.open.error("the constructor is private");
+    const { clock, disk, host, durability } = deps;
     // Pipelining would double the number of syncs.
     const pipelinedBytesMin = durability === "each" ? Infinity : PIPELINED_BYTES_MIN;
     this.#appends = new PendingAppends({
@@ -132,11 +143,17 @@ export class Walrus implements AsyncDisposable {
    * ```
    */
   static async open(options: WalrusOptions = {}): Promise<Walrus> {
+    SIGNATURES.open.validate(arguments);
     checkOptions(options);
+    // Otherwise all tenants whose key is missing would share one log.
+    if ("namespace" in options && options.namespace === undefined) {
+      throw SIGNATURES.open.error("options.namespace must be a string or omitted, not undefined");
+    }
     const { dataDir = "./walrus-data", disableUring = false, log = stderrSink() } = options;
+    const { namespace } = options;
     const prefersPageCache = options.fsync === "none";
     const disk = await openDisk({
-      directory: dataDir,
+      directory: namespace === undefined ? dataDir : `${dataDir}/${directoryNameOf(namespace)}`,
       disableNativeIo: disableUring,
       prefersPageCache,
     });
@@ -202,7 +219,11 @@ export class Walrus implements AsyncDisposable {
    * ```
    */
   appendForTopic(topic: string, payload: Uint8Array | string): Promise<number> {
-    return this.batchAppendForTopic(topic, [payload]);
+    // The generic validation would slow down a small append by about 7%.
+    const isValid = arguments.length === 2 && typeof topic === "string";
+    const typeError = isValid ? null : SIGNATURES.appendForTopic.errorOf(arguments);
+    if (typeError !== null) return Promise.reject(typeError);
+    return this.#append(topic, [payload]);
   }
 
   /**
@@ -230,12 +251,14 @@ export class Walrus implements AsyncDisposable {
     topic: string,
     payloads: readonly (Uint8Array | string)[],
   ): Promise<number> {
+    const typeError = SIGNATURES.batchAppendForTopic.errorOf(arguments);
+    if (typeError !== null) return Promise.reject(typeError);
+    return this.#append(topic, payloads);
+  }
+
+  #append(topic: string, payloads: readonly (Uint8Array | string)[]): Promise<number> {
     const batch = this.#batch;
     try {
-      // A string is iterable too, and each of its characters would become an entry.
-      if (!Array.isArray(payloads)) {
-        throw new TypeError("The payloads of a batch must be an array.");
-      }
       for (const payload of payloads) batch.add(payloadBytes(payload));
       // Look up the topic only after validation, so that an invalid append does not create it.
       return this.#appends.append(this.#topic(topic), batch);
@@ -278,8 +301,10 @@ export class Walrus implements AsyncDisposable {
    */
   async readNext(
     topic: string,
-    { checkpoint = true }: { checkpoint?: boolean } = {},
+    options: { checkpoint?: boolean } = {},
   ): Promise<Uint8Array | null> {
+    SIGNATURES.readNext.validate(arguments);
+    const { checkpoint = true } = options;
     return (await this.#read(topic, { maxBytes: null, checkpoint }))[0] ?? null;
   }
 
@@ -306,8 +331,11 @@ export class Walrus implements AsyncDisposable {
    */
   batchReadForTopic(
     topic: string,
-    { maxBytes = READ_BYTES, checkpoint = true }: { maxBytes?: number; checkpoint?: boolean } = {},
+    options: { maxBytes?: number; checkpoint?: boolean } = {},
   ): Promise<Uint8Array[]> {
+    const typeError = SIGNATURES.batchReadForTopic.errorOf(arguments);
+    if (typeError !== null) return Promise.reject(typeError);
+    const { maxBytes = READ_BYTES, checkpoint = true } = options;
     return this.#read(topic, { maxBytes, checkpoint });
   }
 
@@ -334,8 +362,10 @@ export class Walrus implements AsyncDisposable {
   async readFrom(
     topic: string,
     offset: number,
-    { maxBytes = READ_BYTES }: { maxBytes?: number } = {},
+    options: { maxBytes?: number } = {},
   ): Promise<TopicEntry[]> {
+    SIGNATURES.readFrom.validate(arguments);
+    const { maxBytes = READ_BYTES } = options;
     this.#assertOpen();
     if (!Number.isSafeInteger(offset) || offset < 0) {
       throw new OutOfRangeError(`Invalid offset ${offset}: expected a non-negative integer.`);
@@ -369,8 +399,10 @@ export class Walrus implements AsyncDisposable {
    */
   entries(
     topic: string,
-    { from, signal }: { from?: number; signal?: AbortSignal } = {},
+    options: { from?: number; signal?: AbortSignal } = {},
   ): AsyncGenerator<TopicEntry, void, undefined> {
+    SIGNATURES.entries.validate(arguments);
+    const { from, signal } = options;
     return untilReturned((ending) => {
       const signals = [ending.signal, ...signal ? [signal] : []];
       return this.#follow(topic, { from, signal: AbortSignal.any(signals) });
@@ -418,6 +450,7 @@ export class Walrus implements AsyncDisposable {
    * ```
    */
   topicEntryCount(topic: string): number {
+    SIGNATURES.topicEntryCount.validate(arguments);
     return this.#topics.get(topic)?.log.endOffset ?? 0;
   }
 
@@ -452,6 +485,7 @@ export class Walrus implements AsyncDisposable {
    * ```
    */
   topicSize(topic: string): number {
+    SIGNATURES.topicSize.validate(arguments);
     return this.#topics.get(topic)?.log.payloadBytes ?? 0;
   }
 
@@ -470,6 +504,7 @@ export class Walrus implements AsyncDisposable {
    * ```
    */
   async topicReadOffset(topic: string): Promise<number> {
+    SIGNATURES.topicReadOffset.validate(arguments);
     return await this.#topics.get(topic)?.next() ?? 0;
   }
 

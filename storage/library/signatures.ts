@@ -1,0 +1,48 @@
+/**
+ * The signatures of the methods of `Walrus`. They validate types. The methods validate ranges.
+ *
+ * @module
+ */
+
+import { is, optionsOf, rule, Signature } from "../../world/signature.ts";
+
+const topic = is.string;
+
+/** The signatures by method name. */
+export const SIGNATURES = {
+  open: new Signature('await Walrus.open({ dataDir: "path" })', {
+    options: optionsOf({
+      dataDir: is.string,
+      namespace: is.string,
+      persistEvery: is.any,
+      fsync: is.any,
+      disableUring: is.boolean,
+      log: is.function,
+    }),
+  }),
+  appendForTopic: new Signature("appendForTopic(topic, payload)", { topic, payload: is.any }),
+  batchAppendForTopic: new Signature("batchAppendForTopic(topic, [first, second])", {
+    topic,
+    payloads: rule("an array", Array.isArray),
+  }),
+  readNext: new Signature("readNext(topic), or to peek, readNext(topic, { checkpoint: false })", {
+    topic,
+    options: optionsOf({ checkpoint: is.boolean }),
+  }),
+  batchReadForTopic: new Signature("batchReadForTopic(topic, { maxBytes, checkpoint })", {
+    topic,
+    options: optionsOf({ maxBytes: is.number, checkpoint: is.boolean }),
+  }),
+  readFrom: new Signature("readFrom(topic, offset, { maxBytes })", {
+    topic,
+    offset: is.number,
+    options: optionsOf({ maxBytes: is.number }),
+  }),
+  entries: new Signature("entries(topic, { from: 0, signal })", {
+    topic,
+    options: optionsOf({ from: is.number, signal: is.signal }),
+  }),
+  topicEntryCount: new Signature("topicEntryCount(topic)", { topic }),
+  topicSize: new Signature("topicSize(topic)", { topic }),
+  topicReadOffset: new Signature("topicReadOffset(topic)", { topic }),
+} as const;

@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import { assertWrongCalls } from "../../tests/helpers/wrong_calls.ts";
+import { Walrus } from "./walrus.ts";
+
+Deno.test("Walrus rejects wrong arguments, and neither appends nor consumes", async () => {
+  const dataDir = await Deno.makeTempDir();
+  try {
+    assert.throws(() => Reflect.construct(Walrus, [{ dataDir }]), /Usage: await Walrus.open/);
+    await assertWrongCalls(Walrus, [
+      ["open", dataDir],
+      ["open", new URL("file:///log")],
+      ["open", { dataDir, key: "a" }],
+      ["open", { dataDir, namespace: undefined }],
+      ["open", { dataDir, namespace: 7 }],
+      ["open", { dataDir, disableUring: "false" }],
+    ]);
+    await using log = await Walrus.open({ dataDir });
+    await log.appendForTopic("t", "a");
+    await assertWrongCalls(log, [
+      ["appendForTopic", undefined, "b"],
+      ["appendForTopic", "t", "b", "c"],
+      ["batchAppendForTopic", 7, ["b"]],
+      ["readNext"],
+      ["readNext", "t", false],
+      ["readNext", "t", null],
+      ["readNext", "t", { peek: true }],
+      ["readNext", "t", { checkpoint: "false" }],
+      ["batchReadForTopic", "t", 1024, false],
+      ["batchReadForTopic", "t", { maxBytes: null }],
+      ["readFrom", "t", 0, 1024],
+      ["entries", "t", 0],
+      ["entries", "t", AbortSignal.abort()],
+      ["topicEntryCount"],
+      ["topicSize"],
+      ["topicReadOffset", "t", 1],
+    ]);
+    assert.deepEqual([...log.topicEntryCounts()], [["t", 1]]);
+    assert.equal(await log.topicReadOffset("t"), 0);
+  } finally {
+    await Deno.remove(dataDir, { recursive: true });
+  }
+});
