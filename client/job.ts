@@ -6,12 +6,14 @@
 
 import { decodeJsonBytes, type JsonBytes } from "./json_bytes.ts";
 import type { Message } from "./message_types.ts";
+import { JOB } from "./signatures.ts";
 
 /**
  * A message that this worker has acquired. No other worker receives it while this worker holds the lease.
  *
  * Only the first call to `accept`, `release` or `reject` takes effect. Each resolves to whether a node
- * confirmed the result. They never reject: errors go to `QueueOptions.onError`.
+ * confirmed the result. They never reject: errors go to `QueueOptions.onError`. An argument of the wrong type throws a
+ * `TypeError` synchronously, and sends no result.
  */
 export interface Job extends Message {
   readonly topic: string;
@@ -147,7 +149,9 @@ class HandlerJob implements Job {
 
   // These are arrow functions, so that a handler can destructure its job.
   readonly accept: Job["accept"] = () => this.#taken.end(ACCEPTED);
-  readonly release: Job["release"] = ({ delayMs, reason, started = true } = {}) => {
+  readonly release: Job["release"] = (...values) => {
+    JOB.release.validate(values);
+    const [{ delayMs, reason, started = true } = {}] = values;
     // Round up, because a jittered delay can be fractional and nodes accept only integers.
     const fields = {
       delayMs: delayMs && Math.ceil(delayMs),
@@ -156,7 +160,9 @@ class HandlerJob implements Job {
     };
     return this.#taken.end({ kind: started ? "released" : "returned", action: "release", fields });
   };
-  readonly reject: Job["reject"] = (reason) => {
+  readonly reject: Job["reject"] = (...values) => {
+    JOB.reject.validate(values);
+    const [reason] = values;
     const fields = { reason: reason?.slice(0, REASON_CHARS_MAX) };
     return this.#taken.end({ kind: "rejected", action: "reject", fields });
   };

@@ -1,5 +1,6 @@
-import { deepStrictEqual, rejects } from "node:assert/strict";
+import { deepStrictEqual, rejects, throws } from "node:assert/strict";
 import { InvalidRequestError } from "./errors.ts";
+import { recordOf } from "./message.ts";
 import { Bench } from "../tests/helpers/client/client_bench.ts";
 
 /** Invalid values that untyped callers may pass. */
@@ -26,4 +27,18 @@ Deno.test("WalrusClient rejects a value that is not a message, and remains usabl
   }
   await bench.run(client.put("t", new TextEncoder().encode("x")));
   deepStrictEqual(bench.a.texts("t"), ["x"]);
+});
+
+Deno.test("recordOf() rejects undefined values and unknown fields", () => {
+  const mistakes: object[] = [
+    { value: undefined },
+    { value: undefined, partition: 0, offset: 0 },
+    { headers: { source: "web" } },
+    { headers: [{ name: "source" }] },
+    { partition: 1 },
+    { timestamp: 1 },
+  ];
+  for (const fields of mistakes) {
+    throws(() => recordOf({ value: "v", ...fields }, 0), /^TypeError: .* Usage: \{ value/);
+  }
 });

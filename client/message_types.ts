@@ -37,6 +37,7 @@ export type Bytes = Uint8Array | string;
 
 /** A message to produce, with an optional key, headers and timestamp. A {@link Message} is also accepted. */
 export interface NewMessage {
+  /** `null` is a tombstone. `undefined` is an error. */
   value: Bytes | null;
   /** Messages with the same key go to the same partition, as with Kafka clients. Default: none. */
   key?: Bytes | null;

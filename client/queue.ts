@@ -22,6 +22,7 @@ import type {
 } from "./queue_types.ts";
 import { QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
+import { QUEUE } from "./signatures.ts";
 
 const CONCURRENCY_MAX = 10_000;
 /** Maximum timer delay. The runtime fires longer timers immediately. */
@@ -107,8 +108,10 @@ export class Queue implements AsyncIterable<Job> {
    */
   async each(
     handle: (job: Job) => unknown,
-    { concurrency = 1 }: { concurrency?: number } = {},
+    options: { concurrency?: number } = {},
   ): Promise<WorkerReport> {
+    QUEUE.each.validate(arguments);
+    const { concurrency = 1 } = options;
     validateRange("concurrency", concurrency, { min: 1, max: CONCURRENCY_MAX });
     const worker = this.#startWorker(concurrency);
     const work = async () => {
@@ -134,6 +137,7 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
    */
   async purge(): Promise<number> {
+    QUEUE.purge.validate(arguments);
     return (await this.#deps.http<{ purged: number }>(`POST ${this.#requests.path}/purge`)).purged;
   }
 
@@ -144,6 +148,7 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} as for {@link purge}, or if an offset is out of range.
    */
   async seek(to: SeekPosition, options: SeekOptions = {}): Promise<SeekChange[]> {
+    QUEUE.seek.validate(arguments);
     const position = to instanceof Date
       ? { time: to.toISOString() }
       : typeof to === "number"
@@ -160,6 +165,7 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} as for {@link purge}.
    */
   async *deadLetters(): AsyncGenerator<DeadLetter, void, undefined> {
+    QUEUE.deadLetters.validate(arguments);
     for (let query = "";;) {
       const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#deps.http(
         `GET ${this.#requests.path}/dead-letters${query}`,
@@ -175,7 +181,9 @@ export class Queue implements AsyncIterable<Job> {
    *
    * @throws {ServerError} if the dead letter doesn't exist, or has already been redriven.
    */
-  async redrive({ deadLetterOffset }: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
+  async redrive(deadLetter: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
+    QUEUE.redrive.validate(arguments);
+    const { deadLetterOffset } = deadLetter;
     await this.#deps.http(`POST ${this.#requests.path}/dead-letters/${deadLetterOffset}/redrive`);
   }
 
@@ -185,6 +193,8 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} as for {@link purge}.
    */
   redriveAll(): Promise<RedriveResult> {
+    const typeError = QUEUE.redriveAll.errorOf(arguments);
+    if (typeError !== null) return Promise.reject(typeError);
     return this.#deps.http(`POST ${this.#requests.path}/redrive`);
   }
 

@@ -183,7 +183,7 @@ export function messageOfJson(line: string): NewMessage {
         key: fromJsonField(key, key_base64) ?? null,
         headers: (headers ?? []).map((header: Record<string, unknown>) => ({
           name: header.name,
-          value: fromJsonField(header.text, header.base64),
+          value: fromJsonField(header.text, header.base64) ?? null,
         })),
         timestampMs: timestamp_ms ?? null,
       };

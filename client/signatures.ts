@@ -1,0 +1,223 @@
+/**
+ * The signatures of the client's public calls. A range is validated here only if neither the call nor the node does it.
+ *
+ * @module
+ */
+
+import {
+  atLeast,
+  is,
+  isRecord,
+  objectOf,
+  optional,
+  optionsOf,
+  rule,
+  Signature,
+} from "../world/signature.ts";
+import { bytesProblem } from "../world/well_formed.ts";
+import type { ClientOptions, TopicOptions } from "./client_options.ts";
+import type { HttpOptions } from "./http_transport.ts";
+import type { ClientTls } from "./node_network.ts";
+import type { QueueOptions } from "./queue_options.ts";
+import type { SeekOptions } from "./queue_types.ts";
+
+const topic = is.string;
+const addresses = rule(
+  "a string or an array of { host, port }",
+  (value) => typeof value === "string" || (Array.isArray(value) && value.every(isAddress)),
+);
+const tls = optionsOf<ClientTls>({
+  authority: is.string,
+  identity: rule(
+    "{ certificate, key } or a function",
+    (value) => isRecord(value) || typeof value === "function",
+  ),
+});
+const settings = rule(
+  "an object of strings, numbers and booleans",
+  (value) => isRecord(value) && Object.values(value).every(isSettingValue),
+);
+const tailStart = rule(
+  '"earliest", "latest", an offset or an array of offsets',
+  (value) =>
+    Array.isArray(value)
+      ? value.every(optional(is.integer).accepts)
+      : isPosition(value) || value === -Infinity,
+);
+const seekPosition = rule(
+  '"earliest", "latest", an offset or a Date',
+  (value) => isPosition(value) || value instanceof Date,
+);
+
+/** The signatures of `WalrusClient`, by method name. */
+export const CLIENT = {
+  connect: new Signature('await WalrusClient.connect("host:8080,other:8080", { timeoutMs })', {
+    addresses,
+    options: optionsOf<ClientOptions>({
+      timeoutMs: atLeast(0),
+      connectTimeoutMs: atLeast(0),
+      maxInFlight: atLeast(1),
+      maxWaiting: atLeast(0),
+      maxFrameBytes: atLeast(1),
+      user: is.string,
+      password: is.string,
+      token: rule(
+        "a string or a function",
+        (value) => typeof value === "string" || typeof value === "function",
+      ),
+      tokenFile: is.string,
+      tls,
+      network: is.object,
+      clock: is.object,
+    }),
+  }, { hasSecrets: true }),
+  register: new Signature(
+    'register(topic, { partitions: 3, settings: { "retention.ms": 60000 } })',
+    {
+      topic,
+      options: optionsOf<TopicOptions>({
+        partitions: is.number,
+        replicationFactor: is.number,
+        settings,
+      }),
+    },
+  ),
+  put: new Signature("put(topic, value), or produce(topic, { key, value })", {
+    topic,
+    value: is.any,
+  }),
+  produce: new Signature("produce(topic, { key, value }), or produce(topic, [first, second])", {
+    topic,
+    messages: is.any,
+  }),
+  fetch: new Signature("fetch(topic, offset, { maxBytes, waitMs })", {
+    topic,
+    offset: is.integer,
+    options: optionsOf({
+      maxBytes: is.integer,
+      waitMs: is.integer,
+      topicId: is.string,
+      signal: is.signal,
+    }),
+  }),
+  offsets: new Signature("offsets(topic, { group })", {
+    topic,
+    options: optionsOf({ group: is.string }),
+  }),
+  commit: new Signature("commit(topic, offset, { group })", {
+    topic,
+    offset: is.integer,
+    options: objectOf({ group: is.string, topicId: optional(is.string) }),
+  }),
+  tail: new Signature('for await (const message of client.tail(topic, { from: "earliest" }))', {
+    topic,
+    options: optionsOf({
+      from: tailStart,
+      group: is.string,
+      follow: is.boolean,
+      topicId: is.string,
+      maxBytes: is.integer,
+      signal: is.signal,
+      onRetry: is.function,
+      onTrimmed: is.function,
+      onUnreadable: is.function,
+    }),
+  }),
+  get: new Signature("get(topic)", { topic }),
+  transaction: new Signature("transaction(async (transaction) => { … }, { group })", {
+    work: is.function,
+    options: optionsOf({ group: is.string }),
+  }),
+  queue: new Signature("queue(topic, name, { leaseMs }).each(handle, { concurrency })", {
+    topic,
+    name: is.string,
+    options: optionsOf<QueueOptions>({
+      signal: is.signal,
+      leaseMs: is.integer,
+      worker: is.string,
+      maxPrefetch: is.any,
+      drainMs: is.any,
+      onError: is.function,
+    }),
+  }),
+  state: new Signature("state(topic)", { topic }),
+  http: new Signature('http("POST /v1/topics", body, { headers })', {
+    request: rule(
+      "a method and a path",
+      (value) => typeof value === "string" && /^[A-Z]+ \//.test(value),
+    ),
+    body: is.any,
+    options: optionsOf<HttpOptions>({
+      headers: is.object,
+      signal: is.signal,
+      timeoutMs: atLeast(0),
+    }),
+  }),
+} as const;
+
+/** The signatures of `Queue`, by method name. */
+export const QUEUE = {
+  each: new Signature("each(async (job) => { … }, { concurrency })", {
+    handle: is.function,
+    options: optionsOf({ concurrency: is.any }),
+  }),
+  purge: new Signature("purge()", {}),
+  seek: new Signature('seek("earliest", { partition, dryRun })', {
+    to: seekPosition,
+    options: optionsOf<SeekOptions>({ partition: is.integer, dryRun: is.boolean }),
+  }),
+  deadLetters: new Signature("deadLetters()", {}),
+  redrive: new Signature("redrive({ deadLetterOffset })", {
+    deadLetter: rule(
+      "a dead letter",
+      (value) => isRecord(value) && Number.isInteger(value.deadLetterOffset),
+    ),
+  }),
+  redriveAll: new Signature("redriveAll()", {}),
+} as const;
+
+/** The signatures of `Job`, by method name. */
+export const JOB = {
+  release: new Signature("release({ delayMs, reason })", {
+    options: optionsOf({
+      delayMs: rule("a finite number", Number.isFinite),
+      reason: is.string,
+      started: is.boolean,
+    }),
+  }),
+  reject: new Signature('reject("reason")', { reason: optional(is.string) }),
+} as const;
+
+/** The signatures of `Transaction`, by method name. */
+export const TRANSACTION = {
+  read: new Signature("read(topic, { maxMessages, waitMs })", {
+    topic,
+    options: optionsOf({
+      maxMessages: atLeast(0),
+      // The time until a deadline can be negative.
+      waitMs: { ...atLeast(-Infinity), expected: "a number" },
+    }),
+  }),
+  put: new Signature("put(topic, { key, value })", { topic, message: is.any }),
+} as const;
+
+/** The signature of `partitionOfKey`. */
+export const PARTITION_OF_KEY: Readonly<Signature> = new Signature(
+  "partitionOfKey(new TextEncoder().encode(key), 3)",
+  {
+    key: rule("a Uint8Array", (value) => bytesProblem(value, "key") === null),
+    partitions: rule("a positive integer", (value) => Number.isInteger(value) && Number(value) > 0),
+  },
+);
+
+function isAddress(value: unknown): boolean {
+  return isRecord(value) && typeof value.host === "string" && Number.isInteger(value.port);
+}
+
+function isSettingValue(value: unknown): boolean {
+  return ["string", "number", "boolean", "undefined"].includes(typeof value);
+}
+
+function isPosition(value: unknown): boolean {
+  return value === "earliest" || value === "latest" || Number.isInteger(value);
+}
