@@ -72,6 +72,8 @@ export interface StateMachine {
    * are applied between steps.
    */
   snapshot(): Uint8Array | Iterator<void, Uint8Array>;
+  /** While this is false, log compaction waits. Default: true. */
+  readonly canSnapshot?: boolean;
   /**
    * Replaces the state with a snapshot that covers all commands up to `index`. An empty snapshot is the initial state.
    */
@@ -687,6 +689,7 @@ export class RaftNode {
 
   #maybeCompact({ isForced = false } = {}): void {
     if (this.#durable.isSavingSnapshot || this.#isEncoding) return;
+    if (this.#options.stateMachine.canSnapshot === false) return;
     if (!isForced && !this.#snapshots.isDue(this.#core.state.snapshot?.data.length ?? 0)) return;
     this.#snapshots.restart();
     const index = this.#core.state.log.applied;

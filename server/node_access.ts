@@ -16,14 +16,12 @@ import {
 } from "./common/mod.ts";
 import {
   type Change,
-  EXTERNAL_LOGINS,
   hasLogins,
   LOGIN_SOURCES,
   type Metadata,
   type MetadataState,
   newUserSecret,
   publicAclsOf,
-  requireFormat,
 } from "./metadata/mod.ts";
 import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
 import type { Peers } from "./rpc/mod.ts";
@@ -89,7 +87,6 @@ export class NodeAccess {
       verifier: () => this.#verifier,
       certificates: () => this.#certificates,
       isCertificateRequired: config.clientCertificates?.isRequired ?? false,
-      needsUpgrade: () => state().format < EXTERNAL_LOGINS.format,
       passwords: this.passwords,
       localToken: config.localToken,
       isProxy: config.isProxy,
@@ -135,13 +132,12 @@ export class NodeAccess {
     const job = jobs.register({
       name: "external-logins",
       impact: "only passwords are accepted",
-      advice: "Start the nodes that are down, or run walrus cli upgrade finalize",
+      advice: "Start the nodes that are down",
       severity: "error",
       graceMs: 0,
     });
     const enable = async () => {
       if (metadata.state.users.hasExternalLogins) return job.stop();
-      requireFormat(metadata.state, EXTERNAL_LOGINS);
       await metadata.propose({ kind: "enableExternalLogins", secret: newUserSecret(random) });
     };
     if (areUsersKnown()) await job.run(enable);

@@ -47,7 +47,7 @@ import {
 import { type BootstrapMode, bootstrapMode } from "./bootstrap_mode.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
 import { VERSION } from "../common/version.ts";
-import { settingsInFormat } from "../../server/metadata/mod.ts";
+import { withSortedPolicies } from "../../server/metadata/mod.ts";
 import { clientCertificatesOf, issuersOf, LOGIN_SETTINGS } from "./login_options.ts";
 import { REGISTRY_SETTINGS, registryOf } from "./schema_registry.ts";
 
@@ -565,8 +565,8 @@ function configuredValues(
           : [];
       }),
     );
-    // A node registers these values whatever the cluster's metadata version is.
-    return settingsInFormat(values, 1);
+    // Nodes compare their registered values as text.
+    return withSortedPolicies(values);
   } catch (error) {
     throw error instanceof InvalidSettingError ? new UsageError(`${error.message}.`) : error;
   }

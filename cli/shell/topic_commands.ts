@@ -197,7 +197,7 @@ function detailsTables(details: TopicDetails, columns?: number): string[] {
     String(each.leader ?? NONE),
     each.replicas.join() || NONE,
     each.liveReplicas.join() || NONE,
-    each.inSyncReplicas?.join() || NONE, // absent from a node that runs 0.1.0
+    each.inSyncReplicas.join() || NONE,
     countText(each.logStartOffset),
     countText(each.endOffset),
   ]);

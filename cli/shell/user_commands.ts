@@ -5,7 +5,7 @@
  */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { AclBinding, Cluster, Quota, Session, User } from "../../server/protocols/http/api.ts";
+import type { AclBinding, Quota, Session, User } from "../../server/protocols/http/api.ts";
 import { readLines } from "../../world/mod.ts";
 import { bytesBetween, FailureError, nearest, positiveInteger, UsageError } from "../common/mod.ts";
 import { NONE } from "./cluster_view.ts";
@@ -34,7 +34,6 @@ import {
   otherLoginOf,
   PASSWORD_ENDS_CERTIFICATE,
   PRINCIPAL_RULE,
-  publicPrincipalsAt,
   RESOURCES,
   resourceWord,
   USER_NAME_RULE,
@@ -169,8 +168,7 @@ function addCommand(deps: ShellDeps): Command {
         );
       }
       if (isClusterOpen) {
-        const { metadataVersion } = await client.http<Cluster>("GET /v1/cluster");
-        deps.warn(firstUserWarning(name, { users, deps, metadataVersion }));
+        deps.warn(firstUserWarning(name, { users, deps }));
         await requireConfirmation(deps, { question: `Add ${name} now?`, yes: flags.yes });
       }
       const password = await newPassword(name, flags, deps);
@@ -196,23 +194,15 @@ function ownerGrant({ prefix }: ShellDeps): string {
 /** Returns the warning that the first user revokes the access of unauthenticated clients. */
 function firstUserWarning(
   name: string,
-  { users, deps, metadataVersion }: {
-    users: readonly User[];
-    deps: ShellDeps;
-    metadataVersion: number;
-  },
+  { users, deps }: { users: readonly User[]; deps: ShellDeps },
 ): string {
-  const principals = users.filter((user) =>
-    publicPrincipalsAt(metadataVersion).includes(user.name)
-  );
-  const remaining = aclsByResource(principals.flatMap(({ acls }) => acls));
-  const names = principals.map((user) => user.name).join(" and ");
+  const remaining = aclsByResource(users.find((user) => user.name === ANONYMOUS)?.acls ?? []);
   const grant = `${ownerGrant(deps)} ${ANONYMOUS}`;
   return `${name} will be the first user. Unauthenticated clients will then ` +
     (remaining.length === 0
       ? `be denied all access. To keep their access for now, first run: ${grant} read,write,create topic '*', ` +
         `and ${grant} read group '*'`
-      : `be limited to the ACLs of ${names}: ${remaining.join("; ")}`);
+      : `be limited to the ACLs of ${ANONYMOUS}: ${remaining.join("; ")}`);
 }
 
 function deleteCommand(deps: ShellDeps): Command {

@@ -29,7 +29,7 @@ export function whoamiCommand(deps: ShellDeps): Command {
     });
 }
 
-/** Never shortens a name, because it is the argument for `grant`. Older nodes omit method, groups and expiry. */
+/** Never shortens a name, because it is the argument for `grant`. */
 function sessionLines(session: Session): string[] {
   const {
     certificateRefusal,

@@ -66,8 +66,6 @@ export interface AccessControlDeps {
   /** Likewise for client certificates. */
   readonly certificates?: () => CertificateLogins | null;
   readonly isCertificateRequired?: boolean;
-  /** Whether the metadata version is too old for external logins. */
-  readonly needsUpgrade?: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   /**
@@ -219,12 +217,6 @@ export class AccessControl {
 
   /** Returns the identity of a certificate. @throws {UnauthenticatedError | UnavailableError} */
   identityOf(certificate: VerifiedCertificate): ExternalIdentity {
-    // This can last for days. A retriable error would close the connection before its client could send a password.
-    if (!this.#knownUsers().hasExternalLogins && this.#deps.needsUpgrade?.()) {
-      throw new UnauthenticatedError(
-        "the client certificate is no login yet: use a password, or run walrus cli upgrade finalize",
-      );
-    }
     this.#requireExternalLogins();
     return this.#deps.certificates!()!.identityOf(certificate, this.#deps.users());
   }
@@ -238,7 +230,7 @@ export class AccessControl {
   #requireExternalLogins(): void {
     if (this.#knownUsers().hasExternalLogins) return;
     throw new UnavailableError(
-      "tokens and certificates are not enabled yet: retry, or run walrus cli upgrade finalize",
+      "tokens and certificates are not enabled yet: retry",
     );
   }
 

@@ -233,7 +233,7 @@ export function authorizedMirrors({ cluster }: Authorizer): Mirrors {
 /** Only superusers can list and change users. */
 export function authorizedUsers({ cluster, superuser }: Authorizer): UserApi {
   return {
-    list: async (options) => await cluster("alter").users.list(options),
+    list: async () => await cluster("alter").users.list(),
     put: async (...args) => await superuser().users.put(...args),
     rotatePassword: async (...args) => await superuser().users.rotatePassword(...args),
     removeCredential: async (...args) => await superuser().users.removeCredential(...args),

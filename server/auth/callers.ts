@@ -147,7 +147,7 @@ export function grantsOf({ acls }: UserTable, principals: readonly string[]): Ac
 
 /** Returns the current ACLs of a `Caller.grantee`, for background work that has no caller. A removed user has none. */
 export function grantedAclsOf(
-  state: Pick<MetadataState, "format" | "users">,
+  state: Pick<MetadataState, "users">,
   grantee: string,
 ): UserAcls {
   if (grantee === ANONYMOUS) return new UserAcls(publicAclsOf(state));

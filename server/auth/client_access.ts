@@ -351,7 +351,7 @@ export class ClientAccess {
     const methods = [previous, caller].map((each) =>
       each instanceof ExternalCaller && each.identity.method
     );
-    // KIP-368. As in 0.1.0, a connection may still switch between users with passwords.
+    // KIP-368. A connection may still switch between users with passwords.
     if (
       previous !== this.#deps.caller &&
       methods[0] !== "certificate" && methods.includes("token")

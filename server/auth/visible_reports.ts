@@ -76,7 +76,7 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
     authorizer.canDescribeTopic(partition);
   // Only callers with wildcard ACLs receive the names of users, and job errors, which can name any topic or group.
   const canDescribeAll = canDescribe(authorizer, { topic: "*", group: "*" });
-  const { damage = [] } = status;
+  const { damage } = status;
   const visibleDamage = damage.filter((row) => canDescribe(authorizer, row));
   return {
     ...status,
@@ -84,7 +84,7 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
       ...row,
       groups: groups.filter((group) => canDescribe(authorizer, { group })),
     })),
-    mirrors: (status.mirrors ?? []).map((mirror) =>
+    mirrors: status.mirrors.map((mirror) =>
       authorizer.may("alter", "cluster", "") ? mirror : withoutDetails(mirror)
     ),
     // `check` must fail for every caller.

@@ -39,7 +39,6 @@ import {
   type Metadata,
   SEGMENT_BYTES_MIN,
   segmentBytesOf,
-  settingsInFormat,
   TOPIC_DEFAULTS,
   TOPIC_SETTINGS,
   topicDefaultsIn,
@@ -217,7 +216,7 @@ export class NodeSettings {
       );
     }
     const before = await this.#dynamicValues(node);
-    const settings = settingsInFormat(withSettings(before, changes), this.#metadata.state.format);
+    const settings = withSettings(before, changes);
     if (shared !== undefined) {
       const defaults = topicDefaultsIn({
         ...this.#metadata.state.startupSettings.resolved,

@@ -94,7 +94,7 @@ export async function startReassignment(
 }
 
 /**
- * Raises the replication factor of the offsets topic, which 0.1.0 or other settings may have created with a lower one.
+ * Raises the replication factor of the offsets topic, which earlier settings may have created with a lower one.
  * Only the topic's leader does so, because concurrent reassignments are rejected.
  */
 export async function maybeRaiseOffsetsFactor(

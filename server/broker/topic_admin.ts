@@ -48,7 +48,6 @@ import {
   openSegmentOf,
   requireUnmirrored,
   segmentAt,
-  settingsInFormat,
   TOPIC_DEFAULTS,
   topicDefaultsOf,
   type TopicIds,
@@ -213,7 +212,7 @@ export class TopicAdmin implements MirroredTopics {
     old: TopicInfo,
     { settings, ...copy }: Parameters<MirroredTopics["replaceMirrored"]>[1],
   ): Promise<void> {
-    const { clock, metadata, placer } = this.#deps;
+    const { clock, placer } = this.#deps;
     const { name, ownSettings, replicationFactor, topicEpoch } = old;
     const partitions = copy.startOffsets.length;
     validatePartitionCount(partitions);
@@ -225,7 +224,7 @@ export class TopicAdmin implements MirroredTopics {
       topic: name,
       topicEpoch,
       partitions: placer.placeFirst({ assigned, name, partitions, replicationFactor }),
-      settings: settingsInFormat(withSettings(ownSettings, settings), metadata.state.format),
+      settings: withSettings(ownSettings, settings),
       wallMs: Math.max(0, Math.round(clock.wallMs())),
     };
     await this.#proposeWithinLimits(command, old, Math.max(0, partitions - old.partitions.length));
@@ -498,7 +497,7 @@ export class TopicAdmin implements MirroredTopics {
       durability: settings["fsync"] ? FSYNC_POLICY.decode(settings["fsync"]) : null,
       partitions: placer.placeFirst({ assigned, name: topic, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
-      settings: settingsInFormat(ownSettings, metadata.state.format),
+      settings: ownSettings,
       owner,
     };
   }
@@ -532,19 +531,18 @@ export class TopicAdmin implements MirroredTopics {
 
   async #proposeSettings(
     topic: TopicInfo,
-    requested: SettingChanges,
+    changes: SettingChanges,
     { validateOnly }: ChangeOptions = {},
   ): Promise<void> {
     const { metadata } = this.#deps;
-    validateMinInSyncReplicas(requested, metadata.state.replicasFor(topic.replicationFactor));
+    validateMinInSyncReplicas(changes, metadata.state.replicasFor(topic.replicationFactor));
     const { topicEpoch, name, ownSettings: before } = topic;
-    const changes = settingsInFormat(requested, metadata.state.format);
     const settings = withSettings(before, changes);
     if (Object.keys(changes).some((key) => !isLocalSetting(key) && settings[key] !== before[key])) {
       this.#requireOwned(topic);
     }
     this.#deps.defaults.validateForTopic({
-      ...requested,
+      ...changes,
       fsync: settingsOf(topic)["fsync"] ?? null,
     });
     validateSettingsConsistency(

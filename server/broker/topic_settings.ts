@@ -16,7 +16,7 @@ import {
   type SettingChanges,
   type SettingValues,
 } from "../common/mod.ts";
-import { settingsInFormat, TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
+import { TOPIC_SETTINGS, type TopicInfo, withSortedPolicies } from "../metadata/mod.ts";
 import type { NewTopic, TopicDescription } from "./broker_types.ts";
 
 /** @throws {InvalidSettingError} if a request's `min.insync.replicas` is above a majority of the replicas. */
@@ -54,7 +54,7 @@ export function withSettings(settings: SettingChanges, changes: SettingChanges):
 /** Whether a request would change the effect of any setting. The order of cleanup policies has none. */
 export function changesSettings(settings: SettingChanges, changes: SettingChanges): boolean {
   const [before, after] = [withSettings(settings, {}), withSettings(settings, changes)];
-  return JSON.stringify(settingsInFormat(before, 1)) !== JSON.stringify(settingsInFormat(after, 1));
+  return JSON.stringify(withSortedPolicies(before)) !== JSON.stringify(withSortedPolicies(after));
 }
 
 /** Whether `register` would change an existing topic. */

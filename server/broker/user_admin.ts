@@ -8,10 +8,7 @@ import type { Random } from "../../world/mod.ts";
 import {
   type AclBinding,
   aclsText,
-  EVERYONE,
-  EXACT_ACLS_FORMAT,
   InvalidSettingError,
-  isExternalPrincipal,
   isSaslText,
   isUserName,
   newScramKeys,
@@ -21,18 +18,13 @@ import {
   scramKeys,
   type ScramMechanism,
   type UserReport,
-  WILDCARD_LOGIN_FORMAT,
 } from "../common/mod.ts";
 import {
   aclKeyOf,
   basicAclsOf,
   type CommandOf,
-  exactAclsOf,
-  EXTERNAL_LOGINS,
   type Metadata,
   newUserSecret,
-  publicAclsOf,
-  requireFormat,
   type ScramCredential,
   type UserCommand,
   type UserInfo,
@@ -72,8 +64,8 @@ export interface UserAdminDeps {
 
 /** Administration of users and ACLs. A change takes effect on all nodes within a second, also on open connections. */
 export interface UserApi {
-  /** Lists all users, and all other principals that have ACLs. `isExact` converts ACLs of an older metadata version. */
-  list(options?: { isExact?: boolean }): Promise<readonly UserReport[]>;
+  /** Lists all users, and all other principals that have ACLs. */
+  list(): Promise<readonly UserReport[]>;
   /**
    * Creates or alters a user. Returns the result, because a caller that changes its own password can't query it
    * afterwards. `mustBeNew` rejects an existing user.
@@ -106,13 +98,11 @@ export class UserAdmin implements UserApi {
     this.#deps = deps;
   }
 
-  async list({ isExact = false }: { isExact?: boolean } = {}): Promise<readonly UserReport[]> {
+  async list(): Promise<readonly UserReport[]> {
     await this.#deps.metadata.refresh();
-    const { format, users: { byName, acls, quotas } } = this.#deps.metadata.state;
+    const { byName, acls, quotas } = this.#deps.metadata.state.users;
     const names = new Set([...byName.keys(), ...acls.keys(), ...quotas.keys()]);
-    const reports = [...names].sort().map((name) => this.#reportOf(name));
-    if (!isExact || format >= EXACT_ACLS_FORMAT) return reports;
-    return reports.map((report) => ({ ...report, acls: exactAclsOf(report.acls) }));
+    return [...names].sort().map((name) => this.#reportOf(name));
   }
 
   #reportOf(name: string): UserReport {
@@ -233,28 +223,15 @@ export class UserAdmin implements UserApi {
     change: AclChange,
   ): Promise<UserReport> {
     const { metadata } = this.#deps;
-    if (metadata.state.format < EXACT_ACLS_FORMAT || change.remove?.length) {
-      await metadata.refresh();
-    }
-    if (isExternalPrincipal(name)) requireFormat(metadata.state, EXTERNAL_LOGINS);
-    const add = this.#storedFormOf(change.add ?? []);
-    const remove = this.#storedFormOf(this.#revokedBy(name, change));
-    if (name === EVERYONE && metadata.state.format < WILDCARD_LOGIN_FORMAT) {
-      // ⛔ At this version, the ACL would also apply without a login. Accept it only if that opens nothing new.
-      const open = new Set(publicAclsOf(metadata.state).map(aclKeyOf));
-      if (add.some((acl) => !open.has(aclKeyOf(acl)))) {
-        requireFormat(metadata.state, {
-          name: `a new ACL for ${EVERYONE}`,
-          format: WILDCARD_LOGIN_FORMAT,
-        });
-      }
-    }
+    if (change.remove?.length) await metadata.refresh();
+    const { add = [] } = change;
+    const remove = this.#revokedBy(name, change);
     await metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
   }
 
   /**
-   * ⛔ The finalization turns six ACLs into `all`, and scripts still revoke them by their old names. Revoking all six
+   * ⛔ Metadata version 3 turned six ACLs into `all`, and scripts still revoke them by their old names. Revoking all six
    * therefore revokes `all`. Fewer can't narrow it, because two concurrent requests would grant each other's operation.
    *
    * @throws {RejectedError} if `all` would still allow a revoked operation.
@@ -273,17 +250,6 @@ export class UserAdmin implements UserApi {
       `nothing was revoked, because ${name} has ${aclsText([remaining])}: ` +
         `grant the operations that must remain, then revoke the operation "all"`,
     );
-  }
-
-  /** UP1. @throws {RejectedError} if the metadata version can't store one of the ACLs. */
-  #storedFormOf(acls: readonly AclBinding[]): readonly AclBinding[] {
-    const { state } = this.#deps.metadata;
-    if (state.format >= EXACT_ACLS_FORMAT) return acls;
-    const newer = acls.find((acl) => basicAclsOf(acl).length === 0);
-    if (newer !== undefined) {
-      requireFormat(state, { name: `an ACL for ${newer.operation}`, format: EXACT_ACLS_FORMAT });
-    }
-    return acls.flatMap(basicAclsOf);
   }
 
   #put(

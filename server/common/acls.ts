@@ -78,18 +78,8 @@ export const KAFKA_ANONYMOUS = "ANONYMOUS";
 export const EVERYONE = "*";
 /** The principals that stand for a class of clients. Nobody can log in with these names. */
 export const RESERVED_PRINCIPALS: readonly string[] = [EVERYONE, ANONYMOUS];
-/** The first metadata version in which the ACLs of {@link EVERYONE} require a login. */
-export const WILDCARD_LOGIN_FORMAT = 3;
 
-/**
- * Returns the principals whose ACLs apply to unauthenticated clients. ⛔ Until the upgrade from 0.2 is finalized, they
- * include `*`. Otherwise a client's access would depend on the release of the node that it reaches.
- */
-export function publicPrincipalsAt(format: number): readonly string[] {
-  return format < WILDCARD_LOGIN_FORMAT ? [EVERYONE, ANONYMOUS] : [ANONYMOUS];
-}
-
-/** ⛔ Unlike in Kafka, `describe` and `alter` include the settings. The ACLs of 0.2 rely on that. */
+/** ⛔ Unlike in Kafka, `describe` and `alter` include the settings. Stored ACLs rely on that. */
 const ALLOWED: Readonly<Record<Operation, readonly Operation[]>> = {
   all: OPERATIONS,
   read: ["read", "describe", "describeConfigs"],
@@ -109,7 +99,7 @@ const ALLOWED: Readonly<Record<Operation, readonly Operation[]>> = {
 export function operationsAllowedBy(
   { operation, resource }: Pick<AclBinding, "operation" | "resource">,
 ): readonly Operation[] {
-  // ⛔ 0.2 stores `idempotentWrite` in this form, so it must not imply `describe`.
+  // ⛔ This was the form of `idempotentWrite` before metadata version 3, so it must not imply `describe`.
   return resource === "cluster" && operation === "write" ? [] : ALLOWED[operation];
 }
 
@@ -146,7 +136,7 @@ export function isPrincipal(name: string): boolean {
     new TextEncoder().encode(name).length <= PRINCIPAL_BYTES_MAX;
 }
 
-/** Whether `name` can only belong to an identity from outside the cluster. Such names need metadata version 2. */
+/** Whether `name` can only belong to an identity from outside the cluster. */
 export function isExternalPrincipal(name: string): boolean {
   return isPrincipal(name) && !isUserName(name) && !RESERVED_PRINCIPALS.includes(name);
 }

@@ -4,5 +4,23 @@
  * @module
  */
 
-/** The newest metadata version that this build supports. It also reads and writes all earlier ones. */
-export const METADATA_FORMAT = 3;
+/** The newest metadata version that this build supports. It reads all earlier ones. */
+export const METADATA_FORMAT = 4;
+
+/** The oldest metadata version that this build runs and writes: that of the last release. */
+export const METADATA_FORMAT_MIN = 3;
+
+/** The release that introduced each metadata version, from 1 to {@link METADATA_FORMAT_MIN}. */
+const RELEASES = ["0.1", "0.2", "0.3"];
+
+/** Returns the steps that take a cluster from an older metadata version to one that this build runs. */
+export function upgradePathFrom(format: number): string {
+  const skipped = RELEASES.slice(format, -1);
+  const path = `Run Walrus ${
+    RELEASES.at(-1)
+  } on all nodes, run walrus cli upgrade finalize, and then upgrade`;
+  if (skipped.length === 0) return path;
+  return `${path}. If nodes still run ${RELEASES[format - 1]}, first do the same with ${
+    skipped.join(", then ")
+  }`;
+}

@@ -5,11 +5,12 @@
  * | --- | --- |
  * | `all` | one ACL for each basic operation |
  * | `idempotentWrite` on the cluster | `write` on the cluster |
+ * | an ACL of both `*` and `anonymous` | an ACL of `*` |
  *
  * @module
  */
 
-import { type AclBinding, BASIC_OPERATIONS } from "../common/mod.ts";
+import { type AclBinding, ANONYMOUS, BASIC_OPERATIONS, EVERYONE } from "../common/mod.ts";
 import type { MirrorInfo } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
 import { aclKeyOf, type UserTable } from "./users.ts";
@@ -55,9 +56,21 @@ export function upgradeAcls(
     }
     // An operator's part of a mirror's `all` must remain when the mirror revokes that.
     const all = [...exact, ...exactAclsOf([...local.values()])];
-    users.acls.set(user, [...new Map(all.map((acl) => [aclKeyOf(acl), acl])).values()]);
+    users.acls.set(user, distinct(all));
     changes.push({ kind: "user", user });
   }
+}
+
+/** Before version 3, the ACLs of `*` also applied to unauthenticated clients. These keep their access, even beyond `ACLS_MAX`. */
+export function retainPublicAcls(users: UserTable, changes: Change[]): void {
+  const all = [EVERYONE, ANONYMOUS].flatMap((name) => users.acls.get(name) ?? []);
+  if (all.length === 0) return;
+  users.acls.set(ANONYMOUS, distinct(all));
+  changes.push({ kind: "user", user: ANONYMOUS });
+}
+
+function distinct(acls: readonly AclBinding[]): AclBinding[] {
+  return [...new Map(acls.map((acl) => [aclKeyOf(acl), acl])).values()];
 }
 
 function patternKeyOf(acl: AclBinding): string {

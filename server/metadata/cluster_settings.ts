@@ -94,8 +94,6 @@ export interface SettingConflict {
   readonly value: string | undefined;
   /** Whether a dynamic value overrides the startup values. */
   readonly isDynamic: boolean;
-  /** Whether the startup values are ignored until the upgrade is finalized. */
-  readonly needsFinalization: boolean;
   readonly nodes: readonly { readonly id: number; readonly value: string | undefined }[];
 }
 
@@ -117,7 +115,7 @@ export function resolveStartupSettings(state: State): StartupSettings {
     const { name, safest } = setting;
     const byDefault = defaultTextOf(setting);
     // ⛔ UP1: all builds must compute the same state.
-    if (isNewerSetting(state, name)) continue;
+    if (state.format < (FIRST_FORMATS[name] ?? 1)) continue;
     const given = Array.from(state.nodes.values(), ({ settings }) => settings?.[name]);
     const values = given.map((value) => value ?? byDefault);
     const last = state.startupSettings.agreed[name];
@@ -149,13 +147,8 @@ export function settingConflictsOf(state: State): SettingConflict[] {
       ({ id, settings }) => ({ id, value: settings?.[name] }),
     )
       .filter((node) => (node.value ?? (isDynamic ? value : byDefault)) !== value);
-    const needsFinalization = isNewerSetting(state, name);
-    return nodes.length === 0 ? [] : [{ name, value, isDynamic, needsFinalization, nodes }];
+    return nodes.length === 0 ? [] : [{ name, value, isDynamic, nodes }];
   });
-}
-
-function isNewerSetting({ format }: State, name: string): boolean {
-  return format < (FIRST_FORMATS[name] ?? 1);
 }
 
 /** Returns the topic defaults among the values of cluster settings, keyed by the name of the topic setting. */

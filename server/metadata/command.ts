@@ -22,7 +22,7 @@ import {
   type ScramMechanism,
   type SettingValues,
 } from "../common/mod.ts";
-import { METADATA_FORMAT } from "../common/metadata_version.ts";
+import { METADATA_FORMAT, METADATA_FORMAT_MIN } from "../common/metadata_version.ts";
 import type { FsyncPolicy } from "../../storage/common/mod.ts";
 import {
   type Address,
@@ -48,7 +48,7 @@ import {
 import { rangeSummary, unfoldedSegment } from "./folded_fields.ts";
 import { messageDigest, mirrorSpec, mirrorStop } from "./mirror_info.ts";
 
-export { METADATA_FORMAT };
+export { METADATA_FORMAT, METADATA_FORMAT_MIN };
 
 /** The program that a node runs. */
 export interface NodeBuild {
@@ -648,12 +648,13 @@ export type Command = CommandOf<keyof typeof COMMANDS>;
 const KINDS = Object.keys(COMMANDS) as Command["kind"][];
 const kind: Field<Command["kind"]> = oneOf(KINDS);
 
-/** The last command of each metadata version, from version 1 on. New commands go at the end of the table. */
-const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments", "putIssuerKeys"];
+/** The last command of each metadata version, from {@link METADATA_FORMAT_MIN} on. New commands go at the end of the table. */
+const LAST_KINDS: readonly Command["kind"][] = ["replaceCopy"];
 
-/** Returns the metadata version that introduced a command. */
+/** Returns the oldest metadata version in which this build may propose a command. */
 export function formatOfCommand(name: Command["kind"]): number {
-  return 1 + LAST_KINDS.filter((last) => KINDS.indexOf(last) < KINDS.indexOf(name)).length;
+  return METADATA_FORMAT_MIN +
+    LAST_KINDS.filter((last) => KINDS.indexOf(last) < KINDS.indexOf(name)).length;
 }
 
 /** Encodes a command in the given metadata version. */
@@ -662,7 +663,7 @@ export function encodeCommand(command: Command, format: number = METADATA_FORMAT
   writer.u8(format);
   kind.write(writer, command.kind);
   (COMMANDS[command.kind] as Field<Command>).write(writer, command);
-  if (command.kind === "sealSegment" && format >= 3) writer.u32(command.advertisedLeader ?? 0);
+  if (command.kind === "sealSegment") writer.u32(command.advertisedLeader ?? 0);
   return writer.view;
 }
 

@@ -33,7 +33,7 @@ export function prepareAssertions(state: MetadataState, command: Command): () =>
   const partitions = partitionsOf(state, command).filter((each) => each !== undefined)
     .map((each) => ({ ...each, segments: each.segments.map((segment) => ({ ...segment })) }));
   return () => {
-    assert(state.format >= format, "the metadata version never decreases");
+    assert(nodes.length === 0 || state.format >= format, "the metadata version never decreases");
     for (const node of state.nodes.values()) {
       assert(
         formatMaxOf(node) >= state.format,

@@ -7,7 +7,7 @@
 import { hasSlowAssertions } from "../../world/mod.ts";
 import { prepareAssertions } from "./invariants.ts";
 import type { StateMachine } from "../../raft/mod.ts";
-import { type Command, decodeCommand } from "./command.ts";
+import { type Command, decodeCommand, METADATA_FORMAT_MIN } from "./command.ts";
 import type { Change, Outcome } from "./outcome.ts";
 import { decodeSnapshot, decodeSnapshotInSteps, encodeSnapshotInSteps } from "./snapshot.ts";
 import { StateCapture } from "./state_capture.ts";
@@ -95,6 +95,11 @@ export class MetadataMachine implements StateMachine {
     for (const follower of this.#followers) follower({ index, bytes, command, outcome, changes });
     for (const change of changes) this.#notify(change);
     return outcome;
+  }
+
+  /** False while the node replays the entries that precede an earlier upgrade's finalization. */
+  get canSnapshot(): boolean {
+    return this.#state.format >= METADATA_FORMAT_MIN;
   }
 
   snapshot(): Generator<void, Uint8Array> {

@@ -30,7 +30,13 @@ import {
   type RpcCaller,
   serve,
 } from "../rpc/mod.ts";
-import { type Command, decodeCommand, encodeCommand, formatOfCommand } from "./command.ts";
+import {
+  type Command,
+  decodeCommand,
+  encodeCommand,
+  formatOfCommand,
+  METADATA_FORMAT_MIN,
+} from "./command.ts";
 import type { MetadataMachine } from "./machine.ts";
 import type { Outcome } from "./outcome.ts";
 import { type MetadataState, openSegmentOf } from "./state.ts";
@@ -178,10 +184,13 @@ export class Metadata {
   async #propose(command: Command, options: { timeoutMs: number }): Promise<void> {
     const deadlineMs = this.#clock.nowMs() + options.timeoutMs;
     const format = formatOfCommand(command.kind);
-    // Another node may have finalized the upgrade a moment ago.
-    if (format > this.state.format) await this.refresh(options);
-    requireFormat(this.state, { name: `the operation ${command.kind}`, format });
-    const bytes = encodeCommand(command, this.state.format);
+    if (format > METADATA_FORMAT_MIN) {
+      // Another node may have finalized the upgrade a moment ago.
+      if (format > this.state.format) await this.refresh(options);
+      requireFormat(this.state, { name: `the operation ${command.kind}`, format });
+    }
+    // A starting node may not have replayed the last finalization yet.
+    const bytes = encodeCommand(command, Math.max(format, this.state.format));
     validateEncoding(bytes);
     if ("owner" in command) {
       this.#storageQuotas?.charge(command.owner, "state", ENTRY_OVERHEAD_BYTES + bytes.length);

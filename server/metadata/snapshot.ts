@@ -7,6 +7,7 @@
  */
 
 import {
+  assertLocal,
   bool,
   ByteReader,
   bytes,
@@ -32,6 +33,7 @@ import {
   credentials,
   durability,
   lostOffsets,
+  METADATA_FORMAT_MIN,
   nodeIds,
   nodeInfo,
   quota,
@@ -257,20 +259,20 @@ export function* encodeSnapshotInSteps(
   state: MetadataState,
   capture: StateCapture,
 ): Generator<void, Uint8Array> {
+  assertLocal(state.format >= METADATA_FORMAT_MIN, "UP5: older metadata versions are only read");
   const writer = encodeHead(state);
-  const { format } = state;
   const topics = new ByteWriter(estimatedSnapshotBytes(state) + STEP_BYTES);
   const epochs: Dictionary = new Map();
   topics.u32(capture.topics.length);
   let pausedBytes = 0;
   for (const topic of capture.topics) {
     TOPIC.write(topics, topic);
-    if (format >= 2) TOPIC_MIRROR.write(topics, topic.mirror ?? null);
-    if (format >= 3) topics.u32(topic.firstTopicEpoch ?? 0);
-    if (format >= 3 && topic.recopy) recopyInfo.write(topics, topic.recopy);
+    TOPIC_MIRROR.write(topics, topic.mirror ?? null);
+    topics.u32(topic.firstTopicEpoch ?? 0);
+    if (topic.recopy) recopyInfo.write(topics, topic.recopy);
     topics.u32(topic.partitions.length);
     for (const partition of topic.partitions) {
-      writePartition(topics, capture.take(partition), { epochs, format });
+      writePartition(topics, capture.take(partition), epochs);
       if (topics.lengthBytes < pausedBytes + STEP_BYTES) continue;
       pausedBytes = topics.lengthBytes;
       yield;
@@ -293,10 +295,10 @@ function encodeHead(state: MetadataState): ByteWriter {
     deleted: state.queues.deleted.values(),
     settings: [...settings.values()],
   });
-  if (state.format >= 2) MIRRORS.write(writer, state);
-  if (state.format >= 2) LOGINS.write(writer, state.users);
+  MIRRORS.write(writer, state);
+  LOGINS.write(writer, state.users);
   for (const { promotedAcls = null } of state.mirrors.values()) {
-    if (state.format >= 3) PROMOTED_ACLS.write(writer, promotedAcls);
+    PROMOTED_ACLS.write(writer, promotedAcls);
   }
   return writer;
 }
@@ -321,7 +323,7 @@ function encodeHead(state: MetadataState): ByteWriter {
 function writePartition(
   writer: ByteWriter,
   partition: PartitionInfo,
-  { epochs, format }: { epochs: Dictionary; format: number },
+  epochs: Dictionary,
 ): void {
   const { compaction, cursor, deleteRecordsOffset, producersSegment, segments } = partition;
   writer.u64(cursor).u64(deleteRecordsOffset).u32(producersSegment ?? 0).u32(
@@ -334,8 +336,8 @@ function writePartition(
   COMPACTION.write(writer, compaction.generation === 0 ? null : compaction);
   nodeIds.write(writer, partition.assigned ?? []);
   EPOCH_STARTS.write(writer, [...partition.epochStarts ?? []]);
-  if (format >= 2) lostOffsets.write(writer, partition.lost ?? null);
-  if (format >= 3) writer.u32(partition.advertisedLeader ?? 0);
+  lostOffsets.write(writer, partition.lost ?? null);
+  writer.u32(partition.advertisedLeader ?? 0);
 }
 
 /**

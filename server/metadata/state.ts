@@ -24,8 +24,10 @@ import {
   type CommandOf,
   KEEP_ALL,
   mergeSettings,
+  METADATA_FORMAT_MIN,
   type NodeInfo,
   type Retention,
+  validateFormat,
 } from "./command.ts";
 import {
   clusterSettingsOf,
@@ -55,7 +57,7 @@ import { applyRotation, FIRST_SECRET, type SecretState } from "./secret_state.ts
 import { QueueTable } from "./queues.ts";
 import { applyStored, isOffloaded } from "./stored.ts";
 import { retentionIn } from "./topic_settings.ts";
-import { EXTERNAL_LOGINS, UserTable } from "./users.ts";
+import { UserTable } from "./users.ts";
 import { formatMaxOf, raiseFormat, tooOldText } from "./versions.ts";
 import { applySalvage } from "./salvage.ts";
 import type { MirrorInfo } from "./mirror_info.ts";
@@ -120,7 +122,7 @@ export class MetadataState {
   backup: BackupHistory = NEW_BACKUP_HISTORY;
   secret: SecretState = FIRST_SECRET;
   /** The metadata version of new commands and snapshots. Only commands and snapshots change it. */
-  format = 1;
+  format: number = METADATA_FORMAT_MIN;
   readonly #replicaSets: Map<string, readonly number[]> = new Map();
 
   /** Applies a command, and appends its changes to `changes`. */
@@ -176,8 +178,8 @@ export class MetadataState {
       case "putQuota":
         return this.users.apply(command, changes);
       case "alterAcls":
-        // ⛔ UP1: 0.1.0 rejects such a principal, and all builds must compute the same state.
-        if (this.format < EXTERNAL_LOGINS.format && isExternalPrincipal(command.user)) {
+        // ⛔ Version 1 rejected such a principal, and a replay must compute the same state.
+        if (this.format < 2 && isExternalPrincipal(command.user)) {
           return USER_NAME_RULE;
         }
         return this.users.apply(command, changes);
@@ -256,10 +258,10 @@ export class MetadataState {
       return otherDiskText(registered, node.incarnation);
     }
     if (this.removed.has(node.incarnation)) return removedText(node.id);
+    // A new cluster has the version of its first node. In a replayed log, that may be an old release.
+    if (this.nodes.size === 0) this.format = validateFormat(formatMaxOf(node), "log");
     const tooOld = tooOldText({ nodeId: node.id, version: formatMaxOf(node) }, this.format);
     if (tooOld !== null) return tooOld;
-    // A new cluster has no earlier release to return to.
-    if (this.nodes.size === 0) raiseFormat(this, formatMaxOf(node), changes);
     this.nodes.set(node.id, node);
     const activeCount = this.nodes.size - this.draining.size;
     if (!registered) this.expectedNodes = Math.max(this.expectedNodes, activeCount);

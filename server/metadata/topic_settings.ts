@@ -392,15 +392,8 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
 
 type Topic = { readonly settings: SettingValues };
 
-/**
- * Returns topic or cluster settings as a metadata version stores them. ⛔ UP1: version 1 has only sorted cleanup
- * policies. Release 0.1.0 would apply neither policy of `delete,compact`.
- */
-export function settingsInFormat<Values extends SettingChanges>(
-  values: Values,
-  format: number,
-): Values {
-  if (format > 1) return values;
+/** Sorts the cleanup policies in topic or cluster settings, so that values with the same effect are equal. */
+export function withSortedPolicies<Values extends SettingChanges>(values: Values): Values {
   const { clusterDefault, name } = TOPIC_SETTINGS.cleanupPolicy;
   const sorted = [name, clusterDefault].flatMap((key) =>
     values[key] ? [[key, sortedList(values[key])]] : []

@@ -16,7 +16,6 @@ import {
   isUserName,
   NO_QUOTA,
   PRINCIPAL_RULE,
-  publicPrincipalsAt,
   type Quota,
   USER_NAME_RULE,
 } from "../common/mod.ts";
@@ -36,8 +35,6 @@ const RESOURCE_CHARS_MAX = 255;
 /** Length of {@link UserTable.secret}, in bytes. */
 const SECRET_BYTES = 32;
 
-/** The argument of `requireFormat()` for principals from outside the cluster. */
-export const EXTERNAL_LOGINS = { name: "an identity from a token or a certificate", format: 2 };
 /** The entry of `NodeInfo.settings` that describes a node's sources of such identities. Absent if it has none. */
 export const LOGIN_SOURCES = "login.sources";
 
@@ -50,11 +47,8 @@ export function hasLogins(
 }
 
 /** Returns the ACLs of unauthenticated clients. */
-export function publicAclsOf(
-  { format, users }: { format: number; users: UserTable },
-): AclBinding[] {
-  const all = publicPrincipalsAt(format).flatMap((name) => users.acls.get(name) ?? []);
-  return [...new Map(all.map((acl) => [aclKeyOf(acl), acl])).values()];
+export function publicAclsOf({ users }: { users: UserTable }): readonly AclBinding[] {
+  return users.acls.get(ANONYMOUS) ?? [];
 }
 
 /** Returns a candidate for {@link UserTable.secret}. */
@@ -138,17 +132,6 @@ export class UserTable {
     const user = "user" in command ? command.user : "name" in command ? command.name : EVERYONE;
     if (problem === null) changes.push({ kind: "user", user });
     return problem;
-  }
-
-  /**
-   * Grants `anonymous` all that unauthenticated clients may do at a metadata version, before the cluster leaves that
-   * version. ⛔ An upgrade locks nobody out, so this may exceed {@link ACLS_MAX}.
-   */
-  retainPublicAcls(format: number, changes: Change[]): void {
-    const acls = publicAclsOf({ format, users: this });
-    if (acls.length === 0) return;
-    this.acls.set(ANONYMOUS, acls);
-    changes.push({ kind: "user", user: ANONYMOUS });
   }
 
   #apply(command: UserCommand): string | null {

@@ -1,14 +1,14 @@
 /**
  * Metadata versions, as Kafka's `metadata.version` (KIP-778). One number decides which formats a cluster writes: in
  * Raft, on disk, in the bucket and between nodes. Only an operator raises it, by finalizing an upgrade. Until then, the
- * previous release can read everything. See docs/internals/upgrades.md for rules UP1 to UP4.
+ * previous release can read everything. See docs/internals/upgrades.md for rules UP1 to UP5.
  *
  * @module
  */
 
-import { EXACT_ACLS_FORMAT, RejectedError, WILDCARD_LOGIN_FORMAT } from "../common/mod.ts";
-import { type NodeInfo, validateFormat } from "./command.ts";
-import { upgradeAcls } from "./acl_formats.ts";
+import { EXACT_ACLS_FORMAT, RejectedError } from "../common/mod.ts";
+import { METADATA_FORMAT_MIN, type NodeInfo, validateFormat } from "./command.ts";
+import { retainPublicAcls, upgradeAcls } from "./acl_formats.ts";
 import type { MirrorInfo } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
 import type { TopicInfo } from "./partition_info.ts";
@@ -27,7 +27,7 @@ export interface VersionedState {
 
 /** Returns the newest metadata version that a node supported at its last start. */
 export function formatMaxOf(node: NodeInfo): number {
-  return node.build?.formatMax ?? 1;
+  return node.build?.formatMax ?? METADATA_FORMAT_MIN;
 }
 
 /**
@@ -81,18 +81,26 @@ export function raiseFormat(
     const names = older.map(({ id }) => `node ${id}`).join(", ");
     return `metadata version ${format} is not supported by ${names}: upgrade or remove each of them first`;
   }
+  convertState(state, validateFormat(format, "log"), changes);
+  // The new version may have additional registration fields, so nodes may need to register again.
+  for (const id of state.nodes.keys()) changes.push({ kind: "node", id });
+  return null;
+}
+
+/** UP5. Raises restored state to the oldest version that this build runs. The last release can then still run it. */
+export function raiseRestoredFormat(state: VersionedState): void {
+  convertState(state, Math.max(state.format, METADATA_FORMAT_MIN), []);
+}
+
+/** ⛔ Every principal has the same rights afterwards. */
+function convertState(state: VersionedState, format: number, changes: Change[]): void {
   const previous = state.format;
-  state.format = validateFormat(format, "log");
+  state.format = format;
   if (previous < EXACT_ACLS_FORMAT && format >= EXACT_ACLS_FORMAT) {
     upgradeAcls(state, changes);
     for (const mirror of state.mirrors.values()) {
       if (!mirror.isPromoted) promoteAcls(state, { mirror, names: [...mirror.promoted.keys()] });
     }
+    retainPublicAcls(state.users, changes);
   }
-  if (previous < WILDCARD_LOGIN_FORMAT && format >= WILDCARD_LOGIN_FORMAT) {
-    state.users.retainPublicAcls(previous, changes);
-  }
-  // The new version may have additional registration fields, so nodes may need to register again.
-  for (const id of state.nodes.keys()) changes.push({ kind: "node", id });
-  return null;
 }

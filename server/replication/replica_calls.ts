@@ -29,16 +29,7 @@ import {
   RemoteCorruptionError,
   REQUEST_TIMEOUT_MS,
 } from "../common/mod.ts";
-import {
-  binary,
-  defineService,
-  type Endpoints,
-  fallbackOnOlderNode,
-  type Peers,
-  RAW,
-  rpc,
-  serve,
-} from "../rpc/mod.ts";
+import { binary, defineService, type Endpoints, type Peers, RAW, rpc, serve } from "../rpc/mod.ts";
 import type {
   CopiedSlice,
   CopySlice,
@@ -136,7 +127,7 @@ export const REPLICA_RPC = defineService("replicas", {
   replicate: rpc({ request: RAW, response: binary(list(extent)) }),
   probe: rpc({ request: binary(segmentTarget), response: binary(extent) }),
   fence: rpc({ request: binary(segmentTarget), response: binary(fenceResponse) }),
-  /** See `Replicas.isOnlyUnproven`. Releases before 0.3 reject it. */
+  /** See `Replicas.isOnlyUnproven`. */
   isOnlyUnproven: rpc({ request: binary(segmentTarget), response: binary(bool) }),
   /** Makes the node copy its missing records, up to `end`, from node `from`. */
   completeReplica: rpc<ForLog<{ from: number; end: number }>, void>(LONG_TIMEOUT),
@@ -340,8 +331,7 @@ export function recoveryLink(
     isOnlyUnproven: (node, target) =>
       node === nodeId
         ? Promise.resolve(own.isOnlyUnproven(target))
-        : REPLICA_RPC.isOnlyUnproven.call(peers, node, target, fenceOptions)
-          .catch(fallbackOnOlderNode(false)),
+        : REPLICA_RPC.isOnlyUnproven.call(peers, node, target, fenceOptions),
     complete: (node, target, source) =>
       node === nodeId
         ? own.complete(target, source)

@@ -99,10 +99,8 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
  * because it moves its partitions away.
  */
 function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): ClusterProblem[] {
-  // A node of 0.2 also blames itself if all links are equally slow.
-  const newer = statuses.filter(({ isStopping }) => isStopping !== undefined);
-  const own = newer.flatMap(({ id, impaired = [] }) => impaired.filter(({ node }) => node === id));
-  const verdicts = [...own, ...queriedNode.impaired ?? []];
+  const own = statuses.flatMap(({ id, impaired }) => impaired.filter(({ node }) => node === id));
+  const verdicts = [...own, ...queriedNode.impaired];
   const impaired = [...new Map(verdicts.map((each) => [each.node, each])).values()];
   return impaired.filter(({ node }) => nodes.some(({ id, isLive }) => id === node && isLive)).map((
     { node, reason },
@@ -120,7 +118,7 @@ function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): Clus
 /** Reports live nodes whose own problems are unknown, except those that are reported as impaired. */
 function missingStatusProblems({ nodes, queriedNode, statuses }: ClusterView): ClusterProblem[] {
   const covered = new Set([queriedNode, ...statuses].map(({ id }) => id));
-  for (const { node } of queriedNode.impaired ?? []) covered.add(node);
+  for (const { node } of queriedNode.impaired) covered.add(node);
   return nodes.filter(({ id, isLive }) => isLive && !covered.has(id)).map(({ id }) => ({
     severity: "warning",
     text: `node ${id} did not report its status in time`,
@@ -260,11 +258,11 @@ export function replicaProblems(view: ReplicaView): ClusterProblem[] {
 
 /** Reports nodes that lack messages. Metadata counts their replicas as present. */
 function catchUpProblems(
-  { laggingNodes = [] }: NodeStatus,
+  { laggingNodes }: NodeStatus,
   others: readonly NodeStatus[],
 ): ClusterProblem[] {
   // The queried node may not have polled the latest measurements yet.
-  const measured = others.flatMap((other) => other.laggingNodes ?? []).filter((
+  const measured = others.flatMap((other) => other.laggingNodes).filter((
     { partitionCount },
   ) => partitionCount !== null);
   const byNode = new Map([...measured, ...laggingNodes].map((each) => [each.id, each]));

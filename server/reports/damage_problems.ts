@@ -17,7 +17,7 @@ import { type ClusterProblem, NAMED_MAX } from "./problem.ts";
 /** Returns each damaged segment once. Several nodes may have found the same unreadable object. */
 export function damageOf(statuses: readonly NodeStatus[]): ReportedDamage[] {
   const all = statuses.toSorted((a, b) => a.id - b.id)
-    .flatMap(({ damage = [], id: node }) => damage.map((each) => ({ ...each, node })));
+    .flatMap(({ damage, id: node }) => damage.map((each) => ({ ...each, node })));
   return [...Map.groupBy(all, placeText).values()].map((same) =>
     same.find(({ state }) => state === "salvaging") ?? same[0]!
   );

@@ -31,7 +31,7 @@ export function briefReport(report: MirrorReport): MirrorReport {
 export function mirrorProblems(
   statuses: readonly { mirrors?: readonly MirrorReport[] }[],
 ): ClusterProblem[] {
-  const byName = Map.groupBy(statuses.flatMap(({ mirrors = [] }) => mirrors), ({ name }) => name);
+  const byName = Map.groupBy(statuses.flatMap(({ mirrors }) => mirrors), ({ name }) => name);
   return [...byName].flatMap(([name, nodes]) => {
     const { isPaused } = nodes[0]!;
     const { lagMs, lagRecords } = totalLag(nodes);

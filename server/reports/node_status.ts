@@ -65,8 +65,8 @@ export interface NodeStatus {
   readonly appends: AppendReport;
   /** The largest follower lag, in records, among the segments that this node leads. */
   readonly replicationLag: number;
-  /** The nodes that are catching up, in this node's view. Absent from a node that runs 0.1.0. */
-  readonly laggingNodes?: readonly LaggingNode[];
+  /** The nodes that are catching up, in this node's view. */
+  readonly laggingNodes: readonly LaggingNode[];
   /** Whether the data directory was restored, and the node has had no bucket since. */
   readonly awaitsBucket: boolean;
   /** `null` if the node has no bucket. */
@@ -75,18 +75,17 @@ export interface NodeStatus {
   readonly jobs: readonly BackgroundJobReport[];
   readonly rebalance: RebalanceReport;
   readonly compaction: CompactionReport;
-  /** The segments without a complete copy. Absent from a node that runs 0.1.0. */
-  readonly damage?: readonly DamagedSegment[];
+  /** The segments without a complete copy. */
+  readonly damage: readonly DamagedSegment[];
   /** Number of further such segments, in topics that the caller can't describe. */
   readonly hiddenDamageCount?: number;
-  /** Absent from a node that runs 0.1.0. */
-  readonly mirrors?: readonly MirrorReport[];
-  /** The nodes that this node considers impaired. Absent from a node that runs 0.1.0. */
-  readonly impaired?: readonly { readonly node: number; readonly reason: string }[];
-  /** Whether a read from the disk has failed in the last minute. Absent from a node that runs 0.1.0. */
-  readonly hasRecentReadError?: boolean;
-  /** Whether a controlled shutdown has begun. Absent from a node that runs 0.2.0. */
-  readonly isStopping?: boolean;
+  readonly mirrors: readonly MirrorReport[];
+  /** The nodes that this node considers impaired. */
+  readonly impaired: readonly { readonly node: number; readonly reason: string }[];
+  /** Whether a read from the disk has failed in the last minute. */
+  readonly hasRecentReadError: boolean;
+  /** Whether a controlled shutdown has begun. */
+  readonly isStopping: boolean;
   readonly openTransactions: readonly WaitingPartition[];
   readonly queues: readonly QueueRow[];
   readonly limits: readonly LimitReport[];

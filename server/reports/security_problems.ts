@@ -4,8 +4,8 @@
  * @module
  */
 
-import { aclsText, ANONYMOUS, EVERYONE, publicPrincipalsAt, resourceText } from "../common/mod.ts";
-import { LOGIN_SOURCES, type MetadataState, publicAclsOf } from "../metadata/mod.ts";
+import { aclsText, ANONYMOUS, resourceText } from "../common/mod.ts";
+import { LOGIN_SOURCES, type MetadataState } from "../metadata/mod.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, spanText } from "./problem.ts";
 
 const DAY_MS = 86_400_000;
@@ -18,13 +18,13 @@ const PUBLIC_RESOURCES_MAX = 20;
 export interface AccessReport {
   /** The principals whose ACLs currently give access to unauthenticated clients. */
   readonly publicPrincipals: readonly string[];
-  /** Their ACLs as text, one entry for each resource. Any client can read them in its session. Absent before 0.3. */
+  /** Their ACLs as text, one entry for each resource. Any client can read them in its session. */
   readonly publicAcls?: { readonly first: readonly string[]; readonly total: number };
   /** Number of users whose old password is still valid. */
   readonly oldPasswords: number;
   /** The first few of those users. Empty if the caller may not see user names. */
   readonly oldPasswordUsers: readonly string[];
-  /** The nodes, grouped by their settings for external logins. Absent in 0.1.0, like the next field. */
+  /** The nodes, grouped by their settings for external logins. */
   readonly loginSources?: readonly {
     readonly sources: string;
     readonly nodes: readonly number[];
@@ -33,13 +33,13 @@ export interface AccessReport {
 }
 
 /** Builds the report. */
-export function accessReport({ format, nodes, users }: MetadataState): AccessReport {
+export function accessReport({ nodes, users }: MetadataState): AccessReport {
   const { acls, byName } = users;
   const bySources = Map.groupBy(nodes.values(), ({ settings }) => settings?.[LOGIN_SOURCES] ?? "");
   const rotating = byName.values().filter(({ old }) => old !== null).toArray();
-  const open = Map.groupBy(publicAclsOf({ format, users }), resourceText);
+  const open = Map.groupBy(acls.get(ANONYMOUS) ?? [], resourceText);
   return {
-    publicPrincipals: publicPrincipalsAt(format).filter((name) => acls.has(name)),
+    publicPrincipals: [ANONYMOUS].filter((name) => acls.has(name)),
     publicAcls: {
       first: open.values().take(PUBLIC_RESOURCES_MAX).map(aclsText).toArray(),
       total: open.size,
@@ -65,13 +65,10 @@ export function accessProblems(report: AccessReport): ClusterProblem[] {
       max: PUBLIC_RESOURCES_MAX,
       total: publicAcls.total,
     });
-    const finalize = publicPrincipals.includes(EVERYONE)
-      ? `Run walrus cli upgrade finalize, which copies the ACLs of ${EVERYONE} to ${ANONYMOUS}. `
-      : "";
     problems.push({
       severity: "note",
       text: `unauthenticated clients have access through the ACLs of ${principals}: ${open}`,
-      advice: finalize +
+      advice:
         `When all clients authenticate, list the ACLs with walrus cli users, and remove each, as in: walrus cli revoke ${ANONYMOUS} read topic NAME`,
     });
   }

@@ -32,12 +32,9 @@ export function settingProblem(conflict: SettingConflict): ClusterProblem {
   };
 }
 
-function adviceFor({ isDynamic, needsFinalization }: SettingConflict): string {
+function adviceFor({ isDynamic }: SettingConflict): string {
   if (isDynamic) {
     return "The dynamic value has precedence. Remove the setting from the nodes' configuration";
-  }
-  if (needsFinalization) {
-    return "The setting needs a newer metadata version. Upgrade all nodes, then run: walrus cli upgrade finalize";
   }
   return "Start all expected nodes with the same explicit value, or set it with kafka-configs.sh " +
     "--entity-type brokers --entity-default. A lower retention deletes data";

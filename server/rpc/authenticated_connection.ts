@@ -40,7 +40,7 @@ class PacketMacs {
   #sequence = 0;
 
   constructor(key: Uint8Array) {
-    // As in 0.1.0, the cipher's key is the first half, twice.
+    // The cipher's key is the first half, twice.
     this.#key = concatBytes([key.subarray(0, KEY_BYTES), key.subarray(0, KEY_BYTES)]);
   }
 

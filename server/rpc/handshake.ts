@@ -49,7 +49,7 @@
  */
 
 import { MAX_BODY_BYTES } from "../common/config.ts";
-import { METADATA_FORMAT } from "../common/metadata_version.ts";
+import { METADATA_FORMAT, upgradePathFrom } from "../common/metadata_version.ts";
 import {
   type Address,
   address,
@@ -135,7 +135,7 @@ export interface Opening {
   /** Id of the target node, or 0 for any node at the address. */
   forNode: number;
   claim: Claim;
-  /** Only 0.1.0 sets it. It uses another MAC if both sides do. */
+  /** Reserved, and always false. */
   hasPacketMac: boolean;
 }
 
@@ -254,8 +254,11 @@ function readVersion(reader: ByteReader): number {
 export function versionRejection(body: Uint8Array): string | undefined {
   const version = readVersion(new ByteReader(body));
   if (Math.abs(version - PROTOCOL_VERSION) <= 1) return undefined;
+  const advice = version < PROTOCOL_VERSION
+    ? upgradePathFrom(Math.max(1, version))
+    : "Upgrade the older node one version at a time";
   return `Incompatible protocol versions ${version} and ${PROTOCOL_VERSION}: nodes may differ by ` +
-    `at most one version. Upgrade the older node one version at a time.`;
+    `at most one version. ${advice}.`;
 }
 
 /** Encodes the body of `refused`, without the proof. */

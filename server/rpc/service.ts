@@ -113,18 +113,7 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
   /** Adds the method name to the error from an older node, which has only the id. */
   readonly #rethrow = (error: unknown): never => {
     if (!(error instanceof RemoteError) || error.code !== RpcCode.unknownMethod) throw error;
-    throw new UnknownMethodError(`RPC ${this.name} failed: ${error.message}`);
-  };
-}
-
-/** The callee runs an older release, which lacks the method. */
-class UnknownMethodError extends RejectedError {}
-
-/** Returns a `catch` handler that yields `fallback` if the callee lacks the method, and rethrows other errors. */
-export function fallbackOnOlderNode<const T>(fallback: T): (error: unknown) => T {
-  return (error) => {
-    if (error instanceof UnknownMethodError) return fallback;
-    throw error;
+    throw new RejectedError(`RPC ${this.name} failed: ${error.message}`);
   };
 }
 

@@ -80,7 +80,6 @@ export function wireCluster(base: Base, deps: ClusterDeps): ClusterLayer {
   const catchUp = new LocalCatchUp({
     ...base,
     offsets,
-    isUsable: (node) => usableNodes.has(node),
     replicas: segments.replicas,
     registered: () => membership.registered(),
     findEndOffsets: (partitions) => findEndOffsets(routes, partitions),

@@ -24,7 +24,7 @@
  * | … | to the end of the file, per synced end: log id (4), generation (4) and used bytes (8) of its extent, |
  * |   | end point (24), the value 1 (1) |
  *
- * Releases before 0.3 ignore the synced ends. That is safe, because they only serve to detect corruption.
+ * Checkpoints from before 0.3 lack the synced ends. Those only serve to detect corruption.
  *
  * The format version covers the entire directory, so increment it for any incompatible change. A process
  * writes both checkpoints before its first record. An older version therefore rejects the directory instead of

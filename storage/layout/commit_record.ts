@@ -15,7 +15,7 @@
  * | 4 | number of ends |
  * | … | per end: log id (4), generation (4) and used bytes (8) of its extent, end point (24), whether synced (1) |
  *
- * Releases before 0.3 ignore these files. Each start begins a new journal epoch, which invalidates their contents.
+ * Each start begins a new journal epoch, which invalidates these files.
  *
  * @module
  */

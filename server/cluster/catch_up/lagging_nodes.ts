@@ -32,7 +32,7 @@ interface NodeLag extends Partitions {
   readonly behindCount: number;
 }
 
-/** The partitions in which a node has lagged since its start. A node of 0.2 sends only these. */
+/** The partitions in which a node has lagged since its start. */
 interface LagReport extends Partitions {
   readonly measured?: readonly NodeLag[];
   readonly isLoadingOffsets?: boolean;

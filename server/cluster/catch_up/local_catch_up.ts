@@ -16,23 +16,12 @@ import { Backoff, type Clock, type Logger, sleep } from "../../../world/mod.ts";
 import { counted } from "../../../world/units.ts";
 import { withLimit } from "../../common/mod.ts";
 import { segmentOf } from "../../metadata/mod.ts";
-import {
-  beginSeal,
-  logNameOf,
-  type RecoveryDeps,
-  type Replicas,
-  targetOf,
-} from "../../replication/mod.ts";
+import { logNameOf, type RecoveryDeps, type Replicas, targetOf } from "../../replication/mod.ts";
 
 /** Time without progress after which a lagging node reports ready, in milliseconds. */
 export const CATCH_UP_STALL_MS = 30_000;
 /** Delay between two checks of a node that is catching up. */
 export const CATCH_UP_BACKOFF: Backoff = new Backoff({ minMs: 10, maxMs: 500 });
-
-/** The newest metadata version of 0.3, the first release that probes empty segments. */
-const PROBING_FORMAT_MIN = 3;
-/** Maximum number of recoveries that one check starts. */
-const RECOVERIES_PER_PASS = 1024;
 
 /** The node's table of committed offsets. A coordinator serves no group until it has loaded it. */
 export interface OffsetLoad {
@@ -44,14 +33,13 @@ export interface OffsetLoad {
 }
 
 /** Dependencies of {@link LocalCatchUp}. */
-export interface LocalCatchUpDeps extends Pick<RecoveryDeps, "events" | "metadata"> {
+export interface LocalCatchUpDeps extends Pick<RecoveryDeps, "metadata"> {
   readonly nodeId: number;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly raft: Pick<RaftNode, "status">;
   readonly store: Pick<LogStore, "get">;
   readonly offsets: () => OffsetLoad;
-  readonly isUsable: (node: number) => boolean;
   readonly replicas: Pick<Replicas, "certaintyOf">;
   /** Resolves when local metadata includes everything that was committed before this start. */
   readonly registered: () => Promise<void>;
@@ -117,7 +105,6 @@ export class LocalCatchUp {
       await this.#removeCaughtUp();
       this.#hasCaughtUp = this.#hasLoadedOffsets() && this.#pending.size === 0;
       if (this.#hasCaughtUp) return;
-      await this.#recoverUnprobed();
       this.#checkStall();
       await sleep(clock, CATCH_UP_BACKOFF.ceilingMs(pass));
     }
@@ -171,27 +158,6 @@ export class LocalCatchUp {
       this.#progressMs = clock.nowMs();
     });
     this.#partitions = partitions;
-  }
-
-  /** A leader before 0.3 never probes an empty segment, so only a recovery seals it. That needs the other replicas. */
-  async #recoverUnprobed(): Promise<void> {
-    const { isUsable, logger, metadata, replicas } = this.#deps;
-    if (this.#isStopped) return;
-    const unprobed = [...this.#pending].filter((replica) => {
-      const info = this.#infoOf(replica);
-      if (info?.length !== null || info.isSealing) return false;
-      if (replicas.certaintyOf(replica) !== "uncertain") return false;
-      const { build } = metadata.state.nodes.get(info.leader) ?? {};
-      const isOlderLeader = build !== undefined && build.formatMax < PROBING_FORMAT_MIN;
-      const isEmpty = replica.highWatermark === info.baseOffset;
-      return isOlderLeader && isEmpty && info.replicas.every(isUsable);
-    });
-    const seals = unprobed.slice(0, RECOVERIES_PER_PASS).map(({ partition, segment }) =>
-      beginSeal(this.#deps, { partition, segment })
-    );
-    await Promise.all(seals).catch((error) => {
-      logger.log("debug", "failed to start a recovery; retrying", { error: String(error) });
-    });
   }
 
   /** Compares a replica with its target, and records any progress. */

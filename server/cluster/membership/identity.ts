@@ -33,7 +33,12 @@ import {
   UnusableDirectoryError,
 } from "../../../storage/mod.ts";
 import { SerialTasks } from "../../common/mod.ts";
-import { METADATA_FORMAT, type NodeInfo } from "../../metadata/mod.ts";
+import {
+  METADATA_FORMAT,
+  METADATA_FORMAT_MIN,
+  upgradePathFrom,
+} from "../../common/metadata_version.ts";
+import type { NodeInfo } from "../../metadata/mod.ts";
 import { NO_PAST_NODE_EPOCHS, type PastNodeEpochs } from "../../rpc/node_epochs.ts";
 import { newKey } from "./sealed_secret.ts";
 
@@ -92,6 +97,7 @@ export async function openIdentity(
   // The node id may change until the directory belongs to a cluster.
   if (found !== null && (found.clusterId !== null || found.nodeId === nodeId)) {
     validateIdentity(found, nodeId);
+    if (found.clusterId === null) found.format = METADATA_FORMAT_MIN;
     return new IdentityFile(disk, found);
   }
   const identity = newIdentity(nodeId, random);
@@ -102,7 +108,7 @@ export async function openIdentity(
 /** Creates the identity of a directory that belongs to no cluster yet. */
 export function newIdentity(nodeId: number, random: Random): Identity {
   return {
-    format: 1,
+    format: METADATA_FORMAT_MIN,
     nodeId,
     incarnation: random.uuid(),
     clusterId: null,
@@ -216,8 +222,17 @@ function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirec
   }
   if (identity.format <= METADATA_FORMAT) return identity;
   throw new ForeignDirectoryError(
-    `the data directory has metadata version ${identity.format}, but this release supports 1 to ${METADATA_FORMAT}. ` +
+    `the data directory has metadata version ${identity.format}, but this release supports at most ${METADATA_FORMAT}. ` +
       "A newer release created the cluster or finalized its upgrade: upgrade this node. The data was not changed",
+  );
+}
+
+/** ⛔ UP5. @throws {ForeignDirectoryError} if the directory's cluster has a metadata version that this build only reads. */
+export function requireRunnableFormat({ clusterId, format, restoring }: Identity): void {
+  if (clusterId === null || restoring !== undefined || format >= METADATA_FORMAT_MIN) return;
+  throw new ForeignDirectoryError(
+    `the data directory has metadata version ${format}, but this release needs ${METADATA_FORMAT_MIN} or later. ` +
+      `${upgradePathFrom(format)}. The data was not changed`,
   );
 }
 
@@ -240,4 +255,5 @@ function validateIdentity(identity: Identity, nodeId: number): void {
   if (identity.unfit !== undefined) {
     throw new UnusableDirectoryError(`${identity.unfit}.`, { nodeId });
   }
+  requireRunnableFormat(identity);
 }

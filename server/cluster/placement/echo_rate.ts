@@ -61,7 +61,7 @@ export class EchoRates {
    * Returns how many times faster the link between two peers is than this node's better link to them. Returns 1 if one
    * of its links is fast.
    *
-   * @throws if a call fails. A node that runs 0.2.0 rejects them all.
+   * @throws if a call fails.
    */
   async slowdown(first: number, second: number): Promise<number> {
     const { peers, timeouts } = this.#deps;

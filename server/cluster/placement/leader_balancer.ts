@@ -82,7 +82,7 @@ export class LeaderBalancer {
     const receivers = topology().leadersAmong(available, TARGET_FREE_RATIO_MIN);
     const leaders = available.filter((id) => id === node || receivers.includes(id));
     const leads = this.#advertisedLeads(available);
-    // Before metadata version 3, each rotation changes the counts, so only sustained overload counts.
+    // Only sustained overload counts.
     if (!isOverloadedLeader(node, { available: leaders, leads })) {
       this.#overloadedSinceMs = Infinity;
     } else this.#overloadedSinceMs = Math.min(this.#overloadedSinceMs, nowMs);

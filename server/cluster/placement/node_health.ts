@@ -393,7 +393,7 @@ export class NodeHealth {
   }
 }
 
-/** Whether the error came over a working link. A node that runs 0.1.0 rejects both methods. */
+/** Whether the error came over a working link. */
 function isResponse(error: unknown): boolean {
   return error instanceof RejectedError || error instanceof RemoteError ||
     error instanceof HandshakeRejectedError;

@@ -6,7 +6,7 @@
  */
 
 import type { Clock } from "../../../world/mod.ts";
-import { type FailureTimeouts, RejectedError } from "../../common/mod.ts";
+import { type FailureTimeouts } from "../../common/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../../rpc/mod.ts";
 
 /** Time for which a result counts, in multiples of `unusableMs`. A fast link is tested again after one. */
@@ -73,13 +73,13 @@ export class ReferenceLink {
     return results.includes(true);
   }
 
-  /** Returns `null` without a response. A node of 0.2 rejects the call, and its verdicts need no reference. */
+  /** Returns `null` without a response. */
   async #queryPeer(peer: number): Promise<boolean | null> {
     const { nodeId: caller, peers, timeouts } = this.#deps;
     const address = peers.addressOf(peer);
     if (address === undefined) return null;
     return await REFERENCE_RPC.hasFastLink.callAddress(peers, address, { caller }, {
       timeoutMs: timeouts.quorumStallMs,
-    }).catch((error) => error instanceof RejectedError ? true : null);
+    }).catch(() => null);
   }
 }

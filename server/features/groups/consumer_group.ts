@@ -110,8 +110,6 @@ export interface SavedConsumer extends Readonly<MemberInfo>, SavedSubscription {
 /** Dependencies of a {@link ConsumerGroup}. */
 export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
   readonly topics: GroupTopics;
-  /** Returns the cluster's metadata version. */
-  readonly format: () => number;
   /** Returns the group's explicit settings, if any. */
   readonly settings?: () => SettingValues | undefined;
 }
@@ -263,7 +261,7 @@ export class ConsumerGroup implements Group {
 
   /** The state to persist. */
   get record(): SavedConsumers {
-    const subscriptions = encodeSubscriptions(this.#subscriptions(), this.#deps.format());
+    const subscriptions = encodeSubscriptions(this.#subscriptions());
     return {
       kind: "consumer",
       epoch: this.#epoch,
@@ -742,7 +740,7 @@ export class ConsumerGroup implements Group {
       const text = `group ${this.id} has reached its limit of ${MEMBERS_MAX} members`;
       throw new GroupError("full", text);
     }
-    const bytes = mustMeasureSubscriptions(all, { format: this.#deps.format(), groupId: this.id });
+    const bytes = mustMeasureSubscriptions(all, this.id);
     const reservedBytes = this.classicMembers.reduce(
       (sum, each) => sum + each.reservedBytes,
       addedBytes,

@@ -52,7 +52,6 @@ class Scene {
     return {
       groupId: "g",
       newId: () => `id${++this.#ids}`,
-      format: () => this.format,
       onResize: (bytes) => this.chargedBytes = bytes,
       onRebalance: (reason) => this.reasons.push(reason),
       topics: {

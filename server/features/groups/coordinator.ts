@@ -114,7 +114,7 @@ export interface GroupCoordinatorDeps
   readonly takeovers: Pick<NodeContext["takeovers"], "awaitNewLeader">;
   /** Provides the topics for subscriptions, and the users for memory quotas. */
   readonly metadata: TopicSource & {
-    readonly state: Pick<MetadataState, "format" | "queues" | "users">;
+    readonly state: Pick<MetadataState, "queues" | "users">;
   };
   /** Creates the offsets topic if it doesn't exist. */
   readonly ensureOffsetsTopic: () => Promise<void>;
@@ -718,7 +718,6 @@ export class GroupCoordinator implements GroupApi {
       settings: () => metadata.state.queues.settings.get(groupId)?.settings,
       topics: this.#topics,
       nameOf: this.#nameOf,
-      format: () => metadata.state.format,
       newId: () => random.uuid(),
       onRebalance: this.rebalances.listenerOf(groupId),
       onResize: (bytes: number) => this.#resize(groupId, bytes),

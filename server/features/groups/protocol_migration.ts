@@ -53,11 +53,6 @@ import { type ClassicRequest, generationIn, infoOf, type Reply, withGeneration }
 import { GroupError, rebalancing, unknownMember } from "./group_error.ts";
 import { NAME_CHARS_MAX } from "./group_names.ts";
 
-/** The first metadata version in which a consumer protocol group's record may have classic members. */
-const MIGRATION_FORMAT = 3;
-const FINALIZE_HINT = "members of both protocols can share a group after " +
-  "walrus cli upgrade finalize. Until then, stop all members first";
-
 /** Maximum total length of a member's assignor names. The group's record contains them for each member. */
 const PROTOCOL_NAMES_CHARS_MAX = 200;
 
@@ -94,7 +89,6 @@ export function upgradeGroup(
   if (group.memberCount > 0 && group.protocolType !== CONSUMER) {
     throw notConvertible(group, `its protocol type is ${group.protocolType}. Use another group id`);
   }
-  if (deps.format() < MIGRATION_FORMAT) throw notConvertible(group, FINALIZE_HINT);
   const budget = { elementsLeft: ELEMENTS_MAX.upgrade };
   const decoded = group.exportMembers().map((member) => decodeMember(member, { budget, group }));
 
@@ -212,7 +206,6 @@ export class ClassicAdapter implements ClassicProtocol {
   }
 
   #requireSubscription({ protocols, protocolType }: JoinRequest): EmbeddedSubscription {
-    if (this.#deps.format() < MIGRATION_FORMAT) throw this.#inconsistentProtocol(FINALIZE_HINT);
     const budget = { elementsLeft: ELEMENTS_MAX.join };
     const subscription = protocolType === CONSUMER ? subscriptionOf(protocols, budget) : null;
     if (subscription === null) throw this.#inconsistentProtocol("only consumers can join");

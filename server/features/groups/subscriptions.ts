@@ -7,9 +7,6 @@
 
 import { GroupError } from "./group_error.ts";
 
-/** The first metadata version in which a group's record may use {@link SavedSubscription.subscriptionOf}. */
-const SHARING_FORMAT = 2;
-
 /** Maximum length of the subscriptions in a group's record. An oversized record would block the offsets topic. */
 const STORED_CHARS_MAX = 1024 * 1024;
 
@@ -52,15 +49,14 @@ export class Subscription {
   }
 }
 
-/** Encodes one subscription per member, for the cluster's metadata version. */
+/** Encodes one subscription per member. */
 export function encodeSubscriptions(
   subscriptions: readonly Subscription[],
-  format: number,
 ): SavedSubscription[] {
   const firstIndexes = new Map<Subscription, number>();
   return subscriptions.map((subscription, index) => {
     const first = firstIndexes.getOrInsert(subscription, index);
-    return first === index || format < SHARING_FORMAT
+    return first === index
       ? { topics: subscription.topics, pattern: subscription.pattern }
       : { topics: [], pattern: "", subscriptionOf: first };
   });
@@ -85,9 +81,9 @@ export function decodeSubscriptions(saved: readonly SavedSubscription[]): Subscr
  */
 export function mustMeasureSubscriptions(
   subscriptions: readonly Subscription[],
-  { format, groupId }: { format: number; groupId: string },
+  groupId: string,
 ): number {
-  const stored = format < SHARING_FORMAT ? subscriptions : [...new Set(subscriptions)];
+  const stored = [...new Set(subscriptions)];
   const storedChars = stored.reduce((sum, { lengthChars }) => sum + lengthChars, 0);
   const describedBytes = subscriptions.reduce((sum, { encodedBytes }) => sum + encodedBytes, 0);
   if (storedChars <= STORED_CHARS_MAX && describedBytes <= DESCRIBED_BYTES_MAX) {

@@ -23,21 +23,18 @@ const LOADS_MAX = 4;
 /** Maximum wait for the fetches that verify all copies, and the interval of its checks, in milliseconds. */
 const VERIFY_MS = { max: 2000, step: 25 } as const;
 
-/** The high watermark of a copy. */
-export interface VerifiedEnd {
+/** What a leader knows about one of its copies. */
+export interface CopyReport {
   readonly partition: string;
   readonly topicEpoch: number;
+  /** The high watermark. */
   readonly offset: number;
-}
-
-/** What a leader knows about one of its copies. */
-export interface CopyReport extends VerifiedEnd {
   /** When the copy was last known to be a part of the source's log, relative to the request. It may be negative. */
   readonly verifiedAfterMs: number | null;
   /** Whether it is neither stopped nor failing. */
   readonly isFetching: boolean;
-  /** Whether its last batch was found equal to the source's. `null` if the leader runs 0.2, which can't compare. */
-  readonly isCompared: boolean | null;
+  /** Whether its last batch was found equal to the source's. */
+  readonly isCompared: boolean;
 }
 
 /** Owns the copies of the partitions that this node leads, and one fetcher for each of their source brokers. */

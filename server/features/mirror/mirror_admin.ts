@@ -16,7 +16,6 @@ import {
   type MirrorInfo,
   type MirrorSpec,
   openSegmentOf,
-  requireFormat,
   type TopicInfo,
   topicsOfMirror,
 } from "../../metadata/mod.ts";
@@ -38,7 +37,6 @@ import type { RunningMirror } from "./running_mirror.ts";
 import { findEndOffsets } from "../../partitions/mod.ts";
 import { Recopy } from "./recopy.ts";
 
-const MIRRORS = { name: "A mirror", format: 2 };
 const NAME = /^\w[\w.-]{0,63}$/;
 const TEXT_CHARS_MAX = 8192;
 /** Time for which `start` waits for its topics, in milliseconds. The Raft leader creates the rest. */
@@ -54,9 +52,6 @@ export class MirrorAdmin implements Mirrors {
       ),
     progress: () => this.#nodes.local.progress(),
     copies: (request) => this.#nodes.local.copies(request),
-    verify: async (mirror) =>
-      (await this.#nodes.local.copies({ mirror, compared: [] }))
-        .filter(({ verifiedAfterMs }) => (verifiedAfterMs ?? 0) > 0),
     promote: (request) => this.#promote(request),
     drain: () => this.#nodes.local.drain(),
   });
@@ -81,7 +76,6 @@ export class MirrorAdmin implements Mirrors {
     const { metadata, peers } = this.#context;
     validateSpec(spec);
     await metadata.refresh();
-    requireFormat(metadata.state, MIRRORS);
     const plan = await this.#withSource(
       addressOf({ spec, clusterId: "" }),
       (source) => planOf(this.#context, { source, spec, isDryRun }),

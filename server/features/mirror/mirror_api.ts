@@ -47,7 +47,7 @@ export interface MirrorProblem {
   readonly names: readonly string[];
   /** It names the command that goes on. */
   readonly advice: string;
-  /** Set for `waiting` groups that run in the source, but no longer follow it. A node of 0.2 would drop a new kind. */
+  /** Set for `waiting` groups that run in the source, but no longer follow it. */
   readonly isDetached?: boolean;
 }
 

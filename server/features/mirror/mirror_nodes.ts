@@ -4,10 +4,9 @@
  * @module
  */
 
-import { formatMaxOf } from "../../metadata/mod.ts";
 import { defineService, rpc } from "../../rpc/mod.ts";
 import type { MirrorContext } from "./context.ts";
-import type { CopyReport, VerifiedEnd } from "./copier.ts";
+import type { CopyReport } from "./copier.ts";
 import type { Promotion, PromotionRequest } from "./mirror_api.ts";
 import type { NodeProgress } from "./progress.ts";
 import type { SourceAddress } from "./source.ts";
@@ -42,8 +41,6 @@ export const MIRROR_RPC = defineService("mirror", {
   probe: rpc<SourceAddress, string | null>({ timeoutMs: 30_000 }),
   progress: rpc<null, NodeProgress[]>({ timeoutMs: 3000 }),
   copies: rpc<CopiesRequest, CopyReport[]>(),
-  /** The predecessor of `copies` in 0.2. It returns only the copies that were verified after the request. */
-  verify: rpc<string, VerifiedEnd[]>(),
   drain: rpc<null, SegmentKey[]>(),
   /** Only the Raft leader serves it. */
   promote: rpc<PromotionRequest, Promotion>({ timeoutMs: 60_000 }),
@@ -74,7 +71,7 @@ export class MirrorNodes {
     const startMs = this.#context.clock.nowMs();
     const reports = await this.#join(
       this.local.copies(request),
-      (node) => this.#copiesOf(node, request),
+      (node) => MIRROR_RPC.copies.call(this.#context.peers, node, request),
     );
     return new Map(
       reports.sort((a, b) => a.offset - b.offset).map((report) => [
@@ -82,15 +79,6 @@ export class MirrorNodes {
         { ...report, verifiedMs: startMs + (report.verifiedAfterMs ?? -Infinity) },
       ]),
     );
-  }
-
-  async #copiesOf(node: number, request: CopiesRequest): Promise<CopyReport[]> {
-    const { metadata, peers } = this.#context;
-    if (formatMaxOf(metadata.state.nodes.get(node)!) >= 3) {
-      return await MIRROR_RPC.copies.call(peers, node, request);
-    }
-    const ends = await MIRROR_RPC.verify.call(peers, node, request.mirror);
-    return ends.map((end) => ({ ...end, verifiedAfterMs: 1, isFetching: true, isCompared: null }));
   }
 
   drain(): Promise<SegmentKey[]> {

@@ -7,7 +7,6 @@
 import {
   type AclBinding,
   EVERYONE,
-  EXACT_ACLS_FORMAT,
   forEachConcurrently,
   GROUP_PREFIX,
   isExternalPrincipal,
@@ -17,9 +16,8 @@ import {
   OPERATION_CODES,
   OPERATIONS,
   type Resource,
-  WILDCARD_LOGIN_FORMAT,
 } from "../../common/mod.ts";
-import { aclKeyOf, basicAclsOf, followedAclsOf, isValidAcl } from "../../metadata/mod.ts";
+import { aclKeyOf, followedAclsOf, isValidAcl } from "../../metadata/mod.ts";
 import { COMMAND_LIMIT } from "./context.ts";
 import type { SourceAcl } from "./source.ts";
 import type { MirrorSession } from "./mirror_session.ts";
@@ -38,11 +36,6 @@ const CLUSTER_OPERATIONS: readonly Operation[] = [
   "idempotentWrite",
   "clusterAction",
 ];
-/** `describe` and `write` include these two, so an older metadata version does without them. */
-const IMPLIED_CODES: readonly number[] = [
-  OPERATION_CODES.describeConfigs,
-  OPERATION_CODES.idempotentWrite,
-];
 const LITERAL = 3;
 const PREFIXED = 4;
 const ALLOW = 3;
@@ -55,8 +48,8 @@ export interface MirroredAcls {
   readonly omitted: Map<string, Set<string>>;
 }
 
-/** Translates all ACLs of a source. `format` is this cluster's metadata version. */
-export function mirroredAclsOf(acls: readonly SourceAcl[], format: number): MirroredAcls {
+/** Translates all ACLs of a source. */
+export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
   const { allowed = [], denied = [] } = Object.groupBy(
     acls,
     ({ permissionType }) => permissionType === ALLOW ? "allowed" : "denied",
@@ -75,31 +68,22 @@ export function mirroredAclsOf(acls: readonly SourceAcl[], format: number): Mirr
   const keys = new Set(allowed.map(keyOf));
   const result: MirroredAcls = { byUser: new Map(), omitted: new Map() };
   for (const acl of allowed) {
-    if (format < EXACT_ACLS_FORMAT && IMPLIED_CODES.includes(acl.operation)) continue;
     const isDenied = deniesOf(acl.principal)
       .some((rules) => rules.length > DENIES_MAX || rules.some((rule) => overlaps(rule, acl)));
-    const bindings = isDenied
-      ? "a deny rule overlaps them"
-      : bindingsOf(acl, { allowed: keys, format });
-    if (typeof bindings === "string") {
-      result.omitted.getOrInsert(bindings, new Set()).add(acl.principal);
-    } else result.byUser.getOrInsert(acl.principal.slice("User:".length), []).push(...bindings);
+    const binding = isDenied ? "a deny rule overlaps them" : bindingOf(acl, keys);
+    if (typeof binding === "string") {
+      result.omitted.getOrInsert(binding, new Set()).add(acl.principal);
+    } else result.byUser.getOrInsert(acl.principal.slice("User:".length), []).push(binding);
   }
   return result;
 }
 
-/** Returns the bindings, or the reason why there are none. */
-function bindingsOf(
-  acl: SourceAcl,
-  { allowed, format }: { allowed: ReadonlySet<string>; format: number },
-): AclBinding[] | string {
+/** Returns the binding, or the reason why there is none. */
+function bindingOf(acl: SourceAcl, allowed: ReadonlySet<string>): AclBinding | string {
   const { host, operation: code, patternType, principal, resourceName } = acl;
   const resource = RESOURCES[acl.resourceType];
   const name = principal.startsWith("User:") ? principal.slice("User:".length) : "";
   if (name === KAFKA_ANONYMOUS) return "they would need no login here";
-  if (name === EVERYONE && format < WILDCARD_LOGIN_FORMAT) {
-    return "they would need no login here until the upgrade is finalized";
-  }
   if (
     !(name === EVERYONE || isUserName(name) || isExternalPrincipal(name)) ||
     name.startsWith(GROUP_PREFIX)
@@ -125,12 +109,7 @@ function bindingsOf(
   if (operation === "alter" && !has("alterConfigs") && !has("all")) {
     return "Alter includes AlterConfigs here";
   }
-  if (format >= EXACT_ACLS_FORMAT) return [binding];
-  if (operation === "alterConfigs" && has("alter")) return [];
-  const basic = basicAclsOf(binding);
-  return basic.length > 0
-    ? basic
-    : "their operation can't be stored until the upgrade is finalized";
+  return binding;
 }
 
 /** An unknown kind of pattern matches all names. */
@@ -162,7 +141,7 @@ function keyOf(
 export async function syncAcls(
   { context: { metadata }, source, spec }: MirrorSession,
 ): Promise<MirroredAcls> {
-  const wanted = mirroredAclsOf(await source.acls() ?? [], metadata.state.format);
+  const wanted = mirroredAclsOf(await source.acls() ?? []);
   const { mirrors, users } = metadata.state;
   const mirror = mirrors.get(spec.name);
   if (mirror === undefined) return wanted;

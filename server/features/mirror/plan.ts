@@ -76,7 +76,7 @@ export async function planOf(
   const undecided = readable.filter(({ offset, stable }) => stable < offset)
     .map(({ source, stable }) => `${source.topic}/${source.index} at offset ${stable}`);
   const isExposed = context.isOpen() && await hasLogins(source, spec);
-  const ofClients = await clientDifferences(source, { ...spec, format: metadata.state.format });
+  const ofClients = await clientDifferences(source, spec);
   // These reads come last, because an abandoned one may still fill a slow link.
   const ofBatches = isDryRun ? await new FirstBatches(context, source).read(starts) : [];
   const differences = [
@@ -181,10 +181,10 @@ export function aclDifferences({ omitted }: MirroredAcls): string[] {
 
 async function clientDifferences(
   source: Source,
-  { copiesAcls, format }: { copiesAcls: boolean; format: number },
+  { copiesAcls }: { copiesAcls: boolean },
 ): Promise<string[]> {
   const texts = copiesAcls
-    ? aclDifferences(mirroredAclsOf(await source.acls() ?? [], format))
+    ? aclDifferences(mirroredAclsOf(await source.acls() ?? []))
     : ["ACLs are copied only with --acls."];
   if (copiesAcls) texts.push("The Describe right on a topic or group also shows its settings.");
   const groups = await source.groups().catch((error) => {

@@ -32,7 +32,6 @@ const OVERTAKEN_MS = 600_000;
 
 /** A problem, and how long it has lasted in milliseconds. */
 export interface NodeProblem extends Omit<MirrorProblem, "names"> {
-  /** A node of 0.2 omits them. */
   readonly names?: readonly string[];
   readonly forMs: number;
 }

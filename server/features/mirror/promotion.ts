@@ -5,13 +5,7 @@
  */
 
 import { assert, sleep } from "../../../world/mod.ts";
-import {
-  EXACT_ACLS_FORMAT,
-  RejectedError,
-  type SerialTasks,
-  UnavailableError,
-  withLimit,
-} from "../../common/mod.ts";
+import { RejectedError, type SerialTasks, UnavailableError, withLimit } from "../../common/mod.ts";
 import { commonEndOf, openSegmentOf, partitionName, type TopicInfo } from "../../metadata/mod.ts";
 import { findEndOffsets } from "../../partitions/mod.ts";
 import { commandOf, copiesOf, explain, listing, partitionsOf } from "./context.ts";
@@ -36,8 +30,6 @@ const DRAIN_MS = { max: 10_000, pause: 100 } as const;
 
 const UNKNOWN_GROUPS =
   "the source's groups are unknown. A group without an offset here starts at its auto.offset.reset, which skips all messages by default. To prevent that, run: walrus cli groups reset GROUP TOPIC --to earliest";
-const ACLS_FOLLOW =
-  "the upgrade is not finalized, so the ACLs of these topics still follow the source. Keep them there until all topics are promoted";
 const UNFINISHED_RECOPY =
   "a recopy had not finished. Restart the consumers of these topics before any producer, or some clients skip new messages";
 const NEVER_MIRRORED =
@@ -163,8 +155,6 @@ export class Promoter {
         );
       } else if (copy.offset !== last) {
         this.#object("copies are behind", `${name} by ${last! - copy.offset} offsets`);
-      } else if (copy.isCompared === null) {
-        this.#object("leaders need an upgrade to compare their last batches", name);
       } else if (this.#uncompared.has(copy.partition)) {
         this.#object("last batches are not compared yet", name);
       }
@@ -193,7 +183,7 @@ export class Promoter {
       }
       const isAtEnd = ends.entries().every(([name, offset]) => {
         const copy = copies.get(name);
-        return copy?.offset === offset && copy.isFetching && copy.isCompared !== null;
+        return copy?.offset === offset && copy.isFetching;
       });
       if (isAtEnd && this.#uncompared.size === 0) return true;
       if (clock.nowMs() >= untilMs && (!isAtEnd || this.#request.isForced)) break;
@@ -264,10 +254,6 @@ export class Promoter {
     }
     if (this.#session.spec.copiesAcls) {
       this.#warnings.push(...aclDifferences(await syncAcls(this.#session)));
-      const { format } = this.#session.context.metadata.state;
-      if (this.#request.topics !== null && format < EXACT_ACLS_FORMAT) {
-        this.#warnings.push(ACLS_FOLLOW);
-      }
     }
   }
 

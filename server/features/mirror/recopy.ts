@@ -7,7 +7,6 @@
 import { forEachConcurrently, RejectedError, SerialTasks } from "../../common/mod.ts";
 import {
   excluderOf,
-  formatOfCommand,
   isSkippable,
   logStartOffsetOf,
   type MessageDigest,
@@ -72,7 +71,6 @@ export class Recopy {
   }
 
   async #replace(copy: TopicInfo, topic: SourceTopic): Promise<void> {
-    const { broker, metadata } = this.#context;
     if (topic.error !== null) throw rejection(copy, explain(topic.error));
     const [described] = mustSucceed(copy, await this.#source.settings([copy.name]));
     const starts = await this.#source.offsets(partitionsOf(topic), "logStartOffset");
@@ -82,28 +80,14 @@ export class Recopy {
       settings: mirroredSettingsOf(described!).settings,
       startOffsets: mustSucceed(copy, starts).map(({ offset }) => offset),
     };
-    const { mirroredTopics } = broker();
-    if (metadata.state.format >= formatOfCommand("replaceCopy")) {
-      const ends = await this.#findCommonEnds(copy, topic);
-      if (ends.includes(null)) await this.#requireNoMembers(copy);
-      return await mirroredTopics.replaceMirrored(copy, {
-        ...next,
-        commonEnds: ends.map((end) => end?.offset ?? 0),
-        sourceEpochs: ends.map((end) => end?.epoch ?? 0),
-        lastMessages: ends.map((end) => end?.last ?? null),
-      });
-    }
-    // UP1. Until the upgrade is finalized, it takes two commands, and the first deletes the offsets.
-    await this.#requireNoConsumers(copy);
-    await this.#requireNoMembers(copy);
-    await this.#delete(copy);
-    const local = { "replication.factor": `${copy.replicationFactor}`, ...copy.ownSettings };
-    const settings = { ...local, ...next.settings };
-    await mirroredTopics.addMirrored(copy.name, { ...next, settings, from: 0 });
-    if (metadata.state.topics.get(copy.name)?.mirror !== undefined) return;
-    throw new RejectedError(
-      `the copy of ${copy.name} was deleted, but not created again: if a client has created that topic, delete it`,
-    );
+    const ends = await this.#findCommonEnds(copy, topic);
+    if (ends.includes(null)) await this.#requireNoMembers(copy);
+    await this.#context.broker().mirroredTopics.replaceMirrored(copy, {
+      ...next,
+      commonEnds: ends.map((end) => end?.offset ?? 0),
+      sourceEpochs: ends.map((end) => end?.epoch ?? 0),
+      lastMessages: ends.map((end) => end?.last ?? null),
+    });
   }
 
   /** ⛔ MR14. A running client without leader epochs would keep its position among other records. */
@@ -123,28 +107,6 @@ export class Recopy {
     const reason = "running consumers could skip messages of the new copy. " +
       "Stop the consumers of these groups, and repeat the command";
     throw rejection(copy, listing(reason, names).text);
-  }
-
-  async #requireNoConsumers(copy: TopicInfo): Promise<void> {
-    const { clock, groups, metadata } = this.#context;
-    const { committedOffsets } = groups.calls;
-    const names = [...metadata.state.queues.of(copy.name).keys()];
-    await committedOffsets.refresh();
-    await clock.scheduler.forEach(committedOffsets.table.groups.values(), ({ id, offsets }) => {
-      const hasLocalCommit = offsets.some(({ commitMetadata, partition }) =>
-        topicOfPartition(partition.name) === copy.name &&
-        partition.topicEpoch === copy.topicEpoch && !commitMetadata?.isMirrored
-      );
-      if (hasLocalCommit) names.push(id);
-    });
-    if (names.length === 0) return;
-    throw rejection(
-      copy,
-      `until the upgrade is finalized, these groups and queues would lose their positions: ${
-        JSON.stringify(names)
-      }. ` +
-        "Run walrus cli upgrade finalize. Or stop their consumers, note their offsets, delete them, and set the offsets again afterwards",
-    );
   }
 
   async #findCommonEnds(copy: TopicInfo, topic: SourceTopic): Promise<CommonEnd[]> {

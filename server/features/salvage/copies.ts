@@ -23,7 +23,6 @@ import {
 import {
   binary,
   defineService,
-  fallbackOnOlderNode,
   type LocalEndpoint,
   type LocalEndpoints,
   rpc,
@@ -130,7 +129,7 @@ export class Copies {
         node,
         this.endpoints.readFault,
         targetOf(partition.name, segment),
-      ).catch(fallbackOnOlderNode("none"));
+      );
       nodes[fault].push(node);
     }
     return nodes;

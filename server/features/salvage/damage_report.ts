@@ -33,9 +33,9 @@ export interface Loss {
   readonly manifest: { firstOffset: number; endOffset: number } | null;
   /** The offsets in which a producer's transactional messages are hidden, because their outcome is lost. */
   readonly hidden: { producerId: string; firstOffset: number; endOffset: number }[];
-  /** The nodes whose replica has sectors that fail with read errors. Absent in reports from 0.2.0. */
+  /** The nodes whose replica has sectors that fail with read errors. */
   readonly unreadableOn?: number[];
-  /** Groups that may lose a commit. A name may be garbled or missing. Absent in reports from 0.2.0. */
+  /** Groups that may lose a commit. A name may be garbled or missing. */
   readonly groups?: string[];
   /** What can follow from the acceptance, as sentences. */
   readonly effects: string[];
@@ -48,7 +48,7 @@ export interface DamagedSegment extends Loss {
   readonly segment: number;
   /** `examining`: the loss is not known yet. `lost`: an operator must accept it. `salvaging`: it is being rewritten. */
   readonly state: "examining" | "lost" | "salvaging";
-  /** Whether the examination waits for a disk that fails all reads. It is not a state, because 0.2.0 reads this report. */
+  /** Whether the examination waits for a disk that fails all reads. */
   readonly isUnreadable?: boolean;
   /** The error of the last attempt, which is retried. */
   readonly problem: string | null;
@@ -149,10 +149,6 @@ function effectsOf(
     [
       entries === "rewritten",
       "No group or transactional id is affected: the coordinator has written their state again.",
-    ],
-    [
-      entries === "unsupported",
-      "The coordinator may still hold these offsets, but its release can't write them again. Record them before you accept.",
     ],
     [isOffsets, "A group may return to an earlier committed offset, and read messages again."],
     [

@@ -9,13 +9,7 @@ import { UnavailableError } from "../../common/mod.ts";
 import { isHole, type PartitionInfo, type SegmentInfo } from "../../metadata/mod.ts";
 import { segmentsIn } from "../../partitions/mod.ts";
 import { MessageReader } from "../../records/mod.ts";
-import {
-  defineService,
-  fallbackOnOlderNode,
-  type LocalEndpoints,
-  rpc,
-  serve,
-} from "../../rpc/mod.ts";
+import { defineService, type LocalEndpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { NodeContext } from "../contract/mod.ts";
 import { callCoordinator, coordinatorRpc } from "../groups/coordinator_calls.ts";
 import {
@@ -44,8 +38,7 @@ const HELD_STATE_RPC = defineService("salvage", {
 
 /** What has become of the entries in a lost range of the offsets topic. */
 export interface OffsetsOutcome {
-  /** `unsupported`: the coordinator runs a release that can't write them again. */
-  readonly entries: "rewritten" | "lost" | "unsupported";
+  readonly entries: "rewritten" | "lost";
   /** See {@link affectedGroupsOf}. */
   readonly groups: string[];
 }
@@ -95,11 +88,10 @@ export class HeldState {
     if (partition.name !== INTERNAL_OFFSETS_TOPIC || end === undefined) return null;
     const { routes } = this.#deps;
     const first = log.lost[0]!.firstOffset;
-    const isHeld = await callCoordinator(routes, this.endpoints.rewriteEntries, [first, end])
-      .catch(fallbackOnOlderNode(null));
+    const isHeld = await callCoordinator(routes, this.endpoints.rewriteEntries, [first, end]);
     if (!isHeld) {
       return {
-        entries: isHeld === null ? "unsupported" : "lost",
+        entries: "lost",
         groups: await affectedGroupsOf(this.#deps, sealed),
       };
     }
@@ -148,9 +140,7 @@ export class HeldState {
     let furthest = { node: nodeId, heldEnd: Math.max(first, offsetRewriter.heldEnd) };
     for (const node of [...state.nodes.keys()]) {
       if (node === nodeId || !isUsable(node) || state.draining.has(node)) continue;
-      const heldEnd = await HELD_STATE_RPC.heldEnd.call(peers, node, null).catch(
-        fallbackOnOlderNode(0),
-      );
+      const heldEnd = await HELD_STATE_RPC.heldEnd.call(peers, node, null);
       if (heldEnd > furthest.heldEnd) furthest = { node, heldEnd };
     }
     if (furthest.node === nodeId) return false;
@@ -166,9 +156,7 @@ export class HeldState {
     const attempt = async ({ leader }: SegmentInfo, timeoutMs: number) => {
       const isDone = leader === nodeId
         ? await handler(partition)
-        : await method.call(peers, leader, partition, { timeoutMs }).catch(
-          fallbackOnOlderNode(true),
-        );
+        : await method.call(peers, leader, partition, { timeoutMs });
       return isDone ? {} : null;
     };
     await routes.callLeader(partition, attempt, { isRead: true });

@@ -15,7 +15,7 @@
 import { majorityOf } from "../../../raft/mod.ts";
 import { assert, ByteWriter, type Timer } from "../../../world/mod.ts";
 import { type BackgroundJob, RejectedError } from "../../common/mod.ts";
-import { foldedRangeOf, parsePartitionName, requireFormat, segmentOf } from "../../metadata/mod.ts";
+import { foldedRangeOf, parsePartitionName, segmentOf } from "../../metadata/mod.ts";
 import { segmentsIn } from "../../partitions/mod.ts";
 import { logNameOf, type SegmentTarget, segmentWith, targetOf } from "../../replication/mod.ts";
 import type { CompactionNeeds } from "../compaction/context.ts";
@@ -43,7 +43,6 @@ const EXAMINE_EVERY_MS = { min: 30_000, max: 3_600_000 };
 const UNREADABLE_EVERY_MS = 3000;
 /** Maximum number of segments in a node's status. */
 const REPORTED_MAX = 100;
-const SALVAGE = { name: "salvaging a damaged segment", format: 2 };
 
 /** Dependencies of {@link Salvager}. */
 export type SalvagerDeps = CompactionNeeds & CopiesDeps & Pick<NodeContext, "isRaftLeader">;
@@ -138,9 +137,8 @@ export class Salvager {
     );
   }
 
-  /** Accepts the loss with this id, and returns whether this node knows it. @throws {RejectedError} */
+  /** Accepts the loss with this id, and returns whether this node knows it. */
   accept(id: string): boolean {
-    requireFormat(this.#deps.metadata.state, SALVAGE);
     const suspect = this.#suspects.values().find(({ loss, state }) =>
       state !== null && id !== "" && loss.id === id
     );
@@ -398,7 +396,6 @@ export class Salvager {
     const { backup, logger, metadata, nodeEpoch, nodeId } = this.#deps;
     const { name, topic: { durability }, topicEpoch } = partition;
     const { segment: number } = suspect.target;
-    requireFormat(metadata.state, SALVAGE);
     const target = {
       partition: name,
       segment: number,

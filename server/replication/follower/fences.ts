@@ -11,7 +11,7 @@
  * | 4, n | partition name: length and UTF-8 |
  * | 4 | segment number |
  * | 1 | 0 fenced; 1 uncertain (the replica may have lost records that it acknowledged) |
- * | 0 or 1 | 1 if the replica is uncertain only because its end is unproven; releases before 0.3 ignore it |
+ * | 0 or 1 | 1 if the replica is uncertain only because its end is unproven |
  *
  * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the first index that
  * the log store writes after a possible power loss. ⛔ Only the first start after a power loss can detect it. Without

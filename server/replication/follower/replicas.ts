@@ -248,8 +248,7 @@ export class Replicas {
       const { log } = replica;
       const newest = await lastIntactControl(log, this.#deps.crc32c);
       const control = newest.isLast ? newest.control : null;
-      // A recovery on version 1 would take an older cursor as proof that the other fields are exact.
-      const cursor = (this.#deps.metadata().format >= 2 ? newest.control : control)?.cursor ?? null;
+      const cursor = newest.control?.cursor ?? null;
       requireNotDeleted(this.#deps.metadata(), target);
       if (!this.#isReady) {
         throw new UnavailableError(

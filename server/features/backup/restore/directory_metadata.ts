@@ -55,7 +55,7 @@ export async function readDirectoryMetadata(
   const { entries, isEndLost, snapshot } = raft;
   const state = snapshot === null ? new MetadataState() : decodeSnapshot(snapshot.data);
   const trims: CommandOf<"trimPartition">[] = [];
-  let format = Math.max(state.format, identity?.format ?? 1);
+  let format = snapshot === null ? 1 : state.format;
   let hasGap = false;
   for (const [count, { data, index, kind }] of entries.entries()) {
     if (!hasGap && index !== (snapshot?.index ?? 0) + count + 1) {
@@ -65,11 +65,14 @@ export async function readDirectoryMetadata(
     if (kind !== "command") continue;
     const command = decodeCommand(data);
     format = Math.max(format, data[0]!);
+    // ⛔ The gap may hide a finalization. A later one must not convert the newer ACLs of `*` to public ones.
+    if (hasGap) state.format = format;
     state.apply(hasGap ? afterGap(command) : command, []);
+    // After a gap, a registration may pass for the first one, which would finalize an upgrade.
+    if (!hasGap || command.kind === "raiseFormat") format = Math.max(format, state.format);
     if (hasGap && command.kind === "trimPartition") trims.push(command);
   }
-  // After a gap, a registration may pass for the first one, which would finalize an upgrade.
-  state.format = hasGap ? format : Math.max(format, state.format);
+  state.format = Math.max(format, identity?.format ?? 1);
   state.queues.lastId += SKIPPED_QUEUE_IDS;
   const guessedTopics = addUnknownPartitions(state, store);
   // The state machine ignores a trim in a segment whose creation is lost.

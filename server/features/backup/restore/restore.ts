@@ -35,6 +35,7 @@ import {
   hasTopicEpoch,
   type MetadataState,
   NEW_BACKUP_HISTORY,
+  raiseRestoredFormat,
 } from "../../../metadata/mod.ts";
 import type { StoredLogs } from "../../../replication/mod.ts";
 import { RestoreError, withUntrusted } from "./backup.ts";
@@ -132,6 +133,7 @@ export async function writeCluster(
   const { limits = {}, nodeId } = options;
   const interruptedId = await requireEmpty(disk);
   const { awaitsBucket, oldClusterId, restoring, storedLogs } = options;
+  raiseRestoredFormat(plan.state);
   const identity = { ...newIdentity(nodeId, random), format: plan.state.format };
   const { newProducerId } = assignNewClusterId(identity, { oldClusterId, random });
   const save = (fields: Partial<Identity>) =>

@@ -213,7 +213,7 @@ function userOf(principal: string): string {
 
 /** Returns the ACLs that match the filter. */
 async function aclsOf(broker: Broker, filter: Decoded<typeof FILTER>): Promise<Acl[]> {
-  const users = await broker.users.list({ isExact: true });
+  const users = await broker.users.list();
   const all = users.flatMap(({ name: user, acls: granted }) => {
     const principal = user.startsWith(GROUP_PREFIX)
       ? KAFKA_GROUP_PREFIX + user.slice(GROUP_PREFIX.length)
