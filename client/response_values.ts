@@ -16,7 +16,7 @@ import {
   UnavailableError,
   UnknownTopicError,
 } from "./errors.ts";
-import type { Command, Response } from "./wire/mod.ts";
+import { CLOSING_SUFFIX, type Command, type Response } from "./wire/mod.ts";
 
 /** Extracts the value from a response, or returns `null` if the response is invalid for the command. */
 export type ResponseReader<T> = (response: Response) => { value: T } | null;
@@ -62,7 +62,7 @@ export function isUnavailable(message: string): boolean {
 
 /** Returns whether the node closes the connection after this error. If so, later requests on it have no effect. */
 export function closesConnection(message: string): boolean {
-  return message.endsWith(": closing the connection");
+  return message.endsWith(CLOSING_SUFFIX);
 }
 
 export function unexpectedResponseError(command: Command, response: Response): ProtocolError {

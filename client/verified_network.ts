@@ -16,7 +16,13 @@ import {
 } from "../world/network.ts";
 import { isUnavailable } from "./response_values.ts";
 import type { TokenSource } from "./token_source.ts";
-import { FrameReader, parseResponse, RequestWriter, TOKEN_USER } from "./wire/mod.ts";
+import {
+  CERTIFICATE_MARKER,
+  FrameReader,
+  parseResponse,
+  RequestWriter,
+  TOKEN_USER,
+} from "./wire/mod.ts";
 
 /** Maximum size of the response, which is `OK` or an error. */
 const RESPONSE_BYTES_MAX = 4096;
@@ -162,7 +168,7 @@ async function readRejection(
   if (response.kind !== "error") return UNEXPECTED_RESPONSE;
   // Any other error shows that the node is alive. If a password is required, the client's next request reports that.
   const { message } = response;
-  return isLogin || isUnavailable(message) || message.includes("client certificate")
+  return isLogin || isUnavailable(message) || message.includes(CERTIFICATE_MARKER)
     ? `${message}.`
     : null;
 }

@@ -429,15 +429,16 @@ Deno.test("Metadata version 3 copies the ACLs of * to anonymous once, also for b
   for (const formats of [[3], [2, 3]]) {
     const world = new World();
     const { state } = world;
+    state.format = 1;
     const mayRead = () => grantedAclsOf(state, ANONYMOUS).may("read", "topic", "logs");
     const write = { ...READ, operation: "write" } as const;
     world.grant(EVERYONE, READ);
     world.grant(ANONYMOUS, write);
     for (const format of formats) {
       assert.deepEqual(state.users.acls.get(ANONYMOUS), [write]);
-      assert.ok(mayRead());
       state.apply({ kind: "raiseFormat", format }, []);
     }
+    assert.ok(mayRead());
     assert.deepEqual(state.users.acls, new Map([[EVERYONE, [READ]], [ANONYMOUS, [READ, write]]]));
     world.apply({ kind: "alterAcls", user: ANONYMOUS, add: [], remove: [READ] });
     state.apply({ kind: "raiseFormat", format: 3 }, []);

@@ -70,6 +70,8 @@ const ROWS = [
 ];
 const PARTITIONS = [{ partition: "logs/1" }, { partition: "secret" }];
 const STATUS = {
+  damage: [],
+  mirrors: [],
   jobs: [{ lastError: "secret: failed", problem: { error: "secret: failed" } }],
   openTransactions: PARTITIONS,
   compaction: { waiting: PARTITIONS, keyless: PARTITIONS },

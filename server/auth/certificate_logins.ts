@@ -4,6 +4,7 @@
  * @module
  */
 
+import { CERTIFICATE_MARKER } from "../../client/wire/mod.ts";
 import { printableJson, type VerifiedCertificate } from "../../world/mod.ts";
 import {
   type CertificateField,
@@ -35,7 +36,7 @@ export class CertificateLogins {
       return { method: "certificate", name: names[0]!, groups: [], expiryMs, endMs: expiryMs };
     }
     throw new UnauthenticatedError(
-      `the client certificate is no login: its ${this.field} is ${
+      `the ${CERTIFICATE_MARKER} is no login: its ${this.field} is ${
         printableJson(names).slice(0, 300)
       }, but ${problem}`,
     );

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { CERTIFICATE_MARKER } from "../../client/wire/mod.ts";
 import { type Connection, errorMessage, hostOf, networkOf } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
@@ -229,8 +230,8 @@ export class ClientAccess {
     if (certificate && certificate.problem === undefined) return true;
     if (!certificate && (!isCertificateRequired || hostOf(connection) === "unix")) return false;
     const reason = certificate
-      ? `invalid client certificate: ${certificate.problem}`
-      : "a client certificate is required: connect with one from the CA in --tls-client-ca";
+      ? `invalid ${CERTIFICATE_MARKER}: ${certificate.problem}`
+      : `a ${CERTIFICATE_MARKER} is required: connect with one from the CA in --tls-client-ca`;
     control.recordRefusal(client, reason);
     throw new UnauthenticatedError(reason);
   }

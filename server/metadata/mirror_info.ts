@@ -52,10 +52,14 @@ export interface MirrorInfo {
 /** What the source has done to a partition. Metadata stores the index. */
 const STOP_CAUSES = ["deleted", "compacted", "unreadable", "truncated", "recreated"] as const;
 
+/** Marks the stop of a first copy, in place of a description. It is a part of the format, and is never shown. */
+export const FIRST_COPY_CODE = "the first copy has not caught up";
+
 /** Why a partition's copy has stopped. */
 export interface MirrorStop {
   readonly index: number;
   readonly cause: typeof STOP_CAUSES[number];
+  /** A description for people, or {@link FIRST_COPY_CODE}. */
   readonly text: string;
   /** Whether an operator has accepted such losses, until the partition has caught up. */
   readonly isSkipping: boolean;

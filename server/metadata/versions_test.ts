@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { registration } from "../../tests/helpers/metadata/mod.ts";
 import { type Command, decodeCommand, encodeCommand, METADATA_FORMAT } from "./command.ts";
+import { MetadataMachine } from "./machine.ts";
+import { FIRST_COPY_CODE } from "./mirror_info.ts";
 import { MetadataState } from "./state.ts";
 import { requireFormat } from "./versions.ts";
 
@@ -49,4 +51,23 @@ Deno.test("requireFormat() names the feature and the command that enables it", (
   const feature = { name: "mirroring", format: 2 };
   assert.throws(() => requireFormat({ format: 1 }, feature), /mirroring needs.*upgrade finalize/);
   requireFormat({ format: 2 }, feature);
+});
+
+Deno.test("MetadataMachine takes no snapshot of an old log until it has replayed the finalization", () => {
+  const machine = new MetadataMachine();
+  const commands: Command[] = [
+    ...[2, 3].map((formatMax) =>
+      registration(1, { build: { version: "x", commit: "y", formatMax } })
+    ),
+    { kind: "raiseFormat", format: 3 },
+  ];
+  const allowed = commands.map((command, index) => {
+    machine.apply(index + 1, encodeCommand(command));
+    return machine.canSnapshot;
+  });
+  assert.deepEqual(allowed, [false, false, true]);
+});
+
+Deno.test("The code of a first copy is the one that released versions have stored", () => {
+  assert.equal(FIRST_COPY_CODE, "the first copy has not caught up");
 });

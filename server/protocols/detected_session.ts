@@ -6,7 +6,7 @@
  */
 
 import { admitConnection } from "../../world/mod.ts";
-import { ResponseWriter } from "../../client/wire/mod.ts";
+import { CLOSING_SUFFIX, ResponseWriter } from "../../client/wire/mod.ts";
 import { mayAwaitResponse, type Protocol, protocolOf } from "./protocol.ts";
 import {
   type AcceptedClient,
@@ -173,8 +173,7 @@ export class DetectedSession implements Session {
 
   #rejectAmbiguous(): void {
     this.end(
-      `frame exceeds ${this.#maxFrameBytes} bytes, or a Kafka request is incomplete: ` +
-        `closing the connection`,
+      `frame exceeds ${this.#maxFrameBytes} bytes, or a Kafka request is incomplete${CLOSING_SUFFIX}`,
     );
   }
 }

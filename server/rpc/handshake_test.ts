@@ -96,7 +96,7 @@ Deno.test("versionRejection() accepts adjacent versions, and advises an upgrade 
   for (const more of [2, -2]) {
     assert.match(
       rejectionOf(PROTOCOL_VERSION + more)!,
-      /versions \d+ and \d+: .* Upgrade the older node/,
+      /versions \d+ and \d+: .* (Upgrade the older node|Run Walrus 0.3 .* finalize)/,
     );
   }
 });

@@ -19,7 +19,6 @@ import {
   OffsetTable,
 } from "../../server/features/groups/offsets/mod.ts";
 import {
-  METADATA_FORMAT,
   parsePartitionName,
   QueueTable,
   type SegmentInfo,
@@ -40,7 +39,6 @@ export class Pair {
   readonly metadata = {
     state: {
       topics: new Map<string, TopicInfo>(),
-      format: METADATA_FORMAT,
       users: new UserTable(),
       queues: new QueueTable(),
     },

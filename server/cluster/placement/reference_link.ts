@@ -6,7 +6,7 @@
  */
 
 import type { Clock } from "../../../world/mod.ts";
-import { type FailureTimeouts } from "../../common/mod.ts";
+import type { FailureTimeouts } from "../../common/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../../rpc/mod.ts";
 
 /** Time for which a result counts, in multiples of `unusableMs`. A fast link is tested again after one. */

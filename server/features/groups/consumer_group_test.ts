@@ -28,7 +28,6 @@ class Scene {
   readonly topics: Map<string, SubscribedTopic> = new Map();
   version = 0;
   nowMs = 0;
-  format = 2;
   chargedBytes = 0;
   group: ConsumerGroup;
   readonly clients: Map<string, Client> = new Map();
@@ -468,13 +467,8 @@ Deno.test("ConsumerGroup stores equal subscriptions once, and restores them afte
   assert.deepEqual([...new Set(others.map(({ topics }) => topics))], [MANY_TOPICS]);
 });
 
-Deno.test("ConsumerGroup repeats subscriptions in its record until the upgrade is finalized", () => {
+Deno.test("ConsumerGroup stores equal subscriptions once", () => {
   const scene = new Scene();
-  scene.format = 1;
-  assert.equal(fill(scene), 26);
-  for (const { topics } of scene.group.record.members) assert.deepEqual(topics, MANY_TOPICS);
-  scene.moveOn();
-  scene.format = 2;
   assert.equal(fill(scene), 292);
   assert.ok(scene.durable!.length < 100_000);
 });

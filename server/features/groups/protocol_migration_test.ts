@@ -196,7 +196,7 @@ Deno.test("A classic member holds its partitions of a re-created topic until it 
 
 const NOT_CONVERTIBLE: Record<
   string,
-  Partial<JoinRequest> & { assignment?: Uint8Array; format?: number }
+  Partial<JoinRequest> & { assignment?: Uint8Array }
 > = {
   "protocol type is connect": { protocolType: "connect" },
   "malformed subscription": { protocols: [{ name: "range", metadata: Uint8Array.of(1) }] },
@@ -205,13 +205,11 @@ const NOT_CONVERTIBLE: Record<
   "over 400000 topics and partitions": {
     assignment: encodeAssignment([["t", Array(400_000).fill(0)]]),
   },
-  "upgrade finalize": { format: 2 },
 };
 for (const [reason, options] of Object.entries(NOT_CONVERTIBLE)) {
   Deno.test(`A classic group keeps running if it can't be upgraded: ${reason}`, async () => {
-    const { assignment = encodeAssignment([]), format = 3, ...join } = options;
+    const { assignment = encodeAssignment([]), ...join } = options;
     const { pair, pair: { clock, coordinator } } = await startGroup();
-    pair.metadata.state.format = format;
     const joined = await clock.settle(coordinator.join("g", { ...JOIN, ...join }));
     const member = { ...joined, instanceId: null };
     await clock.settle(

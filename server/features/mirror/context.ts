@@ -90,14 +90,17 @@ export function commandOf(mirror: string, words: string): string {
   return `walrus cli mirror ${words}${mirror === "default" ? "" : ` --name ${mirror}`}`;
 }
 
+/** Whether the name of a Kafka error code says that the source lacks the topic. */
+export function isUnknownTopic(code: string | null): boolean {
+  return code?.startsWith("UNKNOWN_TOPIC") === true;
+}
+
 /** Explains the errors of the source that an operator can fix. */
 export function explain(error: string): string {
   if (error.endsWith("AUTHORIZATION_FAILED")) {
     return `${error}: the source's user needs Read, Describe and DescribeConfigs on topics, and Describe on groups`;
   }
-  return error.startsWith("UNKNOWN_TOPIC")
-    ? `${error}: the source no longer has this topic`
-    : error;
+  return isUnknownTopic(error) ? `${error}: the source no longer has this topic` : error;
 }
 
 /** ⛔ Ends a sentence with all names, which may be a stranger's input. Only a view shortens it (`shortenList`). */

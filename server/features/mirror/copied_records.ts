@@ -131,7 +131,7 @@ export class CopiedRecords {
   /** Adds a gap. A long one needs several appends. */
   skipTo(offset: number): void {
     if (offset - this.end.offset > GAP_OFFSETS_MAX) {
-      throw new MalformedError(`the source jumps from offset ${this.end.offset} to ${offset}`);
+      throw new OffsetJumpError(`the source jumps from offset ${this.end.offset} to ${offset}`);
     }
     const bounded = Math.min(offset, this.#firstOffset + APPEND_OFFSETS_MAX);
     if (bounded > this.end.offset) this.end = { ...this.end, offset: bounded, epoch: -1 };
@@ -283,3 +283,6 @@ function requireSize({ length }: Uint8Array, bytesMax: number): void {
     `its ${length} bytes exceed socket.request.max.bytes=${bytesMax}`,
   );
 }
+
+/** The source's next offset is too far ahead for a gap in the copy. */
+export class OffsetJumpError extends MalformedError {}

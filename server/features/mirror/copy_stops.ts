@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { MirrorStop, PartitionInfo } from "../../metadata/mod.ts";
+import { FIRST_COPY_CODE, type MirrorStop, type PartitionInfo } from "../../metadata/mod.ts";
 import type { MirrorContext } from "./context.ts";
 
 /**
@@ -21,7 +21,7 @@ export type StopState = "running" | "stopped" | "skipping" | "firstCopy";
 /** A backlog is copied from its oldest records, which the source's retention deletes next. That needs no operator. */
 const FIRST_COPY = {
   cause: "deleted",
-  text: "the first copy has not caught up",
+  text: FIRST_COPY_CODE,
   isSkipping: true,
 } as const;
 
@@ -57,7 +57,7 @@ export class CopyStops {
     const { current } = this;
     if (current === undefined) return "running";
     if (!current.isSkipping) return "stopped";
-    return current.text === FIRST_COPY.text ? "firstCopy" : "skipping";
+    return current.text === FIRST_COPY_CODE ? "firstCopy" : "skipping";
   }
 
   /** Whether metadata lacks a new stop, or the end of a skip. */

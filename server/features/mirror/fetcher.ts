@@ -13,7 +13,13 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import type { MirrorContext } from "./context.ts";
-import { CopiedRecords, COPY_BYTES_MAX, type CopyEnd, wholeBatchesIn } from "./copied_records.ts";
+import {
+  CopiedRecords,
+  COPY_BYTES_MAX,
+  type CopyEnd,
+  OffsetJumpError,
+  wholeBatchesIn,
+} from "./copied_records.ts";
 import type { CopyRate } from "./copy_rate.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { OrError, Source, SourcePartition, SourceRecords } from "./source.ts";
@@ -250,7 +256,7 @@ export class Fetcher {
       await fill(copied);
       return await copy.append(copied, from);
     }).catch((error) => {
-      copy.fail(error.message);
+      copy.fail(error.message, { mayNeedRecopy: error instanceof OffsetJumpError });
       return {};
     });
   }

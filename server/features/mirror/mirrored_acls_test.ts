@@ -16,7 +16,7 @@ const DENY = { permissionType: 2 };
 const PREFIX = { patternType: 4, resourceName: "lo" };
 
 function granted(...acls: Partial<SourceAcl>[]): string {
-  const { byUser } = mirroredAclsOf(acls.map((acl) => ({ ...READ, ...acl })), 3);
+  const { byUser } = mirroredAclsOf(acls.map((acl) => ({ ...READ, ...acl })));
   return [...new Set([...byUser.values()].flat().map((acl) => aclsText([acl])))].join();
 }
 
@@ -62,20 +62,11 @@ Deno.test("mirroredAclsOf() never grants more than the source", () => {
   for (const acls of wider) assert.equal(granted(...acls), "", JSON.stringify(acls));
 });
 
-Deno.test("mirroredAclsOf() copies the ACLs of User:* once they require a login", () => {
+Deno.test("mirroredAclsOf() copies the ACLs of User:*", () => {
   const acls = [
     { ...READ, principal: "User:*" },
     { ...READ, ...DENY, principal: "User:ANONYMOUS" },
     { ...READ, ...DENY, resourceName: "other" },
   ];
-  assert.deepEqual([...mirroredAclsOf(acls, 3).byUser.keys()], ["*"]);
-  assert.equal(mirroredAclsOf(acls, 2).byUser.size, 0);
-});
-
-Deno.test("mirroredAclsOf() uses only the operations of 0.2 until the upgrade is finalized", () => {
-  const { byUser } = mirroredAclsOf(
-    [2, 9, 10, 11, 12].map((operation) => ({ ...READ, operation })),
-    2,
-  );
-  assert.equal(aclsText(byUser.get("bob")!), "read,write,create,delete,alter,describe topic logs");
+  assert.deepEqual([...mirroredAclsOf(acls).byUser.keys()], ["*"]);
 });

@@ -16,7 +16,7 @@ import {
 } from "../../metadata/mod.ts";
 import { fetchPartition } from "../../partitions/mod.ts";
 import type { OpenSegment } from "../../replication/mod.ts";
-import { explain, isRecreated, type MirrorContext } from "./context.ts";
+import { explain, isRecreated, isUnknownTopic, type MirrorContext } from "./context.ts";
 import { type CopiedRecords, type CopyEnd, copyEndOf, wholeBatchesIn } from "./copied_records.ts";
 import { CopyStops } from "./copy_stops.ts";
 import {
@@ -122,7 +122,9 @@ export class PartitionCopy {
 
   // Observations, mostly for `mirror status`.
   /** The last failure, and the time of the first one since the last success. */
-  failure: { readonly text: string; readonly sinceMs: number } | null = null;
+  failure:
+    | { readonly text: string; readonly sinceMs: number; readonly mayNeedRecopy: boolean }
+    | null = null;
   /** The source's high watermark at {@link heardMs}. */
   #sourceEnd = 0;
   /** When the source last reported its end. */
@@ -321,9 +323,12 @@ export class PartitionCopy {
   }
 
   /** Records a failure. The next attempt begins with the source's metadata. */
-  fail(error: string): void {
+  fail(
+    error: string,
+    { mayNeedRecopy = isUnknownTopic(error) }: { mayNeedRecopy?: boolean } = {},
+  ): void {
     const sinceMs = this.failure?.sinceMs ?? this.#context.clock.nowMs();
-    this.failure = { text: explain(error), sinceMs };
+    this.failure = { text: explain(error), sinceMs, mayNeedRecopy };
     this.#source = null;
     this.comparison.request();
   }
@@ -364,6 +369,7 @@ export class PartitionCopy {
     if (leaderEpoch >= 0 && leaderEpoch < end.epoch) {
       return this.fail(
         `the source's leader epoch has gone back from ${end.epoch} to ${leaderEpoch}`,
+        { mayNeedRecopy: true },
       );
     }
     const hasDiverged = endOffset >= 0 && (endOffset < end.offset || epoch < end.epoch);

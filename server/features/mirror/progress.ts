@@ -109,7 +109,7 @@ function problemOf(
     return { kind: "stopped", text: stop.text, advice, forMs: 0 };
   }
   if (failure !== null && nowMs - failure.sinceMs >= REPORTED_AFTER_MS) {
-    const advice = /^UNKNOWN_TOPIC|has gone back|jumps from/.test(failure.text)
+    const advice = failure.mayNeedRecopy
       ? `If that is permanent, delete the copy: ${recopy}`
       : `It is retried. To change the address, run: ${commandOf(name, "start --from HOST:PORT")}`;
     return { kind: "failing", text: failure.text, advice, forMs: nowMs - failure.sinceMs };

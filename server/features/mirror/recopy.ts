@@ -21,6 +21,7 @@ import {
   COMMAND_LIMIT,
   explain,
   isRecreated,
+  isUnknownTopic,
   listing,
   type MirrorContext,
   partitionsOf,
@@ -60,7 +61,7 @@ export class Recopy {
     await forEachConcurrently(copies, (copy) => {
       const topic = byName.get(copy.name);
       if (topic === undefined) throw rejection(copy, "the source doesn't describe it");
-      const isGone = topic.error?.startsWith("UNKNOWN_TOPIC") || isExcluded(copy.name);
+      const isGone = isUnknownTopic(topic.error) || isExcluded(copy.name);
       return isGone ? this.#delete(copy) : this.#replace(copy, topic);
     }, COMMAND_LIMIT);
   }

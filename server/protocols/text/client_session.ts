@@ -12,6 +12,7 @@
 
 import type { NodeMetrics, TopicState } from "../../../client/wire/report_types.ts";
 import {
+  CLOSING_SUFFIX,
   FrameReader,
   parseRequest,
   Request,
@@ -225,7 +226,7 @@ export class ClientSession implements Session {
 
   #tooLargeMessage(): string {
     return `a frame of ${this.#reader.announcedBytes} bytes exceeds the limit of ` +
-      `${this.#reader.maxFrameBytes}: closing the connection`;
+      `${this.#reader.maxFrameBytes}${CLOSING_SUFFIX}`;
   }
 
   /** Rejects a frame without reading it. The remaining input cannot be parsed after that. */

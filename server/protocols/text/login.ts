@@ -5,7 +5,7 @@
  * @module
  */
 
-import { parseRequest, Request, ResponseWriter } from "../../../client/wire/mod.ts";
+import { CLOSING_SUFFIX, parseRequest, Request, ResponseWriter } from "../../../client/wire/mod.ts";
 import {
   MAX_PASSWORD_BYTES,
   TOKEN_BYTES_MAX,
@@ -24,7 +24,7 @@ const AUTH_FRAME_BYTES_MAX = TOKEN_BYTES_MAX + MAX_PASSWORD_BYTES;
 const BUFFER_BYTES_MIN = HEAD_BYTES + 2 * MAX_PASSWORD_BYTES;
 /** These error messages are part of the text protocol. Clients match on them. */
 const LOGIN_REQUIRED = "password required: send AUTH <password> first";
-const LOGIN_FAILED = "invalid username or password: closing the connection";
+const LOGIN_FAILED = `invalid username or password${CLOSING_SUFFIX}`;
 
 /**
  * Reads requests until `AUTH`. Each other request gets an error response and uses no memory, regardless of its size.

@@ -11,7 +11,6 @@ import { LoginThrottle, Passwords, RejectedError } from "../../../server/common/
 import {
   type Change,
   hasLogins,
-  METADATA_FORMAT,
   MetadataState,
   publicAclsOf,
 } from "../../../server/metadata/mod.ts";
@@ -25,7 +24,6 @@ export function memoryUsers(
   { isReplyLost = false } = {},
 ): { users: UserAdmin; control: AccessControl; state: MetadataState } {
   const state = new MetadataState();
-  state.format = METADATA_FORMAT;
   const random = new RealRandom();
   const clock = new RealClock();
   const users = new UserAdmin({

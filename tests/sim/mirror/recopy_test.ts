@@ -145,19 +145,6 @@ Deno.test("recopy finds a truncation that the mirror has not reported yet", asyn
   pair.finish();
 });
 
-Deno.test("Before finalization, recopy names the groups whose offsets it would delete", async () => {
-  const { pair, target } = await movedGroups("unfinalized");
-  stateOf(pair).format = 2;
-  await assert.rejects(recopy(pair), /"running","stopped".*upgrade finalize/);
-  for (const group of ["running", "stopped"]) {
-    await target.administer((broker) => broker.deleteGroup(group));
-  }
-  await recopy(pair);
-  assert.ok(stateOf(pair).topics.get("t")!.topicEpoch > 1);
-  await pair.assertCopied("t");
-  pair.finish();
-});
-
 Deno.test("recopy removes the copy of a deleted topic, and no client auto-creates its name", async () => {
   const { pair, source, target } = await movedGroups("deleted");
   const autoCreate = (name: string) =>

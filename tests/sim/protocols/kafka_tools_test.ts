@@ -357,19 +357,6 @@ Deno.test("Topic settings read back as Kafka returns them", async () => {
   finish();
 });
 
-Deno.test("Cleanup policies are stored sorted until the upgrade from 0.1.0 is finalized", async () => {
-  const { alter, create, finish, state } = await setUp(1);
-  state().format = 1;
-  await create("created", { "cleanup.policy": "delete,compact" });
-  for (const name of ["altered", "inherited"]) await create(name);
-  await alter(TOPIC, "altered", { "cleanup.policy": "delete,compact" });
-  await alter(NODE, "", { "log.cleanup.policy": "delete,compact" });
-  for (const name of ["created", "altered", "inherited"]) {
-    assert.equal(state().topics.get(name)!.settings["cleanup.policy"], "compact,delete", name);
-  }
-  finish();
-});
-
 Deno.test("AlterConfigs accepts the description of a topic or a group", async () => {
   const { alter, ask, create, describe, finish } = await setUp();
   await create("t");

@@ -159,23 +159,3 @@ Deno.test("Each operation is stored and deleted on its own", async () => {
     await client.ask("DeleteAcls", 3, { filters: [{ ...EVERYTHING, operation }] });
   }
 });
-
-Deno.test("The ACLs of 0.2 keep their stored form until the finalization, and their listing after it", async () => {
-  const { client, state } = clientWithUsers();
-  state.format = 2;
-  const idempotent = {
-    operation: IDEMPOTENT_WRITE,
-    resourceType: CLUSTER,
-    resourceName: "kafka-cluster",
-  };
-  const errors = await create(client, { operation: ALL }, idempotent, { operation: ALTER_CONFIGS });
-  assert.match(errors[2]!, /upgrade finalize/);
-  const stored = () => state.users.acls.get("alice")!.map(({ operation }) => operation).join();
-  assert.equal(stored(), "read,write,create,delete,alter,describe,write");
-  const before = await list(client);
-  assert.ok(state.apply({ kind: "raiseFormat", format: 3 }, []).ok);
-  assert.deepEqual(await list(client), before);
-  await create(client, { operation: READ });
-  await client.ask("DeleteAcls", 3, { filters: [{ ...EVERYTHING, operation: ALL }] });
-  assert.equal(stored(), "idempotentWrite,read");
-});
