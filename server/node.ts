@@ -29,7 +29,6 @@ import {
   wireMessage,
   withLimit,
 } from "./common/mod.ts";
-import { METADATA_FORMAT_MIN, upgradePathFrom } from "./common/metadata_version.ts";
 import { NodeEpochHistory } from "./cluster/membership/node_epoch_history.ts";
 import {
   type Identity,
@@ -677,14 +676,6 @@ export class RunningNode implements Node {
     const own = nodes.get(this.nodeId);
     // While this node replays the metadata log, it encounters earlier incarnations with the same id.
     const isOwn = own?.incarnation === this.#identity.incarnation;
-    // ⛔ UP5. A joining node learns the version only from the log. The entries before its registration may be older.
-    if (own?.nodeEpoch === this.#epochs.current && format < METADATA_FORMAT_MIN) {
-      this.#updateIdentity({ format });
-      return this.#rejectDirectory(
-        `the cluster has metadata version ${format}, but this release needs ${METADATA_FORMAT_MIN} or later. ` +
-          `${upgradePathFrom(format)}. That includes this node, which is now a member`,
-      );
-    }
     if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, this.#store?.get(RAFT_LOG_NAME))) {
       const cause = new UnusableDirectoryError(
         "node.json was rolled back: the Raft log has a later start of this node.",

@@ -224,8 +224,11 @@ const HELLO = struct<NodeIdentity & Opening>({
 });
 
 /** Encodes the body of `hello` and `welcome`. */
-export function encodeHello(self: NodeIdentity, opening: Opening): Uint8Array {
-  const writer = new ByteWriter().u32(MAGIC).u16(PROTOCOL_VERSION);
+export function encodeHello(
+  self: NodeIdentity,
+  { version = PROTOCOL_VERSION, ...opening }: Opening & { version?: number | undefined },
+): Uint8Array {
+  const writer = new ByteWriter().u32(MAGIC).u16(version);
   HELLO.write(writer, { ...self, ...opening });
   return writer.copy();
 }
@@ -309,19 +312,28 @@ export interface HandshakeResult {
 /**
  * Performs the handshake on the connecting side. Closes the connection if it fails.
  *
- * @param options `forNode` is the id of the expected node, or 0 for any.
+ * @param options `forNode` is the id of the expected node, or 0 for any. `version` is the version to announce.
  * @throws {HandshakeRejectedError} if either side rejects the other.
  * @throws {MalformedError | NetworkError} if the peer is not a Walrus node.
  */
 export function initiateHandshake(
   connection: Connection,
-  options: HandshakeOptions & Pick<Opening, "forNode" | "purpose">,
+  options: HandshakeOptions & Pick<Opening, "forNode" | "purpose"> & {
+    version?: number | undefined;
+  },
 ): Promise<HandshakeResult> {
   return withDeadline(connection, options, async (reader) => {
-    const { forNode, keys, purpose, random, self } = options;
+    const { forNode, keys, purpose, random, self, version } = options;
     const { key: firstKey, ...claim } = await keys.own();
     const nonce = random.uuid();
-    const hello = encodeHello(self(), { purpose, nonce, forNode, claim, hasPacketMac: false });
+    const hello = encodeHello(self(), {
+      purpose,
+      nonce,
+      forNode,
+      claim,
+      hasPacketMac: false,
+      version,
+    });
     await writeHandshake(connection, FrameKind.hello, hello);
     await readFrame(connection, reader, FrameKind.challenge);
     const transcript = [hello, reader.body.slice()];

@@ -87,6 +87,15 @@ interface LinkOptions extends PeersOptions {
   onWallClock: (nodeId: number, wallMs: number) => void;
 }
 
+/** Options of {@link Peers.callAddress}. */
+export interface VisitOptions {
+  readonly timeoutMs: number;
+  /** The protocol version to announce. Default: that of this build. */
+  readonly version?: number;
+  /** Runs after the handshake. If it rejects, the request is not sent. */
+  readonly checkPeer?: (hello: Hello) => Promise<void> | null;
+}
+
 /**
  * Maintains the outgoing connections to each known node, and sends all RPCs. The class of an error
  * (`common/call_errors.ts`) specifies whether the RPC may have taken effect.
@@ -216,7 +225,7 @@ export class Peers {
     address: Address,
     method: number,
     body: Uint8Array,
-    options: { timeoutMs: number },
+    options: VisitOptions,
   ): Promise<Uint8Array> {
     const { clock, connectionTimeoutMs, network } = this.#options;
     const deadlineMs = clock.nowMs() + options.timeoutMs;
@@ -234,6 +243,7 @@ export class Peers {
         timeoutMs: Math.min(timeLeft(), connectionTimeoutMs),
         purpose: "visit",
         forNode: 0,
+        version: options.version,
       });
       const rpc = new RpcConnection(session.connection, session.reader, {
         clock,
@@ -243,6 +253,8 @@ export class Peers {
       });
       rpc.start();
       try {
+        const check = options.checkPeer?.(session.hello);
+        if (check) await check;
         return await rpc.call(method, ownBody, { timeoutMs: timeLeft() });
       } finally {
         rpc.close("The one-shot RPC has completed.");

@@ -7,7 +7,7 @@
  *
  * @example
  * ```ts
- * import type { Peers } from "./peers.ts";
+ * import type { Peers, VisitOptions } from "./peers.ts";
  * import { defineService, rpc, serve } from "./service.ts";
  *
  * const CLOCK_RPC = defineService("clock", { add: rpc<{ hours: number }, number>() });
@@ -104,7 +104,7 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
     peers: Pick<Peers, "callAddress">,
     address: Address,
     request: Request,
-    options: CallOptions = this.#options,
+    options: VisitOptions = this.#options,
   ): Promise<Response> {
     return await peers.callAddress(address, this.id, this.request.encode(request), options)
       .then(this.response.decode, this.#rethrow);

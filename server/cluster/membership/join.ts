@@ -20,6 +20,7 @@ import {
   struct,
 } from "../../../world/mod.ts";
 import { errorCodeOf, RejectedError, UnavailableError } from "../../common/mod.ts";
+import { METADATA_FORMAT_MIN, upgradePathFrom } from "../../common/metadata_version.ts";
 import { type Identity, peersOf } from "./identity.ts";
 import {
   hasLogins,
@@ -60,6 +61,8 @@ const REACH_TIMEOUT_MS = 2000;
 const JOIN_RETRY_MS = 250;
 /** Number of attempts between log lines that report why the node is waiting. */
 const LOGGED_ATTEMPTS = 20;
+/** Number of probes that must find an expired metadata version. A member that has just started may lag. */
+const VERSION_PROBES = 4;
 
 /** The response to a join request. */
 export interface JoinResponse {
@@ -188,6 +191,8 @@ export async function requestJoin(
     try {
       return await JOIN_RPC.join.callAddress(deps.peers, address, encodeField(nodeInfo, self), {
         timeoutMs: JOIN_TIMEOUT_MS,
+        checkPeer: ({ version }) =>
+          version > METADATA_FORMAT_MIN ? null : requireRunnableCluster(deps, address),
       });
     } catch (error) {
       if (errorCodeOf(error) === "conflict") throw new RejectedError((error as Error).message);
@@ -203,6 +208,38 @@ export async function requestJoin(
       await sleep(deps.clock, JOIN_RETRY_MS, deps.signal);
     }
   }
+}
+
+/**
+ * UP5. Checks the metadata version at a member of the last release. This must precede the join, because a registered
+ * node that can't run would still count for the quorums of Raft and of new segments.
+ *
+ * No RPC reports the version to a non-member. The probe is therefore an empty join request that announces the newest
+ * expired version. A finalized cluster rejects it as too old (UP3). Any other cluster fails to decode it.
+ *
+ * @throws {RejectedError} if the version has expired.
+ */
+async function requireRunnableCluster(
+  { clock, peers, signal }: JoinDeps,
+  address: Address,
+): Promise<void> {
+  const version = METADATA_FORMAT_MIN - 1;
+  for (let probe = 0; probe < VERSION_PROBES; probe++) {
+    try {
+      await JOIN_RPC.join.callAddress(peers, address, new Uint8Array(), {
+        timeoutMs: JOIN_TIMEOUT_MS,
+        version,
+      });
+    } catch (error) {
+      if (errorCodeOf(error) === "conflict") return;
+      if (!(error instanceof RemoteError) || errorCodeOf(error) !== "internal") throw error;
+    }
+    await sleep(clock, JOIN_RETRY_MS, signal);
+  }
+  throw new RejectedError(
+    `the cluster has metadata version ${version} or older, but this release needs ${METADATA_FORMAT_MIN} or later. ` +
+      `${upgradePathFrom(version)}. This node has not joined`,
+  );
 }
 
 /** The cluster state from which a join response is built. */
