@@ -34,7 +34,7 @@ const PLATFORMATIC_RESTART_MS = 62_000;
 /** A producer with this much unread input gets no more messages. */
 const INPUT_BYTES_MAX = 1024 * 1024;
 
-/** The topics of each client. In 0.2.0, the leader of a topic with one partition rotates. */
+/** The topics of each client. */
 export const TOPICS = {
   events: { partitions: 3, policy: "delete" },
   single: { partitions: 1, policy: "delete" },

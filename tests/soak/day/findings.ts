@@ -25,7 +25,6 @@ export type Reporter = (kind: Kind, text: string, timeMs?: number) => void;
 interface PhaseRecord {
   readonly name: string;
   readonly startMs: number;
-  readonly hasOldNodes: boolean;
   /** The first finding of each shape, by source. */
   readonly sources: Map<string, Map<string, { finding: Finding; timeMs: number; count: number }>>;
 }
@@ -37,17 +36,17 @@ export class Findings {
   /** Addresses of removed nodes. They remain in the clients' bootstrap lists. */
   readonly removedAddresses: string[] = [];
   readonly #phases: PhaseRecord[] = [];
-  readonly #stops: { startMs: number; endMs: number; isOld: boolean }[] = [];
+  readonly #stops: { startMs: number; endMs: number }[] = [];
   #balancedMs = -Infinity;
 
-  beginPhase(name: string, { hasOldNodes = false }: { hasOldNodes?: boolean } = {}): void {
-    this.#phases.push({ name, hasOldNodes, startMs: Date.now(), sources: new Map() });
+  beginPhase(name: string): void {
+    this.#phases.push({ name, startMs: Date.now(), sources: new Map() });
     this.progress(`phase: ${name}`);
   }
 
-  /** Runs `stop`, which stops a node that has clients. `isOld`: the node runs the last release. */
-  async duringStop(stop: () => Promise<unknown>, { isOld = false } = {}): Promise<void> {
-    const period = { startMs: Date.now() - BEFORE_STOP_MS, endMs: Infinity, isOld };
+  /** Runs `stop`, which stops a node that has clients. */
+  async duringStop(stop: () => Promise<unknown>): Promise<void> {
+    const period = { startMs: Date.now() - BEFORE_STOP_MS, endMs: Infinity };
     this.#stops.push(period);
     await stop().finally(() => period.endMs = Date.now() + AFTER_STOP_MS);
   }
@@ -75,10 +74,8 @@ export class Findings {
         source,
         kind,
         text,
-        hasOldNodes: phase.hasOldNodes,
         isNearStop: stop !== undefined || namesRemovedNode,
         isAfterStop: this.#stops.some((each) => timeMs <= each.endMs + REFRESH_MS),
-        isNearOldStop: stop?.isOld ?? false,
         isNearBalancing: timeMs <= this.#balancedMs + AFTER_BALANCING_MS,
       };
       const verdict = verdictOf(finding);

@@ -51,7 +51,7 @@ async function main(): Promise<number> {
   await runProgram("bash", [`${import.meta.dirname}/install.sh`]);
   const findings = new Findings();
   findings.progress(`logs: ${findings.folder}`);
-  findings.beginPhase("setup", { hasOldNodes: !values.kafka });
+  findings.beginPhase("setup");
   await findings.attempt("day", async () => {
     await using stack = new AsyncDisposableStack();
     const run = values.kafka ? runOnKafka : runOnWalrus;

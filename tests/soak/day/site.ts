@@ -23,21 +23,18 @@ export class Site implements Endpoint, Disposable {
   readonly deployment: Deployment;
   readonly nodes: LocalNode[] = [];
   readonly #findings: Findings;
-  readonly #oldExecutable: string;
   readonly #stopping: Set<LocalNode> = new Set();
 
   constructor(
     name: Site["name"],
-    { deployment, findings, oldExecutable }: {
+    { deployment, findings }: {
       deployment: Deployment;
       findings: Findings;
-      oldExecutable: string;
     },
   ) {
     this.name = name;
     this.deployment = deployment;
     this.#findings = findings;
-    this.#oldExecutable = oldExecutable;
   }
 
   get addresses(): string {
@@ -162,8 +159,7 @@ export class Site implements Endpoint, Disposable {
     this.#stopping.add(node);
     const attempt = () => this.#findings.attempt(name, async () => assert.equal(await stop(), 0));
     if (this.name === "standby") return attempt();
-    const isOld = node.options.executable === this.#oldExecutable;
-    return this.#findings.duringStop(attempt, { isOld });
+    return this.#findings.duringStop(attempt);
   }
 
   #onLine(source: string, line: string): void {

@@ -13,7 +13,7 @@ const UNIQUE_KEY_INTERVAL = 10;
  * Maximum time from a send to its delivery. It is below the usual request timeout of 30 seconds.
  *
  * kafka-go can reach it if its coordinator moves again before it has rejoined. It then logs "Failed to sync group".
- * That took 17 to 19 s on Kafka, and 25 s on 0.2.0 beside all other clients.
+ * That took 17 to 19 s on Kafka.
  */
 const STALL_MS = 20_000;
 /** A stall belongs to the phase in which the message was due, this long after its send. */

@@ -40,17 +40,14 @@ Deno.test("TopicHistory lets compaction remove only a message that a later one r
   }
 });
 
-Deno.test("verdictOf() excuses a duplicate only with old nodes, and never a loss", () => {
+Deno.test("verdictOf() excuses no loss or duplicate that Kafka lacks", () => {
   const finding = {
     source: "java-classic",
     text: "",
     isNearStop: true,
     isAfterStop: true,
-    isNearOldStop: false,
     isNearBalancing: false,
-    hasOldNodes: true,
   };
   assert.equal(verdictOf({ ...finding, kind: "loss" }), "Failures");
-  assert.equal(verdictOf({ ...finding, kind: "duplicate" }), "With nodes of the last release");
-  assert.equal(verdictOf({ ...finding, kind: "duplicate", hasOldNodes: false }), "Failures");
+  assert.equal(verdictOf({ ...finding, kind: "duplicate" }), "Failures");
 });

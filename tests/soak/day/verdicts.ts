@@ -26,14 +26,10 @@ export interface Finding {
   readonly source: string;
   readonly kind: Kind;
   readonly text: string;
-  /** Whether nodes of the last release run in this phase. */
-  readonly hasOldNodes: boolean;
   /** Whether a node has just stopped, or the text names a removed node. */
   readonly isNearStop: boolean;
   /** Whether a node has stopped since the last periodic metadata refresh. */
   readonly isAfterStop: boolean;
-  /** Whether the node that has just stopped ran the last release. */
-  readonly isNearOldStop: boolean;
   /** Whether the balancer has just moved leaders. */
   readonly isNearBalancing: boolean;
 }
@@ -41,22 +37,11 @@ export interface Finding {
 /** The sections of the report. Only the last one fails the run. */
 export const VERDICTS = [
   "Also on Kafka",
-  "With nodes of the last release",
   "Node warnings",
   "Failures",
 ] as const;
 
-/** The effects of the rollovers of 0.2.0. Remove them after the next release. */
-const OLD_FAULTS: readonly Kind[] = ["reorder", "duplicate", "redelivery"];
-
 type Pattern = readonly [source: RegExp, kind: Kind, text: RegExp];
-
-/** A stopping node of 0.2.0 closes its connections without a redirect. Remove these after the next release. */
-const OLD_STOP_FAULTS: readonly Pattern[] = [
-  [/./, "client log", /connect|\bEOF\b|broker transport failure|SSL routines/i],
-  [/^platformatic$/, "failed send", /ECONNREFUSED/],
-  [/^aiokafka$/, "client log", /GroupCoordinatorNotAvailableError/],
-];
 
 /** What happens when a leader moves. */
 const LEADER_MOVES: readonly Pattern[] = [
@@ -156,8 +141,8 @@ const OWN_WARNINGS: readonly Pattern[] = [
 
 /** Returns the section of the report for a finding. */
 export function verdictOf(finding: Finding): typeof VERDICTS[number] {
-  // No node of the day is impaired. Only a node of the last release says so of a restarting peer.
-  const isFalseVerdict = !finding.hasOldNodes && /is impaired|lost leadership/.test(finding.text);
+  // No node of the day is impaired.
+  const isFalseVerdict = /is impaired|lost leadership/.test(finding.text);
   if (finding.kind === "node warning" && !isFalseVerdict) return "Node warnings";
   const matches = ([source, kind, text]: Pattern) =>
     source.test(finding.source) && kind === finding.kind && text.test(finding.text);
@@ -166,12 +151,6 @@ export function verdictOf(finding: Finding): typeof VERDICTS[number] {
   if (finding.isNearStop && ON_KAFKA.some(matches)) return "Also on Kafka";
   if ((finding.isNearStop || finding.isNearBalancing) && LEADER_MOVES.some(matches)) {
     return "Also on Kafka";
-  }
-  if (finding.isNearOldStop && OLD_STOP_FAULTS.some(matches)) {
-    return "With nodes of the last release";
-  }
-  if (finding.hasOldNodes && OLD_FAULTS.includes(finding.kind)) {
-    return "With nodes of the last release";
   }
   return "Failures";
 }

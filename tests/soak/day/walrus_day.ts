@@ -50,17 +50,16 @@ interface Phase {
   readonly name: string;
   /** The phase's part of the duration. It rests when its work is done. */
   readonly percent: number;
-  readonly hasOldNodes?: boolean;
   readonly work?: (day: Day, endMs: number) => Promise<unknown>;
 }
 
 /** The primary's upgrade ends its phase, so that later findings count against the new release. */
 const PHASES: readonly Phase[] = [
-  { name: "last release", percent: 5, hasOldNodes: true },
-  { name: "upgrade", percent: 0, hasOldNodes: true, work: roll("new") },
+  { name: "last release", percent: 5 },
+  { name: "upgrade", percent: 0, work: roll("new") },
   { name: "upgraded", percent: 12 },
-  { name: "rollback", percent: 11, hasOldNodes: true, work: roll("old") },
-  { name: "second upgrade", percent: 0, hasOldNodes: true, work: roll("new") },
+  { name: "rollback", percent: 11, work: roll("old") },
+  { name: "second upgrade", percent: 0, work: roll("new") },
   { name: "upgraded again", percent: 12 },
   { name: "finalize", percent: 5, work: onBoth((site) => site.cli("upgrade finalize --yes")) },
   { name: "rolling restart", percent: 0, work: roll("new") },
@@ -91,7 +90,7 @@ export async function runOnWalrus(run: Run): Promise<void> {
   let endMs = Date.now();
   for (const phase of PHASES) {
     endMs += durationMs * phase.percent / 100;
-    findings.beginPhase(phase.name, phase);
+    findings.beginPhase(phase.name);
     await findings.attempt(phase.name, () => phase.work?.(day, endMs));
     await pause(Math.max(REST_MS_MIN, endMs - Date.now()));
     findings.progress(`  peak MiB: ${[...peaks].map((each) => each.join(": ")).sort().join(", ")}`);
@@ -120,7 +119,7 @@ async function startSite(name: Site["name"], run: Run & { executable: string }):
   const { clients, durationMs, executable, findings, stack } = run;
   const deployment = await prepareDeployment(`${findings.folder}/${name}`);
   deployment.environment["WALRUS_BALANCE_AFTER_MS"] = `${Math.round(durationMs * BALANCE_SHARE)}`;
-  const site = stack.use(new Site(name, { deployment, findings, oldExecutable: executable }));
+  const site = stack.use(new Site(name, { deployment, findings }));
   for (let i = 0; i < LOCAL_NODES; i++) await site.addNode(executable);
   await using admin = await site.connect();
   for (const user of [READER, ...clients]) {
