@@ -227,17 +227,6 @@ test("namesIn() returns the names as Kafka does", async () => {
   ]]);
 });
 
-test("Until the upgrade is finalized, a client with a certificate can use its password", async () => {
-  await using site = await setUp({ isRequired: true });
-  const { metadata } = site.node.inspect();
-  const client = await site.issue("/CN=billing");
-  await until("certificates are enabled", () => metadata.users.hasExternalLogins);
-  Object.assign(metadata, { format: 1 }).users.hasExternalLogins = false;
-  // The invalid frame ends the connection.
-  assert.match(await site.open(client, "\x0b\0\0\0AUTH sesame~~~~"), /\0OK/);
-  assert.match(await site.http(client, { line: "GET /v1/topics" }), /401.*upgrade finalize/s);
-});
-
 test("An unsupported certificate is refused with its reason, and the advice works", async () => {
   await using site = await setUp();
   const { folder, http, issue, trust, twin, warnings } = site;

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { LocalNode } from "../../tools/local/mod.ts";
 import {
-  exportRelease,
-  SECOND_RELEASE,
+  exportLastRelease,
+  testWithLastRelease,
   WORKING_TREE,
   writeNextBuild,
 } from "../compatibility/builds.ts";
@@ -157,29 +157,34 @@ Deno.test("A cluster under load is upgraded, rolled back, upgraded again and fin
   });
 });
 
-// Use the last release with an older metadata version, or there is nothing to finalize.
-Deno.test("0.2.0 is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup", async () => {
-  const release = exportRelease(SECOND_RELEASE);
-  await withClusterOf(
-    release,
-    (running) =>
-      underLoad({ ...running, clientRoot: release }, async (load) => {
-        await restore(await backUp(running, load), { root: WORKING_TREE });
-        for (const root of [WORKING_TREE, release, WORKING_TREE]) {
-          for (const node of running.nodes) {
-            await load.roll(root, [node]);
-            // The operator upgrades the CLI last.
-            const args = ["cli", "--addr", node.clientAddress, "check", "--within", "120s"];
-            const { code, error, out } = await walrus(args, {}, { script: `${release}/main.ts` });
-            assert.equal(code, 0, out + error);
+testWithLastRelease(
+  "The last release is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup",
+  async () => {
+    const release = exportLastRelease();
+    await withClusterOf(
+      release,
+      (running) =>
+        underLoad({ ...running, clientRoot: release }, async (load) => {
+          await restore(await backUp(running, load), { root: WORKING_TREE });
+          for (const root of [WORKING_TREE, release, WORKING_TREE]) {
+            for (const node of running.nodes) {
+              await load.roll(root, [node]);
+              // The operator upgrades the CLI last.
+              const args = ["cli", "--addr", node.clientAddress, "check", "--within", "120s"];
+              const { code, error, out } = await walrus(args, {}, { script: `${release}/main.ts` });
+              assert.equal(code, 0, out + error);
+            }
           }
-        }
-        await restore(await backUp(running, load), { root: release });
-        assertResult(await finalize(running.nodes[0]!), { code: 0, text: /finalized the upgrade/ });
-        await load.roll(WORKING_TREE);
-      }),
-  );
-});
+          await restore(await backUp(running, load), { root: release });
+          assertResult(await finalize(running.nodes[0]!), {
+            code: 0,
+            text: /finalized the upgrade/,
+          });
+          await load.roll(WORKING_TREE);
+        }),
+    );
+  },
+);
 
 Deno.test("A new cluster starts with the newest metadata version", async () => {
   await withClusterOf(writeNextBuild(), async (running) => {

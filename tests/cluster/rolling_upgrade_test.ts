@@ -1,7 +1,12 @@
 // The upgrades that the gate tests. The nightly run adds `format_upgrade_test.ts`.
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import { exportLastRelease, WORKING_TREE, writeNextBuild } from "../compatibility/builds.ts";
+import {
+  exportLastRelease,
+  testWithLastRelease,
+  WORKING_TREE,
+  writeNextBuild,
+} from "../compatibility/builds.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { makeCertificates } from "./certificates.ts";
@@ -15,49 +20,55 @@ import {
   withClusterOf,
 } from "./upgrades.ts";
 
-Deno.test("A cluster of the last release is upgraded and rolled back, and no client notices", async () => {
-  const release = exportLastRelease();
-  await withClusterOf(
-    release,
-    (running) =>
-      underLoad({ ...running, clientRoot: release }, async ({ roll }) => {
-        for (const root of [WORKING_TREE, release]) {
-          await roll(root);
-          await nextRestorePoint(running);
-        }
-      }),
-  );
-});
+testWithLastRelease(
+  "A cluster of the last release is upgraded and rolled back, and no client notices",
+  async () => {
+    const release = exportLastRelease();
+    await withClusterOf(
+      release,
+      (running) =>
+        underLoad({ ...running, clientRoot: release }, async ({ roll }) => {
+          for (const root of [WORKING_TREE, release]) {
+            await roll(root);
+            await nextRestorePoint(running);
+          }
+        }),
+    );
+  },
+);
 
-Deno.test("A cluster with TLS is upgraded while a client writes", () =>
-  inFolder(async (folder) => {
-    const { authority, certificate, key } = await makeCertificates(folder);
-    const environment = {
-      WALRUS_TLS_CERT: certificate,
-      WALRUS_TLS_KEY: key,
-      WALRUS_TLS_CA: authority,
-    };
-    const access = { tls: { authority: Deno.readTextFileSync(authority) } };
-    await withCluster(environment, async (running) => {
-      const options = { ...access, ...LONG_TIMEOUT };
-      await using client = await WalrusClient.connect(running.cluster.addresses, options);
-      await client.register("t");
-      let count = 0;
-      let isDone = false;
-      const write = async () => {
-        for (; !isDone; count++) assert.equal((await client.produce("t", ["x"])).offset, count);
+testWithLastRelease(
+  "A cluster with TLS is upgraded while a client writes",
+  () =>
+    inFolder(async (folder) => {
+      const { authority, certificate, key } = await makeCertificates(folder);
+      const environment = {
+        WALRUS_TLS_CERT: certificate,
+        WALRUS_TLS_KEY: key,
+        WALRUS_TLS_CA: authority,
       };
-      const roll = async () => {
-        for (const node of running.nodes) {
-          await install(node, WORKING_TREE);
-          await running.restart();
-          const goal = count + 20;
-          await until("the client makes progress", () => count >= goal);
-        }
-      };
-      await Promise.all([write(), roll().finally(() => isDone = true)]);
-    }, { access, script: `${exportLastRelease()}/main.ts` });
-  }));
+      const access = { tls: { authority: Deno.readTextFileSync(authority) } };
+      await withCluster(environment, async (running) => {
+        const options = { ...access, ...LONG_TIMEOUT };
+        await using client = await WalrusClient.connect(running.cluster.addresses, options);
+        await client.register("t");
+        let count = 0;
+        let isDone = false;
+        const write = async () => {
+          for (; !isDone; count++) assert.equal((await client.produce("t", ["x"])).offset, count);
+        };
+        const roll = async () => {
+          for (const node of running.nodes) {
+            await install(node, WORKING_TREE);
+            await running.restart();
+            const goal = count + 20;
+            await until("the client makes progress", () => count >= goal);
+          }
+        };
+        await Promise.all([write(), roll().finally(() => isDone = true)]);
+      }, { access, script: `${exportLastRelease()}/main.ts` });
+    }),
+);
 
 Deno.test("A single node can be rolled back from a newer format until the finalization", async () => {
   const next = writeNextBuild();

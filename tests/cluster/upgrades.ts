@@ -35,6 +35,9 @@ import {
 export const NOT_FINALIZED: RegExp = new RegExp(
   `needs metadata version ${NEXT_FORMAT}, .* run: walrus cli upgrade finalize`,
 );
+const TOO_NEW = new RegExp(
+  `has metadata version ${NEXT_FORMAT}, .* upgrade this node. The data was not changed`,
+);
 /** The topics that `copier.py` writes. */
 const OUTPUTS = ["left", "right"] as const;
 const TRANSACTION_TIMEOUT_MS = 120_000;
@@ -69,8 +72,12 @@ export async function install(node: LocalNode, root: string): Promise<void> {
   node.options.script = `${root}/main.ts`;
 }
 
-/** UP4. Asserts that the working tree refuses the node's finalized directory, and changes none of its files. */
-export async function assertRefused({ logOf }: RunningCluster, node: LocalNode): Promise<void> {
+/** UP4, UP5. Asserts that the working tree refuses the node's directory, and changes none of its files. */
+export async function assertRefused(
+  { logOf }: RunningCluster,
+  node: LocalNode,
+  reason: RegExp = TOO_NEW,
+): Promise<void> {
   const { dataDir, nodeId } = node.options;
   const digests = () =>
     [...Deno.readDirSync(dataDir)]
@@ -78,11 +85,9 @@ export async function assertRefused({ logOf }: RunningCluster, node: LocalNode):
   await install(node, WORKING_TREE);
   const before = digests();
   node.start();
-  await until("the older build exits", () => !node.isRunning);
+  await until("the node exits", () => !node.isRunning);
   assert.equal((await node.exit).code, 1);
-  const reason =
-    `has metadata version ${NEXT_FORMAT}, .* upgrade this node. The data was not changed`;
-  assert.match(logOf(nodeId).at(-1)!, new RegExp(reason));
+  assert.match(logOf(nodeId).at(-1)!, reason);
   assert.deepEqual(digests(), before);
 }
 
@@ -129,10 +134,7 @@ export async function underLoad(
   const onError = (error: unknown) => {
     errors.push(error);
   };
-  // Tests with the last release's client also restart its nodes. A 0.2.0 node disconnects transactional producers at
-  // once, which can hang librdkafka (see `redirects.ts`). Remove the setting after the next release.
-  const settings = clientRoot === WORKING_TREE ? [] : ["metadata.recovery.strategy=none"];
-  await using kafka = startKafkaClients(addresses, { onError, settings });
+  await using kafka = startKafkaClients(addresses, onError);
   const { history, load } = await loadTopics(clientPorts, ["text"], { pauseMs: FEED_MS });
   const feeding = new AbortController();
   const working = new AbortController();
@@ -185,11 +187,11 @@ async function feed(
 
 function startKafkaClients(
   addresses: string,
-  { onError, settings }: { onError: (error: string) => void; settings: readonly string[] },
+  onError: (error: string) => void,
 ) {
   const copies = new Copies(OUTPUTS);
   const outcomes = new Map<string, "committed" | "aborted">();
-  const copy = ["copy", "copier", `${TRANSACTION_TIMEOUT_MS}`, ...settings];
+  const copy = ["copy", "copier", `${TRANSACTION_TIMEOUT_MS}`];
   const programs = [copy, ["read"]].map((args) =>
     startProgram(
       [PYTHON, clientSource("copier.py"), addresses, ...args],

@@ -8,6 +8,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { copySource, PROGRAM_PATHS } from "../helpers/source_copy.ts";
+import { skippable } from "../helpers/world/skippable.ts";
 import LAST_RELEASE from "./last_release.json" with { type: "json" };
 import { NEXT_BUILD_EDITS } from "./next_build.ts";
 
@@ -16,42 +17,59 @@ export const WORKING_TREE: string = resolve(import.meta.dirname!, "../..");
 /** The paths are stable, because Deno caches compiled modules by their path. */
 const BUILDS = `${WORKING_TREE}/.cache/builds`;
 
-/** The only release with metadata version 1. */
-export const FIRST_RELEASE = {
-  version: "0.1.0",
-  commit: "690c7a9b47f506038592702526bb5fd888b6280c",
-} as const;
+/** Names a source tree of the last release, for a copy of the repository without its history. */
+const PATH_VARIABLE = "WALRUS_TEST_LAST_RELEASE";
+const EXPORTED = `${BUILDS}/${LAST_RELEASE.commit}`;
+/** In a CI container, another user owns the checkout. */
+const GIT = ["git", "-c", `safe.directory=${WORKING_TREE}`];
 
-/** The only release with metadata version 2. */
-export const SECOND_RELEASE = {
-  version: "0.2.0",
-  commit: "e14c23fde480dc9d2fbc727a6477cd9542918cd1",
-} as const;
-
-/** Like {@link exportRelease}, for the commit in `last_release.json`. */
-export function exportLastRelease(): string {
-  return exportRelease(LAST_RELEASE);
+/** Returns a skip reason if the last release is unavailable, or else `null`. The gate fails a test that skips with it. */
+export function whyNoLastRelease(): string | null {
+  if (Deno.env.get(PATH_VARIABLE) || existsSync(EXPORTED)) return null;
+  try {
+    run([...GIT, "cat-file", "-e", LAST_RELEASE.commit]);
+    return null;
+  } catch {
+    return `git lacks release ${LAST_RELEASE.version}: set ${PATH_VARIABLE} to the path of its source, ` +
+      "or run git fetch --unshallow";
+  }
 }
 
-/** Exports the commit of a release, and returns its root. @throws {Error} if git doesn't have the commit. */
-export function exportRelease({ commit, version }: { commit: string; version: string }): string {
-  const root = `${BUILDS}/${commit}`;
+/** Registers a test that needs {@link exportLastRelease}. */
+export function testWithLastRelease(name: string, fn: Deno.TestDefinition["fn"]): void {
+  Deno.test({ ...skippable(name, whyNoLastRelease()), fn });
+}
+
+/** Returns the root of the release in `last_release.json`. @throws {Error} if it is unavailable. */
+export function exportLastRelease(): string {
+  const path = Deno.env.get(PATH_VARIABLE);
+  if (!path) return exportCommit();
+  const root = resolve(path);
+  const config = `${root}/deno.json`;
+  const version = existsSync(config) && JSON.parse(Deno.readTextFileSync(config)).version;
+  if (version === LAST_RELEASE.version && root !== WORKING_TREE) return root;
+  throw new Error(
+    `${PATH_VARIABLE} is ${path}. Set it to the source of release ${LAST_RELEASE.version}.`,
+  );
+}
+
+function exportCommit(): string {
+  const { commit, version } = LAST_RELEASE;
+  const root = EXPORTED;
   if (existsSync(root)) return root;
   const partial = `${root}.${Deno.pid}`;
   Deno.mkdirSync(partial, { recursive: true });
   try {
-    // In a CI container, another user owns the checkout.
-    const archive = run(["git", "-c", `safe.directory=${WORKING_TREE}`, "archive", commit]);
+    const archive = run([...GIT, "archive", commit]);
     run(["tar", "-xf", "-", "-C", partial], archive);
     Deno.renameSync(partial, root);
   } catch (cause) {
     rmSync(partial, { recursive: true });
     // Another process may have finished first.
     if (existsSync(root)) return root;
-    throw new Error(
-      `Can't export release ${version} (commit ${commit}): ${(cause as Error).message}. ` +
-        "Upgrade tests need git, tar and the repository's history. In a shallow clone, run: git fetch --unshallow",
-    );
+    throw new Error(whyNoLastRelease() ?? `Can't export release ${version} with git and tar`, {
+      cause,
+    });
   }
   return root;
 }

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
-import { METADATA_FORMAT } from "../../server/common/metadata_version.ts";
+import { METADATA_FORMAT, METADATA_FORMAT_MIN } from "../../server/common/metadata_version.ts";
 import { oneOf, struct, u32 } from "../../world/mod.ts";
 import { differences, RENAMED } from "./differences.ts";
 import { codecOf, COMMANDS, declarationsAt } from "./formats/codecs.ts";
+import { withoutExpired } from "./formats/expired.ts";
 import { jsonShapes, shapeChanges } from "./formats/json_shapes.ts";
 import { requireSamples } from "./formats/mod.ts";
-import { hasUnknownEnum, sampleChanges } from "./formats/samples.ts";
+import { decodingChanges, hasUnknownEnum, sampleChanges } from "./formats/samples.ts";
 import { vectorsAt } from "./formats/vectors.ts";
 import { frozenVersions, readFrozen, requireCompatible } from "./releases.ts";
 
@@ -19,19 +20,20 @@ const last = versions.at(-1)!;
 
 for (const version of versions) {
   const { format, samples, vectors } = readFrozen(version, "formats");
-  // Two nodes of 0.1.0 negotiate another MAC. With a newer node, they use the session `plain`.
-  delete (vectors as { nodes: { sessions: { packetMac?: unknown } } }).nodes.sessions.packetMac;
+  const isWritten = format >= METADATA_FORMAT_MIN;
+  const changesOf = isWritten ? sampleChanges : decodingChanges;
 
-  Deno.test(`${version}: each codec reads and writes the same bytes`, () =>
+  Deno.test(`${version}: each codec ${isWritten ? "reads and writes" : "reads"} the same bytes`, () =>
     requireCompatible({ version, advice }, async () => {
       const { codecs } = await declarationsAt(format);
       return Object.entries(samples).flatMap(([name, { valid }]) => {
         const codec = codecs[RENAMED[name] ?? name];
-        const changes = codec ? sampleChanges(codec, valid) : ["the codec is missing"];
+        const changes = codec ? changesOf(codec, valid) : ["the codec is missing"];
         return changes.slice(0, 1).map((change) => `${name}: ${change}`);
       });
     }));
 
+  if (!isWritten) continue;
   Deno.test(`${version}: files, objects and connections have the same bytes`, () =>
     requireCompatible(
       { version, advice },
@@ -39,7 +41,7 @@ for (const version of versions) {
     ));
 }
 
-const frozen = readFrozen(last, "formats");
+const frozen = withoutExpired(last, readFrozen(last, "formats"));
 
 Deno.test("RPCs and stored JSON keep the ids, encodings and shapes of the last release", () =>
   requireCompatible({ version: last, advice }, async () => {
@@ -89,6 +91,12 @@ Deno.test("Samples reveal swapped, added and differently written fields, and cha
     struct({ ...fields, a: { read: u32.read, write: (out) => out.u32(0) } }),
   ];
   for (const field of changed) assert.notDeepEqual(sampleChanges(codecOf(field), valid), []);
+  assert.deepEqual(changed.map((field) => decodingChanges(codecOf(field), valid).length > 0), [
+    true,
+    true,
+    true,
+    false,
+  ]);
   const input = Uint8Array.fromHex(unknownEnums[0]!);
   assert.ok(hasUnknownEnum(codec, input));
   assert.ok(!hasUnknownEnum(codecOf(struct({ ...fields, kind: oneOf([..."xyzw"]) })), input));

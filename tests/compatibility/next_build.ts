@@ -41,7 +41,8 @@ const NEW_FORMAT: readonly Edit[] = [
   // The working tree's version may have no command of its own.
   insert("server/metadata/command.ts", {
     before: "export function formatOfCommand(",
-    text: `while (LAST_KINDS.length < ${METADATA_FORMAT}) LAST_KINDS.push(KINDS.at(-2));`,
+    text:
+      `while (LAST_KINDS.length <= ${METADATA_FORMAT} - METADATA_FORMAT_MIN) LAST_KINDS.push(KINDS.at(-2));`,
   }),
   insert(STATE, { before: "  expectedNodes = 0;", text: 'label = "";' }),
   insert(STATE, {

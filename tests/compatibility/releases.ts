@@ -41,7 +41,20 @@ export function readFrozen<Part extends keyof FrozenRelease>(
   version: string,
   part: Part,
 ): FrozenRelease[Part] {
-  const compressed = Deno.readFileSync(new URL(`${part}.json.gz`, folderOf(version)));
+  return readFile(version, `${part}.json.gz`);
+}
+
+/** Returns the clusters of a release. A file `cluster_<name>` adds what the release's first freeze lacked. */
+export function frozenClusters(version: string): { part: string; frozen: FrozenCluster }[] {
+  const files = [...Deno.readDirSync(folderOf(version))].map(({ name }) => name).sort();
+  return files.filter((file) => file.startsWith("cluster")).map((file) => ({
+    part: file.split(".")[0]!,
+    frozen: readFile(version, file),
+  }));
+}
+
+function readFile<T>(version: string, file: string): T {
+  const compressed = Deno.readFileSync(new URL(file, folderOf(version)));
   return JSON.parse(gunzipSync(compressed).toString());
 }
 

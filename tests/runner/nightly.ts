@@ -115,7 +115,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ),
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
-      ...clusterFiles("format_upgrade", "unfinalized", "wildcard_upgrade"),
+      ...clusterFiles("format_upgrade", "expired_version"),
       MIXED_BUILDS,
     ]),
     effort: 20,

@@ -11,13 +11,7 @@ import * as metadata from "../../server/metadata/mod.ts";
 import * as server from "../../server/mod.ts";
 import * as storage from "../../storage/mod.ts";
 import * as world from "../../world/mod.ts";
-import {
-  exportLastRelease,
-  exportRelease,
-  FIRST_RELEASE,
-  SECOND_RELEASE,
-  writeNextBuild,
-} from "../compatibility/builds.ts";
+import { exportLastRelease, writeNextBuild } from "../compatibility/builds.ts";
 
 /** The modules of one source tree. */
 export interface Build {
@@ -42,22 +36,9 @@ export const CURRENT_BUILD: Build = { name: "simulated", backup, metadata, serve
 /** The errors that the simulated disk, network and bucket throw. */
 const WORLD_ERRORS = ["DiskError", "NetworkError", "ObjectStoreError"] as const;
 
-/**
- * Returns the builds that a scenario mixes, or `null` if it runs only the working tree. Directed tests use
- * `firstRelease` and `secondRelease` for metadata versions 1 and 2.
- */
+/** Returns the builds that a scenario mixes, or `null` if it runs only the working tree. */
 export async function buildsOf(scenario: string | null | undefined): Promise<BuildPair | null> {
   switch (scenario) {
-    case "firstRelease":
-      return {
-        older: await loadBuild(scenario, exportRelease(FIRST_RELEASE)),
-        newer: CURRENT_BUILD,
-      };
-    case "secondRelease":
-      return {
-        older: await loadBuild(scenario, exportRelease(SECOND_RELEASE)),
-        newer: CURRENT_BUILD,
-      };
     case "lastRelease":
       return { older: await loadBuild(scenario, exportLastRelease()), newer: CURRENT_BUILD };
     case "nextBuild":

@@ -12,6 +12,7 @@ import {
   decodeCommand,
   encodeCommand,
   formatOfCommand,
+  METADATA_FORMAT_MIN,
 } from "../../../server/metadata/command.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../server/metadata/snapshot.ts";
 import { ProducerTable } from "../../../server/replication/segment/producer_table.ts";
@@ -62,7 +63,7 @@ export async function declarationsAt(format: number): Promise<Declarations> {
   }
   // These two are sampled with their headers.
   tables[COMMANDS] = tables[COMMANDS]!.filter((kind) =>
-    formatOfCommand(kind as Command["kind"]) <= format
+    formatOfCommand(kind as Command["kind"]) <= Math.max(format, METADATA_FORMAT_MIN)
   );
   for (const [tag, kind] of tables[COMMANDS].entries()) {
     codecs[`${COMMANDS}.${kind}`] = typed({

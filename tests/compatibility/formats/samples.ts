@@ -82,6 +82,14 @@ export function sampleChanges(codec: SampledCodec, samples: readonly Sample[]): 
   });
 }
 
+/** Like {@link sampleChanges}, for a format that is no longer written. */
+export function decodingChanges(codec: SampledCodec, samples: readonly Sample[]): string[] {
+  return sampleChanges(
+    { ...codec, encode: () => new Uint8Array() },
+    samples.map((sample) => ({ ...sample, output: "" })),
+  );
+}
+
 /** Whether the codec rejects an enum value in the input. */
 export function hasUnknownEnum(codec: SampledCodec, input: Uint8Array): boolean {
   try {

@@ -6,18 +6,23 @@
  */
 
 import assert from "node:assert/strict";
+import { IdentityFile, readIdentity } from "../../../server/cluster/membership/identity.ts";
 import {
   Backup,
+  planDirectoryRestore,
   planInPlace,
   planRestore,
   restore,
+  restoreDirectory,
 } from "../../../server/features/backup/restore/mod.ts";
-import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { METADATA_FORMAT_MIN } from "../../../server/common/metadata_version.ts";
+import type { MetadataState } from "../../../server/metadata/mod.ts";
+import { crc32cByTables as crc32c, StoreRemains } from "../../../storage/mod.ts";
 import { drawBucketShape } from "../../sim/bucket/shape.ts";
 import { Site } from "../../sim/bucket/site.ts";
 import { type DirectedCluster, directedCluster } from "../../sim/directed_cluster.ts";
 import { LIGHT_STORAGE, type Shape } from "../../sim/shape.ts";
-import { SeededRandom, type SimDrive } from "../../sim/world/mod.ts";
+import { SeededRandom, SimDrive } from "../../sim/world/mod.ts";
 import type { Contents } from "./contents.ts";
 
 /** The files of a data directory by name, in hexadecimal, which compresses better than Base64. */
@@ -31,6 +36,8 @@ export interface FrozenCluster {
   objects: { name: string; hex: string; modifiedMs: number }[];
   /** The data directory of the mirror's source. 0.1.0 has none. */
   mirrorSource?: Files;
+  /** The result of `restore --from-dir` for node 1, before its first start. */
+  restoredDirectory?: Files;
   /** The required contents after a start from the directories, after a restore, and after a restore years later. */
   contents: Record<"opened" | "restored" | "restoredLater", Contents>;
 }
@@ -80,8 +87,18 @@ export async function startMirrorSource(
     beside: { clock, network, hostPrefix: "s" },
   });
   Object.assign(source.shape, { storage: shape.storage, replicationFactor: 1 });
-  putFiles(source.machines[0]!.drive, files);
+  const { drive } = source.machines[0]!;
+  putFiles(drive, files);
+  const disk = drive.mount();
+  const identity = await clock.settle(readIdentity(disk));
+  // The source only stands in for Kafka, so it may bypass UP5. A restore would change the ids that the mirror checks.
+  const isExpired = identity !== null && identity.format < METADATA_FORMAT_MIN;
+  if (isExpired) {
+    await clock.settle(new IdentityFile(disk, { ...identity, format: METADATA_FORMAT_MIN }).save());
+  }
+  drive.kill();
   await source.start();
+  if (isExpired) await source.administer((broker) => broker.finalizeUpgrade());
   return source;
 }
 
@@ -101,19 +118,60 @@ function siteWithBucket(
   return site;
 }
 
-/** Starts all nodes from their data directories. */
-export async function openCluster(frozen: FrozenCluster): Promise<Site> {
-  const site = siteWithBucket(frozen, { afterMs: 0, nodes: frozen.directories.length });
-  site.machines[1]!.crash(); // changes its boot id
-  for (const [at, { drive }] of site.machines.entries()) putFiles(drive, frozen.directories[at]!);
+/** Returns machines that have the data directories, and don't run yet. */
+export function stoppedCluster(
+  frozen: FrozenCluster,
+  nodes: number = frozen.directories.length,
+): Site {
+  const site = siteWithBucket(frozen, { afterMs: 0, nodes });
+  site.machines[1]?.crash(); // changes its boot id
+  for (const [at, files] of frozen.directories.entries()) putFiles(site.machines[at]!.drive, files);
+  return site;
+}
+
+/** Starts a node from each data directory. */
+export async function openCluster(
+  frozen: FrozenCluster,
+  directories: Files[] = frozen.directories,
+): Promise<Site> {
+  const site = stoppedCluster({ ...frozen, directories });
   await site.start();
   return site;
+}
+
+/** Options of both kinds of restore. */
+export interface RestoreOptions {
+  /** Receives the metadata at its stored version, before the restore writes it. */
+  onPlan?: (state: MetadataState) => void;
+}
+
+/** Returns the result of `restore --from-dir` for node 1. */
+export function restoreFirstDirectory(
+  frozen: FrozenCluster,
+  { onPlan }: RestoreOptions = {},
+): Promise<Files> {
+  const { clock, machines, random, shape } = stoppedCluster(frozen);
+  const source = machines[0]!.drive.mount();
+  const target = new SimDrive({ clock, random });
+  const run = async () => {
+    const store = (await StoreRemains.open({ disk: source, clock, crc: crc32c }))!;
+    const identity = await readIdentity(source);
+    const plan = await planDirectoryRestore({ store, crc32c }, { clock, random, identity });
+    onPlan?.(plan.state);
+    const world = { disk: target.mount(), clock, random };
+    await restoreDirectory(plan, world, { nodeId: 1, limits: shape.storage });
+    return filesOf(target);
+  };
+  return clock.settle(run());
 }
 
 /** Restores the bucket to one node, and starts it. */
 export async function restoreCluster(
   frozen: FrozenCluster,
-  { afterMs = 0, isInPlace = false }: { afterMs?: number; isInPlace?: boolean } = {},
+  { afterMs = 0, isInPlace = false, onPlan }: RestoreOptions & {
+    afterMs?: number;
+    isInPlace?: boolean;
+  } = {},
 ): Promise<Site> {
   const site = siteWithBucket(frozen, { afterMs, nodes: 1 });
   const { bucket, clock, random, shape } = site;
@@ -123,6 +181,7 @@ export async function restoreCluster(
       clusterId: frozen.clusterId,
     });
     const plan = await planRestore(backup, {});
+    onPlan?.(plan.state);
     const world = { disk: drive.mount(), clock, random, crc32c };
     return await restore(isInPlace ? await planInPlace(plan) : plan, world, {
       nodeId: 1,

@@ -38,7 +38,14 @@ import {
   trust,
   USER,
 } from "./contents.ts";
-import { type Files, filesOf, type FrozenCluster, newSite, startMirrorSource } from "./site.ts";
+import {
+  type Files,
+  filesOf,
+  type FrozenCluster,
+  newSite,
+  restoreFirstDirectory,
+  startMirrorSource,
+} from "./site.ts";
 
 /** The contents of a feature. `always` and `last` apply to every start, before and after the others. */
 type FeatureContents = Partial<
@@ -117,7 +124,7 @@ export async function freezeCluster(): Promise<FrozenCluster> {
       features.flatMap((each) => each[start] ?? []),
       features.flatMap((each) => each.last ?? []),
     );
-  return {
+  const frozen = {
     clusterId,
     wallMs: site.clock.wallMs(),
     directories: machines.map(({ drive }) => filesOf(drive)),
@@ -129,6 +136,7 @@ export async function freezeCluster(): Promise<FrozenCluster> {
       restoredLater: after("restoredLater"),
     },
   };
+  return { ...frozen, restoredDirectory: await restoreFirstDirectory(frozen) };
 }
 
 function createTopic(site: Site, name: string, settings = {}) {
@@ -500,6 +508,14 @@ async function mirror(site: Site): Promise<FeatureContents> {
   await administer((broker) =>
     commit(broker, { group: "moved", partition: "promoted", offset: 1 })
   );
+  const write = {
+    operation: "write",
+    resource: "topic",
+    isPrefix: false,
+    name: "promoted",
+  } as const;
+  const acls = [write, { ...write, operation: "read", isPrefix: true, name: "" }] as const;
+  await administer(({ users }) => users.alterAcls("team", { add: acls }));
   const spec = {
     name: MIRROR,
     bootstrap: `s1:${CLIENT_PORT}`,
@@ -507,10 +523,11 @@ async function mirror(site: Site): Promise<FeatureContents> {
     include: topics.join("|"),
     exclude: "other",
     bytesPerSecond: 9e6,
-    copiesAcls: false,
+    copiesAcls: true,
   };
   await call(site, ({ mirrors }) => mirrors.start(spec));
   for (const topic of topics) await awaitOffset(site, { topic, offset: 1 });
+  await site.poll("the ACLs are copied", () => site.metadata.users.acls.has("team"));
   const recopied = await recopy(site, "copied");
   await call(
     site,
@@ -526,6 +543,7 @@ async function mirror(site: Site): Promise<FeatureContents> {
   );
   await call(site, ({ mirrors }) => mirrors.pause(MIRROR));
   await produce("copied", "v2");
+  await administer(({ users }) => users.alterAcls("team", { remove: acls }));
   source.finish();
   return {
     mirrorSource: filesOf(source.machines[0]!.drive),
@@ -545,10 +563,16 @@ async function mirror(site: Site): Promise<FeatureContents> {
         json: { offsets: [{ topic: "promoted", committedOffset: 1 }] },
       }],
       ...recopied,
+      ["user", "team", { acls }],
+      ["promotedAcls", "team", acls],
       ["isWritable", "copied", false],
       ["isWritable", "promoted", true],
     ],
-    last: [["resumeMirror", "copied", null], ["messages", "copied", ["1 k=v1", "2 k=v2"]]],
+    last: [
+      ["resumeMirror", "copied", null],
+      ["messages", "copied", ["1 k=v1", "2 k=v2"]], // The source has revoked both ACLs. They remain only for the promoted topic.
+      ["user", "team", { acls: [write, { ...write, operation: "read" }] }],
+    ],
   };
 }
 

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { ALL_NODES } from "../../../server/metadata/mod.ts";
-import { buildsOf } from "../build.ts";
 import { type DirectedCluster, directedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
 
 /** Starts the first `count` of three nodes with `default.replication.factor=1`, and commits an offset. */
@@ -41,20 +40,6 @@ for (const count of [1, 3]) {
     await assertSurvives(cluster);
   });
 }
-
-Deno.test("The offsets topic of 0.1.0 gets three replicas before the finalization", async () => {
-  const cluster = directedCluster("offsets upgrade");
-  const { newer, older } = (await buildsOf("firstRelease"))!;
-  for (const machine of cluster.machines) machine.build = older;
-  await commitOn(cluster, 3);
-  for (const machine of cluster.machines) {
-    machine.kill();
-    machine.build = newer;
-    machine.start();
-    await cluster.clock.runFor(3000);
-  }
-  await assertSurvives(cluster);
-});
 
 Deno.test("The factor of the offsets topic follows a higher default, and never decreases", async () => {
   const cluster = directedCluster("offsets default");

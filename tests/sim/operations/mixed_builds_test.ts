@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { IDENTITY_FILES } from "../../../server/mod.ts";
 import { DiskError, NetworkError, sleep } from "../../../world/mod.ts";
+import { testWithLastRelease } from "../../compatibility/builds.ts";
 import { NEXT_FORMAT, NEXT_SETTING, type NextBroker } from "../../compatibility/next_build.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
 import { type Build, type BuildPair, buildsOf } from "../build.ts";
@@ -42,30 +43,11 @@ async function upgradedCluster(nodes: number) {
 }
 
 for (const scenario of ["lastRelease", "nextBuild"] as const) {
-  Deno.test(`Simulated clusters of two builds uphold all guarantees: ${scenario}`, async () => {
+  const test = scenario === "lastRelease" ? testWithLastRelease : Deno.test;
+  test(`Simulated clusters of two builds uphold all guarantees: ${scenario}`, async () => {
     await assertSeedsPass(process, { scenario, seeds: testSeeds(2), pins: PINS[scenario] });
   });
 }
-
-Deno.test("A node that is upgraded after a kill catches up on the empty segments of older leaders", async () => {
-  const { newer, older } = await buildsOf("secondRelease") as BuildPair;
-  const cluster = directedCluster("upgrade after a kill", { nodes: 3 });
-  const [first, , last] = cluster.machines as [Machine, Machine, Machine];
-  for (const machine of cluster.machines) machine.build = older;
-  await cluster.start();
-  const topics = ["a", "b", "c", "d", "e", "f"];
-  const askFirst = await cluster.connect("n1");
-  for (const topic of topics) assert.equal(await askFirst(`REGISTER ${topic}`), "OK");
-  last.kill();
-  last.build = newer;
-  last.start();
-  await cluster.clock.runFor(20_000);
-  first.kill();
-  await cluster.clock.runFor(20_000);
-  const askLast = await cluster.connect("n3");
-  for (const topic of topics) assert.equal(await askLast(`PUT ${topic} value`), "OK");
-  cluster.finish();
-});
 
 Deno.test("A seed replays a cluster of two builds exactly", async () => {
   const options = { seed: 3, scenario: "nextBuild" } as const;
@@ -161,7 +143,6 @@ Deno.test("A new cluster has the newest metadata version, and an older node can'
   finish();
 });
 
-// Its removal may wait for a salvage, which needs the new version.
 Deno.test("A node that is declared lost doesn't block the finalization", async () => {
   const { administer, ask, clock, finish, machines } = await upgradedCluster(3);
   assert.equal(await ask("n1", "REGISTER sole replication.factor=1"), "OK");
@@ -178,7 +159,7 @@ Deno.test("A node that is declared lost doesn't block the finalization", async (
 });
 
 Deno.test("A lost node doesn't block the finalization even if it was never upgraded", async () => {
-  const { newer, older } = (await buildsOf("firstRelease"))!;
+  const { newer, older } = (await buildsOf("nextBuild"))!;
   const { administer, clock, connect, finish, machines, start } = directedCluster("lost and old");
   const wait = (ms: number) => clock.settle(sleep(clock, ms));
   for (const machine of machines) machine.build = older;

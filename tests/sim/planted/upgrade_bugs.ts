@@ -22,7 +22,7 @@ export const PLANTED_UPGRADE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   newestEncoding: bug("UP1: commands are encoded in the cluster's metadata version", {
     file: "server/metadata/metadata.ts",
-    from: "encodeCommand(command, this.state.format)",
+    from: "encodeCommand(command, Math.max(format, this.state.format))",
     to: "encodeCommand(command)",
   }),
   finalizesWithOlderNode: bug("UP2: each registered node must support the new version", {
@@ -38,10 +38,20 @@ export const PLANTED_UPGRADE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   olderNodeFinalizes: bug("UP3: a node stops when it applies a version that it lacks", {
     file: "server/metadata/versions.ts",
-    from: 'state.format = validateFormat(format, "log");',
-    to: 'try { state.format = validateFormat(format, "log"); } catch {}',
+    from: 'convertState(state, validateFormat(format, "log"), changes);',
+    to: 'try { convertState(state, validateFormat(format, "log"), changes); } catch {}',
     filter: "before node.json",
   }),
+  joinsExpiredCluster: {
+    rule: "UP5: a new node doesn't join a cluster whose version it only reads",
+    edits: [{
+      file: "server/cluster/membership/join.ts",
+      from: "version > METADATA_FORMAT_MIN",
+      to: "true",
+    }],
+    scenario: "lastRelease",
+    test: { file: "tests/sim/operations/expired_join_test.ts", filter: "quorum" },
+  },
   versionNotInIdentity: bug("UP4: each node copies the metadata version to node.json", {
     file: "server/node.ts",
     from: "if (format > this.#identity.format) this.#updateIdentity({ format });",

@@ -1,6 +1,5 @@
 """Clients for tests/cluster/transaction_kills_test.ts and upgrades.ts, which use the old transaction protocol:
 copier.py BOOTSTRAP copy ID TIMEOUT_MS      copies `input` to `left` and `right`, and aborts some transactions
-                    [NAME=VALUE...]         with these producer settings
 copier.py BOOTSTRAP abandon ID TIMEOUT_MS   writes to both, and exits without a commit or an abort
 copier.py BOOTSTRAP read                    prints their committed messages"""
 import os, random, sys, threading, time, uuid
@@ -33,9 +32,8 @@ def repeated(call):
                 raise
 
 
-def new_producer(name, timeout_ms, *settings):
-    producer = Producer({**common, "transactional.id": name, "transaction.timeout.ms": int(timeout_ms),
-                         **dict(setting.split("=") for setting in settings)})
+def new_producer(name, timeout_ms):
+    producer = Producer({**common, "transactional.id": name, "transaction.timeout.ms": int(timeout_ms)})
     repeated(producer.init_transactions)
     return producer
 
@@ -49,9 +47,9 @@ def end_if_stuck():
     os._exit(0)
 
 
-def copy(name, timeout_ms, *settings):
+def copy(name, timeout_ms):
     threading.Thread(target=end_if_stuck, daemon=True).start()
-    producer = new_producer(name, timeout_ms, *settings)
+    producer = new_producer(name, timeout_ms)
     consumer = Consumer({**reading, "group.id": "copiers", "session.timeout.ms": SESSION_MS, "heartbeat.interval.ms": 1000,
                          "max.poll.interval.ms": POLL_MS_MAX})
     messages = []
