@@ -49,6 +49,7 @@ export class Signature {
       const problem = this.#problemOf(values[i], rules[i]!);
       if (problem !== null) return this.error(this.#names[i] + problem);
     }
+    if (values.length === rules.length + 2 && isArrayCallback(values)) return null;
     for (let i = rules.length; i < values.length; i++) {
       if (values[i] !== undefined) return this.error("too many arguments");
     }
@@ -82,6 +83,12 @@ export class Signature {
     if (typeof value === "string") return JSON.stringify(value.slice(0, EXCERPT_LENGTH_MAX));
     return typeof value === "bigint" ? `${value}n` : String(value);
   }
+}
+
+/** Whether the last arguments are an element, its index and its array, as `Array.map()` passes them. */
+function isArrayCallback(values: ArrayLike<unknown>): boolean {
+  const [element, index, array] = Array.from(values).slice(-3);
+  return Array.isArray(array) && typeof index === "number" && array[index] === element;
 }
 
 /** Returns whether the value is an object, but no built-in one such as an array, a `Map` or a promise. */

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { inFolder } from "../../tests/helpers/world/mod.ts";
 import { assertWrongCalls } from "../../tests/helpers/wrong_calls.ts";
 import { Walrus } from "./walrus.ts";
 
@@ -40,3 +41,11 @@ Deno.test("Walrus rejects wrong arguments, and neither appends nor consumes", as
     await Deno.remove(dataDir, { recursive: true });
   }
 });
+
+Deno.test("Walrus methods without options work as callbacks of Array.map()", () =>
+  inFolder(async (dataDir) => {
+    await using log = await Walrus.open({ dataDir });
+    await Promise.all(["a", "b"].map(log.appendForTopic.bind(log, "t")));
+    assert.deepEqual(["t", "u"].map(log.topicEntryCount, log), [2, 0]);
+    await assertWrongCalls(log, [["appendForTopic", "t", "a", 0, ["b"]]]);
+  }));
