@@ -51,6 +51,8 @@ Deno.test("WalrusClient rejects wrong arguments, but produces consumed messages 
     ["state"],
     ["http", "GET", "/v1/topics"],
   ]);
+  const settings = { "retention.ms": "1d partitions=3" };
+  await assert.rejects(client.register("t", { settings }), /each setting separately/);
   await client.transaction((transaction) =>
     assertWrongCalls(transaction, [["put", "t", "k", "v"], ["read", "t", { maxMessages: NaN }]])
   );
