@@ -5,6 +5,7 @@
  */
 
 import type { Option } from "commander";
+import { UsageError } from "../common/mod.ts";
 import { endOfJson, requireWord } from "./words.ts";
 
 const QUOTED_STRING = /^(?:"(?:[^"\\]|\\.)*"|'[^']*')$/s;
@@ -12,11 +13,13 @@ const QUOTED_STRING = /^(?:"(?:[^"\\]|\\.)*"|'[^']*')$/s;
 const MESSAGE_WORD = /^(?:'[^']*')?(?:"(?:[^"\\]|\\.)*"|\S)*/s;
 /** Includes unknown long flags, so that a misspelled flag is reported and not appended. */
 const LONG_OR_HELP_FLAG = /^(--[a-z]|-h$)/i;
+/** Also matches text such as `-kill`. */
+const SHORT_FLAG_WITH_VALUE = /^-[^-]./;
 
 /**
  * Converts the text after `put` to arguments for the parser. `options` are the flags of `put`.
  *
- * @throws {UsageError} if a quote in the topic or a flag is not closed.
+ * @throws {UsageError} if a quote in the topic or a flag is not closed, or a help flag follows the message.
  */
 export function putArguments(
   line: string,
@@ -32,6 +35,7 @@ export function putArguments(
   const parts: { start: number; end: number }[] = [];
   let topic: string | undefined;
   let hasFlagsEnded = false;
+  let hasAmbiguousFlag = false;
   let at = skipSpace(line, start);
   const takeWord = () => {
     const { end, text } = requireWord(line, at);
@@ -45,6 +49,13 @@ export function putArguments(
       hasFlagsEnded = true;
       takeWord();
     } else if (!hasFlagsEnded && isFlag(word, options)) {
+      if (parts.length > 0 && (word === "-h" || word === "--help")) {
+        // After the help, a script would succeed without its message.
+        throw new UsageError(
+          `To store ${word}, put -- before the message. For help, use help put.`,
+        );
+      }
+      if (parts.length > 0 && SHORT_FLAG_WITH_VALUE.test(word)) hasAmbiguousFlag = true;
       flags.push(takeWord());
       const isKnown = options.some(({ long }) => long === word.split("=")[0]);
       // The parser reports the unknown flag, or prints the help.
@@ -56,6 +67,7 @@ export function putArguments(
     } else if (topic === undefined) {
       topic = takeWord();
     } else {
+      if (word === "--") hasFlagsEnded = true;
       const last = parts.at(-1);
       if (last !== undefined && skipSpace(line, last.end) === at) last.end = end;
       else parts.push({ start: at, end });
@@ -63,7 +75,7 @@ export function putArguments(
     }
   }
   if (topic === undefined) return flags;
-  if (parts.length > 1) {
+  if (parts.length > 1 || hasAmbiguousFlag) {
     warn("Words inside the message were read as flags. To store them, put -- before the message.");
   }
   const texts = parts.map(({ start, end }) => line.slice(start, end));

@@ -128,3 +128,16 @@ Deno.test("the shell shows its equivalent of a redis-cli command", async () => {
     Object.values(guesses),
   );
 });
+
+Deno.test("the shell reports words of a message that it takes for flags", async () => {
+  await using node = await startTestNode();
+  const { out, errors } = await runScript(node.address, [
+    "register t",
+    "put t df -h",
+    "put t pkill -kill",
+    "put t x -- -k y",
+    "tail t --from earliest --no-follow",
+  ]);
+  deepStrictEqual(out.slice(3), ["pkill", "x -- -k y"]);
+  match(errors.join("\n"), /^ERR To store -h.*\nNOTE Words.*$/);
+});
