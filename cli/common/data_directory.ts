@@ -39,6 +39,13 @@ export async function prepareDataDirectory(
     .map((path) => relative(resolve(dataDir), resolve(path)));
   const unexpectedFile = await findUnexpectedFile(dataDir, logNames);
   if (unexpectedFile !== undefined) {
+    const path = join(dataDir, unexpectedFile);
+    if (await Deno.stat(join(path, IDENTITY_FILES[0]!)).then(() => true, () => false)) {
+      throw new FailureError(
+        `The data directory ${dataDir} contains the data of another node in ${path}. ` +
+          `To start that node, specify --data-dir ${path} and its ports. For a new node, choose a new --data-dir.`,
+      );
+    }
     throw new FailureError(
       `The data directory ${dataDir} contains unrelated files (${unexpectedFile}) and no Walrus data. ` +
         `Choose an empty or new directory with --data-dir <path>.`,

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { IDENTITY_FILES } from "../../server/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { openLogStore } from "../../storage/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
@@ -130,3 +131,10 @@ Deno.test(
       ]);
     }),
 );
+
+Deno.test("prepareDataDirectory() names a node's directory inside the data directory", () =>
+  inDataDirectory(async (dataDir) => {
+    await Deno.mkdir(`${dataDir}/1`, { recursive: true });
+    for (const name of IDENTITY_FILES) await Deno.writeTextFile(`${dataDir}/1/${name}`, "");
+    await assert.rejects(prepareDataDirectory(dataDir, []), /specify --data-dir \S+data\/1 /);
+  }));
