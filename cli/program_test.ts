@@ -199,6 +199,8 @@ Deno.test("walrus reports a usage error in one line, and returns 2", async () =>
     [["cli", "create", "t"], /Unknown command "create"\. Did you mean topics create\?/],
     [["cli", "describe", "t"], /Did you mean topics describe\?/],
     [["cli", "delete", "t", "--yes"], /Did you mean topics delete\?/],
+    [["cli", "repl"], /Did you mean walrus cli, without a command\?/],
+    [["repl"], /Did you mean walrus cli, without a command\?/],
     [["cli", "add-user", "bob"], /Did you mean users add\?/],
     [["cli", "topics", "descibe", "t"], /Did you mean describe\?/],
     [["cli", "groups", "describe", "g"], /Did you mean walrus cli groups \[group\]\?/],
@@ -254,7 +256,7 @@ testCli("walrus prints the OS error if it can't read a file", async (cli) => {
 Deno.test("walrus returns 1 and prints one line if no node listens", async () => {
   const { code, out, error } = await run("cli", "--addr", "127.0.0.1:1", "metrics");
   deepStrictEqual([code, out], [1, ""]);
-  match(error, /^walrus: Can't connect to 127\.0\.0\.1:1: connection refused.*serve --dev.*\n$/);
+  match(error, /^walrus: Can't connect to 127\.0\.0\.1:1: connection refused.*walrus serve.*\n$/);
 });
 
 Deno.test("walrus prints its version to stdout, and its help to stderr if there are no arguments", async () => {

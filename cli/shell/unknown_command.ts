@@ -69,6 +69,9 @@ export function rejectGuess(words: readonly string[], cli: Command): void {
   const commands = [...cli.commands, ...cli.parent?.commands ?? []];
   const isHost = !next.startsWith("-") && !commands.some((command) => command.name() === next);
   if (word === "-h" && !isHost) return;
+  if (word === "repl") {
+    throw new UsageError(`Unknown command "repl". Did you mean ${pathOf(cli)}, without a command?`);
+  }
   const equivalent = equivalentOf(words, cli.commands);
   if (equivalent === undefined) return;
   const kind = word.startsWith("-") ? "option" : "command";
