@@ -1,6 +1,5 @@
 /**
- * Assigns the partitions of topics to the members of a group. The assignment is sticky: members keep their partitions
- * as long as the assignment stays balanced.
+ * Assigns the partitions of topics to the members of a group.
  *
  * @module
  */
@@ -29,8 +28,9 @@ export function parsePartitionId(partition: PartitionId): { topicId: string; ind
 /**
  * The assignment strategy:
  *
- * - `uniform`: balances the total number of partitions per member, across all topics.
- * - `range`: balances each topic separately, so topics with the same partition count are co-partitioned.
+ * - `uniform`: balances the total number of partitions per member, across all topics. Members keep their partitions
+ *   as long as the assignment stays balanced.
+ * - `range`: cuts each topic into ranges, so topics with the same partition count are co-partitioned.
  */
 export type Assignor = "uniform" | "range";
 /** The supported assignors. The first is the default. */
@@ -39,6 +39,8 @@ export const ASSIGNORS: readonly Assignor[] = ["uniform", "range"];
 /** A group member, as input to the assignor. */
 export interface Subscriber {
   readonly id: string;
+  /** Set for a static member. Unlike `id`, it survives a restart. */
+  readonly instanceId?: string | null;
   /** Members with the same subscription should pass the same array, so that they are processed together. */
   readonly topics: readonly SubscribedTopic[];
   /** The member's current assignment. */
@@ -61,23 +63,43 @@ export function assignPartitions(
   subscribers: readonly Subscriber[],
   assignor: Assignor,
 ): Map<string, Set<PartitionId>> {
+  return assignor === "range" ? assignRanges(subscribers) : assignUniformly(subscribers);
+}
+
+/** Ignores the current owners. They may differ between topics, which would split a join (KAFKA-16944). */
+function assignRanges(subscribers: readonly Subscriber[]): Map<string, Set<PartitionId>> {
+  const keyOf = ({ id, instanceId }: Subscriber) => instanceId ?? id;
+  const members = subscribers.toSorted((a, b) => keyOf(a) < keyOf(b) ? -1 : 1);
+  const assignment = new Map(members.map(({ id }) => [id, new Set<PartitionId>()]));
+  for (const { ids, topics } of topicsBySubscribers(members)) {
+    for (const { id, partitions } of topics) {
+      for (let next = 0, member = 0; next < partitions; member++) {
+        const end = next + Math.ceil((partitions - next) / (ids.length - member));
+        const assigned = assignment.get(ids[member]!)!;
+        for (; next < end; next++) assigned.add(partitionId(id, next));
+      }
+    }
+  }
+  return assignment;
+}
+
+function assignUniformly(subscribers: readonly Subscriber[]): Map<string, Set<PartitionId>> {
   // The order decides which members get an extra partition. It must not depend on the join order.
   const members = [...subscribers].sort((a, b) => a.id < b.id ? -1 : 1);
   const owners = new Map<PartitionId, string>();
   for (const { id, partitions } of members) {
     for (const partition of partitions) owners.getOrInsert(partition, id);
   }
-  const pools = poolsOf(members, assignor).map((pool) => withAssignments(pool, owners));
+  const pools = poolsOf(members).map((pool) => withAssignments(pool, owners));
   const loads = new Map(members.map(({ id }) => [id, 0]));
   for (const { assignments } of pools) {
     for (const [id, { length }] of assignments) loads.set(id, loads.get(id)! + length);
   }
-  const needsOnePass = assignor === "range" || pools.length === 1;
+  const needsOnePass = pools.length === 1;
   for (let pass = 0, isMoving = true; isMoving && pass < (needsOnePass ? 1 : PASSES_MAX); pass++) {
     isMoving = false;
     for (const pool of pools) {
-      const otherLoad = (id: string) =>
-        assignor === "range" ? 0 : loads.get(id)! - pool.assignments.get(id)!.length;
+      const otherLoad = (id: string) => loads.get(id)! - pool.assignments.get(id)!.length;
       const assignments = rebalancePool(pool, quotasOf(pool, otherLoad));
       if (assignments === null) continue;
       for (const [id, assigned] of assignments) {
@@ -96,8 +118,20 @@ export function assignPartitions(
   return assignment;
 }
 
-/** Groups topics with the same subscribers into pools. Pools with the fewest subscribers come first. */
-function poolsOf(members: readonly Subscriber[], assignor: Assignor): Omit<Pool, "assignments">[] {
+/** Pools with the fewest subscribers come first. */
+function poolsOf(members: readonly Subscriber[]): Omit<Pool, "assignments">[] {
+  return topicsBySubscribers(members).map(({ ids, topics }) => ({
+    members: ids,
+    partitions: topics.flatMap(({ id, partitions }) =>
+      Array.from({ length: partitions }, (_, i) => partitionId(id, i))
+    ),
+  })).sort((a, b) => a.members.length - b.members.length);
+}
+
+/** Groups the topics that have the same subscribers. Their ids are in the order of `members`. */
+function topicsBySubscribers(
+  members: readonly Subscriber[],
+): { ids: string[]; topics: SubscribedTopic[] }[] {
   const groups = Map.groupBy(members, ({ topics }) => topics);
   const subscribed = new Map<string, { topic: SubscribedTopic; by: Subscriber[][] }>();
   for (const [topics, subscribers] of groups) {
@@ -106,15 +140,13 @@ function poolsOf(members: readonly Subscriber[], assignor: Assignor): Omit<Pool,
     }
   }
   const numbers = new Map([...groups.values()].map((each, number) => [each, number]));
-  const pools = new Map<string, { members: string[]; partitions: PartitionId[] }>();
-  for (const { by, topic } of [...subscribed.values()].sort(byName)) {
-    const key = assignor === "range" ? topic.id : by.map((each) => numbers.get(each)).join();
-    const pool = pools.get(key) ??
-      { members: by.flat().map(({ id }) => id).sort(), partitions: [] };
-    for (let i = 0; i < topic.partitions; i++) pool.partitions.push(partitionId(topic.id, i));
-    pools.set(key, pool);
-  }
-  return [...pools.values()].sort((a, b) => a.members.length - b.members.length);
+  const ranks = new Map(members.map(({ id }, rank) => [id, rank]));
+  const sorted = [...subscribed.values()].sort(byName);
+  const shared = Map.groupBy(sorted, ({ by }) => by.map((each) => numbers.get(each)).join());
+  return Array.from(shared.values(), (same) => ({
+    ids: same[0]!.by.flat().map(({ id }) => id).sort((a, b) => ranks.get(a)! - ranks.get(b)!),
+    topics: same.map(({ topic }) => topic),
+  }));
 }
 
 function byName(a: { topic: SubscribedTopic }, b: { topic: SubscribedTopic }): number {

@@ -90,11 +90,41 @@ Deno.test("assignPartitions() assigns each partition once, and is balanced and s
       }
       assert.deepEqual(assignPartitions(withPartitions(left, second), assignor), second);
       // With identical subscriptions, the remaining members keep their partitions.
-      if (!isSame) return;
+      if (!isSame || assignor === "range") return;
       for (const { id, partitions } of left) {
         for (const partition of partitions) assert.ok(second.get(id)!.has(partition));
       }
     },
   );
   fc.assert(property, { numRuns: 300 });
+});
+
+Deno.test("assignPartitions() with range gives partition N of all topics to one member, after any history", () => {
+  const step = fc.record({
+    ids: fc.shuffledSubarray([..."abcdef"], { minLength: 1 }),
+    names: fc.shuffledSubarray([..."xyz"], { minLength: 1 }),
+    partitions: fc.integer({ min: 1, max: 13 }),
+    assignor: fc.constantFrom<Assignor>("uniform", "range"),
+  });
+  fc.assert(fc.property(fc.array(step), (steps) => {
+    let assignment = new Map<string, Set<string>>();
+    for (const { assignor, ids, names, partitions } of steps) {
+      const members = ids.flatMap((id) =>
+        shareOf([id], names.map((name) => topic(name, partitions)))
+      );
+      assignment = assignPartitions(withPartitions(members, assignment), assignor);
+      if (assignor !== "range") continue;
+      for (const share of assignment.values()) {
+        const indexes = new Set([...share].map((each) => each.split("/")[1]));
+        assert.equal(share.size, indexes.size * names.length);
+        assert.ok(Math.abs(indexes.size - partitions / ids.length) < 1);
+      }
+    }
+  }));
+});
+
+Deno.test("assignPartitions() with range orders static members by their instance ids", () => {
+  const [a, b] = shareOf(["a", "b"], [topic("x", 2)]);
+  const members = [{ ...a!, instanceId: "second" }, { ...b!, instanceId: "first" }];
+  assert.deepEqual(textOf(assignPartitions(members, "range")), { a: "x/1", b: "x/0" });
 });

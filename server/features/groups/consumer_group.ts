@@ -609,8 +609,9 @@ export class ConsumerGroup implements Group {
     const topicsChanged = this.#topicsVersion !== this.#deps.topics.version;
     this.#lookUpTopics();
     const members = [...this.#members.values()];
-    const subscribers = members.map(({ id, target, topics }) => ({
+    const subscribers = members.map(({ id, instanceId, target, topics }) => ({
       id,
+      instanceId,
       topics,
       partitions: target,
     }));
