@@ -12,15 +12,10 @@ import type { ClientListener } from "./protocols/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
 import {
   BackgroundJobs,
-  CLIENT_DRAIN_TIMEOUT_MS,
-  CLIENTS_MOVE_MS,
   DirectoryRejectedError,
-  DRAIN_TIMEOUT_MS,
   type FailureTimeouts,
   failureTimeoutsOf,
   FSYNC_POLICY,
-  HANDOVER_TIMEOUT_MS,
-  LAST_HANDOVER_TIMEOUT_MS,
   membersOf,
   MemoryBudget,
   type NodeConfig,
@@ -75,6 +70,7 @@ import { startErasure } from "./cluster/repair/mod.ts";
 import { rolledBackText } from "./rpc/node_epochs.ts";
 import { restartEvent, restoreEvent } from "./replication/mod.ts";
 import { Services } from "./services.ts";
+import { Shutdown } from "./shutdown.ts";
 import type { Node, NodeInspection, NodeWorld } from "./types.ts";
 import { NodeAccess } from "./node_access.ts";
 
@@ -102,6 +98,7 @@ export class RunningNode implements Node {
   /** See `ReplicasDeps.urgent`. */
   readonly #urgent = new Set<string>();
   readonly #shareSessions: NodeShareSessions = new Map();
+  readonly #shutdown: Shutdown;
   #resolveStopped!: (reason: Error | null) => void;
   #stopping: Promise<void> | null = null;
   /** Whether the cluster may have recorded this node epoch. If so, a failed start must not roll it back. */
@@ -168,6 +165,17 @@ export class RunningNode implements Node {
       broker: () => this.#broker,
       areUsersKnown: () => this.#isUpToDate,
       mayHaveUsers: () => this.#mayHaveUsers,
+    });
+    this.#shutdown = new Shutdown({
+      nodeId: config.nodeId,
+      clock: world.clock,
+      logger: this.#logger,
+      clients: () => this.#clients!,
+      services: () => this.#rejection === null ? this.#services : null,
+      rejectRequests: () => {
+        this.#broker = unavailableBroker("node is shutting down: connect to another node");
+      },
+      close: () => this.#closeAll(),
     });
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
   }
@@ -273,6 +281,7 @@ export class RunningNode implements Node {
       secret: this.#secret,
       passwords: this.#access.passwords,
       isOpen: () => this.#access.control.isOpen,
+      isRedirecting: () => this.#shutdown.hasReached("redirecting"),
       rpcServer: this.#rpcServer!,
       self: this.#self,
       machine: this.#machine,
@@ -620,7 +629,7 @@ export class RunningNode implements Node {
   /** Handles this node's removal from the cluster. A serving node shuts down gracefully, and a starting one fails. */
   #onRemoved(): void {
     if (!this.#isServing) return this.#rejectDirectory(removedText(this.nodeId));
-    this.#logger.log("warn", removedText(this.nodeId));
+    this.#logger.log("info", removedText(this.nodeId));
     this.stop();
   }
 
@@ -700,44 +709,8 @@ export class RunningNode implements Node {
 
   async #stop(): Promise<void> {
     this.#logger.log("info", "stopping");
-    let failure: Error | null = this.#rejection;
-    try {
-      // A rejected node must not participate in anything, not even in a leadership transfer.
-      if (this.#rejection === null) await this.#handOver();
-    } catch (error) {
-      this.#logger.log("warn", "controlled shutdown failed", { reason: (error as Error).message });
-    }
-    this.#broker = unavailableBroker("node is shutting down: connect to another node");
-    await this.#clients?.drain(DRAIN_TIMEOUT_MS);
-    if (this.#rejection === null) await this.#handOverRemaining();
-    await this.#closeAll().catch((error) => failure = error);
-    this.#resolveStopped(failure);
-  }
-
-  get #hasAvailablePeer(): boolean {
-    return this.#services!.liveness.availableNodes().some((id) => id !== this.nodeId);
-  }
-
-  /** Controlled shutdown: transfers leadership to other nodes, if there are any, while still serving clients. */
-  async #handOver(): Promise<void> {
-    if (!this.#services || !this.#hasAvailablePeer) return;
-    const { clock } = this.#world;
-    const lingerUntilMs = clock.nowMs() + CLIENTS_MOVE_MS;
-    await this.#services.availability.announceStop();
-    const isDone = await withLimit(clock, HANDOVER_TIMEOUT_MS, this.#services.segments.handOver());
-    if (!isDone) this.#logger.log("warn", "leadership transfer timed out; stopping anyway");
-    await this.#services.raftLeadership.transfer();
-    const mayLinger = () => clock.nowMs() < lingerUntilMs && this.#hasAvailablePeer;
-    await this.#clients?.dismiss(CLIENT_DRAIN_TIMEOUT_MS, { mayLinger });
-  }
-
-  /** Transfers the leadership that this node gained while it drained its clients. */
-  async #handOverRemaining(): Promise<void> {
-    if (!this.#services || !this.#hasAvailablePeer) return;
-    const { raftLeadership, segments } = this.#services;
-    const transfer = segments.handOver({ isLast: true }).then(() => raftLeadership.transfer());
-    await withLimit(this.#world.clock, LAST_HANDOVER_TIMEOUT_MS, transfer).catch(() => {});
-    await this.#services.availability.awaitDrained();
+    const rejection = this.#rejection;
+    this.#resolveStopped(await this.#shutdown.run().then(() => rejection, (error) => error));
   }
 
   async #closeAll(): Promise<void> {

@@ -90,9 +90,9 @@ function withAcls(check: Authorizer): Broker {
       const readable = bounds.filter(({ position }) => mayRead(position.partition));
       if (readable.length > 0) await broker.raiseLowerBounds(readable);
     },
-    redirectReason: (name, connection) =>
-      canDescribeTopic(name) ? broker.redirectReason(name, connection) : null,
-    isLedByPeer: (name) => canDescribeTopic(name) && broker.isLedByPeer(name),
+    nodeCondition: () => broker.nodeCondition(),
+    leaderLocation: (name, listener) =>
+      canDescribeTopic(name) ? broker.leaderLocation(name, listener) : "here",
     waitForData(waits, waitMs, options) {
       const allowed = waits.filter(({ partition }) => mayRead(partition));
       if (allowed.length > 0) return broker.waitForData(allowed, waitMs, options);

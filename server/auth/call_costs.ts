@@ -86,8 +86,8 @@ const BROKER_COSTS: Costs<Broker> = {
   ...free(
     "fetch",
     "fetchTail",
-    "isLedByPeer",
-    "redirectReason",
+    "leaderLocation",
+    "nodeCondition",
     "raiseLowerBounds",
     "zoneFetch",
     "confirmLeadership",

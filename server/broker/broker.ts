@@ -67,9 +67,9 @@ import type { ReassignmentTarget, TopicReplication } from "./reassignments.ts";
 import type { ImportApi } from "./topic_imports.ts";
 import type {
   ClusterDescription,
+  LeaderLocation,
   NewTopic,
-  RedirectedConnection,
-  RedirectReason,
+  NodeCondition,
   SelectedTopics,
   TopicDescription,
   TopicOffsets,
@@ -128,13 +128,9 @@ export interface Broker {
   emptyFetchFrom(partition: string, offset: number, isolation?: Isolation): FetchedMessages | null;
   /** Starts a leadership check, which confirms that this node still leads its partitions. */
   confirmLeadership(): LeadershipCheck;
-  /** Whether Kafka clients are told that another available node leads the partition, according to local metadata. */
-  isLedByPeer(partition: string): boolean;
-  /**
-   * Returns why a Kafka client must be sent to the partition's leader, or `null`. Without an error, it would keep using
-   * this node until its next metadata refresh, which takes minutes.
-   */
-  redirectReason(partition: string, connection: RedirectedConnection): RedirectReason | null;
+  /** Locates the advertised leader for the clients of a listener, according to local metadata. */
+  leaderLocation(partition: string, listener: number): LeaderLocation;
+  nodeCondition(): NodeCondition;
   /** Replaces the locally known watermarks in a fetch response with those of the leaders. Never rejects. */
   raiseLowerBounds(bounds: readonly LowerBound[]): Promise<void>;
   /** Waits for new data in any of the partitions (long poll). Call it after an empty fetch. */

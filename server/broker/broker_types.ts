@@ -88,19 +88,13 @@ export interface NewTopic {
   readonly assigned?: Assignments | undefined;
 }
 
-/**
- * Why a node sends Kafka clients to a partition's leader.
- *
- * - `impaired`: no other node is impaired, but this one is.
- * - `leaving`: it is stopping or being removed, or the client must follow the leader for another reason. It applies only
- *   if the leader advertises another address.
- */
-export type RedirectReason = "impaired" | "leaving";
+/** Where Kafka clients find a partition's leader. It is also `here` if no other available node leads it. */
+export type LeaderLocation = "here" | "sameAddress" | "otherAddress";
 
-/** The connection of a Kafka client that may be redirected. */
-export interface RedirectedConnection {
-  /** The index of the listener that accepted it. */
-  readonly listener: number;
-  /** Whether the node is about to close it, or its consumer still fetches from a former leader. */
-  readonly mustLeave: boolean;
+/** The reasons for which a node sends its Kafka clients to other nodes. */
+export interface NodeCondition {
+  /** Whether it is being removed, or its shutdown has passed the handover. */
+  readonly isLeaving: boolean;
+  /** Whether it is impaired, and no other node is. */
+  readonly isImpaired: boolean;
 }

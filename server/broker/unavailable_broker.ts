@@ -45,8 +45,8 @@ export function unavailableBroker(reason: string): Broker {
     fetchTail: () => null,
     zoneFetch: () => null,
     raiseLowerBounds: () => Promise.resolve(),
-    redirectReason: () => null,
-    isLedByPeer: () => false,
+    nodeCondition: () => ({ isImpaired: false, isLeaving: false }),
+    leaderLocation: () => "here",
     waitForData: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });
 }

@@ -229,28 +229,6 @@ export const LEASE_CHECK_MS = 100;
 export const REQUEST_TIMEOUT_MS = 5000;
 /** Timeout for another node to read or copy a complete segment, in milliseconds. */
 export const COMPLETE_TIMEOUT_MS = 60_000;
-/** Controlled shutdown, step 1: timeout for announcing the shutdown to other nodes, in milliseconds. */
-export const SET_AVAILABILITY_TIMEOUT_MS = 500;
-/** Step 2: timeout for transferring the leadership of segments, in milliseconds. */
-export const HANDOVER_TIMEOUT_MS = 2000;
-/** Step 3: timeout for transferring Raft leadership, in milliseconds. */
-export const TRANSFER_TIMEOUT_MS = 1000;
-/**
- * Time from the start of the shutdown until step 4, in milliseconds. Kafka clients use the time that steps 1 to 3
- * leave over to find the new leaders and the new coordinator. It exceeds their default heartbeat interval.
- */
-export const CLIENTS_MOVE_MS = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS +
-  TRANSFER_TIMEOUT_MS;
-/** Step 4: maximum wait for a gap between the requests of Kafka producers, in milliseconds. */
-export const CLIENT_DRAIN_TIMEOUT_MS = 200;
-/** Step 4, continued: timeout for sending the remaining responses to clients, in milliseconds. */
-export const DRAIN_TIMEOUT_MS = 1000;
-/** Step 5: timeout for transferring segments that were assigned during the shutdown, in milliseconds. */
-export const LAST_HANDOVER_TIMEOUT_MS = 1000;
-/** Step 6: timeout for delivering the last RPC responses, in milliseconds. */
-export const AWAIT_DRAINED_TIMEOUT_MS = 2000;
-/** Limit for the sum of all steps. Many supervisors kill a process after 10 s, which leaves 2 s for final writes. */
-const STOP_MS_MAX = 8000;
 /** Maximum number of messages in the response to one inter-node consume. */
 export const CONSUME_ENTRIES_MAX = 4096;
 
@@ -449,8 +427,4 @@ export function checkConfig(config: NodeConfig): void {
     config.failureTimeoutMs < config.repairAfterMs,
     "failover starts before repair",
   );
-  const stopMs = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS + TRANSFER_TIMEOUT_MS +
-    CLIENT_DRAIN_TIMEOUT_MS + DRAIN_TIMEOUT_MS +
-    LAST_HANDOVER_TIMEOUT_MS + AWAIT_DRAINED_TIMEOUT_MS;
-  assert(stopMs < STOP_MS_MAX, "a controlled shutdown ends before a supervisor kills the process");
 }

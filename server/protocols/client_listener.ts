@@ -58,8 +58,6 @@ export const LOGIN_TIMEOUT_MS = 10_000;
 const UNAUTHENTICATED_MAX = 1024;
 /** Interval of the check for revoked logins and excess buffer memory, in milliseconds. */
 export const CHECK_MS = 250;
-/** Interval at which a stopping node checks whether its Kafka clients may stay, in milliseconds. */
-const LINGER_POLL_MS = 50;
 /** Fraction of the `connections` budget that new responses may add before buffer memory is checked early. */
 const UNCHECKED_FRACTION_MAX = 1 / 8;
 /** Weight of a slow reader's buffers when sessions are closed. Otherwise the newest response is often the largest. */
@@ -201,21 +199,17 @@ export class ClientListener {
     return counts;
   }
 
-  /**
-   * Stops accepting connections, and redirects Kafka clients while `mayLinger`. Then closes their connections between
-   * requests. Resolves when all are closed, or after another `limitMs`, because a busy producer is never idle.
-   */
-  async dismiss(limitMs: number, { mayLinger }: { mayLinger: () => boolean }): Promise<void> {
+  /** Stops accepting connections, and ends the long polls of Kafka clients. Resolves when those have disconnected. */
+  async redirect(): Promise<void> {
     this.#stopAccepting();
     const kafkaSessions = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
-    const ended = Promise.all(kafkaSessions.map(([, { ended }]) => ended));
-    const { clock } = this.#deps;
-    this.#forEachSession((session) => session.redirect());
-    while (mayLinger()) {
-      if (await withLimit(clock, LINGER_POLL_MS, ended)) break;
-    }
+    this.#forEachSession((session) => session.onRedirecting());
+    await Promise.all(kafkaSessions.map(([, { ended }]) => ended));
+  }
+
+  /** Closes each Kafka connection between two requests. */
+  finishWhenIdle(): void {
     this.#forEachSession((session) => session.finishWhenIdle());
-    await withLimit(clock, limitMs, ended);
   }
 
   #stopAccepting(): void {

@@ -135,8 +135,8 @@ export class DetectedSession implements Session {
     this.#session?.finishWhenIdle?.();
   }
 
-  redirect(): void {
-    this.#session?.redirect?.();
+  onRedirecting(): void {
+    this.#session?.onRedirecting?.();
   }
 
   /** Before detection, sends the reason as a text response. Clients of other protocols read it as an invalid length. */

@@ -45,8 +45,8 @@ export interface Session {
   finish(): void;
   /** Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on disconnect. */
   finishWhenIdle?(): void;
-  /** Sends the client to the new leaders. A stopping node calls it some time before `finishWhenIdle`. */
-  redirect?(): void;
+  /** Called when a stopping node starts to redirect its clients. Long polls return immediately. */
+  onRedirecting?(): void;
   /** Ends the requests of a login that is no longer valid. For protocols that authenticate each request. */
   onLoggedOut?(): void;
   /** Closes the connection, after sending the reason to the client if possible. */

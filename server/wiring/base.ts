@@ -33,6 +33,8 @@ export interface ServicesDeps extends NodeComponents {
   secret: NodeSecret;
   passwords: Passwords;
   isOpen: () => boolean;
+  /** Whether a shutdown has passed the handover. */
+  isRedirecting: () => boolean;
   rpcServer: RpcServer;
   urgent: Set<string>;
   rollbackDetector: RollbackDetector;

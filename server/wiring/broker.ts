@@ -66,6 +66,7 @@ export function wireBroker(base: Base, deps: BrokerDeps): BrokerLayer {
     laggingNodes,
     history,
     diagnostics,
+    isRedirecting: base.isRedirecting,
     features,
     leadershipChecks,
     secretRotation,

@@ -48,7 +48,8 @@ export function wireReplication(base: Base, deps: ReplicationDeps): ReplicationL
   const { clock, config, jobs, machine, memory, nodeId, peers, raft, world } = base;
   const { availability, bucketCode, detector, fences, later, liveness, placer } = deps;
   const quorumContactMs = () => raft.quorumContactMs();
-  const leases = new Leases({ ...base, quorumContactMs });
+  const isRemoved = () => base.machine.state.removed.has(base.self.incarnation);
+  const leases = new Leases({ ...base, isRemoved, quorumContactMs });
   const leadershipChecks = new LeadershipChecks({
     clock,
     isSoleVoter: () => raft.isSoleVoter,

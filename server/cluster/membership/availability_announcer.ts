@@ -6,20 +6,19 @@
  */
 
 import { type Clock, type Logger, sleep } from "../../../world/mod.ts";
-import { AWAIT_DRAINED_TIMEOUT_MS, SET_AVAILABILITY_TIMEOUT_MS } from "../../common/mod.ts";
 import { NO_NODE_EPOCH, type UnavailableNodes } from "./unavailable_nodes.ts";
 import type { Metadata, MetadataMachine, NodeInfo } from "../../metadata/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../../rpc/mod.ts";
 
-/** Delay before an availability announcement is resent, in milliseconds. */
+/** Timeout of an announcement about the disk, and the delay before it is resent, in milliseconds. */
 const RETRY_MS = 500;
 /** Timeout for the metadata refresh in `awaitDrained`, in milliseconds. It is shorter than the caller's timeout. */
-const DRAINED_REFRESH_TIMEOUT_MS = AWAIT_DRAINED_TIMEOUT_MS / 2;
+const DRAINED_REFRESH_TIMEOUT_MS = 1000;
 
 /** Each request carries the caller's node epoch, or `NO_NODE_EPOCH` if the caller is available again. */
 const AVAILABILITY_RPC = defineService("availability", {
-  setAvailability: rpc<string, void>({ timeoutMs: SET_AVAILABILITY_TIMEOUT_MS }),
-  awaitDrained: rpc<string, void>({ timeoutMs: AWAIT_DRAINED_TIMEOUT_MS }),
+  setAvailability: rpc<string, void>(),
+  awaitDrained: rpc<string, void>(),
 });
 
 /** Handles announcements from peers. `answered` resolves when no client request is in flight to the given node. */
@@ -83,7 +82,7 @@ export class AvailabilityAnnouncer {
   }
 
   /** Whether this node must not be assigned new segments. */
-  get isLeaving(): boolean {
+  get isWithdrawn(): boolean {
     return this.#isStopping || this.#isDiskFull || this.#isDiskStalled;
   }
 
@@ -91,9 +90,9 @@ export class AvailabilityAnnouncer {
    * Announces a shutdown, so that peers stop assigning segments to this node. A peer that misses the announcement
    * detects the shutdown later.
    */
-  async announceStop(): Promise<void> {
+  async announceStop(timeoutMs: number): Promise<void> {
     this.#isStopping = true;
-    await this.#announceUnavailable();
+    await this.#announceUnavailable(timeoutMs);
   }
 
   /** Announces a full disk, so that peers assign no segments to this node until {@link announceDiskFree}. */
@@ -130,27 +129,30 @@ export class AvailabilityAnnouncer {
   }
 
   /** Resolves when no peer has an RPC in flight to this node. Call it after all leadership has been transferred. */
-  async awaitDrained(): Promise<void> {
+  async awaitDrained(timeoutMs: number): Promise<void> {
     const { peers, self } = this.#deps;
     const others = this.#others().filter((id) => peers.isConnected(id));
     await Promise.allSettled(
-      others.map((id) => AVAILABILITY_RPC.awaitDrained.call(peers, id, self.nodeEpoch)),
+      others.map((id) =>
+        AVAILABILITY_RPC.awaitDrained.call(peers, id, self.nodeEpoch, { timeoutMs })
+      ),
     );
   }
 
-  async #announceUnavailable(): Promise<void> {
+  async #announceUnavailable(timeoutMs = RETRY_MS): Promise<void> {
     const { nodeEpoch } = this.#deps.self;
-    await Promise.allSettled(this.#others().map((id) => this.#send(id, nodeEpoch)));
+    await Promise.allSettled(this.#others().map((id) => this.#send(id, { nodeEpoch, timeoutMs })));
   }
 
-  #send(id: number, nodeEpoch: string): Promise<void> {
-    return AVAILABILITY_RPC.setAvailability.call(this.#deps.peers, id, nodeEpoch);
+  /** Without a node epoch, it announces that this node is available. */
+  #send(id: number, { nodeEpoch = NO_NODE_EPOCH, timeoutMs = RETRY_MS } = {}): Promise<void> {
+    return AVAILABILITY_RPC.setAvailability.call(this.#deps.peers, id, nodeEpoch, { timeoutMs });
   }
 
   async #announceAvailable(id: number): Promise<void> {
     const { clock, machine } = this.#deps;
-    while (!this.isLeaving && machine.state.nodes.has(id)) {
-      if (await this.#send(id, NO_NODE_EPOCH).then(() => true, () => false)) return;
+    while (!this.isWithdrawn && machine.state.nodes.has(id)) {
+      if (await this.#send(id).then(() => true, () => false)) return;
       await sleep(clock, RETRY_MS);
     }
   }

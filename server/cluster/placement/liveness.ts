@@ -33,7 +33,7 @@ export interface LivenessDeps {
   /** See `NodeHealth.impaired`. */
   impaired: () => ReadonlyMap<number, string>;
   /** This node's own availability. */
-  own: { readonly isLeaving: boolean; readonly isDiskFull: boolean };
+  own: { readonly isWithdrawn: boolean; readonly isDiskFull: boolean };
   clock: Pick<Clock, "nowMs">;
   /** See `NodeConfig`. */
   config: { repairAfterMs: number };
@@ -75,7 +75,7 @@ export class Liveness {
     ).map(({ id }) => id);
     const staying = inContact.filter((id) => !draining.has(id));
     const available = staying.length > 0 ? staying : inContact;
-    const willing = own.isLeaving && available.length > 1
+    const willing = own.isWithdrawn && available.length > 1
       ? available.filter((id) => id !== nodeId)
       : available;
     const healthy = this.#unimpaired(willing);
@@ -99,7 +99,7 @@ export class Liveness {
   rankOf(node: number): ReturnType<RankOf> {
     const { impaired, metadata, nodeId, own, peers, unavailableNodes } = this.#deps;
     if (impaired().has(node)) return RANK.impaired;
-    if (node === nodeId) return own.isLeaving ? RANK.withdrawn : RANK.healthy;
+    if (node === nodeId) return own.isWithdrawn ? RANK.withdrawn : RANK.healthy;
     if (!peers.isConnected(node)) return RANK.disconnected;
     const info = metadata().nodes.get(node);
     const isRegistered = info !== undefined && peers.isConnectedTo(node, info.nodeEpoch);

@@ -25,7 +25,7 @@ class Group {
   /** The node epoch of each node that is not running in its registered epoch. */
   readonly nodeEpochs: Map<number, string> = new Map();
   readonly impaired: Map<number, string> = new Map();
-  readonly own = { isLeaving: false, isDiskFull: false };
+  readonly own = { isWithdrawn: false, isDiskFull: false };
   readonly liveness: Liveness;
   readonly placer: Placer;
 
@@ -216,7 +216,7 @@ Deno.test("Liveness.availableNodes() returns this node and the live peers that a
   assert.deepEqual(liveness.availableNodes(), [1, 3]);
   for (const id of [1, 3]) state.draining.add(id);
   assert.deepEqual(liveness.availableNodes(), [1, 2, 3], "drained nodes are better than none");
-  own.isLeaving = true;
+  own.isWithdrawn = true;
   assert.deepEqual(liveness.availableNodes(), [2, 3]);
   for (const id of [2, 3]) heardMs.set(id, -5000);
   assert.deepEqual(liveness.availableNodes(), [1], "there is no other");

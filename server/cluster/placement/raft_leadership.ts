@@ -6,9 +6,10 @@
 
 import type { RaftNode } from "../../../raft/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
-import { TRANSFER_TIMEOUT_MS } from "../../common/mod.ts";
 import { nextLeader } from "./leader_balance.ts";
 
+/** Default timeout of a transfer, in milliseconds. */
+const TRANSFER_TIMEOUT_MS = 1000;
 /** Minimum interval between step-downs caused by a peer's rejection, in milliseconds. */
 const STEP_DOWN_EVERY_MS = 30_000;
 
@@ -30,13 +31,13 @@ export class RaftLeadership {
   }
 
   /** Transfers leadership to another available voter. Does nothing if there is none or this node is not the leader. */
-  async transfer(): Promise<void> {
+  async transfer(timeoutMs: number = TRANSFER_TIMEOUT_MS): Promise<void> {
     const { leaderNodes, nodeId, raft } = this.#deps;
     const { config, role } = raft.status;
     if (role !== "leader") return;
     const next = nextLeader(nodeId, leaderNodes().filter((id) => config.voters.includes(id)));
     if (next === nodeId) return;
-    await raft.transferLeadership(next, { timeoutMs: TRANSFER_TIMEOUT_MS });
+    await raft.transferLeadership(next, { timeoutMs });
   }
 
   /** Gives up leadership because this node is impaired. A transfer fails if the log can't reach the other node. */

@@ -37,7 +37,6 @@ import {
 import { SaslLogin } from "./apis/sasl_login.ts";
 import { FetchSessionSlot } from "./apis/fetch_session.ts";
 import { Redirects } from "./apis/redirects.ts";
-import { StaleFetches } from "./apis/stale_fetches.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
 import {
   type ApiSchema,
@@ -179,7 +178,6 @@ export class KafkaSession implements Session {
       appends: () => this.#orderedAppends(),
       names: new PartitionNames(),
       redirects: this.#redirects,
-      staleFetches: new StaleFetches(),
       fetchSession: () => this.#fetchSession ??= new FetchSessionSlot(client),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       blockNextRequest: (until) => this.#appendsStarted = until,
@@ -256,8 +254,8 @@ export class KafkaSession implements Session {
     this.#client.guard.detach(closed);
   }
 
-  redirect(): void {
-    this.#redirects.onClosing();
+  onRedirecting(): void {
+    this.#redirects.restartTurns();
     this.#isInterrupted = true;
     this.#wait?.cancel();
   }

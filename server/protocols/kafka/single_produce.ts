@@ -9,11 +9,10 @@
  * @module
  */
 
-import type { Broker } from "../../broker/mod.ts";
 import type { AppendWaiter } from "../../../storage/mod.ts";
 import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
 import type { OrderedAppends } from "../../partitions/mod.ts";
-import type { Redirects } from "./apis/redirects.ts";
+import type { Leaders, Redirects } from "./apis/redirects.ts";
 import type { KafkaDeps } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";
 import { errorResult, prepareBatch, PRODUCE } from "./apis/produce.ts";
@@ -248,7 +247,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     batch: Uint8Array,
     { appends, broker, redirects }: {
       appends: OrderedAppends;
-      broker: Pick<Broker, "redirectReason">;
+      broker: Leaders;
       redirects: Redirects;
     },
   ): void {

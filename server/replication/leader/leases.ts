@@ -22,6 +22,8 @@ export interface LeasesDeps {
   timeouts: FailureTimeouts;
   /** Time since the last contact with the Raft quorum, in milliseconds. */
   quorumContactMs: () => number;
+  /** Whether this node was removed from the cluster. It then loses contact on purpose. */
+  isRemoved: () => boolean;
   events?: SegmentEvents | undefined;
 }
 
@@ -85,7 +87,7 @@ export class Leases {
         logger.log("info", "regained contact with the quorum");
       }
       this.#loggedState = "contact";
-    } else if (!wasValid && this.#loggedState === "contact") {
+    } else if (!wasValid && this.#loggedState === "contact" && !this.#deps.isRemoved()) {
       logger.log("warn", "lost contact with the quorum; rejecting writes");
       this.#loggedState = "lost";
     }

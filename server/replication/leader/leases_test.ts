@@ -16,6 +16,7 @@ Deno.test("Leases logs the loss and the return of quorum contact once each", asy
   } as Partial<Logger> as Logger;
   let lastSeenMs = -Infinity;
   const leases = new Leases({
+    isRemoved: () => false,
     clock,
     timeouts: DEFAULT_TIMEOUTS,
     logger,

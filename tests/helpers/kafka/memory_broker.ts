@@ -144,8 +144,8 @@ export class MemoryBroker implements Partial<Broker> {
     return CONFIRMED;
   }
 
-  redirectReason(): null {
-    return null;
+  nodeCondition(): { isImpaired: false; isLeaving: false } {
+    return { isImpaired: false, isLeaving: false };
   }
 
   fetchTail(): null {

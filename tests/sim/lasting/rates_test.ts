@@ -95,8 +95,7 @@ Deno.test("Equally slow links move no leader, and redirect no client", async () 
   for (let left = 30; left > 0; left--) {
     await clock.runFor(1000);
     assert.equal(loaded.leader.nodeId, leader.nodeId);
-    const connection = { listener: 0, mustLeave: false };
-    assert.ok(machines.every(({ node }) => node!.broker.redirectReason("t", connection) === null));
+    assert.ok(machines.every(({ node }) => !node!.broker.nodeCondition().isImpaired));
   }
   loaded.finish();
 });

@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../../client/mod.ts";
-import { CLIENTS_MOVE_MS } from "../../../server/common/mod.ts";
+import { SHUTDOWN_MS } from "../../../server/shutdown.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import {
@@ -136,7 +136,7 @@ async function codesDuringStop(cluster: DirectedCluster): Promise<number[]> {
   await clock.settle(produce());
   leader.stop();
   const responses = [];
-  for (const endMs = clock.nowMs() + CLIENTS_MOVE_MS - 100; clock.nowMs() < endMs;) {
+  for (const endMs = clock.nowMs() + SHUTDOWN_MS.redirect - 100; clock.nowMs() < endMs;) {
     responses.push(produce());
     await clock.runFor(SEND_EVERY_MS);
   }
@@ -241,7 +241,7 @@ Deno.test("A stopping coordinator returns NOT_COORDINATOR to a transactional pro
   };
   assert.equal(await commit(), ERROR_CODES.NONE);
   stopping.stop();
-  await clock.runFor(CLIENTS_MOVE_MS - 100);
+  await clock.runFor(SHUTDOWN_MS.redirect - 100);
   assert.equal(await commit(), ERROR_CODES.NOT_COORDINATOR);
   const { nodeId } = await clock.settle(producer.ask("FindCoordinator", 3, { key: "g" }));
   assert.equal(machines[nodeId - 1]?.state, "up");

@@ -16,7 +16,6 @@ import type { Admission, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
 import type { FetchSessionSlot } from "./fetch_session.ts";
 import type { Redirects } from "./redirects.ts";
-import type { StaleFetches } from "./stale_fetches.ts";
 import type { SaslLogin } from "./sasl_login.ts";
 import type { ShareSessions } from "./share_sessions.ts";
 import { invalidRequest } from "./error_table.ts";
@@ -65,7 +64,6 @@ export interface Call {
   appends(): OrderedAppends;
   readonly names: PartitionNames;
   readonly redirects: Redirects;
-  readonly staleFetches: StaleFetches;
   fetchSession(): FetchSessionSlot;
   shareSessions(): ShareSessions;
   readonly version: number;

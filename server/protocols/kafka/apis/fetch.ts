@@ -19,9 +19,8 @@ export const Fetch = api(FETCH, async (request, call) => {
   if (typeof session === "number") return { errorCode: session, responses: [] };
   const zone = request.rackId === "" ? null : broker.zoneFetch(request.rackId);
   const idle = new IdlePartitions(broker, zone);
-  // A consumer in this node's zone reads from a follower on purpose.
-  const staleFetches = zone?.isLocal ? null : call.staleFetches;
-  const state = { request, call, idle, staleFetches, zone };
+  const routed = { broker, version: call.version, isInZone: zone?.isLocal ?? false };
+  const state = { request, call, idle, routed, zone };
   let last: FetchRound;
   let hasWaited = false;
   const poll = async () =>
@@ -31,7 +30,7 @@ export const Fetch = api(FETCH, async (request, call) => {
     memory: call.memory,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
     startWait: (targets, waitMs) => {
-      if (!hasWaited) staleFetches?.observe(targets, broker);
+      if (!hasWaited) call.redirects.observe(routed, targets);
       // Without targets, it waits only for reads of existing records.
       hasWaited ||= targets.length > 0;
       if (session !== null) last.arrivals.add(session.changed);
@@ -47,7 +46,7 @@ export const Fetch = api(FETCH, async (request, call) => {
   if (round.lowerBounds.length > 0) await broker.raiseLowerBounds(round.lowerBounds);
   if (idle.needsConfirmation) await idle.confirm(round);
   zone?.countSent(round.bytes);
-  staleFetches?.maybeWithhold(round, { broker, hasWaited });
+  call.redirects.maybeWithhold(routed, { hasWaited, round });
   const responses = session?.respond(round.responses, request, call) ?? round.responses;
   return { errorCode: ERROR_CODES.NONE, sessionId: session?.id ?? 0, responses };
 });

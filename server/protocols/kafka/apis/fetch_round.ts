@@ -38,7 +38,7 @@ import {
   type TopicResult,
 } from "./fetch_schema.ts";
 import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
-import type { StaleFetches } from "./stale_fetches.ts";
+import type { RoutedFetch } from "./redirects.ts";
 
 /** Maximum response size across all partitions, in bytes. A single large batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
@@ -72,8 +72,7 @@ export interface FetchState {
   readonly request: FetchRequest;
   readonly call: Call;
   readonly idle: IdlePartitions;
-  /** `null` if the client reads from a follower on purpose. */
-  readonly staleFetches: StaleFetches | null;
+  readonly routed: RoutedFetch;
   /** `null` if the client specified no rack. */
   readonly zone: ZoneFetch | null;
 }
@@ -104,10 +103,10 @@ export class FetchRound implements PollResult {
   #retainedBytes = 0;
   readonly #zone: ZoneFetch | null;
   readonly #idle: IdlePartitions;
-  readonly #staleFetches: StaleFetches | null;
+  readonly #routed: RoutedFetch;
 
-  private constructor({ call, idle, request, staleFetches, zone }: FetchState) {
-    this.#staleFetches = staleFetches;
+  private constructor({ call, idle, request, routed, zone }: FetchState) {
+    this.#routed = routed;
     this.#zone = zone;
     this.#idle = idle;
     this.#request = request;
@@ -199,7 +198,8 @@ export class FetchRound implements PollResult {
     if (name === undefined && !isKafkaTopicName(topic) || index < 0) return null;
     const position = positionOf(name ?? partitionName(topic, index), partition, this.#request);
     const result = emptyResult(index, ERROR_CODES.NONE);
-    switch (this.#mustRedirect(position) ? "cutOff" : this.#idle.probe(position, result)) {
+    const isRedirected = this.#call.redirects.rejectsFetch(this.#routed, position);
+    switch (isRedirected ? "cutOff" : this.#idle.probe(position, result)) {
       case "needsRead":
         return this.#readTail(position, partition);
       case "idle":
@@ -210,14 +210,6 @@ export class FetchRound implements PollResult {
         this.hasError = true;
         return emptyResult(index, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
     }
-  }
-
-  #mustRedirect(position: ConsumerPosition): boolean {
-    const { broker, clock, redirects } = this.#call;
-    if (redirects.rejectsFetch(this.#call, position)) return true;
-    if (!this.#staleFetches?.hasMoved(position.partition, broker)) return false;
-    return redirects.canRedirectFetch(this.#call, position) &&
-      this.#staleFetches.isRedirecting(position.partition, clock.nowMs());
   }
 
   #readTail(position: ConsumerPosition, request: PartitionRequest): PartitionResult | null {

@@ -1,94 +1,148 @@
 /**
- * Decides when a Kafka client gets `NOT_LEADER_OR_FOLLOWER`. Normally, any node serves any partition.
- *
- * A node that leaves must send its clients away before it closes their connections, as Kafka does. Otherwise
- * `@platformatic/kafka` spends its retries on the closed port, and librdkafka can fail in a rolling restart:
- *
- * 1. The other nodes restart. The client doesn't need them, so it doesn't reconnect and still counts them as down.
- * 2. This connection closes, so all brokers are down. librdkafka 2.16 discards its brokers.
- * 3. Its coordinator cache still holds this node's discarded broker, for which the next TxnOffsetCommit waits.
- *
- * Some clients can't follow the error: one behind a load balancer returns to the same node, and the consumer of
- * `@platformatic/kafka` retries there until it fails. So rejecting alternates with serving.
- *
- * A former leader also redirects its consumers, but only once: see `stale_fetches.ts`.
+ * Collects the inputs of `redirect_rules.ts` for one Kafka connection, and records its decisions.
  *
  * @module
  */
 
 import type { Clock } from "../../../../world/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
+import type { PartitionResult } from "./fetch_schema.ts";
+import { MovedPartitions } from "./moved_partitions.ts";
+import {
+  alternates,
+  decideRedirect,
+  type RedirectDecision,
+  type RoutedRequest,
+} from "./redirect_rules.ts";
 
 /** Time for which requests are rejected, in milliseconds. It covers all partitions of the requests in flight. */
 const REJECTING_MS = 250;
 /** Time for which a client that has stayed is served, in milliseconds. */
 const SERVING_MS = 5000;
-/** The first Fetch version that Kafka's followers serve. */
+/** The first Fetch version that Kafka's followers serve, if it has no leader epoch. */
 const FOLLOWER_FETCH_SINCE = 11;
 
-type Leaders = Pick<Broker, "redirectReason">;
-type FetchCall = { readonly broker: Leaders; readonly version: number };
-type Position = { readonly leaderEpoch: number; readonly partition: string };
+/** The part of the broker on which redirects depend. */
+export type Leaders = Pick<Broker, "leaderLocation" | "nodeCondition">;
 
-/**
- * Whether Kafka would serve the fetch as a follower, because it has no leader epoch (KIP-392). KafkaJS sends those, and
- * would rebalance its group after an error. So only an impaired node rejects them.
- */
-function isFollowerFetch({ version }: FetchCall, { leaderEpoch }: Position): boolean {
-  return version >= FOLLOWER_FETCH_SINCE && leaderEpoch < 0;
+/** A Fetch request. */
+export interface RoutedFetch {
+  readonly broker: Leaders;
+  readonly version: number;
+  /** A consumer in this node's zone reads from a follower on purpose, so it ignores moves. */
+  readonly isInZone: boolean;
 }
 
-/** Owns the redirects of one connection. A request starts each phase, so none is skipped. */
+/** See `FetchRound`. */
+interface Round {
+  readonly filled: readonly { partition: string; result: PartitionResult }[];
+  readonly targets: readonly { partition: string }[];
+}
+
+/** Owns the `ConnectionHistory` of one connection. */
 export class Redirects {
-  /**
-   * Whether the connection has sent ApiVersions. The fetch connections of `@platformatic/kafka` don't. After an error,
-   * that client repeats the fetch with its old offsets, and so delivers a second of messages twice.
-   */
   hasNegotiated = false;
   readonly #clock: Pick<Clock, "nowMs">;
-  readonly #connection: { readonly listener: number; mustLeave: boolean };
-  #isRejecting = false;
-  #phaseEndMs = -Infinity;
+  readonly #listener: number;
+  readonly #moves = new MovedPartitions();
+  #hasWithheld = false;
+  #isRejectingTurn = false;
+  #turnEndMs = -Infinity;
 
   constructor({ clock, listener }: { clock: Pick<Clock, "nowMs">; listener: number }) {
     this.#clock = clock;
-    this.#connection = { listener, mustLeave: false };
+    this.#listener = listener;
   }
 
-  /** Called when the stopping node has transferred its partitions, so one metadata refresh finds all new leaders. */
-  onClosing(): void {
-    this.#connection.mustLeave = true;
-    this.#isRejecting = false;
-    this.#phaseEndMs = -Infinity;
+  /** Makes the next request start a rejecting turn. */
+  restartTurns(): void {
+    this.#isRejectingTurn = false;
+    this.#turnEndMs = -Infinity;
   }
 
-  rejectsFetch(call: FetchCall, position: Position): boolean {
-    const reason = call.broker.redirectReason(position.partition, this.#connection);
-    if (reason === "leaving" && isFollowerFetch(call, position)) return false;
-    return reason !== null && this.#isDue();
-  }
-
-  /** Whether Kafka would reject the fetch, and its client can follow the error to another address. */
-  canRedirectFetch(call: FetchCall, position: Position): boolean {
-    const connection = { ...this.#connection, mustLeave: true };
-    return this.hasNegotiated && !isFollowerFetch(call, position) &&
-      call.broker.redirectReason(position.partition, connection) === "leaving";
-  }
-
-  /** @param expectsResponse `false` with acks=0. A leaving node accepts such a batch, because nobody would resend it. */
+  /** @param expectsResponse `false` with acks=0. */
   rejectsProduce(broker: Leaders, partition: string, expectsResponse: boolean): boolean {
-    const reason = broker.redirectReason(partition, this.#connection);
-    // ⛔ No alternation: an accepted batch would overtake the rejected ones.
-    if (reason === "leaving") return expectsResponse;
-    return reason === "impaired" && this.#isDue();
+    const kind = expectsResponse ? "produce" : "produceWithoutAcks";
+    return this.#decide(partition, { broker, kind, wasLedHere: false }) === "redirect";
   }
 
-  #isDue(): boolean {
-    const nowMs = this.#clock.nowMs();
-    if (nowMs >= this.#phaseEndMs) {
-      this.#isRejecting = !this.#isRejecting;
-      this.#phaseEndMs = nowMs + (this.#isRejecting ? REJECTING_MS : SERVING_MS);
+  rejectsFetch(
+    { broker, isInZone, version }: RoutedFetch,
+    { leaderEpoch, partition }: { leaderEpoch: number; partition: string },
+  ): boolean {
+    const kind = version >= FOLLOWER_FETCH_SINCE && leaderEpoch < 0 ? "followerFetch" : "fetch";
+    const wasLedHere = !isInZone && this.#moves.wasLedHere(partition);
+    return this.#decide(partition, { broker, kind, wasLedHere }) === "redirect";
+  }
+
+  /** Remembers which of the partitions this node leads. Call it before a wait, during which a leader may move. */
+  observe({ broker, isInZone }: RoutedFetch, targets: Round["targets"]): void {
+    if (isInZone) return;
+    for (const { partition } of targets) {
+      if (this.#moves.wasLedHere(partition)) continue;
+      if (broker.leaderLocation(partition, this.#listener) === "here") {
+        this.#moves.addLedHere(partition);
+      }
     }
-    return this.#isRejecting;
+  }
+
+  /** Called with the last round of each fetch. Removes the records that must be withheld. */
+  maybeWithhold(
+    fetch: RoutedFetch,
+    { hasWaited, round }: { hasWaited: boolean; round: Round },
+  ): void {
+    const { broker, isInZone } = fetch;
+    if (isInZone) return;
+    this.observe(fetch, round.targets);
+    let hasWithheld = false;
+    for (const { partition, result } of hasWaited ? round.filled : []) {
+      const wasLedHere = this.#moves.wasLedHere(partition);
+      if (this.#decide(partition, { broker, kind: "delayedResponse", wasLedHere }) === "serve") {
+        continue;
+      }
+      Object.assign(result, { records: [], abortedTransactions: [] });
+      hasWithheld = true;
+    }
+    this.#hasWithheld = hasWithheld;
+  }
+
+  /** The two early returns only save work in the common cases, which no rule concerns. */
+  #decide(
+    partition: string,
+    { broker, kind, wasLedHere }: {
+      broker: Leaders;
+      kind: RoutedRequest["kind"];
+      wasLedHere: boolean;
+    },
+  ): RedirectDecision {
+    const { isImpaired, isLeaving } = broker.nodeCondition();
+    if (!isImpaired && !isLeaving && !wasLedHere) return "serve";
+    const leader = broker.leaderLocation(partition, this.#listener);
+    if (leader === "here") {
+      this.#moves.forgetMove(partition);
+      return "serve";
+    }
+    const nowMs = this.#clock.nowMs();
+    const request = { isImpaired, isLeaving, kind, leader };
+    const isRejectingTurn = alternates(request) && this.#takeTurn(nowMs);
+    const decision = decideRedirect(request, {
+      isRejectingTurn,
+      move: wasLedHere ? this.#moves.ageOfMove(partition, nowMs) : "none",
+      hasNegotiated: this.hasNegotiated,
+      hasWithheld: this.#hasWithheld,
+    });
+    if (decision === "redirect" && wasLedHere && !isRejectingTurn) {
+      this.#moves.onRedirected(partition, nowMs);
+    }
+    return decision;
+  }
+
+  /** Returns whether the current turn rejects. A request starts each turn, so none is skipped. */
+  #takeTurn(nowMs: number): boolean {
+    if (nowMs >= this.#turnEndMs) {
+      this.#isRejectingTurn = !this.#isRejectingTurn;
+      this.#turnEndMs = nowMs + (this.#isRejectingTurn ? REJECTING_MS : SERVING_MS);
+    }
+    return this.#isRejectingTurn;
   }
 }
