@@ -7,7 +7,7 @@
  *
  * @example
  * ```ts
- * import type { Peers, VisitOptions } from "./peers.ts";
+ * import type { Peers } from "./peers.ts";
  * import { defineService, rpc, serve } from "./service.ts";
  *
  * const CLOCK_RPC = defineService("clock", { add: rpc<{ hours: number }, number>() });
@@ -24,7 +24,7 @@ import { RemoteError, RpcCode } from "../common/call_errors.ts";
 import { REQUEST_TIMEOUT_MS } from "../common/config.ts";
 import { RejectedError } from "../common/errors.ts";
 import { type Codec, json } from "./codecs.ts";
-import type { Peers, SendOptions } from "./peers.ts";
+import type { Peers, SendOptions, VisitOptions } from "./peers.ts";
 import type { CallOptions, DispatchResult, Reply } from "./rpc_connection.ts";
 import type { Caller } from "./rpc_server.ts";
 

@@ -53,6 +53,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/cluster/membership/availability_announcer.ts announceStalledDisk": CONNECTION,
   "server/cluster/membership/bootstrap_guard.ts waitUntilUnclaimed": AT_START,
   "server/cluster/membership/join.ts requestJoin": AT_START,
+  "server/cluster/membership/join.ts requireRunnableCluster": AT_START,
   "server/cluster/membership/join.ts isClusterAt": AT_START,
   "server/metadata/metadata.ts #propose": CALLER_WAITS,
   "server/partitions/cache/range_cache.ts #armExpiry": CANNOT_FAIL,
