@@ -44,7 +44,11 @@ async function restoreFrozen(folder: string, script: string): Promise<string> {
 }
 
 /** Starts a new node of the working tree. */
-function join({ options }: LocalNode, nodeId: number): LocalNode {
+async function join({ options }: LocalNode, nodeId: number): Promise<LocalNode> {
+  const token = await walrus(["join-token", "--data-dir", options.dataDir], {}, {
+    script: options.script!,
+  });
+  assert.equal(token.code, 0, token.error);
   const [raftPort, clientPort] = findFreePorts(2) as [number, number];
   const node = new LocalNode({
     ...options,
@@ -52,6 +56,7 @@ function join({ options }: LocalNode, nodeId: number): LocalNode {
     raftPort,
     clientPort,
     dataDir: `${dirname(options.dataDir)}/${nodeId}`,
+    environment: { ...options.environment, WALRUS_JOIN_TOKEN: token.out.trim() },
     joinPort: options.raftPort,
     script: `${WORKING_TREE}/main.ts`,
   });
@@ -78,7 +83,7 @@ testWithLastRelease(
       const release = exportLastRelease();
       const script = `${release}/main.ts`;
       const dataDir = await restoreFrozen(folder, script);
-      await withCluster({ WALRUS_PASSWORD: "test-cluster-password" }, async (running) => {
+      await withCluster({}, async (running) => {
         await using stack = new AsyncDisposableStack();
         const nodes = [...running.nodes];
         stack.defer(() => killAll(nodes));
@@ -93,7 +98,7 @@ testWithLastRelease(
           await run(first, release);
         });
         await step("a new node stops, and the cluster keeps its quorum", async () => {
-          nodes.push(join(first, 2));
+          nodes.push(await join(first, 2));
           await until("the new node exits", () => !nodes[1]!.isRunning);
           assert.match(running.logOf(1).join("\n"), new RegExp(`the cluster ${REFUSAL.source}`));
           await assertServes(first);
@@ -104,7 +109,7 @@ testWithLastRelease(
         });
         // Too few commands have followed the restore for another snapshot.
         await step("a new node joins from the Raft snapshot of the expired version", async () => {
-          nodes.push(join(first, 3));
+          nodes.push(await join(first, 3));
           await assertServes(nodes[2]!);
           assert.match(await cli(first, "upgrade finalize --yes"), /finalized the upgrade/);
           await run(nodes[2]!, WORKING_TREE);
