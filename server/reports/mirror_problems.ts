@@ -29,7 +29,7 @@ export function briefReport(report: MirrorReport): MirrorReport {
 
 /** Returns the first problems of each mirror, and its lag. */
 export function mirrorProblems(
-  statuses: readonly { mirrors?: readonly MirrorReport[] }[],
+  statuses: readonly { mirrors: readonly MirrorReport[] }[],
 ): ClusterProblem[] {
   const byName = Map.groupBy(statuses.flatMap(({ mirrors }) => mirrors), ({ name }) => name);
   return [...byName].flatMap(([name, nodes]) => {
