@@ -54,6 +54,7 @@ const FOR_EVERYBODY: readonly string[] = [
 const BEFORE_LOGIN: readonly string[] = [
   "confirmLeadership",
   "describeTopics",
+  "nodeCondition",
   "notReadyReason",
   "openAppends",
   "partitions.forConnection",

@@ -6,7 +6,7 @@ import { Leases } from "./leases.ts";
 
 const { leaseMs } = DEFAULT_TIMEOUTS;
 
-Deno.test("Leases logs the loss and the return of quorum contact once each", async () => {
+Deno.test("Leases logs the loss and the return of quorum contact once each, unless the node was removed", async () => {
   const clock = new SimClock();
   const lines: string[] = [];
   const logger = {
@@ -15,8 +15,9 @@ Deno.test("Leases logs the loss and the return of quorum contact once each", asy
     },
   } as Partial<Logger> as Logger;
   let lastSeenMs = -Infinity;
+  let isRemoved = false;
   const leases = new Leases({
-    isRemoved: () => false,
+    isRemoved: () => isRemoved,
     clock,
     timeouts: DEFAULT_TIMEOUTS,
     logger,
@@ -44,6 +45,8 @@ Deno.test("Leases logs the loss and the return of quorum contact once each", asy
   ]);
   lastSeenMs = clock.nowMs();
   await clock.runFor(2 * LEASE_CHECK_MS);
+  isRemoved = true;
+  await clock.runFor(3 * leaseMs);
   leases.stop();
   assert.deepEqual(lines, ["regained contact with the quorum"]);
 });
