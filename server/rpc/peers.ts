@@ -92,7 +92,7 @@ export interface VisitOptions {
   readonly timeoutMs: number;
   /** The protocol version to announce. Default: that of this build. */
   readonly version?: number;
-  /** Runs after the handshake. If it rejects, the request is not sent. */
+  /** Runs after the handshake, and restarts the timeout. If it rejects, the request is not sent. */
   readonly checkPeer?: (hello: Hello) => Promise<void> | null;
 }
 
@@ -228,7 +228,7 @@ export class Peers {
     options: VisitOptions,
   ): Promise<Uint8Array> {
     const { clock, connectionTimeoutMs, network } = this.#options;
-    const deadlineMs = clock.nowMs() + options.timeoutMs;
+    let deadlineMs = clock.nowMs() + options.timeoutMs;
     const ownBody = body.slice();
     const timeLeft = () => Math.max(1, deadlineMs - clock.nowMs());
     const connection = await network.connect(address, {
@@ -254,7 +254,10 @@ export class Peers {
       rpc.start();
       try {
         const check = options.checkPeer?.(session.hello);
-        if (check) await check;
+        if (check) {
+          await check;
+          deadlineMs = clock.nowMs() + options.timeoutMs;
+        }
         return await rpc.call(method, ownBody, { timeoutMs: timeLeft() });
       } finally {
         rpc.close("The one-shot RPC has completed.");

@@ -8,6 +8,7 @@ import { stoppedCluster } from "../../compatibility/stored/site.ts";
 import { buildsOf } from "../build.ts";
 import { directedCluster } from "../directed_cluster.ts";
 import type { Machine } from "../machine.ts";
+import { SeededRandom, SimClock, SimNetwork } from "../world/mod.ts";
 
 const FORMAT = METADATA_FORMAT_MIN - 1;
 const REFUSAL = new RegExp(`has metadata version ${FORMAT}\\b.* upgrade finalize`);
@@ -67,3 +68,19 @@ testWithLastRelease(
     finish();
   },
 );
+
+testWithLastRelease("The version probe leaves a distant node enough time to join", async () => {
+  const clock = new SimClock();
+  const network = new SimNetwork(clock, new SeededRandom("far"), {
+    latencyMsMin: 400,
+    latencyMsMax: 400,
+  });
+  const { finish, machines, start } = directedCluster("far", {
+    nodes: 2,
+    beside: { clock, network, hostPrefix: "n" },
+  });
+  machines[0]!.build = (await buildsOf("lastRelease"))!.older;
+  await start();
+  assert.deepEqual(machines[0]!.node!.inspect().voters, [1, 2]);
+  finish();
+});
