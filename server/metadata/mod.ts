@@ -43,5 +43,5 @@ export * from "./topic_id.ts";
 export * from "./topic_settings.ts";
 export * from "./users.ts";
 export * from "./versions.ts";
-export { basicAclsOf, exactAclsOf } from "./acl_formats.ts";
+export { basicAclsOf, upgradeAcls } from "./acl_formats.ts";
 export { followedAclsOf } from "./promoted_acls.ts";

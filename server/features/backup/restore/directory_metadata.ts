@@ -7,7 +7,7 @@
 import { RAFT_LOG_NAME, RaftLogRemains } from "../../../../raft/mod.ts";
 import { RecordReader, type StoreRemains, UNNAMED_LOG_PREFIX } from "../../../../storage/mod.ts";
 import type { Identity } from "../../../cluster/membership/identity.ts";
-import { INTERNAL_REPLICATION_FACTOR_MIN } from "../../../common/mod.ts";
+import { EXACT_ACLS_FORMAT, INTERNAL_REPLICATION_FACTOR_MIN } from "../../../common/mod.ts";
 import {
   type Command,
   type CommandOf,
@@ -16,6 +16,7 @@ import {
   isInternal,
   MetadataState,
   parsePartitionName,
+  upgradeAcls,
 } from "../../../metadata/mod.ts";
 import { parseSegmentLogName } from "../../../replication/segment/mod.ts";
 import { offsetsTopicSettingsOf } from "../../groups/offsets/mod.ts";
@@ -52,27 +53,7 @@ export async function readDirectoryMetadata(
     await store.searchCopiesOf(RAFT_LOG_NAME);
     raft = await readRaftLog(store);
   }
-  const { entries, isEndLost, snapshot } = raft;
-  const state = snapshot === null ? new MetadataState() : decodeSnapshot(snapshot.data);
-  const trims: CommandOf<"trimPartition">[] = [];
-  let format = snapshot === null ? 1 : state.format;
-  let hasGap = false;
-  for (const [count, { data, index, kind }] of entries.entries()) {
-    if (!hasGap && index !== (snapshot?.index ?? 0) + count + 1) {
-      hasGap = true;
-      state.queues.lastId += SKIPPED_QUEUE_IDS;
-    }
-    if (kind !== "command") continue;
-    const command = decodeCommand(data);
-    format = Math.max(format, data[0]!);
-    // ⛔ The gap may hide a finalization. A later one must not convert the newer ACLs of `*` to public ones.
-    if (hasGap) state.format = format;
-    state.apply(hasGap ? afterGap(command) : command, []);
-    // After a gap, a registration may pass for the first one, which would finalize an upgrade.
-    if (!hasGap || command.kind === "raiseFormat") format = Math.max(format, state.format);
-    if (hasGap && command.kind === "trimPartition") trims.push(command);
-  }
-  state.format = Math.max(format, identity?.format ?? 1);
+  const { hasGap, state, trims } = replayRemains(raft, identity);
   state.queues.lastId += SKIPPED_QUEUE_IDS;
   const guessedTopics = addUnknownPartitions(state, store);
   // The state machine ignores a trim in a segment whose creation is lost.
@@ -81,7 +62,52 @@ export async function readDirectoryMetadata(
     if (partition === undefined || firstSegment < partition.topicEpoch) continue;
     partition.deleteRecordsOffset = Math.max(partition.deleteRecordsOffset, firstOffset);
   }
-  return { state, guessedTopics, isDamaged: hasGap || isEndLost || store.isJournalDamaged };
+  return { state, guessedTopics, isDamaged: hasGap || raft.isEndLost || store.isJournalDamaged };
+}
+
+/** Applies the entries to the snapshot. `trims` are those that follow a gap. */
+export function replayRemains(
+  { entries, snapshot }: Pick<RaftLogRemains, "entries" | "snapshot">,
+  identity: Pick<Identity, "format"> | null,
+): { hasGap: boolean; state: MetadataState; trims: CommandOf<"trimPartition">[] } {
+  const state = snapshot === null ? new MetadataState() : decodeSnapshot(snapshot.data);
+  const trims: CommandOf<"trimPartition">[] = [];
+  let format = snapshot === null ? 1 : state.format;
+  state.format = format;
+  // ⛔ After a lost finalization, a revocation of `all` must still match. No ACL becomes public.
+  const advanceTo = (seen: number) => {
+    if (format < EXACT_ACLS_FORMAT && seen >= EXACT_ACLS_FORMAT) upgradeAcls(state, []);
+    format = Math.max(format, seen);
+  };
+  let hasGap = false;
+  for (const [count, { data, index, kind }] of entries.entries()) {
+    if (!hasGap && index !== (snapshot?.index ?? 0) + count + 1) {
+      hasGap = true;
+      state.queues.lastId += SKIPPED_QUEUE_IDS;
+    }
+    if (kind !== "command") continue;
+    const command = decodeCommand(data);
+    advanceTo(data[0]!);
+    // ⛔ The gap may hide why a finalization was rejected. Later revocations would miss the converted ACLs.
+    const isDoubtful = hasGap && command.kind === "raiseFormat";
+    if (isDoubtful && hasOlderAclChange(entries.slice(count), command.format)) continue;
+    // ⛔ The gap may hide a finalization. A later one must not convert the newer ACLs of `*` to public ones.
+    if (hasGap) state.format = format;
+    state.apply(hasGap ? afterGap(command) : command, []);
+    // After a gap, a registration may pass for the first one, which would finalize an upgrade.
+    if (!hasGap || command.kind === "raiseFormat") format = Math.max(format, state.format);
+    if (hasGap && command.kind === "trimPartition") trims.push(command);
+  }
+  advanceTo(identity?.format ?? 1);
+  state.format = format;
+  return { hasGap, state, trims };
+}
+
+/** Whether ACLs change in a metadata version below `format`. */
+function hasOlderAclChange(entries: RaftLogRemains["entries"], format: number): boolean {
+  return entries.some(({ data, kind }) =>
+    kind === "command" && data[0]! < format && decodeCommand(data).kind === "alterAcls"
+  );
 }
 
 /** A queue that follows a gap has a new id and no state. It must not start at the end, past its pending messages. */
