@@ -238,7 +238,7 @@ async function requireRunnableCluster(
   }
   throw new RejectedError(
     `the cluster has metadata version ${version} or older, but this release needs ${METADATA_FORMAT_MIN} or later. ` +
-      `${upgradePathFrom(version)}. This node has not joined`,
+      `${upgradePathFrom(version)}. This node has not joined. If the upgrade is already finalized, start it again`,
   );
 }
 
