@@ -226,12 +226,13 @@ function makeDumpCommand(deps: ProgramDeps): Command {
     .option("--data-dir <path>", "the node's data directory", "./data")
     .option("--segments <from-to>", "print only these segments: 4, 4-9 or 4-", segmentRange)
     .option("--list", "print the disk's topics and their partition counts")
+    .option("--tails", "print the messages that the node kept beyond a seal")
     .option("--include-undecided", "also print transactions with an unknown outcome")
     .addHelpText("after", DUMP_HELP);
   addFormatFlags(addBackupOptions(command, "read the backup in this bucket"));
   return command.action(async (topic: string | undefined, flags: DumpCommandFlags) => {
-    if (flags.bucket !== undefined && (flags.list || flags.includeUndecided)) {
-      throw new UsageError("--list and --include-undecided can't be used with --bucket.");
+    if (flags.bucket !== undefined && (flags.list || flags.tails || flags.includeUndecided)) {
+      throw new UsageError("--list, --tails and --include-undecided can't be used with --bucket.");
     }
     if ((topic === undefined) !== (flags.list ?? false)) {
       throw new UsageError("Specify either a topic or --list.");

@@ -13,6 +13,7 @@ import {
   parseSegmentLogName,
   type SegmentTarget,
 } from "../../server/replication/segment/mod.ts";
+import { parseTailLogName } from "../../server/replication/follower/kept_tails.ts";
 import { logNameOf } from "../../storage/library/mod.ts";
 import {
   COLD_LIST_NAME,
@@ -40,6 +41,8 @@ export interface DumpFlags extends FormatFlags {
   segments?: SegmentRange;
   /** Whether to print the messages of transactions with an unknown outcome. */
   includeUndecided?: boolean;
+  /** Whether to print the kept tails of the segments, instead of the segments. */
+  tails?: boolean;
 }
 
 /**
@@ -68,7 +71,8 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
       print({ headers, key, timestampMs: timestampMs < 0 ? null : timestampMs, value });
     }
   };
-  const choose = (names: readonly string[]) => logsOf(topic, names, flags.segments);
+  const choose = (names: readonly string[]) =>
+    (flags.tails ? tailsOf : logsOf)(topic, names, flags.segments);
   const report = await scanDataDirectory(flags.dataDir, async (scan) => {
     // The first pass prints records until it finds a transactional batch. From there on it only collects transaction
     // markers, and a second pass prints the remaining records.
@@ -148,6 +152,15 @@ function logsOf(
       all[i - 1]?.index !== index || all[i - 1]?.segment !== segment
     )
     .map(replicaLogNameOf);
+}
+
+/** Like {@link logsOf}, for the kept tails. */
+function tailsOf(name: string, logNames: readonly string[], range?: SegmentRange): string[] {
+  const tails = logNames.flatMap((each) => parseTailLogName(each) ?? []);
+  const byReplica = new Map(
+    tails.map(({ logName, target }) => [replicaLogNameOf(target), logName]),
+  );
+  return logsOf(name, [...byReplica.keys()], range).map((replica) => byReplica.get(replica)!);
 }
 
 type Counts = Record<"aborted" | "count" | "undecided" | "unreadable", number>;

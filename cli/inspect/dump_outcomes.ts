@@ -21,7 +21,7 @@ export function producerOf(
 ): string | null {
   const isTransactional = (isBatch || isBlank) && start < end && isTransactionalBatch(bytes, start);
   return isTransactional
-    ? `${producerIdOf(bytes, start)} ${parseSegmentLogName(log)?.partition}`
+    ? `${producerIdOf(bytes, start)} ${parseSegmentLogName(log)?.partition ?? log}`
     : null;
 }
 

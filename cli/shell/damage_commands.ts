@@ -117,7 +117,7 @@ async function lostSegments(
 }
 
 function linesOf(segment: Segment): string[] {
-  const { effects, groups = [], hidden, lost, problem, state } = segment;
+  const { dumpCommand, effects, groups = [], hidden, lost, node, problem, state } = segment;
   if (state === "unreadable") {
     return [
       printableText(`${placeText(segment)} is unreadable: ${problem}`),
@@ -138,6 +138,9 @@ function linesOf(segment: Segment): string[] {
     ...groups.length === 0 ? [] : [
       `  groups that may lose a commit (a name may be garbled or missing): ${groups.join(", ")}`,
     ],
+    ...dumpCommand === undefined
+      ? []
+      : [`  Node ${node} has kept them. To read them, stop it and run: ${dumpCommand}`],
     ...effects.map((text) => `  - ${text}`),
     ...problem === null ? [] : [`  The last attempt failed: ${problem}`],
   ].map((line) => printableText(line));

@@ -2,7 +2,7 @@
  * The timeouts that decide when a node, a connection or a disk has failed (docs/internals/failure-detection.md). All are
  * multiples of the setting `failure.timeout.ms`, so they keep their order.
  *
- * Safety never depends on them. They only decide when a failover starts.
+ * While disks honor fsync, safety never depends on them. They only decide when a failover starts.
  *
  * @module
  */
@@ -34,6 +34,8 @@ export interface FailureTimeouts {
    * can't form a write quorum, only a new segment can accept appends.
    */
   readonly quorumStallMs: number;
+  /** How long a recovery waits for the other replicas, before it relies on replicas whose end is unproven. */
+  readonly unprovenWaitMs: number;
   /** How long the local disk may stall before the writer fails its appends. A slow disk with a backlog hasn't failed. */
   readonly diskStallMs: number;
   /**
@@ -55,6 +57,7 @@ export function failureTimeoutsOf(failureTimeoutMs: number): FailureTimeouts {
     fenceMs: times(2),
     processPauseMs: times(2.5),
     quorumStallMs: times(3),
+    unprovenWaitMs: times(5),
     diskStallMs: times(10),
     unusableMs: times(10),
   };

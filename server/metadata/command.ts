@@ -638,8 +638,15 @@ export type CommandOf<Kind extends keyof typeof COMMANDS> = {
   [Each in Kind]: { kind: Each } & ReturnType<typeof COMMANDS[Each]["read"]> & AddedFields<Each>;
 }[Kind];
 
-/** From version 3 on, `sealSegment` ends with the new `PartitionInfo.advertisedLeader`, or 0 for none. */
-type AddedFields<Kind> = Kind extends "sealSegment" ? { advertisedLeader?: number | undefined }
+/** The first metadata version with `SegmentInfo.isPresumed`. */
+export const PRESUMED_SEAL_FORMAT = 4;
+
+/**
+ * From version 3 on, `sealSegment` ends with the new `PartitionInfo.advertisedLeader`, or 0 for none. From version 4 on,
+ * one byte for `SegmentInfo.isPresumed` follows.
+ */
+type AddedFields<Kind> = Kind extends "sealSegment"
+  ? { advertisedLeader?: number | undefined; isPresumed?: true }
   : unknown;
 
 /** Any metadata command. */
@@ -663,7 +670,10 @@ export function encodeCommand(command: Command, format: number = METADATA_FORMAT
   writer.u8(format);
   kind.write(writer, command.kind);
   (COMMANDS[command.kind] as Field<Command>).write(writer, command);
-  if (command.kind === "sealSegment") writer.u32(command.advertisedLeader ?? 0);
+  if (command.kind === "sealSegment") {
+    writer.u32(command.advertisedLeader ?? 0);
+    if (format >= PRESUMED_SEAL_FORMAT) writer.bool(command.isPresumed === true);
+  }
   return writer.view;
 }
 
@@ -674,6 +684,9 @@ export function decodeCommand(encoded: Uint8Array): Command {
   const name = kind.read(reader);
   const command = { kind: name, ...COMMANDS[name].read(reader) } as Command;
   if (name === "sealSegment" && format >= 3) Object.assign(command, readAdvertisedLeader(reader));
+  if (command.kind === "sealSegment" && format >= PRESUMED_SEAL_FORMAT && reader.bool()) {
+    command.isPresumed = true;
+  }
   reader.end();
   return command;
 }

@@ -22,13 +22,14 @@
 import type { CommandOf } from "./command.ts";
 import type { RangeSummary, UnfoldedSegment } from "./folded_fields.ts";
 import type { Change } from "./outcome.ts";
-import type {
-  AbortedIn,
-  FoldedRange,
-  FoldedSegment,
-  ManifestInfo,
-  PartitionInfo,
-  SegmentInfo,
+import {
+  type AbortedIn,
+  type FoldedRange,
+  type FoldedSegment,
+  type ManifestInfo,
+  mayReuseOffsets,
+  type PartitionInfo,
+  type SegmentInfo,
 } from "./partition_info.ts";
 import { foldedRangeOf, indexFrom, lastNumberOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
@@ -86,7 +87,7 @@ export function foldableIn(
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
     // A folded range can't record possible data loss. A manifest also needs the seal time of every segment, because it
     // stores these times relative to the last one.
-    !segment.mayHaveLost && segment.sealedMs > 0;
+    !mayReuseOffsets(segment) && segment.sealedMs > 0;
 }
 
 /** Annotates each entry with the first offset of the oldest transaction that was aborted in it. */

@@ -49,6 +49,8 @@ export interface SegmentInfo {
   mayHaveLost: boolean;
   /** Set if `mayHaveLost` is due only to truncation at a restore point. See `isLossy()` in `stored.ts`. */
   isTruncatedByRestore?: true;
+  /** Set if the seal relied on unproven replicas while another was absent. It is complete if their disks honor fsync. */
+  isPresumed?: true;
   /** Time of the seal on the proposer's clock, in Unix milliseconds. 0 if unknown or not sealed. */
   sealedMs: number;
   /** Version of `replicas`, incremented on each change. */
@@ -226,4 +228,9 @@ export interface CompactionInfo {
 export interface FoldedSegment extends SegmentInfo {
   /** First offset of the oldest transaction that was aborted in the segment, or `null`. */
   readonly abortedFrom: number | null;
+}
+
+/** Whether a node, a consumer or the backup may have committed records beyond the seal. The next segment reuses their offsets. */
+export function mayReuseOffsets({ isPresumed, mayHaveLost }: SegmentInfo): boolean {
+  return mayHaveLost || isPresumed === true;
 }

@@ -167,6 +167,7 @@ function replace(
     replicaChanges: first.replicaChanges + 1,
     timestampMsMax: command.timestampMsMax,
     ...isFactorRaised && liveReplicas.length >= first.replicas.length && { isFactorRaised },
+    ...old.some(({ isPresumed }) => isPresumed) && { isPresumed: true },
     ...mayHaveLost && !old.some(isLossy) && { isTruncatedByRestore: true },
   });
   return null;

@@ -68,6 +68,7 @@ const STATE_SEALING = 1;
 const STATE_SEALED = 2;
 const FACTOR_RAISED_BIT = 4;
 const TRUNCATED_BY_RESTORE = 2;
+const PRESUMED_BIT = 8;
 /** Bytes to process between yields, about 130 partitions. */
 const STEP_BYTES = 16 * 1024;
 
@@ -348,7 +349,7 @@ function writePartition(
  * | 4, 4 | number, generation |
  * | 4, 4 | leader, dictionary index of its node epoch |
  * | 4 + 4 n | replica ids |
- * | 1 | 0 open, 1 sealing, 2 sealed; plus 4 if `isFactorRaised` |
+ * | 1 | 0 open, 1 sealing, 2 sealed; plus 4 if `isFactorRaised`; from version 4 on, plus 8 if `isPresumed` |
  * | 8, 8, 8 | message count, sealed length, payload bytes |
  * | 1 | possible data loss: 0 no, 1 yes, 2 only truncated by a restore |
  * | 8 | seal time |
@@ -363,7 +364,10 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Dictiona
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
   writer.u32(indexIn(epochs, segment.leaderNodeEpoch));
   nodeIds.write(writer, segment.replicas);
-  writer.u8(stateByte(segment) | (segment.isFactorRaised ? FACTOR_RAISED_BIT : 0));
+  writer.u8(
+    stateByte(segment) | (segment.isFactorRaised ? FACTOR_RAISED_BIT : 0) |
+      (segment.isPresumed ? PRESUMED_BIT : 0),
+  );
   writer.u64(segment.count ?? 0).u64(segment.length ?? 0);
   writer.u64(segment.bytes ?? 0).u8(
     segment.isTruncatedByRestore ? TRUNCATED_BY_RESTORE : Number(segment.mayHaveLost),
@@ -502,7 +506,7 @@ function readSegment(
   const leaderNodeEpoch = dictionaryAt(epochs, reader.u32());
   const replicas = metadata.shared(nodeIds.read(reader));
   const flags = reader.u8();
-  const state = flags & ~FACTOR_RAISED_BIT;
+  const state = flags & ~(FACTOR_RAISED_BIT | PRESUMED_BIT);
   const count = reader.u64();
   const length = reader.u64();
   const bytes = reader.u64();
@@ -532,6 +536,7 @@ function readSegment(
   };
   // Assigned separately, because a spread would allocate space for these rare fields in every segment.
   if (flags & FACTOR_RAISED_BIT) segment.isFactorRaised = true;
+  if (flags & PRESUMED_BIT) segment.isPresumed = true;
   if (loss === TRUNCATED_BY_RESTORE) segment.isTruncatedByRestore = true;
   if (reader.bool()) segment.stateBytes = reader.u64();
   return reader.bool() ? { ...segment, manifest: MANIFEST.read(reader) } : segment;

@@ -44,6 +44,7 @@ import { applyImport } from "./imports.ts";
 import { otherDiskText, removedText } from "./node_rejections.ts";
 import {
   type LeaderCounts,
+  mayReuseOffsets,
   NO_ABORTED_TRANSACTIONS,
   type PartitionInfo,
   type SegmentInfo,
@@ -451,6 +452,7 @@ export class MetadataState {
     segment.bytes = command.bytes;
     if (isMostlyState(command)) segment.stateBytes = command.extraBytes;
     segment.mayHaveLost = command.mayHaveLost;
+    if (command.isPresumed) segment.isPresumed = true;
     segment.sealedMs = command.sealedMs;
     segment.timestampMsMax = command.timestampMsMax;
     if (command.hasProducers) recordProducers(partition, command, segment.baseOffset);
@@ -459,7 +461,7 @@ export class MetadataState {
     const baseOffset = segment.baseOffset + command.count;
     partition.deleteRecordsOffset = Math.min(partition.deleteRecordsOffset, baseOffset);
     partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));
-    if (command.mayHaveLost) {
+    if (mayReuseOffsets(segment)) {
       const start = { leaderEpoch: segment.number + 1, offset: baseOffset };
       partition.epochStarts = withEpochStart(partition, start);
     }
@@ -785,6 +787,6 @@ export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retentio
  * it records possible data loss, or if the next leader must read producer or queue state from it.
  */
 function isUnneeded(partition: PartitionInfo, segment: SegmentInfo): boolean {
-  return segment.count === 0 && !segment.mayHaveLost &&
+  return segment.count === 0 && !mayReuseOffsets(segment) &&
     segment.number !== partition.producersSegment && segment.number !== partition.queuesSegment;
 }

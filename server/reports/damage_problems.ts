@@ -50,6 +50,17 @@ function problemOf(damage: ReportedDamage): ClusterProblem {
       advice: UNREADABLE_ADVICE,
     };
   }
+  if (damage.dumpCommand !== undefined) {
+    return {
+      severity: "error",
+      text: `${place} was sealed without the acknowledged ${
+        lossText(damage)
+      }, which node ${damage.node} has kept`,
+      runbook: "runbooks/possible-data-loss.md",
+      advice:
+        `To read them, stop node ${damage.node} and run: ${damage.dumpCommand}. Then start it, and run: walrus cli damage accept`,
+    };
+  }
   if (state === "lost") {
     const readErrors = readErrorsText(damage);
     return {

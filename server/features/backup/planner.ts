@@ -19,7 +19,7 @@ import {
   sleep,
 } from "../../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
-import { isFolded, type SegmentInfo } from "../../metadata/mod.ts";
+import { isFolded, mayReuseOffsets, type SegmentInfo } from "../../metadata/mod.ts";
 import {
   isAwaited,
   lagThresholdMsOf,
@@ -316,7 +316,7 @@ export class Planner {
           continue;
         }
         const end = segment.number === second.segment ? { ...second, bytes } : endOf(segment);
-        if (segment.count !== null && !segment.mayHaveLost) {
+        if (segment.count !== null && !mayReuseOffsets(segment)) {
           isAhead ||= segment.length! < end.position;
         } else isAhead ||= segment.count === null && segment.number < second.segment;
         // Skip old segments. The segment object may have been lost after the sweep deleted the segment's chunks.

@@ -14,6 +14,7 @@ import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
 import {
   type AppliedCommand,
   isBackedUp,
+  mayReuseOffsets,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
@@ -148,7 +149,7 @@ export class Survey {
       else if (surveyed === undefined) this.#add(info);
       else if (surveyed.segments.at(-1) !== openSegmentOf(info)) {
         // The leader may have reported records that the sealed segment has lost.
-        if (surveyed.segments.at(-1)!.mayHaveLost) {
+        if (mayReuseOffsets(surveyed.segments.at(-1)!)) {
           this.#failure = `${info.name} may have lost messages`;
         }
         surveyed.segments.push(openSegmentOf(info));

@@ -23,6 +23,7 @@ import {
 import {
   hasControlRecords,
   logStartOffsetOf,
+  mayReuseOffsets,
   openSegmentOf,
   type PartitionInfo,
   type QueueInfo,
@@ -121,7 +122,8 @@ export class PartitionQueues {
     const isOwnedLocally = open?.leader === routes.nodeId &&
       open.leaderNodeEpoch === this.#nodeEpoch;
     const isNext = isOwnedLocally && open.number === this.#segment + 1;
-    if (isNext && !segmentOf(partition!, this.#segment)?.mayHaveLost) this.#segment++;
+    const sealed = isNext ? segmentOf(partition!, this.#segment) : undefined;
+    if (isNext && !(sealed && mayReuseOffsets(sealed))) this.#segment++;
     if (
       !isOwnedLocally || open.number !== this.#segment ||
       state.queues.of(partition!.topic.name).size === 0

@@ -50,6 +50,8 @@ export interface DamagedSegment extends Loss {
   readonly state: "examining" | "lost" | "salvaging";
   /** Whether the examination waits for a disk that fails all reads. */
   readonly isUnreadable?: boolean;
+  /** Set if the reporting node has kept the messages beyond a seal. The command prints them. */
+  readonly dumpCommand?: string;
   /** The error of the last attempt, which is retried. */
   readonly problem: string | null;
 }

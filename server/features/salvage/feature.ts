@@ -14,7 +14,8 @@ import type { Feature, NodeContext } from "../contract/mod.ts";
 import { Copies } from "./copies.ts";
 import type { DamagedSegment } from "./damage_report.ts";
 import { HeldState, type HeldStateDeps } from "./held_state.ts";
-import { Salvager, type SalvagerDeps } from "./salvager.ts";
+import { REPORTED_MAX, Salvager, type SalvagerDeps } from "./salvager.ts";
+import { tailDamageOf } from "./tail_report.ts";
 
 const SALVAGE_RPC = defineService("salvage", {
   accept: rpc<string, boolean>(),
@@ -43,7 +44,18 @@ export function salvageFeature(
   const copies = new Copies(deps);
   const heldState = new HeldState(deps, copies);
   const salvager = new Salvager(deps, { copies, heldState });
-  const accept = (id: string) => salvager.accept(id);
+  const { tails } = deps.routes.segments.replicas;
+  const report = () =>
+    [...salvager.report, ...tails.committed.map((tail) => tailDamageOf(tail, nodeId))].slice(
+      0,
+      REPORTED_MAX,
+    );
+  const accept = async (id: string) => {
+    const tail = tails.committed.find((each) => tailDamageOf(each, nodeId).id === id);
+    if (tail === undefined) return salvager.accept(id);
+    await tails.discard(tail);
+    return true;
+  };
   const producers = (target: SegmentTarget) => salvager.producersOf(target);
   // Until then, the node replays old metadata, in which a deleted replica seems to be missing.
   let isRegistered = false;
@@ -62,7 +74,7 @@ export function salvageFeature(
     metrics: [defineMetrics({
       walrus_damaged_segments: gauge(
         "Segments without a complete copy, reported by one node each. Capped at 100. See `walrus cli damage`.",
-        () => salvager.report.length,
+        () => report().length,
       ),
     })],
     onRegistered() {
@@ -77,7 +89,7 @@ export function salvageFeature(
     // Nothing expires. This periodic call picks up unreadable backup objects.
     expire: () => Promise.resolve(backup?.unreadable().forEach((target) => requestPass(target))),
     stop: () => salvager.stop(),
-    report: () => salvager.report,
+    report,
     requestPass,
     isSalvaging: (partition) => salvager.rewriting === partition,
     async producersOf(target) {

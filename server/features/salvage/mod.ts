@@ -6,6 +6,7 @@
  * - `rebuild.ts` derives the segment's final state from that log. `transaction_replay.ts` does so for transactions.
  * - `held_state.ts` has leaders write the state again that they still hold from a lost range.
  * - `damage_report.ts` describes the loss. `affected_groups.ts` names its groups.
+ * - `tail_report.ts` describes committed messages that a seal lacks.
  *
  * Uses `server/{metadata,records,partitions,replication}`, the offset table, and the log writer of compaction.
  *

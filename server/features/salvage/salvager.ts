@@ -42,7 +42,7 @@ const EXAMINE_EVERY_MS = { min: 30_000, max: 3_600_000 };
 /** Interval at which a disk that fails all reads is tried again, in milliseconds. */
 const UNREADABLE_EVERY_MS = 3000;
 /** Maximum number of segments in a node's status. */
-const REPORTED_MAX = 100;
+export const REPORTED_MAX = 100;
 
 /** Dependencies of {@link Salvager}. */
 export type SalvagerDeps = CompactionNeeds & CopiesDeps & Pick<NodeContext, "isRaftLeader">;

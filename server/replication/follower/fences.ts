@@ -167,6 +167,11 @@ export class Fences {
     return fenceLogsOf(this.#store).every((log) => log.certain && log.damage.length === 0);
   }
 
+  /** Whether synced fences are corrupt. Otherwise only a torn write, as in any power loss, makes them uncertain. */
+  get isCorrupt(): boolean {
+    return fenceLogsOf(this.#store).some((log) => log.damage.length > 0);
+  }
+
   /** Segments whose fence is durable. */
   get fenced(): SegmentTarget[] {
     return [...this.#fenced].filter(([name]) => this.#durable.has(name)).map(([, at]) => at);
@@ -192,9 +197,10 @@ export class Fences {
     return this.#uncertain.has(name);
   }
 
-  /** See {@link UncertainSegment.isOnlyUnproven}. */
-  isOnlyUnproven(name: string): boolean {
-    return this.#uncertain.get(name)?.isOnlyUnproven === true;
+  /** Whether the replica is uncertain for another reason than {@link UncertainSegment.isOnlyUnproven}. */
+  isSuspect(name: string): boolean {
+    const segment = this.#uncertain.get(name);
+    return segment !== undefined && !segment.isOnlyUnproven;
   }
 
   /**
@@ -309,7 +315,7 @@ function encode(target: UncertainSegment, kind: number): Uint8Array {
 /** What a start has found out about the node's logs. */
 type Findings = Pick<
   Fences,
-  "hasUnclearedPowerLoss" | "hasUnprovenEnds" | "isCertain" | "wasSynced"
+  "hasUnclearedPowerLoss" | "hasUnprovenEnds" | "isCertain" | "isCorrupt" | "wasSynced"
 >;
 
 /** Dependencies of {@link settleUncertain}. */
@@ -369,23 +375,25 @@ export async function settleUncertain(deps: SettleDeps): Promise<void> {
  * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost, all open segments
  * are affected. After a power loss, only topics that acknowledge records before syncing them are affected. The log
  * store detects other missing records itself, unless their ends are unproven. A sole replica has no other to be
- * compared with, so an unproven end doesn't affect it.
+ * compared with, so an unproven end doesn't affect it. A torn write is no sign of a loss, but a sole replica reports it.
  */
 export function uncertainSegments(
   { partitions }: Pick<MetadataState, "partitions">,
   node: { id: number; fences: Findings },
 ): UncertainSegment[] {
-  const { hasUnclearedPowerLoss, hasUnprovenEnds, isCertain, wasSynced } = node.fences;
+  const { hasUnclearedPowerLoss, hasUnprovenEnds, isCertain, isCorrupt, wasSynced } = node.fences;
   const uncertain: UncertainSegment[] = [];
   for (const partition of partitions.values()) {
     const open = openSegmentOf(partition);
     const { durability } = partition.topic;
     const isSynced = durability === null ? wasSynced : durability === "each";
-    const mayHaveLostState = !isCertain || (hasUnclearedPowerLoss && !isSynced);
+    const isSole = open.replicas.length === 1;
+    const mayHaveLostState = isCorrupt || (isSole && !isCertain) ||
+      (hasUnclearedPowerLoss && !isSynced);
     if (!open.replicas.includes(node.id)) continue;
     const target = { partition: partition.name, segment: open.number };
     if (mayHaveLostState) uncertain.push(target);
-    else if (hasUnprovenEnds && open.replicas.length > 1) {
+    else if (!isSole && (hasUnprovenEnds || !isCertain)) {
       uncertain.push({ ...target, isOnlyUnproven: true });
     }
   }

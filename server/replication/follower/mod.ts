@@ -19,3 +19,4 @@ export * from "./replica.ts";
 export * from "./replica_copier.ts";
 export * from "./replicas_parts.ts";
 export * from "./replicas.ts";
+export * from "./kept_tails.ts";

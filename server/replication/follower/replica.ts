@@ -33,8 +33,11 @@ export interface LocatedBatch {
 }
 
 /** A batch in the replication stream. */
-export interface StreamedBatch extends LocatedBatch {
-  /** Number of committed messages in the segment when the batch was sent. */
+export interface StreamedBatch extends LocatedBatch, CommittedState {}
+
+/** A leader's high watermark. */
+export interface CommittedState {
+  /** Number of committed messages in the segment. */
   committed: number;
   /** The transaction state at that high watermark. */
   transactions: TransactionSummary;
@@ -129,7 +132,7 @@ export class Replica {
   }
 
   /** Updates the committed message count from a leader's batch. Ignores stale values. */
-  learnCommitted({ committed, transactions }: StreamedBatch): void {
+  learnCommitted({ committed, transactions }: CommittedState): void {
     if (committed < this.#committed) return;
     this.#committed = committed;
     this.#transactions = transactions;

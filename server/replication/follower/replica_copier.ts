@@ -30,6 +30,7 @@ import {
 } from "../segment/mod.ts";
 import { requireSpaceToComplete } from "./copy_space.ts";
 import { type LocatedBatch, Replica } from "./replica.ts";
+import type { KeptTails } from "./kept_tails.ts";
 import type { ReplicasDeps } from "./replicas_parts.ts";
 
 /**
@@ -82,8 +83,10 @@ export class ReplicaCopier {
    * of them concurrently would fill the disk.
    */
   readonly #replacements = new Semaphore(1);
+  readonly #tails: KeptTails;
 
-  constructor(deps: Omit<ReplicasDeps, "fences">) {
+  constructor(deps: Omit<ReplicasDeps, "fences">, tails: KeptTails) {
+    this.#tails = tails;
     this.#deps = deps;
     // Slices get up to half of the memory. Background copies get the remainder.
     const chunks = Math.floor((deps.copyBytesMax ?? poolBytes("copies")) / READ_BYTES_MAX);
@@ -102,6 +105,7 @@ export class ReplicaCopier {
 
   /** The first step of {@link complete}: truncates the replica, and replaces it if corrupt. It may stay incomplete. */
   async prepare(replica: Replica, source: CopySource): Promise<void> {
+    await this.#tails.maybeKeep(replica, segmentWith(this.#deps.metadata(), replica));
     await replica.truncate(source.end).catch((error) => {
       // The sealed end is in a corrupt frame. The replacement ends there.
       if (!(error instanceof CorruptionError)) throw error;

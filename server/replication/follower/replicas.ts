@@ -36,7 +36,12 @@ import {
 } from "../segment/mod.ts";
 import { isRehydrating, requireSpaceToRehydrate } from "./copy_space.ts";
 import { ChunkStreams } from "./chunk_streams.ts";
-import { Replica, type ReplicaExtent, type ReplicatedAppend } from "./replica.ts";
+import {
+  type CommittedState,
+  Replica,
+  type ReplicaExtent,
+  type ReplicatedAppend,
+} from "./replica.ts";
 import {
   type CopiedSlice,
   type CopySlice,
@@ -44,6 +49,7 @@ import {
   requireNotDeleted,
   segmentWith,
 } from "./replica_copier.ts";
+import { KeptTails } from "./kept_tails.ts";
 import type { ReplicasDeps } from "./replicas_parts.ts";
 import { UnregisteredCopies } from "./unregistered_copies.ts";
 
@@ -101,6 +107,7 @@ export class Replicas {
   readonly chunks: ChunkStreams;
   /** The sealed replicas that no other copy could complete so far. Only this class modifies the set. */
   readonly unrepaired: Set<SegmentTarget> = new Set();
+  readonly tails: KeptTails;
   readonly #deps: ReplicasDeps;
   /** Active replicas by log name: open segments, and sealed segments that are being truncated or completed. */
   readonly #live: Map<string, Replica> = new Map();
@@ -132,7 +139,8 @@ export class Replicas {
       impact: "a replica of a sealed segment is incomplete or corrupt",
       advice: "Start the nodes that are down. See docs/operating/runbooks/corrupt-data.md",
     });
-    this.#copier = new ReplicaCopier(deps);
+    this.tails = new KeptTails(deps);
+    this.#copier = new ReplicaCopier(deps, this.tails);
     this.#digests = new SharedDigests(deps);
     this.chunks = new ChunkStreams({ crc32c: deps.crc32c, digests: this.#digests });
     this.#unregisteredCopies = new UnregisteredCopies(
@@ -157,7 +165,11 @@ export class Replicas {
   isOnlyUnproven(target: SegmentTarget): boolean {
     const { fences, store } = this.#deps;
     const name = logNameOf(target);
-    return fences.isCertain && fences.isOnlyUnproven(name) && (store.get(name)?.certain ?? true);
+    const log = store.get(name);
+    // A log that syncs each append, and has no corrupt frame, is uncertain only after a torn write.
+    const isIntact = log === undefined || log.certain ||
+      (log.damage.length === 0 && log.durability === "each");
+    return this.#isReady && fences.isCertain && !fences.isSuspect(name) && isIntact;
   }
 
   /** Number of replicas on the local disk. */
@@ -209,6 +221,11 @@ export class Replicas {
   /** Number of messages of an open segment that are readable locally: those that the leader reported as committed. */
   committedMessageCount(target: SegmentTarget): number {
     return this.#live.get(logNameOf(target))?.committedMessageCount ?? 0;
+  }
+
+  /** Takes over the high watermark of a local writer that has ended. The committed records stay readable. */
+  inheritCommitted(target: SegmentTarget, state: CommittedState): void {
+    this.#replicaOf(target).learnCommitted(state);
   }
 
   /** The transaction state that the leader sent with its committed count, or `null` if none has arrived. */
@@ -362,11 +379,16 @@ export class Replicas {
     const target = targetOf(partition.name, info);
     if (!info.replicas.includes(this.#deps.nodeId)) {
       this.#aligning.delete(info);
-      this.#live.delete(logNameOf(target));
+      this.#maybeForget(target);
     } else if (!this.#isAligned(logNameOf(target), info)) {
       this.#aligning.set(info, info.replicas);
       this.#alignWithSeal(target, info);
     }
+  }
+
+  /** Forgets a replica that is no longer assigned. One with a tail to keep still needs its high watermark. */
+  #maybeForget(target: SegmentTarget): void {
+    if (!this.#hasTailToKeep(target)) this.#live.delete(logNameOf(target));
   }
 
   /** Whether the log is intact, has exactly the sealed length, and is not in use. */
@@ -476,8 +498,9 @@ export class Replicas {
     // a log that a late fence created.
     await clock.scheduler.forEach(this.#live, ([name, target]) => {
       const isUnneeded = this.#isOnOtherNodes(target) && !this.#unregisteredCopies.has(name);
-      if (isUnneeded || this.#deps.metadata().isGone(target)) this.#live.delete(name);
+      if (isUnneeded || this.#deps.metadata().isGone(target)) this.#maybeForget(target);
     });
+    await this.tails.collectGarbage();
     await clock.scheduler.forEach(
       store.list(),
       ({ name }) => this.#isUnneeded(name) ? this.#deleteUnneeded(name) : undefined,
@@ -493,8 +516,13 @@ export class Replicas {
     const target = parseSegmentLogName(name);
     if (target === null) return false;
     if (this.#deps.metadata().isGone(target)) return !this.#deps.isDeleteDeferred(name);
-    return !this.#live.has(name) && !this.#unregisteredCopies.has(name) &&
+    return (!this.#live.has(name) || this.#hasTailToKeep(target)) &&
+      !this.#unregisteredCopies.has(name) &&
       this.#isOnOtherNodes(target);
+  }
+
+  #hasTailToKeep(target: SegmentTarget): boolean {
+    return this.tails.mustKeep(this.#deps.store.get(logNameOf(target)), this.#infoOf(target));
   }
 
   async #deleteUnneeded(name: string): Promise<void> {
@@ -502,6 +530,12 @@ export class Replicas {
     if (store.get(name) === undefined) return; // deleted concurrently
     const target = parseSegmentLogName(name);
     if (target === null) return await store.delete(name);
+    if (this.#hasTailToKeep(target)) {
+      const replica = this.#replicaOf(target);
+      await replica.repair(() => this.tails.maybeKeep(replica, this.#infoOf(target)));
+      if (replica.isDeleted || !this.#isUnneeded(name)) return;
+      this.#live.delete(name);
+    }
     const isGone = metadata().isGone(target);
     await this.#delete(name);
     if (!isGone) logger.log("info", "deleted a replica that is no longer assigned", { ...target });

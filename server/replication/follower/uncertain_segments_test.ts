@@ -17,7 +17,13 @@ Deno.test("uncertainSegments() returns the segments in which the node may have l
   const namesOf = (isCertain: boolean, hasUnclearedPowerLoss: boolean, wasSynced: boolean) =>
     uncertainSegments(state, {
       id: 2,
-      fences: { isCertain, hasUnclearedPowerLoss, hasUnprovenEnds: false, wasSynced },
+      fences: {
+        isCertain,
+        isCorrupt: !isCertain,
+        hasUnclearedPowerLoss,
+        hasUnprovenEnds: false,
+        wasSynced,
+      },
     })
       .map(({ partition }) => partition);
   assert.deepEqual(namesOf(true, false, false), []);
@@ -40,6 +46,7 @@ Deno.test("settleUncertain() retries until the cluster responds, and persists th
     nodeId: 1,
     fences: {
       isCertain: true,
+      isCorrupt: false,
       hasUnclearedPowerLoss: true,
       hasUnprovenEnds: false,
       isWritten: false,

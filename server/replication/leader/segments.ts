@@ -270,6 +270,12 @@ export class Segments {
       this.#leaderSegments.delete(name);
       if (led.number === open.number || !led.isSealingLocally) this.#logLeadershipLost(name, led);
       led.end("another node started to seal it");
+      const committed = led.highWatermark - led.baseOffset;
+      const info = segmentOf(partition, led.number);
+      if (info?.generation === 0 && committed > (info.count ?? 0)) {
+        const target = { partition: name, segment: led.number };
+        this.replicas.inheritCommitted(target, { committed, transactions: led.transactions });
+      }
       if (led.writer.isDiskLagging && !this.#stalledWriter?.isDiskLagging) {
         this.#stalledWriter = led.writer;
       }

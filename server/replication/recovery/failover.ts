@@ -66,7 +66,7 @@ const LOG_MESSAGES = {
 
 /** Dependencies of {@link Failover}. */
 export interface FailoverDeps
-  extends Omit<RecoveryDeps, "isDown" | "timers" | "stampMs" | "onMayHaveLost"> {
+  extends Omit<RecoveryDeps, "isDown" | "timers" | "stampMs" | "onMayHaveLost" | "waitedMs"> {
   clock: Clock;
   random: Random;
   jobs: BackgroundJobs;
@@ -115,10 +115,12 @@ export class Failover {
   constructor(deps: FailoverDeps) {
     const { clock } = deps;
     const stamp = new OncePerTurn(clock, () => wallTimestampMs(clock));
+    const waitStartsMs = new WeakMap<SegmentInfo, number>();
     this.#deps = {
       ...deps,
       timers: new SharedTimers(clock),
       stampMs: () => stamp.value,
+      waitedMs: (segment) => clock.nowMs() - waitStartsMs.getOrInsert(segment, clock.nowMs()),
       isDown: (node) => deps.failoverMsLeft(node) <= 0,
       onMayHaveLost: (target, sealed) => this.#log.add("mayHaveLost", target, sealed),
     };

@@ -4,7 +4,7 @@
  * first `SealSegment` wins, and every length that a recovery can choose includes all acknowledged messages.
  *
  * A replica is *uncertain* if it may have lost acknowledged records, for example in a power loss, and *certain*
- * otherwise. Only certain replicas count toward the recovery's quorum.
+ * otherwise. Only certain replicas count toward the recovery's quorum, except in {@link maybePresumeCertain}.
  *
  * @module
  */
@@ -22,6 +22,7 @@ import {
   type Metadata,
   openSegmentOf,
   type PartitionInfo,
+  PRESUMED_SEAL_FORMAT,
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
@@ -53,6 +54,8 @@ export interface RecoveryDeps {
   rankOf: RankOf;
   /** Whether no response can be expected from the node. */
   isDown: (node: number) => boolean;
+  /** Returns the time since the first call for this segment, in milliseconds. */
+  waitedMs: (segment: SegmentInfo) => number;
   placeNext: (partition: PartitionInfo) => Placement;
   /** Returns how much of an open segment the backup has, or `undefined` without a backup. */
   backedUpEnd: (
@@ -72,7 +75,7 @@ export interface RecoveryDeps {
 /** The fence response of the replica on `node`. */
 interface NodeFenceResponse extends FenceResponse {
   node: number;
-  /** Set if the replica's end is unproven, and it counts as certain only because all replicas have responded. */
+  /** Set if the replica's end is unproven, but it counts as certain. */
   isPresumed?: true;
 }
 
@@ -82,6 +85,8 @@ export interface SealDecision {
   longest: NodeFenceResponse;
   /** Whether acknowledged messages may be missing, because too few of the responding replicas were certain. */
   mayHaveLost: boolean;
+  /** See `SegmentInfo.isPresumed`. */
+  isPresumed?: true;
   /** The responses that the decision is based on. */
   responses: readonly NodeFenceResponse[];
 }
@@ -116,26 +121,39 @@ export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget):
     ...replicaSet,
     responses: isQuorum(healthy, replicaSet)
       ? healthy
-      : await maybePresumeCertain(deps, target, { ...replicaSet, responses }),
+      : await maybePresumeCertain(deps, target, { ...replicaSet, info, responses }),
   });
 }
 
 /**
- * Counts the replicas as certain whose end is merely unproven, so that an ordinary power loss reports no data loss.
+ * Counts the replicas as certain whose end is merely unproven, so that a power loss needs no operator. They have
+ * all acknowledged records, unless a disk has lost what it had synced.
  *
- * ⛔ Every replica must have responded. Unless a majority is damaged, the longest then has all acknowledged records.
+ * ⛔ An absent replica may have the last copy of such records. It therefore gets some time to respond, and otherwise
+ * keeps its tail when it returns (`kept_tails.ts`). A replica with evidence of damage never counts.
+ *
+ * @throws {UnavailableError} during that time.
  */
 async function maybePresumeCertain(
-  { link }: RecoveryDeps,
+  { link, timeouts, waitedMs }: RecoveryDeps,
   target: SegmentTarget,
-  segment: ReplicaSet & { responses: readonly NodeFenceResponse[] },
+  segment: ReplicaSet & { info: SegmentInfo; responses: readonly NodeFenceResponse[] },
 ): Promise<readonly NodeFenceResponse[]> {
-  const { replicas, responses } = segment;
-  if (responses.length < replicas.length || isQuorum(responses, segment)) return responses;
-  return await Promise.all(responses.map(async (response): Promise<NodeFenceResponse> => {
+  const { info, replicas, responses } = segment;
+  const hasAbsent = responses.length < replicas.length;
+  const areAbsentLost = hasAbsent && haveAllResponded(responses, segment);
+  if (replicas.length === 1 || areAbsentLost || isQuorum(responses, segment)) return responses;
+  const presumed = await Promise.all(responses.map(async (response): Promise<NodeFenceResponse> => {
     if (response.isCertain || !await link.isOnlyUnproven(response.node, target)) return response;
     return { ...response, isCertain: true, isPresumed: true };
   }));
+  if (hasAbsent && isQuorum(presumed, segment) && waitedMs(info) < timeouts.unprovenWaitMs) {
+    throw new UnavailableError(
+      `the last writes to segment ${target.segment} of ${target.partition} can't be verified: ` +
+        `waiting ${timeouts.unprovenWaitMs} ms for its other replicas`,
+    );
+  }
+  return presumed;
 }
 
 /** A segment's replica set, and those of its replicas that will never respond. */
@@ -279,7 +297,10 @@ export function decideSeal(
   }
   const mayHaveLost = certain < neededResponses(replicas.length);
   if (mayHaveLost && !haveAllResponded(responses, segment)) return null;
-  return { longest, mayHaveLost, responses };
+  const proven = responses.filter(({ isCertain, isPresumed }) => isCertain && !isPresumed).length;
+  const isPresumed = !mayHaveLost && proven < neededResponses(replicas.length) &&
+    responses.length < replicas.length;
+  return { longest, mayHaveLost, responses, ...isPresumed && { isPresumed } };
 }
 
 /** Returns how many replicas must have the tail before the seal, and which replicas count toward that number. */
@@ -410,6 +431,10 @@ async function seal(
   // messages.
   const end = openSegmentOf(partition).baseOffset + longest.entries;
   const cursor = newestCursor(decision.responses) ?? partition.cursor;
+  // UP1. An older metadata version has only the flag for possible data loss.
+  const presumption = deps.metadata.state.format >= PRESUMED_SEAL_FORMAT
+    ? { isPresumed: true as const }
+    : { mayHaveLost: true };
   const command = {
     kind: "sealSegment" as const,
     ...target,
@@ -420,6 +445,7 @@ async function seal(
     extraBytes: longest.extraBytes,
     cursor: Math.min(cursor, end),
     mayHaveLost: decision.mayHaveLost,
+    ...decision.isPresumed && presumption,
     hasProducers: sealedFlag(decision, "hasProducers"),
     hasQueues: sealedFlag(decision, "hasQueues"),
     listsFrom: listsFromAtEnd(decision, partition),

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import { decodeSnapshot, encodeSnapshot } from "../../metadata/snapshot.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { SharedTimers, silentLogger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
@@ -17,7 +18,12 @@ import {
 } from "../../../tests/helpers/metadata/mod.ts";
 
 /** Healthy nodes without a backup. */
-const HEALTHY = { rankOf: () => RANK.healthy, isDown: () => false, backedUpEnd: () => undefined };
+const HEALTHY = {
+  rankOf: () => RANK.healthy,
+  isDown: () => false,
+  waitedMs: () => 0,
+  backedUpEnd: () => undefined,
+};
 
 function response(node: number, length: number, isCertain = true) {
   return {
@@ -116,6 +122,7 @@ function recoveryOf(metadata: Metadata, link: Link, clock: SimClock) {
     timeouts: DEFAULT_TIMEOUTS,
     metadata,
     link: fullLink(link),
+    waitedMs: () => clock.nowMs(),
     stampMs: () => clock.wallMs(),
     timers: new SharedTimers(clock),
     logger: silentLogger,
@@ -225,7 +232,7 @@ Deno.test("recoverSegment() drops an unreachable tail only if the other replicas
   assert.deepEqual([sealed!.count, sealed!.mayHaveLost], [9, false]);
 });
 
-Deno.test("recoverSegment() never lets unproven replicas shorten another, and reports no loss for them", async () => {
+Deno.test("recoverSegment() waits before it relies on unproven replicas, and reports no loss for them", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   let failing: "fence" | "copy" | null = "fence";
   const link: Link = {
@@ -236,7 +243,7 @@ Deno.test("recoverSegment() never lets unproven replicas shorten another, and re
     isOnlyUnproven: () => Promise.resolve(true),
     complete: () => failing === "copy" ? Promise.reject(new Error("timeout")) : Promise.resolve(),
   };
-  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /2 of 3 replicas responded/);
+  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /waiting 5000 ms for its other/);
   failing = "copy";
   await assert.rejects(recoveryOf(metadata, link, new SimClock()), /failed to copy the tail/);
   failing = null;
@@ -484,4 +491,32 @@ Deno.test("needsRecovery() is true if the leader is down or has restarted", () =
   assert.equal(needsRecovery(open, { ...info, nodeEpoch: "another" }, isAlive), true);
   assert.equal(needsRecovery({ ...open, isSealing: true }, info, isAlive), true);
   assert.equal(needsRecovery({ ...open, replicas: [1] }, info, () => false), false);
+});
+
+Deno.test("recoverSegment() counts an unproven replica after the wait, but never a damaged one", async () => {
+  for (const format of [3, 4]) {
+    const { metadata, state } = metadataWith([1, 2, 3]);
+    state.format = format;
+    const clock = new SimClock();
+    await clock.runFor(DEFAULT_TIMEOUTS.unprovenWaitMs);
+    let isDamaged = true;
+    const link: Link = {
+      fence: (node) =>
+        node === 1
+          ? Promise.reject(new Error("it is down"))
+          : Promise.resolve(response(node, 0, false) as FenceResponse),
+      isOnlyUnproven: (node) => Promise.resolve(node === 2 || !isDamaged),
+      complete: () => Promise.resolve(),
+    };
+    await assert.rejects(recoveryOf(metadata, link, clock), /2 of 3 replicas responded/);
+    isDamaged = false;
+    await recoveryOf(metadata, link, clock);
+    const { count, isPresumed, mayHaveLost } = decodeSnapshot(encodeSnapshot(state)).partitions.get(
+      "t",
+    )!.segments[0]!;
+    assert.deepEqual(
+      [count, isPresumed, mayHaveLost],
+      format === 4 ? [0, true, false] : [0, undefined, true],
+    );
+  }
 });

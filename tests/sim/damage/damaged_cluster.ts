@@ -81,16 +81,15 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
       await wait(SETTLE_MS);
       return all;
     },
-    /** Returns the lines that `walrus dump` prints for a copy of the first node's disk. */
-    async dump() {
+    /** Returns the lines that `walrus dump` prints for a copy of a node's disk. */
+    async dump({ drive } = machines[0]!, { tails = false } = {}) {
       const dataDir = await Deno.makeTempDir();
-      const { drive } = machines[0]!;
       const paint = painterFor(false);
       for (const name of drive.names()) {
         await Deno.writeFile(`${dataDir}/${name}`, drive.copyFile(name));
       }
       let out = "";
-      await runDump("t", { dataDir }, {
+      await runDump("t", { dataDir, tails }, {
         isTerminal: false,
         paint,
         paintError: paint,

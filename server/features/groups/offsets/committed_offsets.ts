@@ -14,6 +14,7 @@ import {
   endOfEarlierEpoch,
   leaderEpochOf,
   logStartOffsetOf,
+  mayReuseOffsets,
   openSegmentOf,
   type PartitionInfo,
   segmentAt,
@@ -262,7 +263,7 @@ export class CommittedOffsets {
     const segments = this.#topic?.segments ?? [];
     // Compare the number of the segment after the loss. Compaction may have merged the segment that lost records with
     // earlier segments, and a merged segment has the lowest of their numbers.
-    const afterLoss = segments[segments.findLastIndex(({ mayHaveLost }) => mayHaveLost) + 1];
+    const afterLoss = segments[segments.findLastIndex(mayReuseOffsets) + 1];
     if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#clear();
     this.table.checkedSegment = segments.at(-1)?.number ?? 0;
     return end;

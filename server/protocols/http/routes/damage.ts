@@ -48,6 +48,9 @@ export const Damage = z.object({
     groups: z.array(z.string()).exactOptional().describe(
       "Up to 500 groups that may lose a commit. Others may be affected too",
     ),
+    dumpCommand: z.string().exactOptional().describe(
+      "Set if `node` has kept the messages beyond a seal. Prints them while that node is stopped",
+    ),
     effects: z.array(z.string()).describe("What can follow from the acceptance"),
   })).describe("At most 100 per node"),
 }).openapi("Damage");

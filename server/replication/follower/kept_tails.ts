@@ -1,0 +1,133 @@
+/**
+ * Keeps the records that a replica has beyond a seal, if that seal may lack acknowledged records
+ * (docs/internals/failover.md). Each tail is a log of its own, which `walrus dump --tails` prints.
+ *
+ * | log name | the tail |
+ * | --- | --- |
+ * | `tail/FIRST/END/segment/PARTITION/NUMBER` | had the offsets from FIRST on. Those before END are known to be committed |
+ *
+ * @module
+ */
+
+import { countRecords, type Log } from "../../../storage/mod.ts";
+import { mayReuseOffsets, type SegmentInfo } from "../../metadata/mod.ts";
+import {
+  logNameOf,
+  openReplicaLog,
+  parseSegmentLogName,
+  readIntact,
+  type SegmentTarget,
+} from "../segment/mod.ts";
+import type { Replica } from "./replica.ts";
+import type { ReplicasDeps } from "./replicas_parts.ts";
+
+/** The records of one replica beyond its segment's seal. Their offsets now belong to other records. */
+export interface KeptTail {
+  readonly logName: string;
+  readonly target: SegmentTarget;
+  readonly firstOffset: number;
+  /** The high watermark that this node knew, or `firstOffset` if that is higher. */
+  readonly committedEndOffset: number;
+}
+
+/** Returns `null` if the log is no kept tail. */
+export function parseTailLogName(logName: string): KeptTail | null {
+  const [, first, end, replica = ""] = /^tail\/(\d+)\/(\d+)\/(.+)$/.exec(logName) ?? [];
+  const target = parseSegmentLogName(replica);
+  return target && { logName, target, firstOffset: Number(first), committedEndOffset: Number(end) };
+}
+
+function isCommitted({ committedEndOffset, firstOffset }: KeptTail): boolean {
+  return committedEndOffset > firstOffset;
+}
+
+type KeptTailsDeps = Pick<ReplicasDeps, "crc32c" | "logger" | "metadata" | "store">;
+
+/** Owns the kept tails of a node. `Replicas` adds them, and the salvage feature reports the committed ones. */
+export class KeptTails {
+  readonly #deps: KeptTailsDeps;
+  /** By the log name of the replica. */
+  readonly #tails: Map<string, KeptTail> = new Map();
+
+  constructor(deps: KeptTailsDeps) {
+    this.#deps = deps;
+    for (const { name } of deps.store.list()) {
+      const tail = parseTailLogName(name);
+      if (tail !== null) this.#tails.set(logNameOf(tail.target), tail);
+    }
+  }
+
+  /** The tails that prove a loss of acknowledged messages. */
+  get committed(): KeptTail[] {
+    return this.#tails.values().filter(isCommitted).toArray();
+  }
+
+  /** Whether the log has messages beyond a seal that may lack acknowledged ones. */
+  mustKeep(log: Log | undefined, info: SegmentInfo | undefined): info is SegmentInfo {
+    return log !== undefined && info !== undefined && mayReuseOffsets(info) &&
+      log.endOffset > info.count!;
+  }
+
+  /**
+   * ⛔ Copies the tail durably, if it must be kept. Call it within `Replica.repair`, before the log is truncated or
+   * deleted. After a failure or a crash, the next call resumes.
+   */
+  async maybeKeep(replica: Replica, info: SegmentInfo | undefined): Promise<void> {
+    if (replica.isDeleted || !this.mustKeep(replica.log, info)) return;
+    const { crc32c, logger, store } = this.#deps;
+    const { baseOffset } = info;
+    const firstOffset = baseOffset + info.count!;
+    const committedEnd = Math.max(firstOffset, baseOffset + replica.committedMessageCount);
+    const { end: length } = await replica.settle();
+    const tail = this.#tails.getOrInsert(
+      replica.name,
+      parseTailLogName(`tail/${firstOffset}/${committedEnd}/${replica.name}`)!,
+    );
+    const copy = openReplicaLog(store, tail.logName, "each");
+    for (let position = info.length! + copy.endPosition; position < length;) {
+      const { next, runs } = await readIntact(replica.log, {
+        baseOffset,
+        crc32c,
+        length,
+        position,
+      });
+      for (const run of runs) {
+        if (run.position >= position) {
+          await copy.append({ bytes: run.bytes, ...countRecords(run.bytes)! });
+        }
+      }
+      position = next;
+    }
+    await copy.sync();
+    const fields = { ...tail.target, messages: copy.endOffset };
+    if (isCommitted(tail)) {
+      logger.log(
+        "warn",
+        "kept acknowledged messages that a seal lacks: run walrus cli damage",
+        fields,
+      );
+    } else {logger.log(
+        "info",
+        "kept messages beyond a seal; walrus dump --tails prints them",
+        fields,
+      );}
+  }
+
+  async discard({ logName, target }: KeptTail): Promise<void> {
+    const { store } = this.#deps;
+    if (store.get(logName) !== undefined) await store.delete(logName);
+    this.#tails.delete(logNameOf(target));
+  }
+
+  /** Deletes a tail with its segment. ⛔ A committed one waits for an operator, unless its topic is deleted. */
+  async collectGarbage(): Promise<void> {
+    for (const tail of this.#tails.values()) {
+      const state = this.#deps.metadata();
+      const { partition, segment } = tail.target;
+      const isObsolete = isCommitted(tail)
+        ? segment < state.topicEpochOf(partition)
+        : state.isGone(tail.target);
+      if (isObsolete) await this.discard(tail);
+    }
+  }
+}
