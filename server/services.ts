@@ -143,10 +143,11 @@ export class Services {
 
 function registerMetrics(components: Components): void {
   const { base, features } = components;
-  const { meter, raft, store, world } = base;
+  const { flowControl, meter, raft, store, world } = base;
   base.registry.register(
     { metrics: [...raftMetrics(raft), ...storageMetrics(store, world.volume)] },
     meter,
+    flowControl,
     components.segments,
     components.producerBudget,
     components.routes.zones,

@@ -266,6 +266,10 @@ export class WalStore implements LogStore {
     };
   }
 
+  get appendedBytes(): number {
+    return this.#commit.counts.payloadBytes;
+  }
+
   get unusedBytes(): number {
     return this.#deps.files.freeBytes - this.#eraser.returningBytes;
   }

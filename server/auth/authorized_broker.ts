@@ -265,6 +265,7 @@ function authorizedAppends(check: Authorizer, appends: OrderedAppends): OrderedA
     append: (name, batch, write) =>
       new Promise((resolve, reject) => authorized.begin(name, batch, { resolve, reject }, write)),
     postpone: (name) => check.may("write", "topic", name) ? appends.postpone(name) : () => {},
+    admitted: () => appends.admitted(),
     startOffset: (name) => appends.startOffset(name),
   };
   return authorized;

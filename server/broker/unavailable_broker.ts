@@ -37,6 +37,7 @@ export function unavailableBroker(reason: string): Broker {
     openAppends: () => ({
       append: () => Promise.reject(error),
       begin: (_partition, _batch, waiter) => waiter.reject(error),
+      admitted: () => null,
       postpone: () => () => {},
       startOffset: () => 0,
     }),

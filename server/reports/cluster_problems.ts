@@ -19,6 +19,7 @@ import {
   type ClusterProblem,
   listNames,
   NAMED_MAX,
+  spanText,
   storageFailureOf,
   withRunbook,
 } from "./problem.ts";
@@ -26,6 +27,9 @@ import { settingProblem } from "./setting_problems.ts";
 import { upgradeProblems } from "./upgrade_problems.ts";
 import { damageProblems } from "./damage_problems.ts";
 import { mirrorProblems } from "./mirror_problems.ts";
+
+/** Duration from which `check` notes a saturation, in milliseconds. */
+const SATURATED_MS_MIN = 30_000;
 
 /** Input of {@link problemsOf}. */
 export interface ClusterView extends
@@ -82,6 +86,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/possible-data-loss.md", lossProblems(unhealthy)],
     ["retention.md", view.settingConflicts.map(settingProblem)],
     ["runbooks/near-limit.md", limitProblems(all)],
+    ["sizing.md", all.flatMap(saturationProblems)],
     ["scaling.md", all.flatMap(rebalanceProblems)],
     ["compaction.md", all.flatMap(compactionProblems)],
     ["tiered-storage.md", all.flatMap(tieredStorageProblems)],
@@ -92,6 +97,18 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["upgrade.md", upgradeProblems(view)],
   ];
   return sources.flatMap((source) => withRunbook(...source));
+}
+
+/** A saturated node is healthy, so this is only a note. */
+function saturationProblems({ id, saturatedMs = 0 }: NodeStatus): ClusterProblem[] {
+  if (saturatedMs < SATURATED_MS_MIN) return [];
+  return [{
+    severity: "note",
+    text: `node ${id} has been saturated for ${
+      spanText(saturatedMs)
+    }, and slows down its heaviest producers`,
+    advice: "That is normal during a bulk load. Otherwise add nodes, or use faster disks or links",
+  }];
 }
 
 /**

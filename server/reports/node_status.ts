@@ -31,7 +31,7 @@ import {
 } from "../metrics/mod.ts";
 import type { QueueRow } from "../features/queues/mod.ts";
 import type { RebalanceReport } from "../cluster/repair/mod.ts";
-import type { AppendMeter, AppendReport, Segments } from "../replication/mod.ts";
+import type { AppendMeter, AppendReport, FlowControl, Segments } from "../replication/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
 import type { PlacementView } from "./misplaced_segments.ts";
 import { type AccessReport, accessReport } from "./security_problems.ts";
@@ -86,6 +86,8 @@ export interface NodeStatus {
   readonly hasRecentReadError: boolean;
   /** Whether a controlled shutdown has begun. */
   readonly isStopping: boolean;
+  /** See `FlowControl.saturatedMs`. Absent from a node that runs 0.3. */
+  readonly saturatedMs?: number;
   readonly openTransactions: readonly WaitingPartition[];
   readonly queues: readonly QueueRow[];
   readonly limits: readonly LimitReport[];
@@ -103,6 +105,7 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   metadata: () => MetadataState;
   segments: Segments;
   store: LogStore;
+  flowControl: Pick<FlowControl, "saturatedMs">;
   meter: AppendMeter;
   registry: MetricRegistry;
   clock: Pick<Clock, "nowMs" | "wallMs">;
@@ -145,6 +148,7 @@ export async function nodeStatus(
     storedBytes: store.stats.fileBytes,
     disk: volume && { totalBytes: volume.sizeBytes, freeBytes: volume.freeBytes },
     memory: residentBytes && budgetBytes ? { residentBytes, budgetBytes } : undefined,
+    saturatedMs: deps.flowControl.saturatedMs,
     appends: deps.meter.report(nowMs),
     replicationLag: Math.max(0, ...Object.values(deps.segments.replicationLag)),
     laggingNodes: deps.laggingNodes(),

@@ -22,7 +22,7 @@ import { Metadata, type MetadataState } from "../metadata/mod.ts";
 import type { MetricRegistry } from "../metrics/mod.ts";
 import { RangeCache } from "../partitions/mod.ts";
 import type { DecompressionBudget } from "../records/mod.ts";
-import { AppendMeter, type SegmentEvents } from "../replication/mod.ts";
+import { AppendMeter, FlowControl, type SegmentEvents } from "../replication/mod.ts";
 import type { RpcServer } from "../rpc/mod.ts";
 import type { NodeWorld } from "./node_world.ts";
 
@@ -81,6 +81,7 @@ export function wireBase(
     metadata,
     settings,
     meter,
+    flowControl: new FlowControl({ clock, store }),
     cache,
     isLive: (node) => later().liveness.isLive(node),
     isLost: (node) => later().liveness.isLost(node),

@@ -281,6 +281,8 @@ export interface LogStore {
   readonly unusedBytes: number;
   /** Set after a failed sync or a violated invariant. All later appends are rejected with this error. */
   readonly failure: Error | null;
+  /** Payload bytes that all logs have accepted since the store was opened. */
+  readonly appendedBytes: number;
   /** Whether the uncommitted bytes exceed the limit. If so, wait for `drained()` before the next append. */
   readonly backlogged: boolean;
   drained(): Promise<void>;

@@ -33,7 +33,7 @@ import type {
 import type { Metrics } from "../../metrics/mod.ts";
 import type { RangeCache, Routes, Takeovers, WatermarkWatcher } from "../../partitions/mod.ts";
 import type { StorageQuotas } from "../../quotas/mod.ts";
-import type { AppendMeter, RepairLink, Segments } from "../../replication/mod.ts";
+import type { AppendMeter, FlowControl, RepairLink, Segments } from "../../replication/mod.ts";
 import type { Endpoints, Peers } from "../../rpc/mod.ts";
 
 export { assertContained } from "./assert_contained.ts";
@@ -86,6 +86,7 @@ export interface BaseContext extends NodeComponents {
   readonly crc32c: Crc32c;
   readonly scratch: Scratch;
   readonly cache: RangeCache;
+  readonly flowControl: FlowControl;
   readonly meter: AppendMeter;
   readonly metadata: Metadata;
   readonly isLive: (node: number) => boolean;

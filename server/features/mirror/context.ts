@@ -25,6 +25,7 @@ export interface MirrorContext extends
     | "clusterId"
     | "config"
     | "crc32c"
+    | "flowControl"
     | "isLive"
     | "isOpen"
     | "isRaftLeader"

@@ -15,7 +15,7 @@ import {
   TOPIC_SETTINGS,
 } from "../../metadata/mod.ts";
 import { fetchPartition } from "../../partitions/mod.ts";
-import type { OpenSegment } from "../../replication/mod.ts";
+import { Flow, type OpenSegment } from "../../replication/mod.ts";
 import { explain, isRecreated, isUnknownTopic, type MirrorContext } from "./context.ts";
 import { type CopiedRecords, type CopyEnd, copyEndOf, wholeBatchesIn } from "./copied_records.ts";
 import { CopyStops } from "./copy_stops.ts";
@@ -119,6 +119,7 @@ export class PartitionCopy {
   servedMs = 0;
   #trimmedMs = -Infinity;
   #isReadingLog = false;
+  readonly #flow = new Flow({ isBulk: true });
 
   // Observations, mostly for `mirror status`.
   /** The last failure, and the time of the first one since the last success. */
@@ -464,7 +465,10 @@ export class PartitionCopy {
     };
     this.pendingAppends++;
     this.comparison.onAppended();
-    const accepted = await this.segment.batches.appendAt(from.offset, copied.finish()).catch(
+    const records = copied.finish();
+    const window = this.#context.flowControl.windowOf(this.#context.nodeId);
+    const ticket = await window.acquire(this.#flow, records.bytes.length);
+    const accepted = await this.segment.batches.appendAt(from.offset, records).catch(
       onError,
     );
     if (accepted && this.#end === from) this.#end = copied.end;
@@ -474,6 +478,7 @@ export class PartitionCopy {
     };
     const settled = Promise.resolve(accepted?.committed.then(onCommitted, onError));
     const committed = settled.then(() => {
+      window.release(ticket, this.#end !== null);
       this.pendingAppends--;
     });
     return { committed };

@@ -14,6 +14,7 @@ import type { Routes } from "../routing/routes.ts";
 import { AppendBuffers } from "./append_buffers.ts";
 import { type AppendContext, PendingAppend, type TransactionalProducer } from "./pending_append.ts";
 import { RejectedBatches } from "./rejected_batches.ts";
+import type { Flow, FlowControl } from "../../replication/mod.ts";
 
 /** Maximum size of an append that is merged into another. Above it, the copy costs more than it saves. */
 const MERGED_BYTES_MAX = 16 * 1024;
@@ -39,31 +40,42 @@ export class Accumulator {
    * @param earlyBytes Appends above this size may be sent before their predecessor completes (see
    * `partition_queue.ts`). Smaller appends benefit more from merging.
    */
-  constructor(routes: Routes, earlyBytes: number = EARLY_BYTES) {
+  constructor(
+    { flowControl, routes }: { flowControl: FlowControl; routes: Routes },
+    earlyBytes: number = EARLY_BYTES,
+  ) {
     const buffers = new AppendBuffers(routes.memory);
     this.#context = {
       routes,
       buffers,
+      flowControl,
+      schedule: (append) => this.#schedule(append),
       earlyBytes,
       rejected: this.rejected,
     };
   }
 
   /** Returns the partition's current append, with capacity for `lengthBytes`. Add the batch before any `await`. */
-  join(partition: string, lengthBytes: number, isSequenced: boolean): PendingAppend {
+  join(
+    partition: string,
+    { flow, isSequenced, lengthBytes }: { flow: Flow; isSequenced: boolean; lengthBytes: number },
+  ): PendingAppend {
     const open = this.#openAppends(isSequenced).get(partition);
     if (open?.accepts(lengthBytes, null)) return open;
-    const append = this.create(partition, null);
+    const append = this.create(partition, { flow, producer: null });
     this.#openAppends(isSequenced).set(partition, append);
     return this.#schedule(append);
   }
 
   /** Returns an empty append that is not sent until {@link submit} is called. */
-  create(partition: string, producer: TransactionalProducer | null): PendingAppend {
+  create(
+    partition: string,
+    { flow, producer }: { flow: Flow; producer: TransactionalProducer | null },
+  ): PendingAppend {
     const topic = this.#context.routes.partitionNow(partition)?.topic;
     const segmentBytes = topic === undefined ? Infinity : segmentBytesOf(topic, Infinity);
     const bytesMax = Math.min(APPEND_TARGET_BYTES, segmentBytes / APPENDS_PER_SEGMENT_MIN);
-    return new PendingAppend(this.#context, { partition, producer, bytesMax, topic });
+    return new PendingAppend(this.#context, { partition, flow, producer, bytesMax, topic });
   }
 
   /** Schedules an append for this event loop turn. Returns it, or the append that it was merged into. */

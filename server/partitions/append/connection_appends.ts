@@ -18,6 +18,7 @@ import { BatchChecks } from "./batch_checks.ts";
 import { PartitionQueue, type QueueContext } from "./partition_queue.ts";
 import type { BatchWaiter, TransactionalProducer } from "./pending_append.ts";
 import { writerTagOf } from "./writer_tag.ts";
+import { Flow } from "../../replication/mod.ts";
 
 /**
  * Appends the record batches of one connection. ⛔ Batches for one partition enter the log in call order, even if they
@@ -43,6 +44,8 @@ export interface OrderedAppends {
    * retry. Call the returned function once the response is sent.
    */
   postpone(partition: string): () => void;
+  /** Resolves when flow control holds back no batch, and is `null` if it holds none. Read no more batches until then. */
+  admitted(): Promise<void> | null;
 }
 
 /** Owns the partition queues of one connection. Sessions create it with `Broker.openAppends()`. */
@@ -63,6 +66,7 @@ export class ConnectionAppends implements OrderedAppends {
     this.#context = {
       accumulator,
       clock: routes.clock,
+      flow: new Flow(),
       queues: new ShortLivedMap(),
       hasDroppedError: false,
     };
@@ -105,6 +109,10 @@ export class ConnectionAppends implements OrderedAppends {
 
   postpone(partition: string): () => void {
     return this.#queueOf(partition).onOmitted();
+  }
+
+  admitted(): Promise<void> | null {
+    return this.#context.flow.admitted;
   }
 
   #queueOf(partition: string): PartitionQueue {

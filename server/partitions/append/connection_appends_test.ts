@@ -24,6 +24,7 @@ import { Accumulator } from "./accumulator.ts";
 import { ConnectionAppends } from "./connection_appends.ts";
 import type { Routes } from "../routing/routes.ts";
 import { APPEND_RPC } from "./forward.ts";
+import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 
 const batchOf = (text: string, messages = 1) =>
   producedBatch({ values: Array.from({ length: messages }, () => text) });
@@ -73,7 +74,7 @@ function setUp(
     peers: { call },
   };
   const parts = { routes: fake<Routes>(routes), clock };
-  const accumulator = new Accumulator(parts.routes);
+  const accumulator = new Accumulator({ ...parts, flowControl: testFlowControl() });
   const connect = (options = {}) => new ConnectionAppends({ ...parts, accumulator }, options);
   const settled = (appended: Promise<number>[]) =>
     clock.settle(Promise.all(appended.map((one) => one.catch((error: unknown) => error))), {

@@ -18,6 +18,7 @@ import { ConnectionAppends } from "./connection_appends.ts";
 import { APPEND_RPC } from "./forward.ts";
 import { PutProducer } from "./put_producer.ts";
 import type { Routes } from "../routing/routes.ts";
+import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 
 const CONNECTIONS = 3;
 const BATCHES = 30;
@@ -80,7 +81,7 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
     segments: { leaderSegment: () => undefined },
     peers: { call: (_node: number, _method: number, body: Uint8Array) => leader.append(body) },
   });
-  const accumulator = new Accumulator(routes);
+  const accumulator = new Accumulator({ routes, flowControl: testFlowControl() });
   const connection = async (c: number): Promise<Sent[]> => {
     const appends = new ConnectionAppends({ accumulator, routes });
     const answered: Promise<Sent>[] = [];
@@ -192,7 +193,7 @@ function ownLeader() {
       },
     },
   });
-  const accumulator = new Accumulator(routes, 0);
+  const accumulator = new Accumulator({ routes, flowControl: testFlowControl() }, 0);
   const appends = new ConnectionAppends({ accumulator, routes });
   const puts = new PutProducer(accumulator, { clock, crc32c: crc32cByTables });
   /** The responses to `put`. */

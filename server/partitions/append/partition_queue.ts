@@ -29,6 +29,7 @@ import type {
   PendingAppend,
   TransactionalProducer,
 } from "./pending_append.ts";
+import type { Flow } from "../../replication/mod.ts";
 
 /**
  * Time for which batches are rejected after a failure, in milliseconds. It covers the batches that a nearby client sent
@@ -52,6 +53,7 @@ const FAILED_QUEUES_MAX = 256;
 export interface QueueContext {
   readonly accumulator: Accumulator;
   readonly clock: Clock;
+  readonly flow: Flow;
   /** Queues by partition. An idle queue removes itself. */
   readonly queues: ShortLivedMap<string, PartitionQueue>;
   /** Whether a queue was removed although its last batch was rejected. A new queue may then have a predecessor. */
@@ -81,22 +83,37 @@ export class PartitionQueue implements AppendListener {
 
   /** Copies the batch into the last append of the queue, or into a new one. */
   enqueue(batch: Uint8Array, waiter: BatchWaiter, producer: TransactionalProducer | null): void {
-    const { accumulator } = this.#context;
+    const { accumulator, flow } = this.#context;
     if (this.#inFlight === null) {
       const append = producer === null
-        ? accumulator.join(this.#partition, batch.length, isSequencedBatch(batch, 0))
-        : accumulator.submit(accumulator.create(this.#partition, producer));
+        ? accumulator.join(this.#partition, {
+          flow,
+          isSequenced: isSequencedBatch(batch, 0),
+          lengthBytes: batch.length,
+        })
+        : accumulator.submit(accumulator.create(this.#partition, { flow, producer }));
       append.add(batch, waiter);
       return this.#setInFlight(append);
     }
     let last = this.#behind.at(-1) ?? this.#inFlight;
     if (!last.accepts(batch.length, producer)) {
-      last = accumulator.create(this.#partition, producer);
+      last = accumulator.create(this.#partition, { flow, producer });
       this.#behind.push(last);
     }
     last.add(batch, waiter);
-    if (last === this.#inFlight || this.#behind.length > EARLY_APPENDS_MAX) return;
-    last.maybeSendEarly(this.#behind.at(-2) ?? this.#inFlight);
+    this.maybeSendEarly();
+  }
+
+  /** Sends the queued appends that can directly follow their predecessors. The early ones are a prefix of the queue. */
+  maybeSendEarly(): void {
+    const behind = this.#behind;
+    for (let at = 0; at < behind.length && at < EARLY_APPENDS_MAX; at++) {
+      const append = behind[at]!;
+      if (!append.isEarly) {
+        append.maybeSendEarly(at === 0 ? this.#inFlight! : behind[at - 1]!, this);
+      }
+      if (!append.isEarly) return;
+    }
   }
 
   /**
@@ -108,8 +125,8 @@ export class PartitionQueue implements AppendListener {
     waiter: BatchWaiter,
     { checks, producer }: { producer: TransactionalProducer | null; checks: BatchChecks },
   ): void {
-    const { accumulator } = this.#context;
-    const append = accumulator.create(this.#partition, producer);
+    const { accumulator, flow } = this.#context;
+    const append = accumulator.create(this.#partition, { flow, producer });
     append.add(batch, waiter);
     append.deferCheck(checks);
     if (this.#inFlight === null) this.#setInFlight(accumulator.submit(append));

@@ -3,7 +3,7 @@
  *
  * | state | meaning | next |
  * | ----- | ------- | ---- |
- * | `accumulating` | Accepts batches, in the accumulator or in a queue. | `local`, `routed`, `early`, `done` |
+ * | `accumulating` | Accepts batches, in the accumulator or in a queue, and then waits for flow control. | `local`, `routed`, `early`, `done` |
  * | `local` | In flight on the local segment. This fast path allocates no promise. | `decided` |
  * | `early` | Like `local`, but not yet at the head of its queue. | `local`, `held`, `done` |
  * | `held` | An early append that has an outcome and waits to reach the head. | `routed`, `done` |
@@ -31,12 +31,24 @@ import {
   type ValueBatches,
 } from "../../records/mod.ts";
 import { openSegmentOf, type TopicInfo } from "../../metadata/mod.ts";
-import type { BatchesWaiter, BatchResult, OpenSegment } from "../../replication/mod.ts";
+import type {
+  BatchesWaiter,
+  BatchResult,
+  Flow,
+  FlowControl,
+  OpenSegment,
+  Ticket,
+} from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
 import { BatchChecks } from "./batch_checks.ts";
 import type { AppendBuffers } from "./append_buffers.ts";
 import { sendToLeader } from "./forward.ts";
 import type { RejectedBatches } from "./rejected_batches.ts";
+
+/** Selects the window for partitions that local metadata lacks. */
+const NO_LEADER = 0;
+/** The age from which an append in flight is slow, in milliseconds. */
+const SLOW_MS = 10;
 
 type AppendState = "accumulating" | "local" | "early" | "held" | "decided" | "routed" | "done";
 
@@ -56,6 +68,8 @@ const NO_WAITER: BatchWaiter = { resolve() {}, reject() {} };
 export interface AppendListener {
   /** Called once, after all waiters. `error` is set if the entire append failed, and `hasRejections` if any batch did. */
   onAppendDone(error: unknown, hasRejections: boolean): void;
+  /** Called when the append was sent, or flow control has admitted it. */
+  maybeSendEarly(): void;
 }
 
 /** The producer of a transactional append. */
@@ -69,6 +83,9 @@ export interface TransactionalProducer {
 export interface AppendContext {
   readonly routes: Routes;
   readonly buffers: AppendBuffers;
+  readonly flowControl: FlowControl;
+  /** Calls {@link PendingAppend.send} in a microtask. */
+  readonly schedule: (append: PendingAppend) => void;
   readonly rejected: RejectedBatches;
   /** Only appends above this size are sent early. */
   readonly earlyBytes: number;
@@ -87,6 +104,9 @@ export class PendingAppend implements BatchesWaiter {
   /** See `AppendRequest.hasPuts`. */
   #hasPuts = false;
   readonly #context: AppendContext;
+  /** The flow of the connection that has sent the first batch. */
+  readonly #flow: Flow;
+  #ticket: Ticket | null = null;
   readonly #bytesMax: number;
   readonly #records: RecordBatchBuilder;
   /** One waiter per batch, in order. */
@@ -108,6 +128,7 @@ export class PendingAppend implements BatchesWaiter {
     options: {
       partition: string;
       producer: TransactionalProducer | null;
+      flow: Flow;
       bytesMax: number;
       topic: TopicInfo | undefined;
     },
@@ -115,6 +136,7 @@ export class PendingAppend implements BatchesWaiter {
     this.partition = options.partition;
     this.producer = options.producer;
     this.#context = context;
+    this.#flow = options.flow;
     this.#bytesMax = options.bytesMax;
     this.#records = context.buffers.acquire();
     this.#checkedTopic = options.topic;
@@ -133,7 +155,7 @@ export class PendingAppend implements BatchesWaiter {
   /** Whether batches of this size and producer can be added. */
   accepts(lengthBytes: number, producer: TransactionalProducer | null): boolean {
     return this.#state === "accumulating" && this.lengthBytes + lengthBytes <= this.#bytesMax &&
-      producer?.key === this.producer?.key && !this.isCheckDeferred;
+      producer?.key === this.producer?.key && !this.isCheckDeferred && this.#ticket === null;
   }
 
   get isCheckDeferred(): boolean {
@@ -187,20 +209,48 @@ export class PendingAppend implements BatchesWaiter {
     this.#listeners = withItem(this.#listeners, listener);
   }
 
-  /** Makes the first attempt. */
+  /** Makes the first attempt, as soon as flow control admits it. */
   send(): void {
+    const ticket = this.#requestAdmission();
+    if (ticket.flight === null) {
+      ticket.onAdmitted = () => this.#context.schedule(this);
+      return;
+    }
     const led = this.#context.routes.segments.leaderSegment(this.partition);
-    if (led !== undefined && this.#maySkipRouting(led) && this.#maybeAppendTo(led, "local")) return;
-    this.#route();
+    const isLocal = led !== undefined && this.#maySkipRouting(led) &&
+      this.#maybeAppendTo(led, "local");
+    if (!isLocal) this.#route();
+    for (const listener of this.#listeners) listener.maybeSendEarly();
+  }
+
+  /** ⛔ Call it only when all predecessors are admitted. Otherwise this append could fill the window that they need. */
+  #requestAdmission(): Ticket {
+    if (this.#ticket !== null) return this.#ticket;
+    const { flowControl, routes } = this.#context;
+    const info = routes.partitionNow(this.partition);
+    const window = flowControl.windowOf(
+      info === undefined ? NO_LEADER : openSegmentOf(info).leader,
+    );
+    this.#ticket = window.request(this.#flow, this.lengthBytes);
+    return this.#ticket;
   }
 
   /** Sends a large append immediately if it can directly follow `previous` in the local log. */
-  maybeSendEarly(previous: PendingAppend): void {
+  maybeSendEarly(previous: PendingAppend, queue: AppendListener): void {
     const led = previous.#loggedIn;
     if (led === null || this.producer !== null) return;
-    if (this.lengthBytes <= this.#context.earlyBytes) return;
+    if (this.lengthBytes <= this.#context.earlyBytes && !previous.#isLightAndSlow) return;
     if (!this.#isCheckedFor(this.#context.routes.partitionNow(this.partition)?.topic)) return;
-    this.#maybeAppendTo(led, "early", previous.#rollbacks);
+    const ticket = this.#requestAdmission();
+    if (ticket.flight === null) ticket.onAdmitted ??= () => queue.maybeSendEarly();
+    else this.#maybeAppendTo(led, "early", previous.#rollbacks);
+  }
+
+  /** Whether a successor should not wait for this append. Beside a bulk load, it would wait for two slow commits. */
+  get #isLightAndSlow(): boolean {
+    const ticket = this.#ticket;
+    return ticket !== null && ticket.isLight &&
+      this.#context.routes.clock.nowMs() - ticket.requestedMs >= SLOW_MS;
   }
 
   /** Promotes an early append. It completes synchronously if possible, so one commit needs one socket write. */
@@ -312,7 +362,7 @@ export class PendingAppend implements BatchesWaiter {
   #succeed(results: readonly BatchResult[]): void {
     const hasRejections = results.some(isError);
     if (hasRejections) this.#recordRejected(results);
-    this.#markDone();
+    this.#markDone({ isCommitted: !hasRejections });
     for (let index = 0; index < this.#waiters.length; index++) {
       const waiter = this.#waiters[index]!;
       const result = results[index] ??
@@ -341,8 +391,10 @@ export class PendingAppend implements BatchesWaiter {
     for (const listener of this.#listeners) listener.onAppendDone(error, true);
   }
 
-  #markDone(): void {
+  #markDone({ isCommitted = false } = {}): void {
     this.#state = "done";
+    this.#ticket?.window.release(this.#ticket, isCommitted);
+    this.#ticket = null;
     this.#context.buffers.release(this.#records);
   }
 }

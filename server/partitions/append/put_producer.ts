@@ -16,6 +16,7 @@ import { singleValueBatchBytes, ValueBatches } from "../../records/mod.ts";
 import { isCompacted, type PartitionInfo, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { type Accumulator, APPEND_TARGET_BYTES } from "./accumulator.ts";
 import type { BatchWaiter } from "./pending_append.ts";
+import { Flow } from "../../replication/mod.ts";
 
 /** Approximate encoding overhead per record. */
 const RECORD_OVERHEAD_BYTES = 8;
@@ -119,7 +120,11 @@ export class PutProducer {
       throw new RejectedError(`${name} is compacted: ${advice}`);
     }
     // Use one append for all batches. Separate appends could be reordered at a segment roll.
-    const append = this.#accumulator.join(name, puts.lengthBytes, false);
+    const append = this.#accumulator.join(name, {
+      flow: new Flow(),
+      isSequenced: false,
+      lengthBytes: puts.lengthBytes,
+    });
     append.addValues(puts.values, {
       batchBytesMax: batchBytesMaxOf(puts.partition),
       encoder: this.#encoder,

@@ -469,7 +469,13 @@ export class KafkaSession implements Session {
   }
 
   get #mustWait(): boolean {
-    return this.#appendsStarted !== null || this.#isInFlightFull || this.#isSendQueueFull;
+    return this.#appendsStarted !== null || this.#isInFlightFull || this.#isSendQueueFull ||
+      this.#admitted !== null;
+  }
+
+  /** While flow control holds back an append, further requests wait at the client. */
+  get #admitted(): Promise<void> | null {
+    return this.#appends?.ordered.admitted() ?? null;
   }
 
   get #isInFlightFull(): boolean {
@@ -483,6 +489,7 @@ export class KafkaSession implements Session {
   async #awaitCapacity(): Promise<void> {
     if (this.#appendsStarted !== null) await this.#appendsStarted;
     this.#appendsStarted = null;
+    if (this.#admitted !== null) await this.#admitted;
     while (this.#isInFlightFull) await this.#awaitCompletion();
     if (this.#isSendQueueFull) await this.#responses.send();
   }

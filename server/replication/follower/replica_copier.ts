@@ -32,6 +32,7 @@ import { requireSpaceToComplete } from "./copy_space.ts";
 import { type LocatedBatch, Replica } from "./replica.ts";
 import type { KeptTails } from "./kept_tails.ts";
 import type { ReplicasDeps } from "./replicas_parts.ts";
+import { Flow } from "../flow_control/mod.ts";
 
 /**
  * Maximum number of concurrent {@link CopySlice} requests per node, enforced by the Raft leader. It is low to protect
@@ -125,7 +126,8 @@ export class ReplicaCopier {
       const position = replica.extent.end;
       const located = await this.#readChunk(replica, source);
       validateChunkStart(located, { position, replica, from: source.from });
-      await this.#appendChunk(replica, located, source);
+      const { durable } = await this.#admitChunk(replica, located, source);
+      await durable;
     };
     await replica.settle();
     while (replica.extent.end < source.end) {
@@ -142,7 +144,8 @@ export class ReplicaCopier {
     try {
       for await (const located of this.#chunks(replica, { ...slice, start, appends })) {
         bytes += located.batch.bytes.length;
-        appends.push(markHandled(this.#appendChunk(replica, located, slice)));
+        const { durable } = await this.#admitChunk(replica, located, slice);
+        appends.push(durable);
         if (appends.length > this.#inFlightMax / 2) await appends.shift();
       }
     } finally {
@@ -190,6 +193,24 @@ export class ReplicaCopier {
       );
     }
     replica.emit?.({ kind: "sync", length: position });
+  }
+
+  /** Resolves when flow control has admitted the chunk, and the log has copied it. */
+  async #admitChunk(
+    replica: Replica,
+    located: LocatedBatch,
+    source: CopySource,
+  ): Promise<{ durable: Promise<unknown> }> {
+    const { copies } = this.#deps.flowControl;
+    const ticket = await copies.acquire(new Flow({ isBulk: true }), located.batch.bytes.length);
+    try {
+      const durable = this.#appendChunk(replica, located, source);
+      durable.then(() => copies.release(ticket, true), () => copies.release(ticket, false));
+      return { durable };
+    } catch (error) {
+      copies.release(ticket, false);
+      throw error;
+    }
   }
 
   /**

@@ -17,6 +17,7 @@ import type {
 } from "../segment/mod.ts";
 import type { Fences } from "./fences.ts";
 import type { LocatedBatch } from "./replica.ts";
+import type { FlowControl } from "../flow_control/mod.ts";
 
 /** RPC client for the replicas on other nodes. */
 export interface OtherReplicas {
@@ -40,6 +41,7 @@ export interface ReplicasDeps {
   jobs: BackgroundJobs;
   nodeId: number;
   store: LogStore;
+  flowControl: Pick<FlowControl, "copies">;
   fences: Fences;
   metadata: () => MetadataState;
   /** Whether the segment can never accept a leader's appends again. A true result must also hold after a restart. */

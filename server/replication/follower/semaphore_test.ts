@@ -11,6 +11,7 @@ import { Replicas } from "./replicas.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 import { newDrive, open } from "../../../tests/helpers/storage/mod.ts";
 import type { OtherReplicas } from "./replicas_parts.ts";
+import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 
 /** A response usually has up to 1 MiB. A connection with 64 MiB queued is closed. */
 const COPIES_MAX = 32;
@@ -32,6 +33,7 @@ async function holderOf(state: MetadataState, copy: OtherReplicas["copy"]) {
   const store = await open(drive, { limits: {} });
   const digests: Map<string, Digest> = new Map();
   const replicas = new Replicas({
+    flowControl: testFlowControl(),
     isDeleteDeferred: () => false,
     random: NO_JITTER,
     jobs: silentJobs(clock),

@@ -20,7 +20,7 @@ import type { ReplicaExtent, ReplicateResponse } from "../follower/mod.ts";
 import { readWholeBatches, type SegmentTarget } from "../segment/mod.ts";
 import type { ReplicaLink, SegmentContext } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
-import { StreamWindow, type WaitingStream } from "./stream_window.ts";
+import type { StreamWindow, WaitingStream } from "./stream_window.ts";
 
 /** Target size of a replication request, in bytes. A larger append is sent unsplit. */
 const MESSAGE_BYTES = 1024 * 1024;
@@ -30,6 +30,8 @@ const WINDOW_REQUESTS = 8;
 const UNBATCHED_MAX = 2;
 /** An append of this size is never batched, in bytes. Buffering it would cost more than a request. */
 const UNBATCHED_BYTES_MIN = 8 * 1024;
+/** A stream is light while it has at most this much in flight, in bytes. */
+const LIGHT_BYTES_MAX = 16 * 1024;
 /** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /**
@@ -131,8 +133,8 @@ export interface FeedDeps {
   clock: Clock;
   random: Random;
   turn: TurnTasks;
-  /** The window that all streams to the node share. Default: a private window. */
-  window?: StreamWindow;
+  /** The window that all streams to the node share. */
+  window: StreamWindow;
   /** Overrides {@link MESSAGE_BYTES} in tests. */
   messageBytes?: number | undefined;
   /** Called when a stream starts, because the follower may not have the current high watermark. */
@@ -180,7 +182,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   constructor(deps: FeedDeps) {
     this.#deps = deps;
     this.#log = deps.writer.log;
-    this.#window = deps.window ?? new StreamWindow();
+    this.#window = deps.window;
   }
 
   start(): void {
@@ -228,7 +230,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     const isBatched = this.#requestCount >= UNBATCHED_MAX &&
       batch.bytes.length < UNBATCHED_BYTES_MIN;
     const isNext = position === this.#next && !this.#isNew && !isBatched;
-    if (!isNext || this.#isWindowFull || !this.#window.hasCapacityFor(this)) return false;
+    if (!isNext || this.#isWindowFull || !this.#hasCapacityFor(batch)) return false;
     this.#send(batch);
     return true;
   }
@@ -352,14 +354,20 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   /** Sends pending records while the window has capacity. */
   #sendPending(): void {
     while (this.#isStreaming && this.#next < this.#log.endPosition && !this.#isWindowFull) {
-      if (!this.#window.hasCapacityFor(this)) return;
       const run = this.#deps.tail.from(this.#next, this.#maxBytes);
+      if (!this.#hasCapacityFor(run)) return;
       if (run === null) {
         void this.#sendFromLog();
         return;
       }
       this.#send({ bytes: run.bytes, count: run.count, entryCount: 0 });
     }
+  }
+
+  /** @param next `null` if the records must be read from the log. */
+  #hasCapacityFor(next: { bytes: Uint8Array } | null): boolean {
+    const isLight = next !== null && this.#inFlightBytes + next.bytes.length <= LIGHT_BYTES_MAX;
+    return this.#window.hasCapacityFor(this, isLight);
   }
 
   /** A stuck follower gets one append at a time until it makes progress. */
@@ -379,7 +387,11 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#deps.writer.hasWaitingReader = true;
     const epoch = this.#epoch;
     const readBytes = this.#maxBytes;
-    this.#window.acquire(readBytes);
+    const missingBytes = Math.ceil(
+      this.#log.payloadBytes * (1 - this.#next / this.#log.endPosition),
+    );
+    const spareBytes = Math.max(0, readBytes - missingBytes);
+    this.#window.acquire(readBytes, spareBytes);
     let isWaiting = false;
     try {
       const run = await readWholeBatches(this.#log, this.#next, { maxBytes: readBytes });
@@ -393,7 +405,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
       if (epoch === this.#epoch) this.#restartStream();
     }
     this.#isReading = false;
-    this.#window.release(readBytes);
+    this.#window.release(readBytes, spareBytes);
     if (!isWaiting) this.#sendPending();
   }
 
@@ -417,7 +429,11 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#next = end;
     this.#sentCommitted = committed;
     const append = { partition, segment, position, batch, committed, transactions };
-    link.send(node, append, (response) => this.#onResponse(response, { end, epoch, lengthBytes }));
+    const flight = this.#window.delay.begin(lengthBytes);
+    link.send(node, append, (response) => {
+      this.#window.delay.end(flight, lengthBytes > 0 && typeof response !== "string");
+      this.#onResponse(response, { end, epoch, lengthBytes });
+    });
   }
 
   /** Handles the response to a request. `lengthBytes` is 0 if it only propagated the high watermark. */

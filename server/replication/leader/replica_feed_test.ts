@@ -9,11 +9,14 @@ import { type FeedDeps, ReplicaFeed } from "./replica_feed.ts";
 import { NO_CONTROL } from "../segment/mod.ts";
 import { TailBuffer } from "./replica_feed.ts";
 import { STREAMED_BYTES_MAX, StreamWindow } from "./stream_window.ts";
+import { NO_DELAY } from "../../../tests/helpers/flow_control.ts";
+import { DelayLimit } from "../flow_control/mod.ts";
 
 const record = batchOf(new Uint8Array(10));
 
 /** The dependencies of a feed, with stubs for its writer and link. */
-interface Deps extends Omit<FeedDeps, "random" | "link" | "node" | "target" | "writer"> {
+interface Deps extends Omit<FeedDeps, "random" | "link" | "node" | "target" | "window" | "writer"> {
+  window?: StreamWindow;
   log: Log;
   connected: () => Promise<void> | null;
   probe: () => Promise<ReplicateResponse>;
@@ -25,6 +28,7 @@ interface Deps extends Omit<FeedDeps, "random" | "link" | "node" | "target" | "w
 function feedOf({ committed, connected, log, onDurable, probe, send, ...deps }: Deps) {
   return new ReplicaFeed({
     random: NO_JITTER,
+    window: new StreamWindow(new DelayLimit(NO_DELAY)),
     ...deps,
     node: 2,
     target: { partition: "t", segment: 1 },
@@ -199,7 +203,7 @@ Deno.test("ReplicaFeed leaks no memory for a node that never reconnects", async 
     handlers++;
     return new Promise(() => {});
   };
-  const window = new StreamWindow();
+  const window = new StreamWindow(new DelayLimit(NO_DELAY));
   for (let segment = 0; segment < 100; segment++) {
     const { append, clock, feed } = newFeed({ connected: () => node, window });
     append();
@@ -283,7 +287,7 @@ Deno.test("ReplicaFeed sends one append at a time to a full disk, and the remain
 
 Deno.test("ReplicaFeed limits the bytes in flight to a node, regardless of the number of segments", async () => {
   const clock = new SimClock();
-  const window = new StreamWindow();
+  const window = new StreamWindow(new DelayLimit(NO_DELAY));
   const batch = batchOf(new Uint8Array(1_000_000));
   const turn = new TurnTasks(clock);
   const responses: (() => void)[] = [];
@@ -329,7 +333,7 @@ Deno.test("ReplicaFeed limits the bytes in flight to a node, regardless of the n
 });
 
 Deno.test("ReplicaFeed buffers nothing while other segments fill the node's window", async () => {
-  const window = new StreamWindow();
+  const window = new StreamWindow(new DelayLimit(NO_DELAY));
   const { append, calls, clock, feed } = newFeed({ window });
   window.acquire(STREAMED_BYTES_MAX);
   append();

@@ -57,6 +57,7 @@ import type { SegmentContext } from "./segment_context.ts";
 import { SEGMENT_WARNINGS } from "./segment_warnings.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { StreamWindow } from "./stream_window.ts";
+import { DelayLimit } from "../flow_control/mod.ts";
 
 /** Interval at which busy segments time out appends and free memory, in milliseconds. */
 const MAINTENANCE_MS = 250;
@@ -152,7 +153,7 @@ export class Segments {
       values: new ValueBatches(context),
       turn: new TurnTasks(clock),
       windowOf: (node) => {
-        const window = windows.get(node) ?? new StreamWindow();
+        const window = windows.get(node) ?? new StreamWindow(new DelayLimit(context));
         windows.set(node, window);
         return window;
       },

@@ -26,6 +26,7 @@ import { Segments } from "./segments.ts";
 import { producedBatch, storedValues } from "../../../tests/helpers/records/mod.ts";
 import { ProducerBudget } from "./producer_budget.ts";
 import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
+import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 
 const DELETE: Command = { kind: "deleteTopic", topic: "t", topicEpoch: 1 };
 const NEVER = () => Promise.reject(new Error("no node responses"));
@@ -70,6 +71,7 @@ class Lone {
       rejectedByReplicas: () => {},
     };
     const replicas = new Replicas({
+      flowControl: testFlowControl(),
       isDeleteDeferred: () => false,
       random: NO_JITTER,
       jobs: silentJobs(clock),

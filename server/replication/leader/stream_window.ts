@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { DelayLimit } from "../flow_control/mod.ts";
+
 /** Maximum bytes in flight to one node. The last request may exceed it. */
 export const STREAMED_BYTES_MAX: number = 16 * 1024 * 1024;
 
@@ -22,20 +24,33 @@ export interface WaitingStream {
  *
  * Without this limit, other partitions and RPCs would queue behind a full connection buffer. After a follower of many
  * partitions reconnected, the connection would reject most of the records read for it, and they would be read again.
+ *
+ * A {@link DelayLimit} lowers the limit for a slow follower. The quorum may not need that follower, so nothing else
+ * would keep a backlog from its disk and its link.
  */
 export class StreamWindow {
   #bytes = 0;
+  /** The part of those bytes that log reads have reserved, but probably won't use. */
+  #spareBytes = 0;
   /** Streams waiting for capacity, in FIFO order. */
   readonly #waiting: Set<WaitingStream> = new Set();
   /** Streams waiting for a connection. */
   readonly #disconnected: Set<WaitingStream> = new Set();
   #isConnecting = false;
 
-  /** Whether the stream may send another request. If not, it is queued and resumed later. */
-  hasCapacityFor(stream: WaitingStream): boolean {
-    if (this.#bytes < STREAMED_BYTES_MAX) return true;
+  constructor(readonly delay: DelayLimit) {}
+
+  /** Whether the stream may send another request. If not, it is queued and resumed later. A light one passes the queue. */
+  hasCapacityFor(stream: WaitingStream, isLight: boolean = false): boolean {
+    if (isLight ? this.#bytes < STREAMED_BYTES_MAX : !this.#isFull) return true;
+    this.delay.onBlocked();
     this.#waiting.add(stream);
     return false;
+  }
+
+  get #isFull(): boolean {
+    return this.#bytes >= STREAMED_BYTES_MAX ||
+      this.#bytes - this.#spareBytes >= this.delay.limitBytes;
   }
 
   /** Whether the stream is waiting for capacity. */
@@ -43,16 +58,18 @@ export class StreamWindow {
     return this.#waiting.has(stream);
   }
 
-  acquire(bytes: number): void {
+  acquire(bytes: number, spareBytes: number = 0): void {
+    this.#spareBytes += spareBytes;
     this.#bytes += bytes;
   }
 
   /** Releases capacity after a request has completed or failed, and resumes waiting streams. */
-  release(bytes: number): void {
+  release(bytes: number, spareBytes: number = 0): void {
+    this.#spareBytes -= spareBytes;
     this.#bytes -= bytes;
     if (this.#waiting.size === 0) return;
     for (const stream of this.#waiting) {
-      if (this.#bytes >= STREAMED_BYTES_MAX) return;
+      if (this.#isFull) return;
       this.#waiting.delete(stream);
       stream.resume();
     }

@@ -123,6 +123,7 @@ export class MemoryBroker implements Partial<Broker> {
         for (const wake of this.#waiting) wake();
         return firstOffset;
       },
+      admitted: () => null,
       postpone: (name) => {
         this.postponed.push(name);
         return () => this.postponed.push(`${name} is answered`);

@@ -25,6 +25,7 @@ import {
   type StreamedBatch,
 } from "../../../server/replication/follower/mod.ts";
 import { creation, registration, sealing } from "../metadata/mod.ts";
+import { testFlowControl } from "../flow_control.ts";
 
 export const LEADER = 1;
 /** The segment that the follower replicates. */
@@ -66,6 +67,7 @@ export class TestFollower {
     this.store = await openLogStore({ disk: this.drive.mount(), clock: new RealClock(), random });
     this.fences = await Fences.open(this.store);
     this.replicas = new Replicas({
+      flowControl: testFlowControl(),
       isDeleteDeferred: () => false,
       random: NO_JITTER,
       jobs: this.jobs,

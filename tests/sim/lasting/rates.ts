@@ -23,7 +23,7 @@ const OFF = { afterMs: 4000, forMs: 4000 };
 const MIB = 1024 * 1024;
 
 /** Limits near those of production. The usual tiny ones would limit the rate. */
-const SHAPE: Partial<Shape> = {
+export const SHAPE: Partial<Shape> = {
   diskLatencyMs: { min: 0.25, max: 0.5 },
   maxSegmentEntries: 1e6,
   maxSegmentBytes: 4 * MIB,

@@ -326,6 +326,9 @@ export class SimDisk implements Disk {
       this.#drive.accept(landing);
       accepted.push(landing);
     }
+    if (this.#drive.bytesPerSecond < Infinity) {
+      await this.#drive.transfer(writes.reduce((sum, { length }) => sum + length, 0));
+    }
     await this.#pass();
     for (const [index, landing] of accepted.entries()) {
       const { buffer, bufferOffset, file } = writes[index]!;

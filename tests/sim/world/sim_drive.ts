@@ -52,6 +52,9 @@ export class SimDrive {
   readonly #random: Random;
   /** Duration of each step of an operation. May change at any time, for example to simulate a disk that hangs. */
   latencyMs: { min: number; max: number };
+  /** The rate that all writes share. */
+  bytesPerSecond = Infinity;
+  #freeAtMs = 0;
   /** Number of additional steps per read. May change at any time. */
   extraReadSteps = 0;
   /** Number of injected failures. */
@@ -269,6 +272,13 @@ export class SimDrive {
     if (max === 0) return;
     const delayMs = min + (max - min) * (this.#random.nextU32() / 2 ** 32);
     await new Promise<void>((resolve) => this.#clock.after(delayMs, resolve));
+  }
+
+  /** @internal Waits until the earlier writes and this many bytes are transferred. */
+  transfer(lengthBytes: number): Promise<void> {
+    const nowMs = this.#clock.nowMs();
+    this.#freeAtMs = Math.max(nowMs, this.#freeAtMs) + 1000 * lengthBytes / this.bytesPerSecond;
+    return new Promise((resolve) => this.#clock.after(this.#freeAtMs - nowMs, resolve));
   }
 
   /** @internal Sets or removes a name. This is not durable until `syncNames`. */

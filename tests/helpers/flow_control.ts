@@ -1,0 +1,15 @@
+/**
+ * Flow control for unit tests.
+ *
+ * @module
+ */
+
+import { type DelayLimitDeps, FlowControl } from "../../server/replication/mod.ts";
+
+/** Nothing takes any time, so the limits only grow. */
+export const NO_DELAY: DelayLimitDeps = { clock: { nowMs: () => 0 }, store: { appendedBytes: 0 } };
+
+/** Returns flow control with {@link NO_DELAY}. */
+export function testFlowControl(): FlowControl {
+  return new FlowControl(NO_DELAY);
+}
