@@ -25,7 +25,8 @@ import type { NodeWorld } from "./types.ts";
 import type { SchemaCodec } from "./schemas/mod.ts";
 
 /** Dependencies of {@link listenForClients}. */
-export interface ClientPortDeps extends Pick<ClientListenerDeps, "bugs" | "logger" | "memory"> {
+export interface ClientPortDeps
+  extends Pick<ClientListenerDeps, "bugs" | "logger" | "memory" | "work"> {
   readonly config: NodeConfig;
   readonly world: NodeWorld;
   readonly access: NodeAccess;
@@ -75,6 +76,7 @@ export async function listenForClients(
     logger: deps.logger,
     bugs: deps.bugs,
     memory: deps.memory,
+    work: deps.work,
     partitionCount: (topic) => {
       const { partitions, topics } = deps.state();
       return topic === null ? partitions.size : topics.get(topic)?.partitions.length ?? 0;

@@ -12,6 +12,7 @@ import type { ClientListener } from "./protocols/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
 import {
   BackgroundJobs,
+  ClientWork,
   DirectoryRejectedError,
   type FailureTimeouts,
   failureTimeoutsOf,
@@ -89,6 +90,7 @@ export class RunningNode implements Node {
   readonly #bugs: RequestBugs;
   readonly #access: NodeAccess;
   readonly #decompression: DecompressionBudget;
+  readonly #work = new ClientWork();
   readonly #memory: MemoryBudget;
   readonly #machine = new MetadataMachine();
   readonly #timeouts: FailureTimeouts;
@@ -294,6 +296,7 @@ export class RunningNode implements Node {
       registry: this.metrics,
       bugs: this.#bugs,
       decompression: this.#decompression,
+      work: this.#work,
       memory: this.#memory,
       events: this.#world.segmentEvents,
     });
@@ -401,6 +404,7 @@ export class RunningNode implements Node {
       bugs: this.#bugs,
       memory: this.#memory,
       decompression: this.#decompression,
+      work: this.#work,
       shareSessions: this.#shareSessions,
       broker: () => this.#broker,
       state: () => this.#machine.state,

@@ -2,6 +2,7 @@
  * Cluster management:
  *
  * - `catch_up/`: whether restarted nodes have the messages that they missed.
+ * - `health/`: nodes that respond, but fail to do their work.
  * - `membership/`: node identity, bootstrap, joining, Raft voters and the cluster secret.
  * - `placement/`: liveness, failure detection, replica placement and leader balancing.
  * - `repair/`: re-replication, replica moves, scrubbing, erasure and periodic housekeeping.
@@ -13,6 +14,7 @@
  */
 
 export * from "./catch_up/mod.ts";
+export * from "./health/mod.ts";
 export * from "./membership/availability_announcer.ts";
 export * from "./membership/cluster_clock.ts";
 export type { Identity } from "./membership/identity.ts";

@@ -9,6 +9,7 @@ export * from "./background_jobs.ts";
 export * from "./bounded_map.ts";
 export * from "./call_errors.ts";
 export * from "./concurrency.ts";
+export * from "./client_work.ts";
 export * from "./config.ts";
 export * from "./counts.ts";
 export * from "./errors.ts";

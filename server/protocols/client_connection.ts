@@ -19,7 +19,7 @@ import {
   joinBytes,
   NetworkError,
 } from "../../world/mod.ts";
-import { type Claimant, type Holder, UnavailableError } from "../common/mod.ts";
+import { type Claimant, type ClientWork, type Holder, UnavailableError } from "../common/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
 
 /** Maximum size of one socket write, in bytes. A client must complete one write between two stall checks. */
@@ -50,6 +50,7 @@ export interface ConnectionQuota {
   user: () => string | null;
   /** Called before the connection is closed to free its memory for other clients. */
   onEvicted?: () => void;
+  work?: ClientWork | undefined;
 }
 
 /** Wraps one client's socket with a write queue, throttling and memory accounting. The client listener creates it. */
@@ -90,6 +91,8 @@ export class ClientConnection implements Connection {
   /** Time at which the node last stopped expecting a chunk. */
   #readUntilMs = -Infinity;
   #closing: AbortController | null = null;
+  /** The first of the consecutive reads that have completed no request, or `null`. */
+  #partialSinceMs: number | null = null;
 
   constructor(connection: Connection, quota: ConnectionQuota | null = null) {
     this.remote = connection.remote;
@@ -133,6 +136,7 @@ export class ClientConnection implements Connection {
 
   /** Resolves when the kernel has accepted all bytes. Concurrent writes are sent in order. */
   write(bytes: Uint8Array): Promise<void> {
+    this.#quota?.work?.addBytes(bytes.length);
     return this.#isEnding ? Promise.reject(this.#closedError()) : this.#write(bytes);
   }
 
@@ -142,6 +146,7 @@ export class ClientConnection implements Connection {
     const sent = this.#connection.direct?.sendParts?.(parts) ?? 0;
     this.#hasResponded = true;
     if (sent > 0) this.writes++;
+    this.#quota?.work?.addBytes(sent);
     return sent;
   }
 
@@ -227,6 +232,14 @@ export class ClientConnection implements Connection {
   expectChunk(isExpected: boolean): void {
     if (!isExpected && this.#readSinceMs !== null) this.#readUntilMs = this.#nowMs();
     this.#readSinceMs = isExpected ? this.#nowMs() : null;
+  }
+
+  /** Counts a read as the node's work. Requests that arrive slowly are the only sign of a slow inbound link. */
+  recordRead(count: number, isPartial: boolean): void {
+    const work = this.#quota?.work;
+    work?.addBytes(count);
+    if (this.#partialSinceMs !== null) work?.addDelay(this.#nowMs() - this.#partialSinceMs);
+    this.#partialSinceMs = isPartial ? this.#partialSinceMs ?? this.#nowMs() : null;
   }
 
   /** Records that a part of the expected chunk has arrived. */

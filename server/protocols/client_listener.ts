@@ -19,6 +19,7 @@ import {
 } from "../../world/mod.ts";
 import type { Access } from "../auth/mod.ts";
 import {
+  type ClientWork,
   errorCodeOf,
   isBug,
   type MemoryBudget,
@@ -92,6 +93,7 @@ export interface ClientListenerDeps {
     forwardedFor?: string | null,
   ) => Access;
   quotas: UserQuotas;
+  work?: ClientWork | undefined;
   /** An additional listener whose clients receive the advertised addresses of the first one. */
   ownerListener?: Listener | undefined;
 }
@@ -263,7 +265,13 @@ export class ClientListener {
     access = open();
     const user = () => access.user;
     const onEvicted = () => this.#onBroken(accepted, new DisconnectError(EVICTED));
-    const connection = new ClientConnection(accepted, { clock, quotas, user, onEvicted });
+    const connection = new ClientConnection(accepted, {
+      clock,
+      quotas,
+      user,
+      onEvicted,
+      work: this.#deps.work,
+    });
     if (access.mustLogIn) stopTimer = this.#awaitLogin(connection);
     const onBroken = (error: unknown) => this.#onBroken(connection, error);
     const guard = new ConnectionGuard({ clock, report: onBroken, close: () => connection.close() });

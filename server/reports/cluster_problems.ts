@@ -41,6 +41,7 @@ export interface ClusterView extends
     | "notBackedUp"
     | "settingConflicts"
     | "unhealthy"
+    | "zoneDependent"
   > {
   /** The status of the queried node. */
   readonly queriedNode: NodeStatus;
@@ -79,6 +80,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
       "runbooks/misplaced-replicas.md",
       misplacementProblems(view.misplaced.machine, "spread over too few hosts"),
     ],
+    ["runbooks/misplaced-replicas.md", zoneToleranceProblems(view.zoneDependent)],
     ["runbooks/offline-partitions.md", partitionProblems(unhealthy)],
     ["runbooks/backup-lag.md", backupProblems(all)],
     ["runbooks/background-job-failing.md", showsEffects ? all.flatMap(jobProblems) : []],
@@ -86,6 +88,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/possible-data-loss.md", lossProblems(unhealthy)],
     ["retention.md", view.settingConflicts.map(settingProblem)],
     ["runbooks/near-limit.md", limitProblems(all)],
+    ["runbooks/node-down.md", all.flatMap(yieldProblems)],
     ["sizing.md", all.flatMap(saturationProblems)],
     ["scaling.md", all.flatMap(rebalanceProblems)],
     ["compaction.md", all.flatMap(compactionProblems)],
@@ -97,6 +100,16 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["upgrade.md", upgradeProblems(view)],
   ];
   return sources.flatMap((source) => withRunbook(...source));
+}
+
+/** One incident may be chance, so this is only a note. */
+function yieldProblems({ id, yieldReason }: NodeStatus): ClusterProblem[] {
+  if (yieldReason === undefined) return [];
+  return [{
+    severity: "note",
+    text: `node ${id} yields leadership for now: ${yieldReason}`,
+    advice: "It is tried again automatically",
+  }];
 }
 
 /** A saturated node is healthy, so this is only a note. */
@@ -128,7 +141,8 @@ function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): Clus
     advice: impaired.length > 1
       ? "Repair its network or disk. Several nodes are affected, so check the links between them first. " +
         "If a link can't be repaired, stop only one of its ends, and run: walrus cli check"
-      : `Repair its network or disk. If that is impossible, stop it and run: walrus cli nodes remove ${node}`,
+      : `Repair its network or disk. It is tried again after a pause or a restart. ` +
+        `If a repair is impossible, stop it and run: walrus cli nodes remove ${node}`,
   }));
 }
 
@@ -241,6 +255,17 @@ function targetVoters(nodes: readonly NodeReport[]): number[] {
     )
   );
   return chooseVoters(topology, candidates.map(({ id }) => id));
+}
+
+/** Only a note, because the operator may have chosen it. Otherwise a misplacement or a node that is down fails `check`. */
+function zoneToleranceProblems(affected: AffectedSegments): ClusterProblem[] {
+  if (affected.partitions === 0) return [];
+  return [{
+    severity: "note",
+    text: `the failure of one zone would take partitions offline: ${partitionsText(affected)}`,
+    advice: "Keep a node running in each zone. If this persists, use an odd replication factor, " +
+      "and spread explicit assignments over three zones",
+  }];
 }
 
 /** Returns one problem for all segments whose replicas share a failure domain. */

@@ -5,10 +5,14 @@
  * @module
  */
 
+import { majorityOf } from "../../raft/mod.ts";
 import type { MetadataState, PartitionInfo } from "../metadata/mod.ts";
 import type { Misplacement, Topology } from "../cluster/placement/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { AffectedSegments } from "./unhealthy_partitions.ts";
+
+/** The number of zones, and of replicas, from which a majority can survive the failure of a zone. */
+const TOLERANT_MIN = 3;
 
 /** Inputs of the count, besides metadata. */
 export interface PlacementView {
@@ -25,6 +29,9 @@ export class MisplacedSegments {
     zone: new AffectedSegments(),
     machine: new AffectedSegments(),
   };
+  /** The open segments that the failure of one zone would take offline, although the cluster has enough zones. */
+  readonly zoneDependent: AffectedSegments = new AffectedSegments();
+  readonly #hasEnoughZones: boolean;
   readonly #topology: Topology;
   readonly #candidates: readonly number[];
   /** Results by replica set. Metadata interns replica sets, so the array works as a key. */
@@ -32,11 +39,16 @@ export class MisplacedSegments {
 
   constructor({ draining, nodes }: MetadataState, { isLost, topology }: PlacementView) {
     this.#topology = topology();
+    const zones = new Set(
+      nodes.values().map(({ zone }) => zone).filter((zone) => zone !== undefined),
+    );
+    this.#hasEnoughZones = zones.size >= TOLERANT_MIN;
     this.#candidates = [...nodes.keys()].filter((id) => !draining.has(id) && !isLost(id));
   }
 
-  /** Counts the partition's segments, unless it has an explicit replica assignment. */
+  /** Counts the partition's segments. With an explicit replica assignment, none is misplaced. */
   add({ assigned, name, segments }: PartitionInfo): void {
+    this.zoneDependent.add(name, Number(this.#dependsOnZone(segments.at(-1)!.replicas)));
     if (assigned !== undefined) return;
     let zone = 0;
     let machine = 0;
@@ -47,6 +59,12 @@ export class MisplacedSegments {
     }
     this.counts.zone.add(name, zone);
     this.counts.machine.add(name, machine);
+  }
+
+  #dependsOnZone(replicas: readonly number[]): boolean {
+    const { length } = replicas;
+    if (!this.#hasEnoughZones || length < TOLERANT_MIN) return false;
+    return length - this.#topology.mostInOneZone(replicas) < majorityOf(length);
   }
 
   #misplacementOf(replicas: readonly number[]): Misplacement | null {

@@ -30,6 +30,7 @@ import {
   type Metrics,
 } from "../metrics/mod.ts";
 import type { QueueRow } from "../features/queues/mod.ts";
+import type { Verdict } from "../cluster/health/mod.ts";
 import type { RebalanceReport } from "../cluster/repair/mod.ts";
 import type { AppendMeter, AppendReport, FlowControl, Segments } from "../replication/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
@@ -80,8 +81,10 @@ export interface NodeStatus {
   /** Number of further such segments, in topics that the caller can't describe. */
   readonly hiddenDamageCount?: number;
   readonly mirrors: readonly MirrorReport[];
-  /** The nodes that this node considers impaired. */
+  /** The nodes that this node considers impaired, after repeated harm. */
   readonly impaired: readonly { readonly node: number; readonly reason: string }[];
+  /** Why this node yields leadership, unless the harm is repeated. */
+  readonly yieldReason?: string | undefined;
   /** Whether a read from the disk has failed in the last minute. */
   readonly hasRecentReadError: boolean;
   /** Whether a controlled shutdown has begun. */
@@ -118,7 +121,7 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   compaction: () => CompactionReport;
   damage: () => DamagedSegment[];
   mirrors: () => MirrorReport[];
-  impaired: () => ReadonlyMap<number, string>;
+  impaired: () => ReadonlyMap<number, Verdict>;
   hasRecentReadError: () => boolean;
   isStopping: () => boolean;
   bucket: () => BucketReport | null;
@@ -138,6 +141,7 @@ export async function nodeStatus(
   const volume = deps.topology().volumeOf(deps.config.nodeId);
   const residentBytes = deps.config.residentBytes?.();
   const budgetBytes = deps.config.memoryBytes;
+  const verdict = deps.impaired().get(deps.config.nodeId);
   const status = {
     ...nodeInfo(deps),
     uptimeMs: Math.round(nowMs - deps.startedMs),
@@ -160,7 +164,10 @@ export async function nodeStatus(
     compaction: deps.compaction(),
     damage: deps.damage(),
     mirrors: deps.mirrors().map(briefReport),
-    impaired: [...deps.impaired()].map(([node, reason]) => ({ node, reason })),
+    impaired: [...deps.impaired()].flatMap(([node, { isRepeated, reason }]) =>
+      isRepeated ? { node, reason } : []
+    ),
+    yieldReason: verdict?.isRepeated ? undefined : verdict?.reason,
     hasRecentReadError: deps.hasRecentReadError(),
     isStopping: deps.isStopping(),
     openTransactions,

@@ -40,6 +40,7 @@ export interface ClusterOverview {
   readonly unhealthy: UnhealthyPartitions;
   /** Counts of misplaced segments, by failure domain. */
   readonly misplaced: MisplacedSegments["counts"];
+  readonly zoneDependent: MisplacedSegments["zoneDependent"];
   /** Whether any segment that a restore truncated still exists. */
   readonly isRestored: boolean;
   /** See `MetadataState.expectedNodes`. */
@@ -103,6 +104,7 @@ export async function overviewReport(
     unhealthy,
     isRestored,
     misplaced: misplaced.counts,
+    zoneDependent: misplaced.zoneDependent,
     expectedNodes: state.expectedNodes,
     metadataVersion: state.format,
     settingConflicts: settingConflictsOf(state),

@@ -15,7 +15,7 @@ import {
   type NodeSecret,
   type RollbackDetector,
 } from "../cluster/mod.ts";
-import type { Passwords } from "../common/mod.ts";
+import type { ClientWork, Passwords } from "../common/mod.ts";
 import type { BaseContext } from "../features/contract/mod.ts";
 import type { NodeComponents } from "../features/mod.ts";
 import { Metadata, type MetadataState } from "../metadata/mod.ts";
@@ -40,6 +40,7 @@ export interface ServicesDeps extends NodeComponents {
   rollbackDetector: RollbackDetector;
   registry: MetricRegistry;
   decompression: DecompressionBudget;
+  work: ClientWork;
   events?: SegmentEvents | undefined;
 }
 
@@ -59,13 +60,13 @@ export function wireBase(
   deps: ServicesDeps,
   later: () => { liveness: Liveness; availability: AvailabilityAnnouncer },
 ): Base {
-  const { config, logger, memory, peers, raft, self, store, world } = deps;
+  const { config, logger, memory, peers, raft, self, store, work, world } = deps;
   const { id: nodeId, nodeEpoch } = self;
   const { random, crc32c = crc32cByTables } = world;
   const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallClocksMs(), logger });
   const metadata = new Metadata({ ...deps, clock });
   const settings = new NodeSettings(config, metadata);
-  const meter = new AppendMeter();
+  const meter = new AppendMeter(work);
   const cache = new RangeCache(clock, memory.bytesOf("readCache"));
   memory.observe("tailCache", () => store.stats.tailCacheBytes);
   memory.observe("readCache", () => cache.usedBytes);
@@ -81,7 +82,7 @@ export function wireBase(
     metadata,
     settings,
     meter,
-    flowControl: new FlowControl({ clock, store }),
+    flowControl: new FlowControl({ clock, store, work }),
     cache,
     isLive: (node) => later().liveness.isLive(node),
     isLost: (node) => later().liveness.isLost(node),

@@ -82,7 +82,7 @@ export function wireBroker(base: Base, deps: BrokerDeps): BrokerLayer {
       compaction: compaction.report,
       damage: salvage.report,
       mirrors: features.mirror.report,
-      impaired: () => health.confirmed,
+      impaired: () => health.impaired,
       hasRecentReadError: () => health.disk.hasRecentReadError,
       isStopping: () => deps.availability.isStopping,
       queues: queues.report,

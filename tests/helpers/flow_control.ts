@@ -4,6 +4,7 @@
  * @module
  */
 
+import { ClientWork } from "../../server/common/mod.ts";
 import { type DelayLimitDeps, FlowControl } from "../../server/replication/mod.ts";
 
 /** Nothing takes any time, so the limits only grow. */
@@ -11,5 +12,5 @@ export const NO_DELAY: DelayLimitDeps = { clock: { nowMs: () => 0 }, store: { ap
 
 /** Returns flow control with {@link NO_DELAY}. */
 export function testFlowControl(): FlowControl {
-  return new FlowControl(NO_DELAY);
+  return new FlowControl({ ...NO_DELAY, work: new ClientWork() });
 }

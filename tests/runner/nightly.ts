@@ -41,6 +41,8 @@ const BUG_PARTS = 2;
 /** The simulations that other parts than `seeds` run, with a higher effort. */
 const LASTING_FAULTS = "tests/sim/lasting/lasting_faults_test.ts";
 const SLOW_NODES = "tests/sim/lasting/rates_test.ts";
+const UNEVEN = "tests/sim/lasting/uneven_test.ts";
+const OVERLOAD = "tests/sim/lasting/overload_test.ts";
 const CRASH_STEPS = "tests/sim/seeded/crash_steps_test.ts";
 const MIXED_BUILDS = "tests/sim/operations/mixed_builds_test.ts";
 
@@ -56,7 +58,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     phases: () => [
       simulationPhase(
         simulationFiles().filter((file) =>
-          ![LASTING_FAULTS, SLOW_NODES, CRASH_STEPS, MIXED_BUILDS].includes(file)
+          ![LASTING_FAULTS, SLOW_NODES, UNEVEN, OVERLOAD, CRASH_STEPS, MIXED_BUILDS].includes(file)
         ),
       ),
     ],
@@ -70,6 +72,16 @@ export const PARTS: Readonly<Record<string, Part>> = {
     summary: "500 simulations of a slow link or disk, which must leave half of the rate",
     phases: () => [onAllCpus(...shardsOf(SLOW_NODES))],
     effort: 63,
+  },
+  uneven: {
+    summary: "300 simulations of healthy, uneven clusters, in which no node may be blamed",
+    phases: () => [onAllCpus(...shardsOf(UNEVEN))],
+    effort: 75,
+  },
+  overload: {
+    summary: "60 simulations of ten times the load that a cluster can take",
+    phases: () => [onAllCpus(...shardsOf(OVERLOAD))],
+    effort: 20,
   },
   lasting: {
     ...filePart("about 150 simulations of network and disk faults that never end", [

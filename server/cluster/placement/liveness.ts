@@ -31,7 +31,7 @@ export interface LivenessDeps {
     failoverAtMs(node: NodeInfo | undefined): number;
   };
   /** See `NodeHealth.impaired`. */
-  impaired: () => ReadonlyMap<number, string>;
+  impaired: () => ReadonlyMap<number, unknown>;
   /** This node's own availability. */
   own: { readonly isWithdrawn: boolean; readonly isDiskFull: boolean };
   clock: Pick<Clock, "nowMs">;
@@ -65,6 +65,13 @@ export class Liveness {
    * - An impaired node, if the others are a majority.
    */
   availableNodes(): number[] {
+    const willing = this.willingNodes();
+    const healthy = this.#unimpaired(willing);
+    return healthy.length >= majorityOf(this.#deps.metadata().nodes.size) ? healthy : willing;
+  }
+
+  /** Like {@link availableNodes}, but with the impaired ones. They still store the replicas that a zone needs. */
+  willingNodes(): number[] {
     const { unavailableNodes, metadata, nodeId, own, peers, timeouts } = this.#deps;
     const { draining, nodes } = metadata();
     const inContact = [...nodes.values()].filter((node) =>
@@ -75,11 +82,9 @@ export class Liveness {
     ).map(({ id }) => id);
     const staying = inContact.filter((id) => !draining.has(id));
     const available = staying.length > 0 ? staying : inContact;
-    const willing = own.isWithdrawn && available.length > 1
+    return own.isWithdrawn && available.length > 1
       ? available.filter((id) => id !== nodeId)
       : available;
-    const healthy = this.#unimpaired(willing);
-    return healthy.length >= majorityOf(nodes.size) ? healthy : willing;
   }
 
   /** Returns the available nodes that may lead a partition or Raft. Impaired nodes do so only if there is no other. */

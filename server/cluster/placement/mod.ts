@@ -3,8 +3,6 @@
  *
  * - `topology.ts` ranks nodes by zone, host and free space. `volumes.ts` collects the free space.
  * - `liveness.ts` ranks the nodes. `failure_detector.ts` decides when a node is failed over.
- * - `node_health.ts` and `disk_health.ts` observe links and disks. `impairment.ts` decides which nodes are at fault.
- *   `echo_rate.ts` tells a slow network from overload, and `reference_link.ts` from a slow cluster.
  * - `leader_balance.ts` chooses the leader of a new segment, and `placement.ts` its replica set.
  * - `leader_balancer.ts` decides when to rebalance leadership, and `leader_moves.ts` which partitions move.
  * - `voters.ts` chooses the Raft voters. `raft_leadership.ts` transfers Raft leadership.
@@ -15,7 +13,6 @@
 export * from "./failure_detector.ts";
 export * from "./leader_balancer.ts";
 export * from "./liveness.ts";
-export * from "./node_health.ts";
 export * from "./placement.ts";
 export * from "./raft_leadership.ts";
 export * from "./topology.ts";

@@ -23,6 +23,8 @@ import type { Volumes } from "./volumes.ts";
 export interface Candidates {
   /** Nodes that accept new segments, including this one. */
   available: readonly number[];
+  /** Those nodes, and the impaired ones that would otherwise be among them. */
+  willing?: readonly number[];
   /** All nodes of the cluster that are not draining. */
   all: readonly number[];
   /** Draining nodes that are live. */
@@ -42,12 +44,31 @@ export interface Candidates {
  * Nodes that are down complete the set, because the write quorum must be a majority of the full replication factor.
  * They catch up when they return. If the available nodes cannot form that majority, draining nodes are used first, so
  * that appends can still commit.
+ *
+ * ⛔ A verdict never costs the tolerance of a zone's failure. Impaired nodes are used for that, as a minority.
  */
 export function placeReplicas(
   leader: number,
   candidates: Candidates,
   key: SegmentKey = { partition: "", segment: leader },
 ): number[] {
+  const { available, topology, willing = [] } = candidates;
+  let replicas = placeOnAvailable(leader, candidates, key);
+  if (topology === undefined || willing.length <= available.length) return replicas;
+  let allowed = available;
+  for (const id of willing.filter((each) => !available.includes(each))) {
+    const wider = placeOnAvailable(leader, { ...candidates, available: [...allowed, id] }, key);
+    const hasQuorum = wider.filter((each) =>
+      available.includes(each)
+    ).length >= majorityOf(wider.length);
+    if (!hasQuorum || topology.mostInOneZone(wider) >= topology.mostInOneZone(replicas)) continue;
+    replicas = wider;
+    allowed = [...allowed, id];
+  }
+  return replicas;
+}
+
+function placeOnAvailable(leader: number, candidates: Candidates, key: SegmentKey): number[] {
   const { available, all, leaving = [], replicationFactor, topology = new Topology([]) } =
     candidates;
   const others = all.filter((id) => id !== leader);
@@ -72,15 +93,17 @@ export function placeReplicas(
 }
 
 /** A snapshot of the candidate nodes. */
-type Nodes = Required<Pick<Candidates, "all" | "available" | "leaving" | "topology">> & {
-  /** See `Liveness.leaderNodes`. */
-  healthy: readonly number[];
-};
+type Nodes =
+  & Required<Pick<Candidates, "all" | "available" | "leaving" | "topology" | "willing">>
+  & {
+    /** See `Liveness.leaderNodes`. */
+    healthy: readonly number[];
+  };
 
 /** Dependencies of {@link Placer}. */
 export interface PlacerDeps {
   metadata: () => MetadataState;
-  liveness: Pick<Liveness, "isLive" | "availableNodes" | "leaderNodes">;
+  liveness: Pick<Liveness, "isLive" | "availableNodes" | "leaderNodes" | "willingNodes">;
   volumes: Pick<Volumes, "of">;
 }
 
@@ -222,6 +245,7 @@ export class Placer {
     return {
       all: [...nodes.keys()].filter((id) => !draining.has(id)),
       available: liveness.availableNodes(),
+      willing: liveness.willingNodes(),
       healthy: liveness.leaderNodes(),
       leaving: [...draining].filter((id) => liveness.isLive(id)),
       topology: this.topology(),

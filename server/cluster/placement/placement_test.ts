@@ -16,6 +16,7 @@ function cluster(zones: string, low: readonly number[] = []) {
     metadata: () => state,
     liveness: {
       availableNodes: () => [...state.nodes.keys()],
+      willingNodes: () => [...state.nodes.keys()],
       leaderNodes: () => [...state.nodes.keys()],
       isLive: () => true,
     },
@@ -112,4 +113,18 @@ Deno.test("Placer assigns no replica or leadership to a node that is low on spac
   ) {
     assert.ok(!replicas.includes(1), `${replicas}`);
   }
+});
+
+Deno.test("placeReplicas() uses an impaired node only for its zone, and never as part of the quorum", () => {
+  const place = (zones: string, impaired: number[]) => {
+    const all = [...zones].map((_, at) => at + 1);
+    const topology = new Topology(all.map((id) => ({ id, zone: zones[id - 1] })));
+    const available = all.filter((id) => !impaired.includes(id));
+    return placeReplicas(1, { all, available, willing: all, replicationFactor: 3, topology });
+  };
+  assert.deepEqual(place("aabc", [4]), [1, 3, 4]);
+  assert.deepEqual(place("aabbc", [3]), [1, 4, 5]);
+  assert.deepEqual(place("aabbc", [3, 5]), [1, 4, 5]);
+  assert.deepEqual(place("abcd", [2]), [1, 3, 4]);
+  assert.equal(place("aaabc", [4, 5]).filter((id) => id > 3).length, 1);
 });

@@ -105,6 +105,11 @@ export class Topology {
     return this.#siteOf(node).zone;
   }
 
+  /** Returns how many of the replicas the failure of one zone can take. */
+  mostInOneZone(replicas: readonly number[]): number {
+    return Math.max(0, ...replicas.map((id) => this.#countInZone(id, replicas)));
+  }
+
   /** Returns a numeric id of the node's host. */
   hostOf(node: number): number {
     return this.#siteOf(node).host;

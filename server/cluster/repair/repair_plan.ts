@@ -252,8 +252,12 @@ function targetFor(
   }
   const isAssigned = (id: number) => assigned?.includes(id) === true;
   const key = { partition: name, segment: segment.number };
-  const ordered = topology.targets(key, { staying, candidates })
-    .sort((a, b) => Number(isAssigned(b)) - Number(isAssigned(a)) || rankOf(a) - rankOf(b));
+  // ⛔ A verdict must not leave all replicas in one zone.
+  const isConfined = (id: number) => topology.mostInOneZone([...staying, id]) > staying.length;
+  const ordered = topology.targets(key, { staying, candidates }).sort((a, b) =>
+    Number(isAssigned(b)) - Number(isAssigned(a)) ||
+    Number(isConfined(a)) - Number(isConfined(b)) || rankOf(a) - rankOf(b)
+  );
   const first = ordered[rotation % Math.max(1, ordered.length)];
   if (first === undefined || slots === undefined || rotation > 0) return first;
   return ordered.find((to) =>

@@ -328,6 +328,10 @@ export class KafkaSession implements Session {
       this.#isServing = true;
       this.#updateFrameLimit();
       this.#reader.filled(count);
+      this.#client.connection.recordRead(
+        count,
+        this.#reader.bufferedBytes < this.#reader.pendingBytes,
+      );
       while (true) {
         status = this.#reader.next();
         if (status !== "frame") break;

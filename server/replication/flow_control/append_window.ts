@@ -70,6 +70,8 @@ export interface AppendWindowDeps extends DelayLimitDeps {
   /** When any window of the node last had a light append. They share the disk. */
   readonly light: { lastMs: number };
   readonly onWaited: (waitMs: number) => void;
+  /** Called with the time from each admission to its release. */
+  readonly onEnded: (delayMs: number) => void;
 }
 
 /** Owns the appends that wait for one destination. */
@@ -130,7 +132,7 @@ export class AppendWindow {
     if (ticket.isLight) this.#lightBytes -= ticket.lengthBytes;
     else this.#heavyBytes -= ticket.lengthBytes;
     if (this.#queue.length > 0) this.#limit.onBlocked();
-    this.#limit.end(ticket.flight, hasSucceeded);
+    this.#deps.onEnded(this.#limit.end(ticket.flight, hasSucceeded));
     while (this.#queue.length > 0 && this.#heavyBytes < this.#limit.limitBytes) this.#admitNext();
   }
 

@@ -85,12 +85,12 @@ export class DelayLimit {
     };
   }
 
-  /** Ends a flight. A failed one is no measurement. */
-  end(flight: Flight, hasSucceeded: boolean): void {
+  /** Ends a flight, and returns its delay in milliseconds. A failed one is no measurement. */
+  end(flight: Flight, hasSucceeded: boolean): number {
     this.#endedBytes += flight.lengthBytes;
-    if (!hasSucceeded) return;
     const nowMs = this.#deps.clock.nowMs();
     const delayMs = nowMs - flight.startMs;
+    if (!hasSucceeded) return delayMs;
     const sampleMs = Math.min(delayMs, BASE_MS_MAX);
     this.#fixedMs ??= sampleMs;
     if (this.#wasUnqueued(flight)) {
@@ -103,6 +103,7 @@ export class DelayLimit {
     round.bytes += flight.lengthBytes;
     round.byteMs += flight.lengthBytes * delayMs;
     if (round.bytes * (nowMs - round.startMs) >= round.byteMs) this.#endRound(nowMs);
+    return delayMs;
   }
 
   /** The disk's load counts too. Otherwise leaders would take each other's queue for the base delay, and outbid it. */

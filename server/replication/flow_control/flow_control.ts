@@ -5,6 +5,7 @@
  */
 
 import { LatencyBuckets } from "../../../storage/mod.ts";
+import type { ClientWork } from "../../common/mod.ts";
 import { defineLatency, type Metrics } from "../../metrics/mod.ts";
 import { AppendWindow, type AppendWindowDeps } from "./append_window.ts";
 import type { DelayLimitDeps } from "./delay_limit.ts";
@@ -27,14 +28,15 @@ export class FlowControl {
     }),
   ];
 
-  constructor({ clock, store }: DelayLimitDeps) {
+  constructor({ clock, store, work }: DelayLimitDeps & { work: ClientWork }) {
     this.#deps = {
       clock,
       store,
       light: { lastMs: -Infinity },
       onWaited: (waitMs) => this.#onWaited(waitMs),
+      onEnded: (delayMs) => work.addDelay(delayMs),
     };
-    this.copies = new AppendWindow({ ...this.#deps, onWaited: () => {} });
+    this.copies = new AppendWindow({ ...this.#deps, onWaited: () => {}, onEnded: () => {} });
   }
 
   /** Each leader has a window of its own, so that a failed one holds up no appends to the others. */

@@ -5,6 +5,7 @@
  */
 
 import { LatencyBuckets } from "../../../storage/mod.ts";
+import { ClientWork } from "../../common/mod.ts";
 import { counter, defineLatency, defineMetrics, type Metrics } from "../../metrics/mod.ts";
 import { LatencyWindow } from "./latency_window.ts";
 
@@ -43,10 +44,13 @@ export class AppendMeter {
     }),
   ];
 
+  constructor(readonly work: ClientWork = new ClientWork()) {}
+
   /** Records a batch that was committed `latencyMs` after it was accepted. */
   add(batch: { entries: number; lengthBytes: number }, latencyMs: number): void {
     this.#latency.add(latencyMs);
     this.#buckets.add(latencyMs);
+    this.work.addDelay(latencyMs);
     this.#batches++;
     this.#entries += batch.entries;
     this.#bytes += batch.lengthBytes;

@@ -538,6 +538,7 @@ export class SegmentWriter {
       hasLease: this.hasLease,
     }, nowMs);
     if (stall === null) return;
+    this.#context.meter.work.addDelay(this.#context.timeouts.quorumStallMs);
     if (!stall.isLocalDisk) this.#markStalled();
     if (stall.action === "sealEarly") return this.#sealEarly();
     if (stall.action === "abandon") {

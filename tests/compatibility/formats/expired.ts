@@ -10,8 +10,14 @@ import type { FrozenFormats } from "./mod.ts";
 /** The release that the lists apply to. */
 const VERSION = "0.3.0";
 
-/** The RPCs that it calls only on older nodes. */
-const METHODS: readonly string[] = ["mirror.verify"];
+/** The RPCs that it calls only on older nodes, and those of its comparison of links, which ignores all errors. */
+const METHODS: readonly string[] = [
+  "mirror.verify",
+  "echoRate.measure",
+  "echoRate.reflect",
+  "health.stalled",
+  "referenceLink.hasFastLink",
+];
 
 /** The JSON type that only older nodes send, by path. */
 const TYPES: Readonly<Record<string, string>> = {

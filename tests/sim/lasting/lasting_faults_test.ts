@@ -23,7 +23,7 @@ Deno.test("An idle cluster finds an MTU black hole, and check passes after its r
   const { check, finish, machines, network, wait } = cluster;
   await wait(3000);
   FAULTS.mtuOut(cluster, { sick: machines[2]!, others: ["n1", "n2"] });
-  await wait(40_000);
+  await wait(45_000);
   assert.match(await check(), /node 3 is impaired: its network to nodes 1, 2 /);
   network.healAll();
   await wait(5000);
@@ -77,7 +77,7 @@ Deno.test("An impaired leader stays if the other replicas can't recover without 
   for (const { drive } of machines) drive.latencyMs = { min: 1, max: 2 };
   machines.findLast((each) => each !== sick)!.kill();
   FAULTS.slowDisk(cluster, { sick, others: [] });
-  for (let left = 15; left > 0; left--, await wait(500)) await cluster.write(1);
+  for (let left = 30; left > 0; left--, await wait(500)) await cluster.write(1);
   assert.match(await cluster.check(), new RegExp(`node ${sick.nodeId} is impaired: its disk`));
   assert.equal(openSegmentOf(partition()).number, number);
   cluster.finish();
@@ -88,8 +88,11 @@ Deno.test("A cluster that writes only small messages finds an MTU black hole wit
   await cluster.wait(3000);
   FAULTS.mtuIn(cluster, { sick: cluster.machines[2]!, others: ["n1", "n2"] });
   for (let left = 20; left > 0; left--, await cluster.wait(500)) await cluster.write(1);
-  const { impaired } = await cluster.call((broker) => broker.status());
-  assert.deepEqual(impaired?.map(({ node }) => node), [3]);
+  assert.deepEqual(cluster.machines.map(({ node }) => node!.broker.nodeCondition().isImpaired), [
+    false,
+    false,
+    true,
+  ]);
   cluster.finish();
 });
 

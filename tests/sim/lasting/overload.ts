@@ -130,7 +130,9 @@ export async function runOverloadCase(
   const problems = new Set<string>();
   const onError = (error: Error) => problems.add(error.message);
   const onLine = (line: string) => {
-    if (/^\S+ \S+ (warn|error|info recovering) /.test(line)) problems.add(line);
+    if (/^\S+ \S+ (warn|error|info recovering|info this node yields) /.test(line)) {
+      problems.add(line);
+    }
   };
   const cluster = await startCluster(spec, { build, onLine });
   problems.clear(); // each start warns that the cluster has no users

@@ -27,7 +27,7 @@ for (const seed of new Set([211, 239, 25653416, ...testSeeds(8)])) {
 Deno.test("Kafka clients leave a node with a slow link", () => runRateCase(CRAWLING));
 
 Deno.test("An impaired node serves a Kafka client that doesn't follow its redirect", async () => {
-  const loaded = await LoadedCluster.start({ ...CRAWLING, loadBytesPerSecond: 30_000 });
+  const loaded = await LoadedCluster.start(CRAWLING);
   const { cluster, cluster: { clock }, leader } = loaded;
   loaded.slowDown(leader, CRAWLING.slowness);
   await clock.runFor(20_000);
@@ -52,16 +52,22 @@ Deno.test("An impaired node serves a Kafka client that doesn't follow its redire
 Deno.test("The backup doesn't wait for a node with a slow link", () =>
   runRateCase({ ...CRAWLING, slowness: { link: "both", bytesPerSecond: 9000 }, hasBucket: true }));
 
-Deno.test("check names a node for as long as its link is slow", async () => {
-  const loaded = await LoadedCluster.start({ ...CRAWLING, loadBytesPerSecond: 30_000 });
-  const { administer, clock, machines, network } = loaded.cluster;
-  loaded.slowDown(machines[2]!, CRAWLING.slowness);
-  for (let left = 4; left > 0; left--) {
-    await clock.runFor(20_000);
-    assert.match(await administer(checkOf), /node 3 is impaired: its network/);
-  }
+Deno.test("A slow node is tried again, and check names it only after a relapse", async () => {
+  const loaded = await LoadedCluster.start({ ...CRAWLING, loadBytesPerSecond: 150_000 });
+  const { cluster: { administer, clock, network }, leader } = loaded;
+  const until = (isImpaired: boolean, maxMs: number) =>
+    clock.runUntil(() => leader.node!.broker.nodeCondition().isImpaired === isImpaired, { maxMs });
+  loaded.slowDown(leader, CRAWLING.slowness);
+  await until(true, 20_000);
+  assert.equal(await administer(checkOf), "");
+  await until(false, 60_000);
+  await until(true, 300_000);
+  assert.match(
+    await administer(checkOf),
+    new RegExp(`node ${leader.nodeId} is impaired: its network .* ms, in 2 trials`),
+  );
   network.healAll();
-  await clock.runFor(15_000);
+  await clock.runFor(65_000);
   assert.equal(await administer(checkOf), "");
   loaded.finish();
 });

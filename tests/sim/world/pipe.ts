@@ -171,7 +171,7 @@ export class Pipe {
     this.#giveUp = null;
     const { bottleneck, bytesPerSecond = Infinity, delayMs = 0, packetBytesMax = Infinity } =
       this.#options.limits() ?? {};
-    if (bottleneck !== undefined) return this.#maybeTakeTurn(bottleneck);
+    if (bottleneck !== undefined) return this.#maybeTakeTurn(bottleneck, delayMs);
     const dropped = this.#queued.findIndex((chunk) => (chunk?.length ?? 0) > packetBytesMax);
     for (const chunk of this.#queued.splice(0, dropped < 0 ? Infinity : dropped)) {
       this.#lastArrivalMs = Math.max(this.#lastArrivalMs, clock.nowMs() + latencyMs() + delayMs) +
@@ -180,7 +180,7 @@ export class Pipe {
     }
   }
 
-  #maybeTakeTurn(bottleneck: Bottleneck): void {
+  #maybeTakeTurn(bottleneck: Bottleneck, delayMs: number): void {
     if (this.#hasTurn) return;
     const { clock, latencyMs } = this.#options;
     const bytesPerMs = bottleneck.bytesPerSecond / 1000;
@@ -197,7 +197,7 @@ export class Pipe {
       // The microsecond keeps the order, despite rounding.
       this.#lastArrivalMs = Math.max(
         this.#lastArrivalMs + 0.001,
-        bottleneck.freeAtMs + latencyMs(),
+        bottleneck.freeAtMs + latencyMs() + delayMs,
       );
       clock.after(this.#lastArrivalMs - clock.nowMs(), () => this.#onArrival(part));
     }

@@ -11,32 +11,20 @@ Deno.test("DiskHealth reports a bad sector for a minute, but not as a failing di
   });
   const disk = new DiskHealth({ clock: { nowMs: () => nowMs }, store, timeouts: DEFAULT_TIMEOUTS });
   for (let left = 5; left > 0; left--) disk.readFailed("a", { isSoleReplica: false });
-  assert.deepEqual([disk.hasRecentReadError, disk.tick(false).hasReadErrors], [true, false]);
+  assert.deepEqual([disk.hasRecentReadError, disk.hasReadErrors], [true, false]);
   nowMs = 60_000; // a single node has no ticks
   assert.equal(disk.hasRecentReadError, false);
 });
 
-/** Returns the reported latency after `count` ticks with one commit each. */
-function reportedMs(count: number, commit: { bytes: number; ms: number }): number | null {
+Deno.test("DiskHealth fills its window with two very slow commits, but not with one, or while the process is busy", () => {
   const stats = { payloadBytes: 0, commitLatency: { count: 0, sumMs: 0 } };
   const store = fake<LogStore>({ stats });
   const disk = new DiskHealth({ clock: { nowMs: () => 0 }, store, timeouts: DEFAULT_TIMEOUTS });
-  for (let left = count; left > 0; left--) {
-    stats.payloadBytes += commit.bytes;
+  const counts = [true, false, false].map((isBusy, tick) => {
     stats.commitLatency.count++;
-    stats.commitLatency.sumMs += commit.ms;
-    disk.tick(false);
-  }
-  return disk.tick(false).commitMs;
-}
-
-Deno.test("DiskHealth reports large commits, unless their size explains a high latency", () => {
-  assert.equal(reportedMs(5, { bytes: 1_200_000, ms: 400 }), 400);
-  assert.equal(reportedMs(5, { bytes: 1_200_000, ms: 5 }), 5);
-  assert.equal(reportedMs(5, { bytes: 40_000_000, ms: 400 }), null);
-});
-
-Deno.test("DiskHealth reports two very slow commits, but not one", () => {
-  assert.equal(reportedMs(1, { bytes: 100, ms: 10_000 }), null);
-  assert.equal(reportedMs(2, { bytes: 100, ms: 10_000 }), 10_000);
+    stats.commitLatency.sumMs += 10_000;
+    disk.sample(tick, isBusy);
+    return disk.commits.length;
+  });
+  assert.deepEqual(counts, [0, 3, 5]);
 });

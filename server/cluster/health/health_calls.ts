@@ -1,0 +1,90 @@
+/**
+ * The health reports that nodes exchange, and the RPCs that carry them.
+ *
+ * @module
+ */
+
+import { bool, list, orNull, string, struct, u32 } from "../../../world/mod.ts";
+import { binary, defineService, type Endpoints, RAW, rpc, serve } from "../../rpc/mod.ts";
+
+/** The sizes of padding, in bytes. The first exceeds a jumbo frame, and the second stands for a batch. */
+export const PADDING_BYTES = { packet: 16 * 1024, batch: 128 * 1024 } as const;
+
+/** Why a node gives up leadership. */
+export interface Verdict {
+  /** The evidence, for operators. */
+  readonly reason: string;
+  /** Whether the harm has lasted or returned. Only then does `check` fail. */
+  readonly isRepeated: boolean;
+}
+
+/** What a node has observed. */
+export interface HealthReport {
+  /** The peers from which any data has arrived recently. */
+  readonly reached: number[];
+  /** The peers to which the link is faulty. */
+  readonly faulty: { peer: number; nodeEpoch: string }[];
+  /** The highest recent latency of commits, in milliseconds. `null` if there were none. */
+  readonly commitMs: number | null;
+  readonly hasReadErrors: boolean;
+  /** The size of the largest echo that one of its links has carried promptly. Links are tested only during a fault. */
+  readonly promptBytes: number;
+  /** Whether its appends stall, and none of its links carries a batch promptly. Its peers then test their links. */
+  readonly isCongested: boolean;
+  /** Whether its appends have stalled after another node had yielded. The load is then at fault, and no node. */
+  readonly isOverloaded: boolean;
+  /** Its verdict on its own work. */
+  readonly verdict: Verdict | null;
+}
+
+/** The report of a node without findings. */
+export const EMPTY_REPORT: HealthReport = Object.freeze({
+  reached: [],
+  faulty: [],
+  commitMs: null,
+  hasReadErrors: false,
+  promptBytes: 0,
+  isCongested: false,
+  isOverloaded: false,
+  verdict: null,
+});
+
+const PROBE_FIELDS = {
+  reached: list(u32),
+  faulty: list(struct({ peer: u32, nodeEpoch: string })),
+  commitMs: orNull(u32),
+  hasReadErrors: bool,
+} as const;
+
+/** All requests are only padding. */
+export const HEALTH_RPC = defineService("health", {
+  report: rpc<Uint8Array, HealthReport>({
+    request: RAW,
+    allowsOneShot: true,
+    response: binary(struct({
+      ...PROBE_FIELDS,
+      promptBytes: u32,
+      isCongested: bool,
+      isOverloaded: bool,
+      verdict: orNull(struct({ reason: string, isRepeated: bool })),
+    })),
+  }),
+  /** The part of the report that 0.3 knows. */
+  probe: rpc<Uint8Array, Pick<HealthReport, keyof typeof PROBE_FIELDS>>({
+    request: RAW,
+    allowsOneShot: true,
+    response: binary(struct(PROBE_FIELDS)),
+  }),
+  /** Returns as many bytes as it receives. */
+  echo: rpc<Uint8Array, Uint8Array>({ request: RAW, response: RAW, allowsOneShot: true }),
+});
+
+/** Serves the node's current report. */
+export function serveHealth(report: () => HealthReport): Endpoints {
+  return serve(HEALTH_RPC, {
+    report,
+    // 0.3 would blame this node for one slow commit.
+    probe: () => ({ ...report(), commitMs: null }),
+    echo: ({ length }) => new Uint8Array(length),
+  });
+}

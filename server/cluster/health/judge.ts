@@ -1,0 +1,189 @@
+/**
+ * Decides which nodes are *impaired*: they respond to pings, but fail to do their work. Huang et al. call this a gray
+ * failure (HotOS 2017). Pure. Times are in *ticks* of one failure timeout.
+ *
+ * Each node judges its own appends and commits, and its peers adopt that verdict. All nodes judge the faulty links,
+ * because the report of a node behind them may not arrive.
+ *
+ * @module
+ */
+
+import type { WorkSample } from "../../common/mod.ts";
+import { type HealthReport, PADDING_BYTES, type Verdict } from "./health_calls.ts";
+import { blameLinks } from "./link_blame.ts";
+
+/** Appends stall if one takes this part of a tick, in so many of the last ticks. Flow control aims at less. */
+export const STALL = { share: 0.4, count: 3, ticks: 15 } as const;
+/** ⛔ Busy is not broken: a node with this much client traffic does its work, in bytes per millisecond. */
+const BUSY_BYTES_PER_MS = 1000;
+/** A commit is slow if it takes longer than one of these latencies, and writes less than its rate. */
+const SLOW_COMMITS = [{ ms: 100, bytesPerMs: 2000 }, { ms: 300, bytesPerMs: 20_000 }] as const;
+/** A disk is slow after so many slow samples in a row, which take this many times longer than those of peers. */
+export const SLOW_DISK = { samples: 5, factor: 10 } as const;
+/** Harm that continues for this long is repeated. A tie counts only then, because old reports cause brief ones. */
+const LASTING_TICKS = 8;
+/** A verdict ends this long after the last harm. Each relapse doubles the pause. */
+const PAUSE_TICKS = { min: 30, max: 960 } as const;
+
+/** The commits of one tick. */
+export interface CommitSample {
+  readonly tick: number;
+  readonly ms: number;
+  /** The rate while the disk was committing. */
+  readonly bytesPerMs: number;
+}
+
+/** All that a node knows at one moment. */
+export interface Samples {
+  readonly nodeId: number;
+  readonly tick: number;
+  readonly tickMs: number;
+  /** The node's work in each of the last ticks, oldest first. */
+  readonly work: readonly WorkSample[];
+  /** Its last commits, oldest first. */
+  readonly commits: readonly CommitSample[];
+  /** Its own report, and the recent ones of its peers. */
+  readonly reports: ReadonlyMap<number, HealthReport>;
+}
+
+/** Work that this node has failed to do. */
+interface Harm {
+  readonly tick: number;
+  readonly reason: string;
+}
+
+/** This node's latest verdict on itself. It may have expired. */
+interface Episode {
+  readonly since: number;
+  readonly harm: Harm;
+  readonly relapses: number;
+}
+
+/** The verdicts, and what the next judgment needs to know of the past. */
+export interface Judgment {
+  /** It may include this node, and nodes that are down. */
+  readonly verdicts: ReadonlyMap<number, Verdict>;
+  /** The result for this node's report. */
+  readonly own: Pick<HealthReport, "isOverloaded" | "verdict">;
+  readonly episode: Episode | null;
+  readonly overloadedUntil: number;
+  /** Since when each node explains faulty links. */
+  readonly blamedSince: ReadonlyMap<number, number>;
+}
+
+/** Returns the verdicts. `last` is the previous result, or `null` after a start. */
+export function judge(samples: Samples, last: Judgment | null): Judgment {
+  const { nodeId, reports, tick } = samples;
+  const others = [...reports].flatMap(([id, report]) => id === nodeId ? [] : report);
+  let { episode = null, overloadedUntil = 0 } = last ?? {};
+  const stall = networkHarm(samples, others);
+  // If the stall has followed the partitions from another node, moving them again won't help.
+  if (stall !== null && tick >= overloadedUntil && verdictOf(episode, tick) === null) {
+    if (others.some(({ verdict }) => verdict !== null)) overloadedUntil = tick + PAUSE_TICKS.max;
+  }
+  const isOverloaded = tick < overloadedUntil;
+  const harm = diskHarm(samples, others) ?? (isOverloaded ? null : stall);
+  if (harm !== null) episode = withHarm(episode, harm);
+  const own = { isOverloaded, verdict: verdictOf(episode, tick) };
+  const { blamedSince, verdicts } = judgeLinks(samples, last);
+  for (const [id, report] of reports) {
+    const { verdict } = id === nodeId ? own : report;
+    if (verdict !== null && !verdicts.get(id)?.isRepeated) verdicts.set(id, verdict);
+    if (report.hasReadErrors) {
+      verdicts.set(id, { reason: "reads from its disk keep failing", isRepeated: true });
+    }
+  }
+  return { verdicts, own, episode, overloadedUntil, blamedSince };
+}
+
+/** Returns the last stall of the node's appends, if they stall although it has little traffic. */
+export function stallOf(
+  { tick, tickMs, work }: Pick<Samples, "tick" | "tickMs" | "work">,
+): { tick: number; appendMs: number } | null {
+  const isStalled = ({ appendMs, clientBytes }: WorkSample) =>
+    appendMs >= STALL.share * tickMs && clientBytes < BUSY_BYTES_PER_MS * tickMs;
+  // Traffic comes in bursts, so a busy node has quiet ticks too.
+  const bytes = work.reduce((sum, { clientBytes }) => sum + clientBytes, 0);
+  if (bytes >= BUSY_BYTES_PER_MS * tickMs * STALL.ticks) return null;
+  const count = work.filter(isStalled).reduce(
+    (sum, { appendMs }) => sum + Math.max(1, appendMs / tickMs),
+    0,
+  );
+  if (count < STALL.count) return null;
+  const at = work.findLastIndex(isStalled);
+  return { tick: tick - (work.length - 1 - at), appendMs: work[at]!.appendMs };
+}
+
+/** A slow client or follower stalls appends too. So this node's links must fail a test that another link passes. */
+function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | null {
+  const stall = stallOf(samples);
+  if (stall === null || !samples.reports.get(samples.nodeId)!.isCongested) return null;
+  if (others.some(({ isOverloaded }) => isOverloaded)) return null;
+  if (!others.some(({ promptBytes }) => promptBytes >= PADDING_BYTES.batch)) return null;
+  return {
+    tick: stall.tick,
+    reason: `its network is too slow for its appends, which took ${Math.round(stall.appendMs)} ms`,
+  };
+}
+
+function diskHarm({ commits }: Samples, others: readonly HealthReport[]): Harm | null {
+  const isSlow = ({ bytesPerMs, ms }: CommitSample) =>
+    SLOW_COMMITS.some((slow) => ms > slow.ms && bytesPerMs < slow.bytesPerMs);
+  if (commits.length < SLOW_DISK.samples || !commits.every(isSlow)) return null;
+  const ownMs = Math.min(...commits.map(({ ms }) => ms));
+  const othersMs = others.flatMap(({ commitMs }) => commitMs ?? []).sort((a, b) => a - b);
+  const usualMs = othersMs[othersMs.length >> 1] ?? Infinity;
+  if (ownMs <= SLOW_DISK.factor * usualMs) return null;
+  return {
+    tick: commits.at(-1)!.tick,
+    reason: `its disk took ${ownMs} ms per commit, compared to ${usualMs} ms on other nodes`,
+  };
+}
+
+/** ⛔ Only new harm extends a verdict. A relapse counts as one for the longest pause after the verdict's end. */
+function withHarm(episode: Episode | null, harm: Harm): Episode {
+  if (episode === null || harm.tick > endOf(episode) + PAUSE_TICKS.max) {
+    return { since: harm.tick, harm, relapses: 0 };
+  }
+  if (harm.tick <= episode.harm.tick) return episode;
+  if (harm.tick < endOf(episode)) return { ...episode, harm };
+  return { since: harm.tick, harm, relapses: episode.relapses + 1 };
+}
+
+function endOf({ harm, relapses }: Episode): number {
+  return harm.tick + Math.min(PAUSE_TICKS.min * 2 ** relapses, PAUSE_TICKS.max);
+}
+
+function verdictOf(episode: Episode | null, tick: number): Verdict | null {
+  if (episode === null || tick >= endOf(episode)) return null;
+  const { harm, relapses, since } = episode;
+  if (relapses > 0) {
+    return { reason: `${harm.reason}, in ${relapses + 1} trials`, isRepeated: true };
+  }
+  // Appends that were under way at the verdict still stall, and clients need time to move.
+  return { reason: harm.reason, isRepeated: harm.tick - since >= STALL.ticks };
+}
+
+/**
+ * Faulty links are tested at each tick, so their verdict ends with the fault. It needs a prompt link elsewhere: if all
+ * are slow, the busiest node only fails first. A node without any report acts, but can't know whose fault it is.
+ */
+function judgeLinks(
+  { reports, tick }: Samples,
+  last: Judgment | null,
+): { verdicts: Map<number, Verdict>; blamedSince: Map<number, number> } {
+  const hasPromptLink = reports.values().some(({ promptBytes }) => promptBytes > 0);
+  const certain = blameLinks(reports, false);
+  const verdicts = new Map<number, Verdict>();
+  const blamedSince = new Map<number, number>();
+  for (const [id, reason] of blameLinks(reports, true)) {
+    const since = last?.blamedSince.get(id) ?? tick;
+    blamedSince.set(id, since);
+    const hasLasted = tick - since >= LASTING_TICKS;
+    if (!hasPromptLink && reports.size > 1) continue;
+    if (hasLasted || certain.has(id)) {
+      verdicts.set(id, { reason, isRepeated: hasLasted && hasPromptLink });
+    }
+  }
+  return { verdicts, blamedSince };
+}

@@ -1,0 +1,16 @@
+import assert from "node:assert/strict";
+import { testSeeds } from "../../helpers/world/test_effort.ts";
+import { drawOverloadCase, runOverloadCase } from "./overload.ts";
+
+// In seed 5, a saturated disk was called impaired.
+for (const seed of new Set([5, ...testSeeds(3)])) {
+  Deno.test(`Overload costs neither the rate nor a leader, seed ${seed}`, async () => {
+    const spec = drawOverloadCase(seed);
+    const { bytesPerSecond, lightMs, problems } = await runOverloadCase(spec);
+    const context = JSON.stringify({ spec, bytesPerSecond, lightMs });
+    assert.deepEqual(problems, [], context);
+    assert.ok(bytesPerSecond.at(-1)! > 0.8 * Math.max(...bytesPerSecond), context);
+    // This is simulated time. The slowest links need a tenth of it for one batch.
+    assert.ok(lightMs.median < 1000, context);
+  });
+}
