@@ -1,0 +1,70 @@
+import assert from "node:assert/strict";
+import { NO_DELAY, testFlowControl } from "../../../tests/helpers/flow_control.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { ClientWork } from "../../common/mod.ts";
+import { Flow } from "./append_window.ts";
+import { FlowControl } from "./flow_control.ts";
+
+const BYTES_PER_MS = 25_000;
+const MEASURED_MS = 10_000;
+
+/** Saturates a path with one flow for each size. Returns each flow's part of the capacity, and the longest queue. */
+async function saturate(
+  sizes: readonly number[],
+  { fixedMs, hasLight }: { fixedMs: number; hasLight: boolean },
+) {
+  const clock = new SimClock();
+  const control = new FlowControl({ ...NO_DELAY, clock, work: new ClientWork() });
+  const window = control.windowOf(1);
+  const shares = sizes.map(() => 0);
+  let freeAtMs = 0;
+  let queueMsMax = 0;
+  const send = async (flow: Flow, bytes: number) => {
+    const ticket = await window.acquire(flow, bytes);
+    freeAtMs = Math.max(freeAtMs, clock.nowMs()) + bytes / BYTES_PER_MS;
+    queueMsMax = Math.max(queueMsMax, freeAtMs - clock.nowMs());
+    clock.after(freeAtMs + fixedMs - clock.nowMs(), () => window.release(ticket, true));
+  };
+  sizes.forEach(async (bytes, at) => {
+    for (const flow = new Flow();; shares[at]! += bytes / BYTES_PER_MS / MEASURED_MS) {
+      await send(flow, bytes);
+    }
+  });
+  (async () => {
+    for (const flow = new Flow(); hasLight; await sleep(clock, 50)) await send(flow, 100);
+  })();
+  await clock.runFor(5000);
+  shares.fill(0);
+  queueMsMax = 0;
+  await clock.runFor(MEASURED_MS);
+  return { queueMsMax, saturatedMs: control.saturatedMs, shares };
+}
+
+for (const fixedMs of [1, 30, 120]) {
+  for (const hasLight of [false, true]) {
+    Deno.test(`AppendWindow fills a path of ${fixedMs} ms evenly, ${hasLight ? "with" : "without"} a light flow`, async () => {
+      const { queueMsMax, saturatedMs, shares } = await saturate([100_000, 100_000, 200_000], {
+        fixedMs,
+        hasLight,
+      });
+      assert.ok(shares.reduce((sum, share) => sum + share) > 0.97, `${shares}`);
+      assert.ok(Math.min(...shares) > 0.25, `${shares}`);
+      assert.ok(queueMsMax < (hasLight ? 130 : 280), `${queueMsMax} ms`);
+      assert.ok(saturatedMs > MEASURED_MS);
+    });
+  }
+}
+
+Deno.test("AppendWindow admits a light append while it is full, and forgets a cancelled one", () => {
+  const window = testFlowControl().windowOf(1);
+  const [first, cancelled, next, light] = [5e6, 1e6, 1e6, 100].map((bytes) =>
+    window.request(new Flow(), bytes)
+  );
+  const admitted = () => [first, cancelled, next, light].map((ticket) => ticket!.flight !== null);
+  assert.deepEqual(admitted(), [true, false, false, true]);
+  window.release(cancelled!, false);
+  assert.equal(cancelled!.flow.admitted, null);
+  window.release(first!, false);
+  assert.deepEqual(admitted(), [true, false, true, true]);
+});
