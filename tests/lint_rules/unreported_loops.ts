@@ -30,6 +30,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/cluster/catch_up/local_catch_up.ts start": "`check` names the node until the loop ends",
   "server/broker/topic_admin.ts #proposeWithinLimits": CALLER_WAITS,
   "server/broker/topic_imports.ts finish": CALLER_WAITS,
+  "server/replication/flow_control/append_window.ts #maybeScheduleSweep": CANNOT_FAIL,
   "server/cluster/health/node_health.ts #maybeSchedule": CONNECTION,
   "server/features/backup/backup.ts #deferDeletes": CANNOT_FAIL,
   "server/features/backup/backup.ts start":

@@ -467,7 +467,10 @@ export class PartitionCopy {
     this.comparison.onAppended();
     const records = copied.finish();
     const window = this.#context.flowControl.windowOf(this.#context.nodeId);
-    const ticket = await window.acquire(this.#flow, records.bytes.length);
+    const ticket = await window.acquire(this.#flow, {
+      key: this.segment.partition,
+      lengthBytes: records.bytes.length,
+    });
     const accepted = await this.segment.batches.appendAt(from.offset, records).catch(
       onError,
     );

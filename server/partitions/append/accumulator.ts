@@ -61,7 +61,8 @@ export class Accumulator {
     { flow, isSequenced, lengthBytes }: { flow: Flow; isSequenced: boolean; lengthBytes: number },
   ): PendingAppend {
     const open = this.#openAppends(isSequenced).get(partition);
-    if (open?.accepts(lengthBytes, null)) return open;
+    // A light connection must not wait for the admission of a heavy one.
+    if (open?.flow.isHeavy === flow.isHeavy && open.accepts(lengthBytes, null)) return open;
     const append = this.create(partition, { flow, producer: null });
     this.#openAppends(isSequenced).set(partition, append);
     return this.#schedule(append);
@@ -84,7 +85,10 @@ export class Accumulator {
     if (append.producer !== null || append.isCheckDeferred) return this.#schedule(append);
     const { isSequenced, lengthBytes, partition } = append;
     const open = this.#openAppends(isSequenced).get(partition);
-    if (lengthBytes <= MERGED_BYTES_MAX && open?.accepts(lengthBytes, null)) {
+    if (
+      lengthBytes <= MERGED_BYTES_MAX && open?.flow.isHeavy === append.flow.isHeavy &&
+      open.accepts(lengthBytes, null)
+    ) {
       open.merge(append);
       return open;
     }

@@ -66,7 +66,7 @@ function setUp(
     decompression: new DecompressionBudget(clock),
     callLeader,
     partitionNow: () => ({
-      segments: [{ baseOffset: 0 }],
+      segments: [{ baseOffset: 0, leader: 2, count: null }],
       deleteRecordsOffset: 0,
       topic,
     }),

@@ -49,6 +49,7 @@ import type { RejectedBatches } from "./rejected_batches.ts";
 const NO_LEADER = 0;
 /** The age from which an append in flight is slow, in milliseconds. */
 const SLOW_MS = 10;
+const OVERLOADED = "the node is overloaded, and has appended nothing; retry, or send less";
 
 type AppendState = "accumulating" | "local" | "early" | "held" | "decided" | "routed" | "done";
 
@@ -105,7 +106,7 @@ export class PendingAppend implements BatchesWaiter {
   #hasPuts = false;
   readonly #context: AppendContext;
   /** The flow of the connection that has sent the first batch. */
-  readonly #flow: Flow;
+  readonly flow: Flow;
   #ticket: Ticket | null = null;
   readonly #bytesMax: number;
   readonly #records: RecordBatchBuilder;
@@ -136,7 +137,7 @@ export class PendingAppend implements BatchesWaiter {
     this.partition = options.partition;
     this.producer = options.producer;
     this.#context = context;
-    this.#flow = options.flow;
+    this.flow = options.flow;
     this.#bytesMax = options.bytesMax;
     this.#records = context.buffers.acquire();
     this.#checkedTopic = options.topic;
@@ -214,6 +215,7 @@ export class PendingAppend implements BatchesWaiter {
     const ticket = this.#requestAdmission();
     if (ticket.flight === null) {
       ticket.onAdmitted = () => this.#context.schedule(this);
+      ticket.onExpired = () => this.fail(new UnavailableError(OVERLOADED));
       return;
     }
     const led = this.#context.routes.segments.leaderSegment(this.partition);
@@ -231,7 +233,10 @@ export class PendingAppend implements BatchesWaiter {
     const window = flowControl.windowOf(
       info === undefined ? NO_LEADER : openSegmentOf(info).leader,
     );
-    this.#ticket = window.request(this.#flow, this.lengthBytes);
+    this.#ticket = window.request(this.flow, {
+      key: this.producer?.key ?? this.partition,
+      lengthBytes: this.lengthBytes,
+    });
     return this.#ticket;
   }
 

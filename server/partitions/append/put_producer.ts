@@ -54,6 +54,8 @@ class Puts implements BatchWaiter {
 
 /** Owns a node's `PUT` values until the end of the event loop turn. Called by `ClusterBroker`. */
 export class PutProducer {
+  /** The messages of all connections are merged, so each topic is one flow. */
+  readonly #flows: WeakMap<PartitionInfo["topic"], Flow> = new WeakMap();
   readonly #accumulator: Accumulator;
   readonly #clock: Clock;
   readonly #encoder: ValueBatches;
@@ -121,7 +123,7 @@ export class PutProducer {
     }
     // Use one append for all batches. Separate appends could be reordered at a segment roll.
     const append = this.#accumulator.join(name, {
-      flow: new Flow(),
+      flow: this.#flows.getOrInsertComputed(topic, () => new Flow()),
       isSequenced: false,
       lengthBytes: puts.lengthBytes,
     });

@@ -5,13 +5,22 @@
  * @module
  */
 
-import { bisect } from "../../../world/mod.ts";
+import { bisect, type Clock } from "../../../world/mod.ts";
 import { DelayLimit, type DelayLimitDeps, type Flight } from "./delay_limit.ts";
 
 /** The token bucket within which a flow is light. */
 const LIGHT = { burstBytes: 64 * 1024, bytesPerMs: 256 } as const;
 /** Time after a light append for which the strict target applies, in milliseconds. */
 const STRICT_FOR_MS = 2000;
+/** Interval between the checks for overdue and expired appends, while any waits, in milliseconds. */
+const SWEEP_MS = 100;
+/** An admitted append is overdue after this multiple of the last delay, and at least this many milliseconds. */
+const OVERDUE = { factor: 4, minMs: 500 } as const;
+/**
+ * The longest wait, in milliseconds. Kafka's clients resend after 30 s. An append that still waited then would follow
+ * their later ones, and the backlog would grow.
+ */
+export const ADMISSION_WAIT_MS_MAX = 20_000;
 
 /** The appends of one connection, or of one background copy. */
 export class Flow {
@@ -35,12 +44,17 @@ export class Flow {
     return this.#admitted.promise;
   }
 
+  /** Whether its last append was not light. */
+  get isHeavy(): boolean {
+    return this.#isBulk || this.#usedBytes > LIGHT.burstBytes;
+  }
+
   /** Counts an append, and returns whether it is light. */
   charge(lengthBytes: number, nowMs: number): boolean {
     const usedBytes = Math.max(0, this.#usedBytes - LIGHT.bytesPerMs * (nowMs - this.#usedAtMs));
     this.#usedBytes = Math.min(usedBytes + lengthBytes, LIGHT.bytesPerMs * STRICT_FOR_MS);
     this.#usedAtMs = nowMs;
-    return !this.#isBulk && this.#usedBytes <= LIGHT.burstBytes;
+    return !this.isHeavy;
   }
 
   addWaiting(count: 1 | -1): void {
@@ -56,6 +70,8 @@ export interface Ticket {
   readonly window: AppendWindow;
   readonly flow: Flow;
   readonly lengthBytes: number;
+  /** Appends with the same key get stuck together: those of one partition, or of one transaction. */
+  readonly key: string;
   readonly requestedMs: number;
   /** Whether it has passed the queue. */
   readonly isLight: boolean;
@@ -63,10 +79,13 @@ export interface Ticket {
   flight: Flight | null;
   /** Called in a microtask, if it is admitted after a wait. */
   onAdmitted: (() => void) | null;
+  /** Called after {@link ADMISSION_WAIT_MS_MAX}. It must release the ticket. */
+  onExpired: (() => void) | null;
 }
 
 /** Dependencies of {@link AppendWindow}. */
 export interface AppendWindowDeps extends DelayLimitDeps {
+  readonly clock: Pick<Clock, "after" | "nowMs">;
   /** When any window of the node last had a light append. They share the disk. */
   readonly light: { lastMs: number };
   readonly onWaited: (waitMs: number) => void;
@@ -85,6 +104,12 @@ export class AppendWindow {
   readonly #queue: { ticket: Ticket; finish: number }[] = [];
   readonly #finishes: WeakMap<Flow, number> = new WeakMap();
   #virtualTime = 0;
+  /** The appends that `#heavyBytes` counts. */
+  readonly #heavy: Set<Ticket> = new Set();
+  /** The number of overdue appends, by key. They wait for a quorum or a coordinator, and hold up only their own key. */
+  readonly #overdue: Map<string, number> = new Map();
+  #lastDelayMs = 0;
+  #isSweepDue = false;
 
   constructor(deps: AppendWindowDeps) {
     this.#deps = deps;
@@ -92,7 +117,7 @@ export class AppendWindow {
   }
 
   /** Admits or queues an append. An append of any size is admitted while the window is not full. */
-  request(flow: Flow, lengthBytes: number): Ticket {
+  request(flow: Flow, { key, lengthBytes }: Pick<Ticket, "key" | "lengthBytes">): Ticket {
     const { clock, light } = this.#deps;
     const requestedMs = clock.nowMs();
     const isLightFlow = flow.charge(lengthBytes, requestedMs);
@@ -103,21 +128,25 @@ export class AppendWindow {
     const ticket = {
       window: this,
       flow,
+      key,
       lengthBytes,
       requestedMs,
       isLight,
       flight: null,
       onAdmitted: null,
+      onExpired: null,
     };
-    if (isLight || (this.#queue.length === 0 && this.#heavyBytes < limitBytes)) {
+    if (
+      isLight || (this.#nextIndex() < 0 && this.#heavyBytes < limitBytes && !this.#overdue.has(key))
+    ) {
       this.#admit(ticket, requestedMs);
     } else this.#enqueue(ticket);
     return ticket;
   }
 
   /** Resolves when an append is admitted. */
-  async acquire(flow: Flow, lengthBytes: number): Promise<Ticket> {
-    const ticket = this.request(flow, lengthBytes);
+  async acquire(flow: Flow, append: Pick<Ticket, "key" | "lengthBytes">): Promise<Ticket> {
+    const ticket = this.request(flow, append);
     if (ticket.flight === null) await new Promise<void>((resolve) => ticket.onAdmitted = resolve);
     return ticket;
   }
@@ -125,15 +154,64 @@ export class AppendWindow {
   /** Ends an append, also one that still waits, and admits the next ones. */
   release(ticket: Ticket, hasSucceeded: boolean): void {
     ticket.onAdmitted = null;
+    ticket.onExpired = null;
     if (ticket.flight === null) {
       this.#queue.splice(this.#queue.findIndex((each) => each.ticket === ticket), 1);
       return ticket.flow.addWaiting(-1);
     }
     if (ticket.isLight) this.#lightBytes -= ticket.lengthBytes;
-    else this.#heavyBytes -= ticket.lengthBytes;
+    else if (this.#heavy.delete(ticket)) this.#heavyBytes -= ticket.lengthBytes;
+    else this.#addOverdue(ticket.key, -1);
     if (this.#queue.length > 0) this.#limit.onBlocked();
-    this.#deps.onEnded(this.#limit.end(ticket.flight, hasSucceeded));
-    while (this.#queue.length > 0 && this.#heavyBytes < this.#limit.limitBytes) this.#admitNext();
+    const delayMs = this.#limit.end(ticket.flight, hasSucceeded);
+    if (hasSucceeded) this.#lastDelayMs = delayMs;
+    this.#deps.onEnded(delayMs);
+    this.#admitWaiting();
+  }
+
+  #addOverdue(key: string, change: 1 | -1): void {
+    const count = (this.#overdue.get(key) ?? 0) + change;
+    if (count === 0) this.#overdue.delete(key);
+    else this.#overdue.set(key, count);
+  }
+
+  #maybeScheduleSweep(): void {
+    if (this.#isSweepDue || this.#queue.length === 0) return;
+    this.#isSweepDue = true;
+    this.#deps.clock.after(SWEEP_MS, () => {
+      this.#isSweepDue = false;
+      this.#sweep();
+      this.#maybeScheduleSweep();
+    });
+  }
+
+  #sweep(): void {
+    const nowMs = this.#deps.clock.nowMs();
+    const overdueMs = Math.max(OVERDUE.minMs, OVERDUE.factor * this.#lastDelayMs);
+    for (const ticket of this.#heavy) {
+      if (nowMs - ticket.flight!.startMs < overdueMs) break;
+      this.#heavy.delete(ticket);
+      this.#heavyBytes -= ticket.lengthBytes;
+      this.#addOverdue(ticket.key, 1);
+    }
+    for (const { ticket } of [...this.#queue]) {
+      if (ticket.flight === null && nowMs - ticket.requestedMs >= ADMISSION_WAIT_MS_MAX) {
+        ticket.onExpired?.();
+      }
+    }
+    this.#admitWaiting();
+  }
+
+  #nextIndex(): number {
+    return this.#queue.findLastIndex(({ ticket }) => !this.#overdue.has(ticket.key));
+  }
+
+  #admitWaiting(): void {
+    while (this.#queue.length > 0 && this.#heavyBytes < this.#limit.limitBytes) {
+      const index = this.#nextIndex();
+      if (index < 0) return;
+      this.#admitAt(index);
+    }
   }
 
   #enqueue(ticket: Ticket): void {
@@ -143,10 +221,11 @@ export class AppendWindow {
     const index = bisect(this.#queue.length, (at) => this.#queue[at]!.finish > finish);
     this.#queue.splice(index, 0, { ticket, finish });
     flow.addWaiting(1);
+    this.#maybeScheduleSweep();
   }
 
-  #admitNext(): void {
-    const { finish, ticket } = this.#queue.pop()!;
+  #admitAt(index: number): void {
+    const { finish, ticket } = this.#queue.splice(index, 1)[0]!;
     const nowMs = this.#deps.clock.nowMs();
     // If it jumped to the finish time, a small append would wait for all large ones that have the same.
     const { lengthBytes } = ticket;
@@ -162,7 +241,10 @@ export class AppendWindow {
 
   #admit(ticket: Ticket, nowMs: number): void {
     if (ticket.isLight) this.#lightBytes += ticket.lengthBytes;
-    else this.#heavyBytes += ticket.lengthBytes;
+    else {
+      this.#heavyBytes += ticket.lengthBytes;
+      this.#heavy.add(ticket);
+    }
     ticket.flight = this.#limit.begin(ticket.lengthBytes, nowMs);
   }
 }

@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
-import { NO_DELAY, testFlowControl } from "../../../tests/helpers/flow_control.ts";
+import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { ClientWork } from "../../common/mod.ts";
 import { Flow } from "./append_window.ts";
-import { FlowControl } from "./flow_control.ts";
+import { DelayLimit } from "./delay_limit.ts";
 
 const BYTES_PER_MS = 25_000;
 const MEASURED_MS = 10_000;
@@ -15,13 +14,13 @@ async function saturate(
   { fixedMs, hasLight }: { fixedMs: number; hasLight: boolean },
 ) {
   const clock = new SimClock();
-  const control = new FlowControl({ ...NO_DELAY, clock, work: new ClientWork() });
+  const control = testFlowControl(clock);
   const window = control.windowOf(1);
   const shares = sizes.map(() => 0);
   let freeAtMs = 0;
   let queueMsMax = 0;
   const send = async (flow: Flow, bytes: number) => {
-    const ticket = await window.acquire(flow, bytes);
+    const ticket = await window.acquire(flow, { key: "t", lengthBytes: bytes });
     freeAtMs = Math.max(freeAtMs, clock.nowMs()) + bytes / BYTES_PER_MS;
     queueMsMax = Math.max(queueMsMax, freeAtMs - clock.nowMs());
     clock.after(freeAtMs + fixedMs - clock.nowMs(), () => window.release(ticket, true));
@@ -59,7 +58,7 @@ for (const fixedMs of [1, 30, 120]) {
 Deno.test("AppendWindow admits a light append while it is full, and forgets a cancelled one", () => {
   const window = testFlowControl().windowOf(1);
   const [first, cancelled, next, light] = [5e6, 1e6, 1e6, 100].map((bytes) =>
-    window.request(new Flow(), bytes)
+    window.request(new Flow(), { key: "t", lengthBytes: bytes })
   );
   const admitted = () => [first, cancelled, next, light].map((ticket) => ticket!.flight !== null);
   assert.deepEqual(admitted(), [true, false, false, true]);
@@ -67,4 +66,31 @@ Deno.test("AppendWindow admits a light append while it is full, and forgets a ca
   assert.equal(cancelled!.flow.admitted, null);
   window.release(first!, false);
   assert.deepEqual(admitted(), [true, false, true, true]);
+});
+
+Deno.test("DelayLimit reaches the strict target after a slow first flight", () => {
+  let nowMs = 0;
+  const limit = new DelayLimit({ clock: { nowMs: () => nowMs }, store: { appendedBytes: 0 } });
+  limit.isStrict = true;
+  const first = limit.begin(100_000);
+  nowMs = 500;
+  limit.end(first, true);
+  // A FIFO disk of 25 MB/s without a fixed delay, for a minute. Every tenth flight is small.
+  const flights = [];
+  let bytes = 0;
+  let count = 0;
+  let delayMs = 0;
+  while (nowMs < 60_000) {
+    while (bytes < limit.limitBytes) {
+      const lengthBytes = ++count % 10 === 0 ? 100 : 100_000;
+      flights.push(limit.begin(lengthBytes));
+      bytes += lengthBytes;
+    }
+    const flight = flights.shift()!;
+    nowMs += flight.lengthBytes / 25_000;
+    bytes -= flight.lengthBytes;
+    limit.onBlocked();
+    delayMs = limit.end(flight, true);
+  }
+  assert.ok(delayMs < 150, `the standing queue is ${delayMs} ms`);
 });

@@ -93,11 +93,11 @@ export class DelayLimit {
     if (!hasSucceeded) return delayMs;
     const sampleMs = Math.min(delayMs, BASE_MS_MAX);
     this.#fixedMs ??= sampleMs;
-    if (this.#wasUnqueued(flight)) {
-      this.#baseMs += BASE_GAIN * (sampleMs - this.#baseMs);
-      if (flight.lengthBytes <= SMALL_BYTES_MAX) {
-        this.#fixedMs += BASE_GAIN * (sampleMs - this.#fixedMs);
-      }
+    const wasUnqueued = this.#wasUnqueued(flight);
+    if (wasUnqueued) this.#baseMs += BASE_GAIN * (sampleMs - this.#baseMs);
+    // Any sample is an upper bound of the fixed delay.
+    if (sampleMs < this.#fixedMs || (wasUnqueued && flight.lengthBytes <= SMALL_BYTES_MAX)) {
+      this.#fixedMs += BASE_GAIN * (sampleMs - this.#fixedMs);
     }
     const round = this.#round;
     round.bytes += flight.lengthBytes;

@@ -8,7 +8,6 @@ import { LatencyBuckets } from "../../../storage/mod.ts";
 import type { ClientWork } from "../../common/mod.ts";
 import { defineLatency, type Metrics } from "../../metrics/mod.ts";
 import { AppendWindow, type AppendWindowDeps } from "./append_window.ts";
-import type { DelayLimitDeps } from "./delay_limit.ts";
 
 /** Time without a wait that ends a period of saturation, in milliseconds. */
 const SATURATION_GAP_MS = 2000;
@@ -28,7 +27,9 @@ export class FlowControl {
     }),
   ];
 
-  constructor({ clock, store, work }: DelayLimitDeps & { work: ClientWork }) {
+  constructor(
+    { clock, store, work }: Pick<AppendWindowDeps, "clock" | "store"> & { work: ClientWork },
+  ) {
     this.#deps = {
       clock,
       store,

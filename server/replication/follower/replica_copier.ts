@@ -202,7 +202,10 @@ export class ReplicaCopier {
     source: CopySource,
   ): Promise<{ durable: Promise<unknown> }> {
     const { copies } = this.#deps.flowControl;
-    const ticket = await copies.acquire(new Flow({ isBulk: true }), located.batch.bytes.length);
+    const ticket = await copies.acquire(new Flow({ isBulk: true }), {
+      key: "",
+      lengthBytes: located.batch.bytes.length,
+    });
     try {
       const durable = this.#appendChunk(replica, located, source);
       durable.then(() => copies.release(ticket, true), () => copies.release(ticket, false));

@@ -345,3 +345,23 @@ Deno.test("ReplicaFeed buffers nothing while other segments fill the node's wind
   assert.deepEqual([feed.next, calls], [1, ["0, 1"]]);
   feed.stop();
 });
+
+Deno.test("StreamWindow lets no light streams starve a waiting one", () => {
+  const window = new StreamWindow(new DelayLimit(NO_DELAY));
+  let isResumed = false;
+  const heavy = { resume: () => isResumed = true, reconnect() {} };
+  let inFlight = 0;
+  const sendLight = () => {
+    if (!window.hasCapacityFor({ resume() {}, reconnect() {} }, true)) return;
+    window.acquire(16_000);
+    inFlight++;
+  };
+  for (let i = 0; i < 40; i++) sendLight();
+  assert.ok(!window.hasCapacityFor(heavy));
+  for (let i = 0; i < 10_000 && inFlight > 0; i++) {
+    inFlight--;
+    window.release(16_000);
+    sendLight();
+  }
+  assert.ok(isResumed, "160 MB of light requests have passed it");
+});

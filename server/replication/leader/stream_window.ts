@@ -32,6 +32,8 @@ export class StreamWindow {
   #bytes = 0;
   /** The part of those bytes that log reads have reserved, but probably won't use. */
   #spareBytes = 0;
+  /** The bytes that have completed while a stream waited. Light streams may pass it with one window. */
+  #passedBytes = 0;
   /** Streams waiting for capacity, in FIFO order. */
   readonly #waiting: Set<WaitingStream> = new Set();
   /** Streams waiting for a connection. */
@@ -42,7 +44,8 @@ export class StreamWindow {
 
   /** Whether the stream may send another request. If not, it is queued and resumed later. A light one passes the queue. */
   hasCapacityFor(stream: WaitingStream, isLight: boolean = false): boolean {
-    if (isLight ? this.#bytes < STREAMED_BYTES_MAX : !this.#isFull) return true;
+    const mayPass = isLight && this.#passedBytes < this.delay.limitBytes;
+    if (mayPass ? this.#bytes < STREAMED_BYTES_MAX : !this.#isFull) return true;
     this.delay.onBlocked();
     this.#waiting.add(stream);
     return false;
@@ -67,10 +70,12 @@ export class StreamWindow {
   release(bytes: number, spareBytes: number = 0): void {
     this.#spareBytes -= spareBytes;
     this.#bytes -= bytes;
+    this.#passedBytes = this.#waiting.size === 0 ? 0 : this.#passedBytes + bytes;
     if (this.#waiting.size === 0) return;
     for (const stream of this.#waiting) {
       if (this.#isFull) return;
       this.#waiting.delete(stream);
+      this.#passedBytes = 0;
       stream.resume();
     }
   }

@@ -59,7 +59,7 @@ export async function openWriter(
     leadershipChecks: { request: () => CONFIRMED },
     clock,
     timeouts: DEFAULT_TIMEOUTS,
-    meter: fake<AppendMeter>({ add: () => {} }),
+    meter: fake<AppendMeter>({ add: () => {}, work: { addDelay: () => {} } }),
     diskSpace: {
       isFull: false,
       mayFit,
