@@ -4,6 +4,9 @@
  * @module
  */
 
+/** A link that delivers less than this between two samples is found as faulty, in bytes. */
+const LATE_BYTES_MIN = 1024;
+
 /** The work between two samples. */
 export interface WorkSample {
   /** The longest time that an append has taken to arrive or to commit, in milliseconds. */
@@ -16,6 +19,7 @@ export interface WorkSample {
 export class ClientWork {
   #appendMs = 0;
   #clientBytes = 0;
+  #reads = { bytes: 0, lateBytes: 0, waitedMs: 0 };
 
   addDelay(appendMs: number): void {
     if (appendMs > this.#appendMs) this.#appendMs = appendMs;
@@ -25,7 +29,20 @@ export class ClientWork {
     this.#clientBytes += count;
   }
 
+  /** @param waitedMs For how long the request has been arriving. */
+  addRead(count: number, waitedMs: number): void {
+    const reads = this.#reads;
+    this.#clientBytes += count;
+    reads.bytes += count;
+    if (waitedMs > 0) reads.lateBytes += count;
+    if (waitedMs > reads.waitedMs) reads.waitedMs = waitedMs;
+  }
+
   takeSample(): WorkSample {
+    const { bytes, lateBytes, waitedMs } = this.#reads;
+    // A slow link delays most of the input. A slow client delays only its own.
+    if (lateBytes >= Math.max(LATE_BYTES_MIN, bytes / 2)) this.addDelay(waitedMs);
+    this.#reads = { bytes: 0, lateBytes: 0, waitedMs: 0 };
     const sample = { appendMs: this.#appendMs, clientBytes: this.#clientBytes };
     this.#appendMs = 0;
     this.#clientBytes = 0;

@@ -136,7 +136,6 @@ export class ClientConnection implements Connection {
 
   /** Resolves when the kernel has accepted all bytes. Concurrent writes are sent in order. */
   write(bytes: Uint8Array): Promise<void> {
-    this.#quota?.work?.addBytes(bytes.length);
     return this.#isEnding ? Promise.reject(this.#closedError()) : this.#write(bytes);
   }
 
@@ -236,9 +235,8 @@ export class ClientConnection implements Connection {
 
   /** Counts a read as the node's work. Requests that arrive slowly are the only sign of a slow inbound link. */
   recordRead(count: number, isPartial: boolean): void {
-    const work = this.#quota?.work;
-    work?.addBytes(count);
-    if (this.#partialSinceMs !== null) work?.addDelay(this.#nowMs() - this.#partialSinceMs);
+    const waitedMs = this.#partialSinceMs === null ? 0 : this.#nowMs() - this.#partialSinceMs;
+    this.#quota?.work?.addRead(count, waitedMs);
     this.#partialSinceMs = isPartial ? this.#partialSinceMs ?? this.#nowMs() : null;
   }
 
@@ -344,6 +342,7 @@ export class ClientConnection implements Connection {
     if (user !== null) this.#quota!.quotas.sent(user, bytes.length);
     this.#hasResponded = true;
     this.#writeSinceMs = this.#nowMs();
+    this.#quota?.work?.addBytes(bytes.length);
     return this.#connection.write(bytes);
   }
 

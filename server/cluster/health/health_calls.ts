@@ -4,7 +4,7 @@
  * @module
  */
 
-import { bool, list, orNull, string, struct, u32 } from "../../../world/mod.ts";
+import { bool, list, oneOf, orNull, string, struct, u32 } from "../../../world/mod.ts";
 import { binary, defineService, type Endpoints, RAW, rpc, serve } from "../../rpc/mod.ts";
 
 /** The sizes of padding, in bytes. The first exceeds a jumbo frame, and the second stands for a batch. */
@@ -12,6 +12,8 @@ export const PADDING_BYTES = { packet: 16 * 1024, batch: 128 * 1024 } as const;
 
 /** Why a node gives up leadership. */
 export interface Verdict {
+  /** `links`: data hardly reaches it. `network`: data is slow, or only one link fails. */
+  readonly cause: "disk" | "links" | "network";
   /** The evidence, for operators. */
   readonly reason: string;
   /** Whether the harm has lasted or returned. Only then does `check` fail. */
@@ -66,7 +68,9 @@ export const HEALTH_RPC = defineService("health", {
       promptBytes: u32,
       isCongested: bool,
       isOverloaded: bool,
-      verdict: orNull(struct({ reason: string, isRepeated: bool })),
+      verdict: orNull(
+        struct({ cause: oneOf(["disk", "links", "network"]), reason: string, isRepeated: bool }),
+      ),
     })),
   }),
   /** The part of the report that 0.3 knows. */

@@ -47,9 +47,8 @@ export interface Samples {
 }
 
 /** Work that this node has failed to do. */
-interface Harm {
+interface Harm extends Pick<Verdict, "cause" | "reason"> {
   readonly tick: number;
-  readonly reason: string;
 }
 
 /** This node's latest verdict on itself. It may have expired. */
@@ -79,7 +78,9 @@ export function judge(samples: Samples, last: Judgment | null): Judgment {
   const stall = networkHarm(samples, others);
   // If the stall has followed the partitions from another node, moving them again won't help.
   if (stall !== null && tick >= overloadedUntil && verdictOf(episode, tick) === null) {
-    if (others.some(({ verdict }) => verdict !== null)) overloadedUntil = tick + PAUSE_TICKS.max;
+    if (others.some(({ verdict }) => verdict?.cause === "network")) {
+      overloadedUntil = tick + PAUSE_TICKS.max;
+    }
   }
   const isOverloaded = tick < overloadedUntil;
   const harm = diskHarm(samples, others) ?? (isOverloaded ? null : stall);
@@ -88,9 +89,13 @@ export function judge(samples: Samples, last: Judgment | null): Judgment {
   const { blamedSince, verdicts } = judgeLinks(samples, last);
   for (const [id, report] of reports) {
     const { verdict } = id === nodeId ? own : report;
-    if (verdict !== null && !verdicts.get(id)?.isRepeated) verdicts.set(id, verdict);
+    if (verdict !== null && !verdicts.has(id)) verdicts.set(id, verdict);
     if (report.hasReadErrors) {
-      verdicts.set(id, { reason: "reads from its disk keep failing", isRepeated: true });
+      verdicts.set(id, {
+        cause: "disk",
+        reason: "reads from its disk keep failing",
+        isRepeated: true,
+      });
     }
   }
   return { verdicts, own, episode, overloadedUntil, blamedSince };
@@ -121,6 +126,7 @@ function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | 
   if (others.some(({ isOverloaded }) => isOverloaded)) return null;
   if (!others.some(({ promptBytes }) => promptBytes >= PADDING_BYTES.batch)) return null;
   return {
+    cause: "network",
     tick: stall.tick,
     reason: `its network is too slow for its appends, which took ${Math.round(stall.appendMs)} ms`,
   };
@@ -135,6 +141,7 @@ function diskHarm({ commits }: Samples, others: readonly HealthReport[]): Harm |
   const usualMs = othersMs[othersMs.length >> 1] ?? Infinity;
   if (ownMs <= SLOW_DISK.factor * usualMs) return null;
   return {
+    cause: "disk",
     tick: commits.at(-1)!.tick,
     reason: `its disk took ${ownMs} ms per commit, compared to ${usualMs} ms on other nodes`,
   };
@@ -158,10 +165,14 @@ function verdictOf(episode: Episode | null, tick: number): Verdict | null {
   if (episode === null || tick >= endOf(episode)) return null;
   const { harm, relapses, since } = episode;
   if (relapses > 0) {
-    return { reason: `${harm.reason}, in ${relapses + 1} trials`, isRepeated: true };
+    return {
+      cause: harm.cause,
+      reason: `${harm.reason}, in ${relapses + 1} trials`,
+      isRepeated: true,
+    };
   }
   // Appends that were under way at the verdict still stall, and clients need time to move.
-  return { reason: harm.reason, isRepeated: harm.tick - since >= STALL.ticks };
+  return { cause: harm.cause, reason: harm.reason, isRepeated: harm.tick - since >= STALL.ticks };
 }
 
 /**
@@ -176,13 +187,14 @@ function judgeLinks(
   const certain = blameLinks(reports, false);
   const verdicts = new Map<number, Verdict>();
   const blamedSince = new Map<number, number>();
+  if (!hasPromptLink && reports.size > 1) return { verdicts, blamedSince };
   for (const [id, reason] of blameLinks(reports, true)) {
     const since = last?.blamedSince.get(id) ?? tick;
     blamedSince.set(id, since);
     const hasLasted = tick - since >= LASTING_TICKS;
-    if (!hasPromptLink && reports.size > 1) continue;
     if (hasLasted || certain.has(id)) {
-      verdicts.set(id, { reason, isRepeated: hasLasted && hasPromptLink });
+      const cause = certain.has(id) ? "links" : "network";
+      verdicts.set(id, { cause, reason, isRepeated: hasLasted && hasPromptLink });
     }
   }
   return { verdicts, blamedSince };

@@ -15,7 +15,7 @@ interface Period extends Partial<WorkSample> {
 const HEALTHY: HealthReport = { ...EMPTY_REPORT, commitMs: 2, promptBytes: PADDING_BYTES.batch };
 const SLOW = { promptBytes: 0 };
 const CONGESTED = { ...SLOW, isCongested: true };
-const YIELDING = { verdict: { reason: "slow", isRepeated: false } };
+const YIELDING = { verdict: { cause: "network", reason: "slow", isRepeated: false } } as const;
 const STALLING: Period = { appendMs: 900, reports: [CONGESTED, {}, {}] };
 const INCIDENT: Period = { ...STALLING, ticks: 5 };
 
@@ -73,6 +73,8 @@ const ROWS: readonly [verdicts: string, name: string, ...Period[]][] = [
   ["", "one faulty link without a witness", { reports: [{ ...faultyTo(3), reached: [2, 3] }] }],
   // Faults.
   ["1", "stalled appends", INCIDENT],
+  ["1,2", "a stall beside a slow disk", { ...INCIDENT, reports: [CONGESTED, { verdict: { ...YIELDING.verdict, cause: "disk" } }, {}] }],
+  ["1", "the end of equally slow links", { reports: [{ ...SLOW, ...faultyTo(2, 3) }, SLOW, SLOW] }, { ticks: 1, reports: [faultyTo(2, 3), {}, {}] }],
   ["1!", "appends that keep stalling", STALLING],
   ["1!", "a slow flush", { commit: { ms: 200, bytesPerMs: 10 } }],
   ["1!", "a slow flush under load", { commit: { ms: 400, bytesPerMs: 3000 } }],

@@ -169,7 +169,12 @@ export class Link {
   }
 
   #onReport(report: Partial<HealthReport>): void {
-    this.received = { report: { ...EMPTY_REPORT, ...report }, tick: this.#deps.tick() };
+    // 0.3 doesn't report its prompt links, so assume one.
+    const promptBytes = PADDING_BYTES.packet;
+    this.received = {
+      report: { ...EMPTY_REPORT, promptBytes, ...report },
+      tick: this.#deps.tick(),
+    };
   }
 
   /** ⛔ Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */

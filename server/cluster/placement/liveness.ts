@@ -9,6 +9,7 @@ import type { Clock } from "../../../world/mod.ts";
 import { type FailureTimeouts, RANK, type RankOf } from "../../common/mod.ts";
 import type { MetadataState, NodeInfo } from "../../metadata/mod.ts";
 import type { Peers } from "../../rpc/mod.ts";
+import type { Verdict } from "../health/mod.ts";
 
 /** Dependencies of {@link Liveness}. */
 export interface LivenessDeps {
@@ -31,7 +32,7 @@ export interface LivenessDeps {
     failoverAtMs(node: NodeInfo | undefined): number;
   };
   /** See `NodeHealth.impaired`. */
-  impaired: () => ReadonlyMap<number, unknown>;
+  impaired: () => ReadonlyMap<number, Pick<Verdict, "cause">>;
   /** This node's own availability. */
   own: { readonly isWithdrawn: boolean; readonly isDiskFull: boolean };
   clock: Pick<Clock, "nowMs">;
@@ -65,13 +66,20 @@ export class Liveness {
    * - An impaired node, if the others are a majority.
    */
   availableNodes(): number[] {
-    const willing = this.willingNodes();
+    const willing = this.#willingNodes();
     const healthy = this.#unimpaired(willing);
     return healthy.length >= majorityOf(this.#deps.metadata().nodes.size) ? healthy : willing;
   }
 
-  /** Like {@link availableNodes}, but with the impaired ones. They still store the replicas that a zone needs. */
-  willingNodes(): number[] {
+  /**
+   * Like {@link availableNodes}, but with the impaired nodes that still receive data. A replica on any other would
+   * protect no zone, and the failure of one more node would take its partition offline.
+   */
+  storingNodes(): number[] {
+    return this.#willingNodes().filter((id) => this.#deps.impaired().get(id)?.cause !== "links");
+  }
+
+  #willingNodes(): number[] {
     const { unavailableNodes, metadata, nodeId, own, peers, timeouts } = this.#deps;
     const { draining, nodes } = metadata();
     const inContact = [...nodes.values()].filter((node) =>

@@ -23,8 +23,8 @@ import type { Volumes } from "./volumes.ts";
 export interface Candidates {
   /** Nodes that accept new segments, including this one. */
   available: readonly number[];
-  /** Those nodes, and the impaired ones that would otherwise be among them. */
-  willing?: readonly number[];
+  /** See `Liveness.storingNodes`. */
+  storing?: readonly number[];
   /** All nodes of the cluster that are not draining. */
   all: readonly number[];
   /** Draining nodes that are live. */
@@ -52,11 +52,11 @@ export function placeReplicas(
   candidates: Candidates,
   key: SegmentKey = { partition: "", segment: leader },
 ): number[] {
-  const { available, topology, willing = [] } = candidates;
+  const { available, topology, storing = [] } = candidates;
   let replicas = placeOnAvailable(leader, candidates, key);
-  if (topology === undefined || willing.length <= available.length) return replicas;
+  if (topology === undefined || storing.length <= available.length) return replicas;
   let allowed = available;
-  for (const id of willing.filter((each) => !available.includes(each))) {
+  for (const id of storing.filter((each) => !available.includes(each))) {
     const wider = placeOnAvailable(leader, { ...candidates, available: [...allowed, id] }, key);
     const hasQuorum = wider.filter((each) =>
       available.includes(each)
@@ -94,7 +94,7 @@ function placeOnAvailable(leader: number, candidates: Candidates, key: SegmentKe
 
 /** A snapshot of the candidate nodes. */
 type Nodes =
-  & Required<Pick<Candidates, "all" | "available" | "leaving" | "topology" | "willing">>
+  & Required<Pick<Candidates, "all" | "available" | "leaving" | "topology" | "storing">>
   & {
     /** See `Liveness.leaderNodes`. */
     healthy: readonly number[];
@@ -103,7 +103,7 @@ type Nodes =
 /** Dependencies of {@link Placer}. */
 export interface PlacerDeps {
   metadata: () => MetadataState;
-  liveness: Pick<Liveness, "isLive" | "availableNodes" | "leaderNodes" | "willingNodes">;
+  liveness: Pick<Liveness, "isLive" | "availableNodes" | "leaderNodes" | "storingNodes">;
   volumes: Pick<Volumes, "of">;
 }
 
@@ -245,7 +245,7 @@ export class Placer {
     return {
       all: [...nodes.keys()].filter((id) => !draining.has(id)),
       available: liveness.availableNodes(),
-      willing: liveness.willingNodes(),
+      storing: liveness.storingNodes(),
       healthy: liveness.leaderNodes(),
       leaving: [...draining].filter((id) => liveness.isLive(id)),
       topology: this.topology(),

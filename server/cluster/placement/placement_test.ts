@@ -16,7 +16,7 @@ function cluster(zones: string, low: readonly number[] = []) {
     metadata: () => state,
     liveness: {
       availableNodes: () => [...state.nodes.keys()],
-      willingNodes: () => [...state.nodes.keys()],
+      storingNodes: () => [...state.nodes.keys()],
       leaderNodes: () => [...state.nodes.keys()],
       isLive: () => true,
     },
@@ -120,7 +120,7 @@ Deno.test("placeReplicas() uses an impaired node only for its zone, and never as
     const all = [...zones].map((_, at) => at + 1);
     const topology = new Topology(all.map((id) => ({ id, zone: zones[id - 1] })));
     const available = all.filter((id) => !impaired.includes(id));
-    return placeReplicas(1, { all, available, willing: all, replicationFactor: 3, topology });
+    return placeReplicas(1, { all, available, storing: all, replicationFactor: 3, topology });
   };
   assert.deepEqual(place("aabc", [4]), [1, 3, 4]);
   assert.deepEqual(place("aabbc", [3]), [1, 4, 5]);

@@ -22,7 +22,7 @@ export const RESPREAD_PER_CHECK = 250;
 export interface HousekeepingDeps {
   metadata: Pick<Metadata, "refresh" | "state">;
   segments: Pick<Segments, "check" | "replicas">;
-  liveness: Pick<Liveness, "isLost" | "isLongUnavailable" | "availableNodes" | "willingNodes">;
+  liveness: Pick<Liveness, "isLost" | "isLongUnavailable" | "availableNodes" | "storingNodes">;
   placer: Pick<Placer, "placeNext" | "topology">;
   volumes: Pick<Volumes, "maybeReport">;
   balancer: Pick<LeaderBalancer, "plan">;
@@ -154,9 +154,9 @@ export class Housekeeping {
   #respreadTest(): (partition: PartitionInfo, replicas: readonly number[]) => boolean {
     const { liveness, placer } = this.#deps;
     const topology = placer.topology();
-    const willing = liveness.willingNodes();
+    const storing = liveness.storingNodes();
     const results = new Map<readonly number[], Misplacement | null>();
-    const misplacementOf = (set: readonly number[]) => topology.misplacement(set, willing);
+    const misplacementOf = (set: readonly number[]) => topology.misplacement(set, storing);
     return (partition, replicas) => {
       if (partition.assigned !== undefined) return false;
       const hasBetter = results.getOrInsertComputed(replicas, misplacementOf) !== null;

@@ -330,7 +330,7 @@ export class KafkaSession implements Session {
       this.#reader.filled(count);
       this.#client.connection.recordRead(
         count,
-        this.#reader.bufferedBytes < this.#reader.pendingBytes,
+        this.#wasServed && this.#reader.bufferedBytes < this.#reader.pendingBytes,
       );
       while (true) {
         status = this.#reader.next();

@@ -10,7 +10,7 @@ import type { FrozenFormats } from "./mod.ts";
 /** The release that the lists apply to. */
 const VERSION = "0.3.0";
 
-/** The RPCs that it calls only on older nodes, and those of its comparison of links, which ignores all errors. */
+/** The RPCs that it calls only on older nodes, and those of its comparison of links, which older nodes lack too. */
 const METHODS: readonly string[] = [
   "mirror.verify",
   "echoRate.measure",
