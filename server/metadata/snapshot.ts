@@ -36,6 +36,7 @@ import {
   METADATA_FORMAT_MIN,
   nodeIds,
   nodeInfo,
+  PRESUMED_SEAL_FORMAT,
   quota,
   readAdvertisedLeader,
   readFormat,
@@ -506,7 +507,8 @@ function readSegment(
   const leaderNodeEpoch = dictionaryAt(epochs, reader.u32());
   const replicas = metadata.shared(nodeIds.read(reader));
   const flags = reader.u8();
-  const state = flags & ~(FACTOR_RAISED_BIT | PRESUMED_BIT);
+  const presumedBit = metadata.format >= PRESUMED_SEAL_FORMAT ? PRESUMED_BIT : 0;
+  const state = flags & ~(FACTOR_RAISED_BIT | presumedBit);
   const count = reader.u64();
   const length = reader.u64();
   const bytes = reader.u64();
@@ -536,7 +538,7 @@ function readSegment(
   };
   // Assigned separately, because a spread would allocate space for these rare fields in every segment.
   if (flags & FACTOR_RAISED_BIT) segment.isFactorRaised = true;
-  if (flags & PRESUMED_BIT) segment.isPresumed = true;
+  if (flags & presumedBit) segment.isPresumed = true;
   if (loss === TRUNCATED_BY_RESTORE) segment.isTruncatedByRestore = true;
   if (reader.bool()) segment.stateBytes = reader.u64();
   return reader.bool() ? { ...segment, manifest: MANIFEST.read(reader) } : segment;
