@@ -48,6 +48,8 @@ export class KeptTails {
   readonly #deps: KeptTailsDeps;
   /** By the log name of the replica. */
   readonly #tails: Map<string, KeptTail> = new Map();
+  /** The replicas whose committed tail is not copied yet, by log name. Metadata may no longer have their seals. */
+  readonly #pending: Map<string, { replica: Replica; info: SegmentInfo }> = new Map();
 
   constructor(deps: KeptTailsDeps) {
     this.#deps = deps;
@@ -57,9 +59,34 @@ export class KeptTails {
     }
   }
 
-  /** The tails that prove a loss of acknowledged messages. */
+  /** The complete tails that prove a loss of acknowledged messages. */
   get committed(): KeptTail[] {
-    return this.#tails.values().filter(isCommitted).toArray();
+    return this.#tails.values().filter(isCommitted)
+      .filter(({ target }) => !this.isPending(logNameOf(target))).toArray();
+  }
+
+  /** Remembers a seal that lacks committed messages. A returning node may apply a trim before the copy starts. */
+  onSealed(replica: Replica, info: SegmentInfo): void {
+    if (!mayReuseOffsets(info) || replica.committedMessageCount <= info.count!) return;
+    this.#pending.set(replica.name, { replica, info });
+  }
+
+  /** ⛔ Whether this replica has the only copy of a committed tail, so that it must not be deleted yet. */
+  isPending(logName: string): boolean {
+    const replica = this.#pending.get(logName)?.replica;
+    return replica !== undefined && !replica.isDeleted && !this.#isTopicDeleted(replica);
+  }
+
+  #isTopicDeleted({ partition, segment }: SegmentTarget): boolean {
+    return segment < this.#deps.metadata().topicEpochOf(partition);
+  }
+
+  /** Retries the copies of committed tails. */
+  async keepPending(): Promise<void> {
+    for (const [name, { info, replica }] of this.#pending) {
+      if (this.isPending(name)) await replica.repair(() => this.maybeKeep(replica, info));
+      this.#pending.delete(name);
+    }
   }
 
   /** Whether the log has messages beyond a seal that may lack acknowledged ones. */
@@ -73,6 +100,7 @@ export class KeptTails {
    * deleted. After a failure or a crash, the next call resumes.
    */
   async maybeKeep(replica: Replica, info: SegmentInfo | undefined): Promise<void> {
+    info ??= this.#pending.get(replica.name)?.info;
     if (replica.isDeleted || !this.mustKeep(replica.log, info)) return;
     const { crc32c, logger, store } = this.#deps;
     const { baseOffset } = info;
@@ -99,6 +127,7 @@ export class KeptTails {
       position = next;
     }
     await copy.sync();
+    this.#pending.delete(replica.name);
     const fields = { ...tail.target, messages: copy.endOffset };
     if (isCommitted(tail)) {
       logger.log(
@@ -106,11 +135,9 @@ export class KeptTails {
         "kept acknowledged messages that a seal lacks: run walrus cli damage",
         fields,
       );
-    } else {logger.log(
-        "info",
-        "kept messages beyond a seal; walrus dump --tails prints them",
-        fields,
-      );}
+    } else {
+      logger.log("info", "kept messages beyond a seal; walrus dump --tails prints them", fields);
+    }
   }
 
   async discard({ logName, target }: KeptTail): Promise<void> {
@@ -122,11 +149,9 @@ export class KeptTails {
   /** Deletes a tail with its segment. ⛔ A committed one waits for an operator, unless its topic is deleted. */
   async collectGarbage(): Promise<void> {
     for (const tail of this.#tails.values()) {
-      const state = this.#deps.metadata();
-      const { partition, segment } = tail.target;
       const isObsolete = isCommitted(tail)
-        ? segment < state.topicEpochOf(partition)
-        : state.isGone(tail.target);
+        ? this.#isTopicDeleted(tail.target)
+        : this.#deps.metadata().isGone(tail.target);
       if (isObsolete) await this.discard(tail);
     }
   }

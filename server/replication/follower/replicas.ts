@@ -377,6 +377,8 @@ export class Replicas {
   #alignIfSealed(partition: PartitionInfo, info: SegmentInfo): void {
     if (info.count === null || this.#aligning.get(info) === info.replicas) return;
     const target = targetOf(partition.name, info);
+    const replica = this.#live.get(logNameOf(target));
+    if (replica !== undefined) this.tails.onSealed(replica, info);
     if (!info.replicas.includes(this.#deps.nodeId)) {
       this.#aligning.delete(info);
       this.#maybeForget(target);
@@ -448,7 +450,9 @@ export class Replicas {
       if (replica !== undefined) this.#completionJob.forget(segmentSubject(replica));
       this.#live.delete(name);
     }
-    const held = names.filter((name) => store.get(name) !== undefined && !isDeleteDeferred(name));
+    const held = names.filter((name) =>
+      store.get(name) !== undefined && !isDeleteDeferred(name) && !this.tails.isPending(name)
+    );
     try {
       // Concurrent deletions share syncs.
       for (let i = 0; i < held.length; i += DELETES_MAX) {
@@ -501,12 +505,19 @@ export class Replicas {
       if (isUnneeded || this.#deps.metadata().isGone(target)) this.#maybeForget(target);
     });
     await this.tails.collectGarbage();
-    await clock.scheduler.forEach(
-      store.list(),
-      ({ name }) => this.#isUnneeded(name) ? this.#deleteUnneeded(name) : undefined,
-    );
+    const withTails: string[] = [];
+    await clock.scheduler.forEach(store.list(), ({ name }) => {
+      if (!this.#isUnneeded(name)) return;
+      const target = parseSegmentLogName(name);
+      const hasTail = target !== null && this.#hasTailToKeep(target);
+      if (!hasTail && !this.tails.isPending(name)) return this.#deleteUnneeded(name);
+      withTails.push(name);
+    });
     // Until the node is ready, `settleUncertain` rewrites the fences.
     if (this.#isReady) await this.#deps.fences.shrink(this.#deps.isEnded);
+    // Tails go last: on a full disk, their copies need the space that the deletions have freed.
+    await this.tails.keepPending();
+    for (const name of withTails) if (this.#isUnneeded(name)) await this.#deleteUnneeded(name);
   }
 
   #isUnneeded(name: string): boolean {
@@ -634,7 +645,7 @@ export class Replicas {
         const end = info.length!;
         await replica.repair(() =>
           from === undefined
-            ? alignSoleReplica(replica, end)
+            ? this.#alignSole(replica, info)
             : this.#copier.complete(replica, { from, end, isBackground: true })
         );
         if (replica.extent.end > info.length!) {
@@ -654,6 +665,11 @@ export class Replicas {
     }
     this.unrepaired.delete(target);
     job.forget(subject);
+  }
+
+  async #alignSole(replica: Replica, info: SegmentInfo): Promise<void> {
+    await this.tails.maybeKeep(replica, info);
+    await alignSoleReplica(replica, info.length!);
   }
 
   /**

@@ -57,8 +57,8 @@ Deno.test("Any majority serves after a power loss in the middle of writes, and t
 });
 
 /** Messages 10 to 12 are on `liar` and `witness`. The liar then loses power, and its disk drops them. */
-async function loseSyncedWrites(role: "leader" | "follower") {
-  const cluster = await damagedCluster("lying disk", "", SHAPE);
+async function loseSyncedWrites(role: "leader" | "follower", settings = "") {
+  const cluster = await damagedCluster("lying disk", settings, SHAPE);
   await cluster.write(10);
   const leader = cluster.leader();
   const [follower, behind] = cluster.machines.filter((each) => each !== leader) as [
@@ -150,3 +150,54 @@ for (const role of ["leader", "follower"] as const) {
     cluster.finish();
   });
 }
+
+// After 300 messages, the node learns of the seal from a snapshot.
+for (const count of [5, 300]) {
+  Deno.test(`A returning leader serves ${count} new messages at the offsets that it had served`, async () => {
+    const { behind, cluster, liar, witness } = await loseSyncedWrites("leader");
+    cluster.network.partition([witness.host], [liar.host, behind.host]);
+    await (await cluster.connectKafka(witness.host)).fetch("t", 10, { waitMs: 0 });
+    for (const machine of [liar, behind]) machine.start();
+    await cluster.wait(SETTLE_MS);
+    const ask = await cluster.connect(liar.host);
+    const values = valuesOf(100, 100 + count);
+    for (const [index, value] of values.entries()) {
+      assert.equal(await ask(`PUT t ${value}`), "OK");
+      if (index % 3 === 0) assert.equal(await ask(`REGISTER other-${index}`), "OK");
+    }
+    cluster.network.healAll();
+    await cluster.wait(SETTLE_MS);
+    assert.deepEqual(await consumed(cluster, witness.host), [...valuesOf(0, 10), ...values]);
+    assert.match(await cluster.check(), /acknowledged offsets 10 to 12/);
+    cluster.finish();
+  });
+}
+
+Deno.test("check reports a kept tail, although retention has deleted its segment before the return", async () => {
+  const { behind, cluster, liar, witness } = await loseSyncedWrites("leader", "retention.ms=10000");
+  cluster.network.partition([witness.host], [liar.host, behind.host]);
+  for (const machine of [liar, behind]) machine.start();
+  await cluster.wait(3 * SETTLE_MS);
+  cluster.network.healAll();
+  await cluster.wait(SETTLE_MS);
+  assert.match(await cluster.check(), /acknowledged offsets 10 to 12/);
+  assert.deepEqual(await cluster.dump(witness, { tails: true }), valuesOf(10, 13));
+  cluster.finish();
+});
+
+Deno.test("Two of three nodes continue a queue after repeated power losses", async () => {
+  const cluster = await damagedCluster("queue", "", SHAPE);
+  await cluster.take("worker");
+  for (const [round, absent] of cluster.machines.entries()) {
+    await cluster.write(10);
+    assert.ok((await cluster.take("worker")).includes(10 * round));
+    await cluster.say("worker", "accept", 10 * round, 10 * round + 9);
+    for (const downMs of [3000, SETTLE_MS]) {
+      for (const machine of cluster.machines) machine.crash();
+      for (const machine of cluster.machines) if (machine !== absent) machine.start();
+      await cluster.wait(downMs);
+    }
+    assert.deepEqual((await cluster.take("other")).filter((offset) => offset % 10 < 9), []);
+  }
+  cluster.finish();
+});
