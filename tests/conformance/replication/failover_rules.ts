@@ -103,12 +103,15 @@ export function decide(model: Model, event: EventOf<"decide">): void {
       () => `node ${answer.node} never reported length ${answer.length}`,
     );
   }
-  need(
-    answers.every(({ isPresumed }) => !isPresumed) ||
-      segment.members.every((id) => segment.given.has(id)),
-    "QuorumExcludesUncertain",
-    "an unproven replica counts before all replicas have responded",
-  );
+  // Traces have no clock, so the wait is not checked. Their disks honor fsync, so an unproven replica has lost nothing.
+  for (const answer of answers.filter(({ isPresumed }) => isPresumed)) {
+    need(
+      answer.length >= (segment.acks.get(answer.node) ?? 0) || segment.isSealed ||
+        segment.members.every((id) => segment.given.has(id)),
+      "QuorumExcludesUncertain",
+      () => `node ${answer.node} has lost acknowledged records, but counts as unproven`,
+    );
+  }
   const certain = answers.filter((answer) => answer.isCertain || answer.isPresumed).length;
   const hasQuorum = certain >= segment.responsesNeeded;
   need(
@@ -126,7 +129,9 @@ export function decide(model: Model, event: EventOf<"decide">): void {
     "LongestLogWins",
     () => `the reported lengths are ${answers.map((answer) => answer.length)}`,
   );
-  segment.decisions.set(node.id, { length, mayHaveLost });
+  const isPresumed = hasQuorum && answers.length < segment.members.length &&
+    answers.filter(({ isCertain }) => isCertain).length < segment.responsesNeeded;
+  segment.decisions.set(node.id, { length, mayHaveLost, isPresumed });
   segment.copyTarget = Math.max(segment.copyTarget, length);
 }
 
@@ -141,7 +146,12 @@ export function proposeSeal(model: Model, event: EventOf<"proposeSeal">): void {
     "CountFromFencedLogs",
     () => `the longest log has ${decision!.length} records`,
   );
-  need(mayHaveLost === decision!.mayHaveLost, "LossIsReported", "it contradicts the responses");
+  const { isPresumed } = decision!;
+  need(
+    mayHaveLost === decision!.mayHaveLost || isPresumed,
+    "LossIsReported",
+    "it contradicts the responses",
+  );
   // A node that has already applied a seal uses that seal's cursor. Its proposal is obsolete anyway.
   need(
     segment.isSealedAt(node.applied) || isCarriedOver(segment, { length, cursor }),
@@ -155,7 +165,16 @@ export function proposeSeal(model: Model, event: EventOf<"proposeSeal">): void {
     "TailCopiedToQuorum",
     () => `${model.holding(segment, length)} nodes have the complete log`,
   );
-  const proposal = { run: null, count, length, cursor, mayHaveLost };
+  const proposal = {
+    run: null,
+    count,
+    length,
+    cursor,
+    mayHaveLost,
+    isPresumed: isPresumed && !mayHaveLost,
+  };
   segment.proposals.push(proposal);
-  if (isForThisState(segment, proposal)) checkProposal(segment, proposal);
+  if (!isForThisState(segment, proposal)) return;
+  // The flag that stands for a presumed seal at metadata version 3 excuses no loss.
+  checkProposal(segment, { ...proposal, mayHaveLost: decision!.mayHaveLost });
 }

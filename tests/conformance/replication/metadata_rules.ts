@@ -310,6 +310,7 @@ function sealSegment(
     length: command.length,
     cursor: command.cursor,
     mayHaveLost: command.mayHaveLost,
+    isPresumed: command.isPresumed === true,
   };
   need(
     segment?.proposals.some((proposal) => isSameSeal(proposal, seal)) ?? false,
@@ -336,7 +337,8 @@ function sealSegment(
     const from = partition.listsFrom ?? partition.queuesSegment;
     for (const before of partition.segments) {
       if (before.number < from || before.number >= (command.listsFrom ?? segment!.number)) continue;
-      const isEmpty = before.seal?.count === 0 && !before.seal.mayHaveLost;
+      const isEmpty = before.seal?.count === 0 && !before.seal.mayHaveLost &&
+        !before.seal.isPresumed;
       if (isEmpty && before.number !== partition.producersSegment) {
         before.goneAt = Math.min(before.goneAt, index);
       }
@@ -354,14 +356,15 @@ function sealSegment(
     cursor: Math.max(seal.cursor, partition.firstOffset),
   });
   // Not in the specification: metadata drops a segment without messages, and nodes delete their replicas.
-  const isUnneeded = seal.count === 0 && !seal.mayHaveLost && !command.hasProducers &&
+  const isUnneeded = seal.count === 0 && !seal.mayHaveLost && !seal.isPresumed &&
+    !command.hasProducers &&
     !command.hasQueues;
   if (isUnneeded) segment!.goneAt = Math.min(segment!.goneAt, index);
 }
 
 function isSameSeal(a: Proposal, b: Proposal): boolean {
   return a.run === b.run && a.count === b.count && a.length === b.length &&
-    a.cursor === b.cursor && a.mayHaveLost === b.mayHaveLost;
+    a.cursor === b.cursor && a.mayHaveLost === b.mayHaveLost && !a.isPresumed === !b.isPresumed;
 }
 
 /**

@@ -53,6 +53,8 @@ export interface Proposal {
   length: number;
   cursor: number;
   mayHaveLost: boolean;
+  /** See `Decision.isPresumed`. Before metadata version 4, such a seal has `mayHaveLost` instead. */
+  isPresumed?: boolean;
 }
 
 /** A replica's fence response, which may arrive at any later time. */
@@ -64,6 +66,8 @@ export interface FenceResponse {
 /** A recovery's decision, derived from its fence responses. */
 export interface Decision {
   length: number;
+  /** Whether its quorum needs an unproven replica, while another replica is absent. */
+  isPresumed: boolean;
   mayHaveLost: boolean;
 }
 

@@ -103,6 +103,28 @@ export const FAILOVERS: readonly InvalidTrace[] = [
     after: [fence(2, 0, false)[1]!],
   },
   {
+    name: "A replica that has lost acknowledged records counts as unproven",
+    rule: "QuorumExcludesUncertain",
+    before: [...forgetful(), ...begin([3, 1], 3), ...fence(2, 0, false), ...fence(3, 1)],
+    invalidEvent: presume(1),
+    after: [],
+  },
+  {
+    name: "A presumed seal has no flag",
+    rule: "CommitSealSegment",
+    before: [
+      ...cluster(),
+      ...begin(),
+      ...fence(2, 0, false),
+      ...fence(3, 0),
+      presume(0),
+      { ...propose(0), node: 3 },
+    ],
+    invalidEvent: learn(6, sealing({ run: null, count: 0 }), { nodes: [3] })[0]!,
+    // The flag of metadata version 3.
+    after: [on(3, "proposeSeal", { count: 0, length: 0, cursor: 0, mayHaveLost: true })],
+  },
+  {
     name: "A replica that has lost acknowledged records counts as certain",
     rule: "UncleanStopIsUncertain",
     before: [
@@ -242,4 +264,13 @@ function forgetful(): TraceEvent[] {
     restarted(2, 0, { durability: "none" })[0]!,
     { node: 2, kind: "remember", fenced: [], uncertain: [], isCertain: false },
   ];
+}
+
+/** Node 3 decides on its own replica, and on the empty, unproven one of node 2. */
+function presume(length: number): TraceEvent {
+  const answers = [
+    { node: 2, length: 0, isCertain: false, isPresumed: true as const },
+    { node: 3, length, isCertain: true },
+  ];
+  return on(3, "decide", { answers, length, mayHaveLost: false });
 }
