@@ -43,6 +43,8 @@ Rule(name) == name \notin Broken
 \* A model may set this to TRUE. Each crash is then a power loss of a busy node, which can't prove where its logs ended.
 \* A disk that loses data shows no other sign, so at most a minority may do so.
 EndsAreUnproven == FALSE
+\* A model may set this to FALSE. Every replica then responds while a recovery waits for it.
+WaitMayExpire == TRUE
 
 VARIABLES
   \* Metadata is a single ordered log, which nodes apply with a delay. Raft guarantees the order and is not modeled.
@@ -522,6 +524,11 @@ IsLastResort(n) ==
   /\ IF Rule("LastResortWithoutQuorum") THEN R - Cardinality(uncertain) < ResponsesNeeded
      ELSE uncertain = Responders(n)  \* never completes if one replica is certain
 
+\* A presumed seal: the wait for the other replicas has expired, and unproven replicas count toward the quorum.
+MayPresume(n) ==
+  /\ EndsAreUnproven /\ WaitMayExpire /\ Rule("UnprovenCountsAfterWait")
+  /\ Cardinality(Responders(n)) >= ResponsesNeeded
+
 \* Compares two logs by positions, so control records after the last message count too.
 IsLonger(a, b) ==
   IF Rule("LengthCountsControlRecords") THEN Len(a) > Len(b) ELSE MessageCount(a) > MessageCount(b)
@@ -541,7 +548,7 @@ SealCandidates(n, s) ==
 Decide(n) ==
   LET s == recovery[n].seg IN
   /\ recovery[n].phase = "fencing" /\ up[n] /\ Responders(n) # {}
-  /\ HasQuorum(n) \/ IsLastResort(n)
+  /\ HasQuorum(n) \/ IsLastResort(n) \/ MayPresume(n)
   /\ \E target \in SealCandidates(n, s) :
        recovery' = [recovery EXCEPT ![n] =
          [seg |-> s, phase |-> "copying", target |-> target,
@@ -751,7 +758,7 @@ CanCatchUp(n, s) ==
 \* 8. The crash of a node that has no role and loses no data is equivalent to a slow node. The node may restart with
 \* older metadata, but that matters only while the segment has a writer or a recovery.
 CrashMatters(n) ==
-  \/ AckBeforeSync \/ writer[n] # Idle \/ recovery[n].seg # 0 \/ Leader(OpenAt(LastIndex)) = n
+  \/ AckBeforeSync \/ EndsAreUnproven \/ writer[n] # Idle \/ recovery[n].seg # 0 \/ Leader(OpenAt(LastIndex)) = n
   \/ uncertainUpTo[n] > 0 \/ ~Rule("RestartReadsMetadata") \/ ~Rule("TailCopiedToQuorum")
   \/ \E s \in Segments :
        \/ durable[n][s] < Len(log[n][s]) \/ fence[n][s] = "written"
@@ -824,6 +831,9 @@ Fairness ==
 LiveNext == ReducedSteps([n \in Nodes |-> TRUE])
 FairSpec == Init /\ [][LiveNext]_vars /\ Fairness
 FairSpecWithRestarts == FairSpec /\ WF_vars(\E n \in Nodes : Restart(n))
+\* Nodes restart only until a majority runs.
+FairSpecWithMajority ==
+  FairSpec /\ WF_vars(Cardinality({n \in Nodes : up[n]}) < W /\ \E n \in Nodes : Restart(n))
 
 \* All nodes except the leader of segment 1 are interchangeable. Symmetry is unsound for liveness checking, so the
 \* liveness models do not use it.
