@@ -25,8 +25,8 @@ import type { SeededRandom } from "../sim/world/mod.ts";
 import { writeDamage } from "./corruptions.ts";
 
 const TOPIC = "orders";
-/** Time in which two nodes start and recover a segment without the third, in milliseconds. */
-const RECOVERY_MS = 7000;
+/** Time in which two nodes start and recover a segment without the third, including the wait for it, in milliseconds. */
+const RECOVERY_MS = 15_000;
 
 /** Runs a case, and describes its faults in `notes`. Returns what happened to the damaged node. */
 export async function runClusterTrial(

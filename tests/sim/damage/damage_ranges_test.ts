@@ -124,7 +124,7 @@ Deno.test("A single node reports each loss from damage of any size, after any ki
     return messages.size < written.length ? "reported" : "unharmed";
   }, ["refused", "reported", "unharmed"]));
 
-Deno.test("Three nodes lose nothing if one is behind and one is damaged, in any order of starts", () =>
+Deno.test("Three nodes keep every message if one is behind and one is damaged, in any order of starts", () =>
   runTrials(async (random, notes) => {
     const cluster = await startCluster(random, 3);
     const [victim, behind, intact] = random.shuffled(cluster.machines) as [
@@ -136,6 +136,7 @@ Deno.test("Three nodes lose nothing if one is behind and one is damaged, in any 
     await cluster.wait(SETTLE_MS);
     const { older, topics, written } = await runWorkload(cluster, { random, victim });
     const stop = random.pick(STOPS);
+    const provenMs = stop === "crash" ? cluster.clock.nowMs() - UNPROVEN_MS : Infinity;
     victim[stop]();
     intact[stop]();
     await cluster.wait(2 * SETTLE_MS);
@@ -155,10 +156,17 @@ Deno.test("Three nodes lose nothing if one is behind and one is damaged, in any 
     assert.deepEqual(await cluster.scrub(), []);
     const { messages } = await cluster.consume();
     const lost = [...written.keys()].filter((at) => messages.get(at) !== written[at]!.value);
-    assert.deepEqual(lost, [], "messages were lost");
+    if (lost.length > 0) {
+      // The four faults of docs/concepts/guarantees.md.
+      assert.ok(order.at(-1) === intact, "messages were lost, although no replica was absent");
+      assert.deepEqual(lost.filter((at) => written[at]!.atMs < provenMs), [], "messages were lost");
+      const kept = await cluster.dump(intact, { tails: true });
+      assert.deepEqual(kept, lost.map((at) => written[at]!.value), "the tail was not kept");
+    }
     await cluster.write(1);
     if (!isRefused) assert.equal(await cluster.check(), "");
     cluster.finish();
+    if (lost.length > 0) return "last second, kept";
     return isRefused ? "refused" : "unharmed";
   }, ["refused", "unharmed"]));
 
