@@ -122,6 +122,7 @@ export function drawShape(
     faultEveryMs: random.pick([150, 500, 1500]),
     mustNotFail: false,
     exceedsFaultTolerance: false,
+    losesMinority: options.scenario === null && random.fork("minority").chance(0.3),
     ...(scenario && copyOf(SCENARIOS[scenario])),
   };
   // Several clients, so that their batches are coalesced.

@@ -353,8 +353,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "if too few replicas are certain, the possible loss is reported",
     edits: [{
       file: RECOVERY,
-      from: "return { longest, mayHaveLost, responses };",
-      to: "return { longest, mayHaveLost: false, responses };",
+      from: "return { longest, mayHaveLost, responses,",
+      to: "return { longest, mayHaveLost: false, responses,",
     }],
     scenario: "beyondPromise",
     outside: "always",

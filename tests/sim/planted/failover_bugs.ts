@@ -11,6 +11,11 @@ import { PLANTED_REASSIGNMENT_BUGS } from "./reassignment_bugs.ts";
 const DETECTOR = "server/cluster/placement/failure_detector.ts";
 const PEERS = "server/rpc/peers.ts";
 const CONTROL_TEST = "server/rpc/control_link_test.ts";
+const ABSENT_TEST = "tests/sim/damage/absent_replica_test.ts";
+const UNPROVEN_WAIT = {
+  file: "server/replication/recovery/recovery.ts",
+  from: "waitedMs(info) < timeouts.unprovenWaitMs",
+};
 const CURSOR = "server/replication/leader/shared_cursor.ts";
 
 /** Creates a bug that a situation in `failovers.ts` detects. */
@@ -26,6 +31,16 @@ function tested(rule: string, [file, filter]: [string, string], edit: Edit): Pla
 /** The planted bugs of this file, by name. */
 export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_REASSIGNMENT_BUGS,
+  unprovenWaitsForever: {
+    rule: "a majority with intact disks serves after a power loss",
+    edits: [{ ...UNPROVEN_WAIT, to: "true" }],
+    scenario: "lostMinority",
+    seedsMax: 10,
+  },
+  unprovenCountsAtOnce: tested("an unproven replica counts only after a wait for the others", [
+    ABSENT_TEST,
+    "returns during the wait",
+  ], { ...UNPROVEN_WAIT, to: "false" }),
   raftBehindRecords: tested("Raft messages don't wait behind records", [
     "tests/sim/replication/busy_connections_test.ts",
     "replication backlog",

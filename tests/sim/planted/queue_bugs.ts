@@ -41,8 +41,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   leasesEndAtRollover: bug("Q8: leases survive a rollover with the same leader", {
     file: PARTITION,
-    from: "?.mayHaveLost) this.#segment++;",
-    to: "?.mayHaveLost) this.#segment += 0;",
+    from: "(sealed))) this.#segment++;",
+    to: "(sealed))) this.#segment += 0;",
   }),
   finishedBeforeDeadLetter: bug("Q6: a dead letter is committed before its message is archived", {
     file: QUEUE,

@@ -524,6 +524,16 @@ export const SCENARIOS = {
     faults: { failSync: 5, crashOne: 4, killOne: 1 },
     faultEveryMs: 800,
   },
+  /** After the faults, nodes lose power, and a minority stays down. */
+  lostMinority: {
+    ...TRANSACTION_LOAD,
+    replicationFactor: 5,
+    producers: 1,
+    hasQueues: true,
+    thinkMsMax: 200,
+    faultPhaseMs: 1000,
+    losesMinority: true,
+  },
   /** Nodes alternate between the last release and the working tree. */
   lastRelease: MIXED_BUILDS,
   /** Nodes alternate between the working tree and a build with a newer format, while an operator tries to finalize. */
@@ -540,6 +550,7 @@ export const ON_DEMAND: ReadonlySet<string> = new Set([
   "compaction",
   "fullDisks",
   "lastRelease",
+  "lostMinority",
   "mixedGroups",
   "lateAppends",
   "nextBuild",

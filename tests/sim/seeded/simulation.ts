@@ -46,7 +46,8 @@ import {
 import { framesIn, joinFrames } from "../rpc_tap.ts";
 import { drawShape } from "../draw_shape.ts";
 import type { FaultScenarioName } from "./scenarios.ts";
-import type { Shape } from "../shape.ts";
+import { drawMinority, runLastOutage } from "./last_outage.ts";
+import { isSynced, type Shape } from "../shape.ts";
 import { type CrashScenarioName, isCrashScenario, shapeOf, StepCrasher } from "./crash_steps.ts";
 import { checkHistory } from "../checks/topic_history.ts";
 import { Transcript } from "../transcript.ts";
@@ -60,6 +61,8 @@ import { type Load, type LoadName, loadsOf } from "./loads.ts";
 const FORM_MS_MAX = 60_000;
 /** After the faults, every node must accept every request within this simulated time. */
 const RECOVERY_MS_MAX = 20_000;
+/** After a power loss, a majority must accept every request within this simulated time. */
+const MAJORITY_MS_MAX = 30_000;
 /** After the faults, all sealed replicas must be complete within this simulated time. */
 const WHOLE_MS_MAX = 30_000;
 /** Timeout for a group to consume all partitions after the faults. A member that just died is removed after 45 s. */
@@ -207,6 +210,7 @@ class Simulation {
   #refusal: string | null = null;
   #recoveryMs = 0;
   #lost = 0;
+  #nodesLeftDown = 0;
 
   constructor(options: SimOptions, builds: BuildPair | null) {
     this.#newestBuild = builds?.newer ?? CURRENT_BUILD;
@@ -385,7 +389,11 @@ class Simulation {
       alarms: this.#metadata.alarms,
       lost: this.#lost,
       faults: Object.fromEntries(this.#nemesis.counts),
-      reached: { ...this.#upgrader?.reached, ...this.#steps?.reached },
+      reached: {
+        ...this.#upgrader?.reached,
+        ...this.#steps?.reached,
+        nodesLeftDown: this.#nodesLeftDown,
+      },
       steps: this.#steps?.steps ?? 0,
       lines: this.#transcript.lines,
     };
@@ -433,6 +441,7 @@ class Simulation {
       RECOVERY_MS_MAX,
     );
     this.#recoveryMs = this.#clock.nowMs() - endedMs;
+    await this.#maybeLoseMinority();
     this.#workload.stop();
     await this.#endKafkaClients(endedMs);
     const jobsDone = this.#queues?.finish().then((problems) => {
@@ -470,6 +479,32 @@ class Simulation {
     for (const machine of this.#machines) this.#metadata.checkAll(machine);
     await this.#settle("replicas are compared", this.#compare(), DRAIN_MS_MAX);
     if (this.#shape.isEmptied) await this.#empty();
+  }
+
+  /** Requires service from a majority. The minority returns only afterwards, for the checks of the replicas. */
+  async #maybeLoseMinority(): Promise<void> {
+    const shape = this.#shape;
+    const areDisksIntact = isSynced(shape) && !this.#nemesis.hasCorrupted;
+    if (!shape.losesMinority || shape.mustNotFail || !areDisksIntact) return;
+    const machines = this.#machines;
+    const random = this.#random.fork("last outage");
+    const deps = { clock: this.#clock, machines, random, shape, transcript: this.#transcript };
+    const minority = drawMinority(deps, this.#groundTruth.state);
+    if (minority.length === 0) return;
+    this.#nodesLeftDown = minority.length;
+    await this.#settle("the last outage", runLastOutage(deps, minority), MAJORITY_MS_MAX);
+    const sinceMs = this.#clock.nowMs();
+    const majority = machines.filter((machine) => !minority.includes(machine));
+    await this.#settle("a majority accepts entries", this.#acceptAll(majority), MAJORITY_MS_MAX);
+    const { groupMembers, kafkaProducers } = this.#loads;
+    const { acknowledged } = this.#kafkaProducers;
+    const haveProgressed = () =>
+      (kafkaProducers.clients === 0 || this.#kafkaProducers.acknowledged > acknowledged) &&
+      (groupMembers.clients === 0 || this.#groupMembers.hasProgressed(sinceMs)) &&
+      (this.#transactions?.hasProgressed(sinceMs) ?? true);
+    await this.#until("a majority serves all Kafka clients", haveProgressed, GROUP_MS_MAX);
+    for (const machine of minority) machine.start();
+    await this.#settle("the minority rejoins", this.#acceptAll(machines), RECOVERY_MS_MAX);
   }
 
   /** Stops each kind of Kafka client after its next success. `endedMs` is the time at which the faults ended. */
