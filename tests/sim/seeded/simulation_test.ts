@@ -33,7 +33,7 @@ const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
   isolatedWriter: { isolateWriter: 1 },
   laggingReplicas: { forgetWrites: 1 },
   lateAppends: { "appends during a sealed read": 16 },
-  lostMinority: { nodesLeftDown: 1 },
+  lostMinority: { nodesLeftDown: 2 },
   recreations: { deleted: 1 },
   replacements: { loseDisk: 1, replaceNode: 2 },
   retention: { trimmed: 1 },
