@@ -25,7 +25,7 @@ function housekeeping(change: {
     liveness: {
       isLost: (id: number) => lost.includes(id),
       isLongUnavailable: (id: number) => full.includes(id),
-      availableNodes: () => ids.filter((id) => ![...lost, ...full], storingNodes: () => ids.filter((id) => ![...lost, ...full].includes(id)),
+      availableNodes: () => ids.filter((id) => ![...lost, ...full].includes(id)),
     },
     placer: { placeNext: () => ({ leader: next[0]!, replicas: next }) },
   });
@@ -72,7 +72,8 @@ async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}):
     liveness: {
       isLost: () => false,
       isLongUnavailable: () => false,
-      availableNodes: () => [...nodes.keys()], storingNodes: () => [...nodes.keys()],
+      storingNodes: () => [...nodes.keys()],
+      availableNodes: () => [...nodes.keys()],
     },
     placer: {
       topology: () => new Topology(nodes.values(), volumeOf),
