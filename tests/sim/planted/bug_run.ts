@@ -5,6 +5,7 @@
  */
 
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
+import { breakageIn } from "./breakage.ts";
 import { PLANTED_BUGS, type PlantedBug, SEEDS_MAX } from "./bugs.ts";
 import { V8_FLAGS } from "../seeded/seed_process.ts";
 
@@ -82,15 +83,17 @@ export class RepositoryCopy implements AsyncDisposable {
    *
    * If an assertion fails, the search is repeated with `assert` disabled, so that the checkers are tested too.
    *
-   * @throws {Error} if the bug can't be planted because the product's code has changed.
+   * @throws {Error} if the bug can't be planted because the product's code has changed, or if it breaks the program.
    */
   async find(name: string, options: SearchOptions = {}): Promise<PlantedBugFinding> {
     const bug = PLANTED_BUGS[name];
     if (!bug) throw new Error(`There is no bug ${name}: ${Object.keys(PLANTED_BUGS).join(", ")}`);
     const edited = { to: this.#copy, paths: [...bug.edits, ASSERT].map(({ file }) => file) };
-    const searchWith = (edit: Edit, isOutside: boolean) => {
+    const searchWith = async (edit: Edit, isOutside: boolean) => {
       copySource(this.#root, { ...edited, edits: [...bug.edits, edit] });
-      return search(name, this.#copy, { ...options, isOutside });
+      const result = await search(name, this.#copy, { ...options, isOutside });
+      requireWorkingProgram(result);
+      return result;
     };
     try {
       const first = await searchWith(ASSERT_EDITS.printed, false);
@@ -123,6 +126,13 @@ export function summarizeFindings(findings: readonly PlantedBugFinding[]): strin
     findings.length - others.length
   } stopped by an assertion, ` +
     `${checked} found by a checker, ${others.length - checked} not found`;
+}
+
+function requireWorkingProgram({ name, report }: SearchResult): void {
+  const breakage = breakageIn(report);
+  if (breakage !== null) {
+    throw new Error(`The bug ${name} breaks the program. Repair its edits: ${breakage}\n${report}`);
+  }
 }
 
 function firstAssertionIn({ inside, report }: SearchResult): string | null {
