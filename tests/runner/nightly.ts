@@ -195,9 +195,17 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   day: {
     summary: "all Kafka clients with default settings, through upgrades and other planned work",
-    phases: () => [oneByOne(taskStep("compile", "exit code"), {
+    phases: () => [oneByOne({
       name: "ordinary day",
       args: ["run", "-A", "tests/soak/day/main.ts"],
+      report: "exit code",
+    })],
+  },
+  "day-bugs": {
+    summary: "three planted bugs that the ordinary day must detect",
+    phases: () => [oneByOne({
+      name: "planted bugs of the ordinary day",
+      args: ["run", "-A", "tests/soak/day/planted.ts"],
       report: "exit code",
     })],
   },

@@ -25,14 +25,14 @@ export class Usage {
    * doesn't count, because its garbage collection runs once a day.
    */
   async sample(nodes: readonly LocalNode[]): Promise<void> {
-    await this.sampleProcess("node 1", nodes[0]!);
+    await this.#sampleProcess("node 1", nodes[0]!);
     for (const { options: { dataDir, nodeId } } of nodes) {
       this.#add(`node ${nodeId} disk, MiB`, await diskMiB(dataDir));
     }
   }
 
   /** Adds one sample of a running node's memory and descriptors. */
-  async sampleProcess(name: string, node: LocalNode): Promise<void> {
+  async #sampleProcess(name: string, node: LocalNode): Promise<void> {
     this.#add(`${name} memory, MiB`, await memoryMiB(node, "VmRSS"));
     this.#add(`${name} descriptors`, [...Deno.readDirSync(`/proc/${node.pid}/fd`)].length);
   }

@@ -3,12 +3,16 @@ import { ASSERT_EDITS } from "./bug_run.ts";
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { NEXT_BUILD_EDITS } from "../../compatibility/next_build.ts";
+import { DAY_BUGS } from "../../soak/day/bugs.ts";
+import { PROBE_EDIT } from "../../soak/day/executables.ts";
 import { describePlantedBug } from "./bug_list.ts";
 import { PLANTED_BUGS } from "./bugs.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const EDITED = {
   ...PLANTED_BUGS,
+  ...DAY_BUGS,
+  "the memory probe": { edits: [PROBE_EDIT] },
   "the next build": { edits: NEXT_BUILD_EDITS },
   assert: { edits: Object.values(ASSERT_EDITS) },
 };

@@ -64,6 +64,8 @@ export class Application {
       new TopicHistory(`${client}-${name}`, {
         isCompacted: policy === "compact",
         report: this.#report,
+        onDelivery: (delivery) =>
+          findings.record({ type: "delivery", timeMs: Date.now(), client, ...delivery }),
       })
     );
   }

@@ -1,5 +1,5 @@
 /**
- * The same applications on three Kafka brokers, through rolling restarts. This is the evidence for `verdicts.ts`.
+ * The same applications on three Kafka brokers, through restarts and leader moves. `budgets.ts` uses the results.
  *
  * @module
  */
@@ -22,8 +22,14 @@ from confluent_kafka.admin import AdminClient, NewTopic
 admin = AdminClient(dict(each.split("=") for each in sys.argv[2:]))
 topics = [NewTopic(name, count, config={"cleanup.policy": policy}) for name, count, policy in json.loads(sys.argv[1])]
 for future in admin.create_topics(topics).values(): future.result()`;
+const ELECT_LEADERS = `
+import sys
+from confluent_kafka import ElectionType
+from confluent_kafka.admin import AdminClient
+admin = AdminClient(dict(each.split("=") for each in sys.argv[1:]))
+assert None in admin.elect_leaders(ElectionType.PREFERRED).result().values(), "no leader moved"`;
 
-/** Restarts one broker after the other until the time is up. */
+/** Restarts one broker after the other, and moves its leaders back, until the time is up. */
 export async function runOnKafka(run: Run): Promise<void> {
   const { clients, durationMs, findings, stack } = run;
   const { endpoint, kafka } = await startKafka(run);
@@ -42,9 +48,15 @@ export async function runOnKafka(run: Run): Promise<void> {
   const endMs = Date.now() + durationMs;
   for (let id = 0; Date.now() < endMs; id = (id + 1) % BROKERS) {
     findings.progress(`  stop of broker ${id}`);
-    await findings.duringStop(() => kafka.killBroker(id, "SIGTERM"));
-    await kafka.startBroker(id);
+    await findings.during({ cause: "stop" }, async () => {
+      await kafka.killBroker(id, "SIGTERM");
+      await kafka.startBroker(id);
+    });
     await untilInSync(endpoint);
+    await pause(REST_MS / 2);
+    findings.progress("  leader election");
+    const elect = () => runProgram(PYTHON, ["-c", ELECT_LEADERS, ...properties]);
+    await findings.attempt("election", () => findings.during({ cause: "move" }, elect));
     await pause(REST_MS);
   }
   await load.finish(endpoint);
@@ -63,6 +75,8 @@ async function startKafka({ clients, findings, stack }: Run) {
   const users = [READER, ...clients].map((user) => `user_${user}="${PASSWORD}"`).join(" ");
   await kafka.start((lines) => [
     ...lines.map((line) => line.replace("BROKER:PLAINTEXT", "BROKER:SASL_SSL")),
+    // The timeline needs the time of each move.
+    "auto.leader.rebalance.enable=false",
     "sasl.enabled.mechanisms=PLAIN",
     "sasl.mechanism.inter.broker.protocol=PLAIN",
     "listener.name.broker.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule " +

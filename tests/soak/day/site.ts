@@ -11,11 +11,15 @@ import { renewCertificate } from "../../cluster/certificates.ts";
 import { exitCodeOf, pause, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "../../cluster/mod.ts";
 import { CERTIFICATE_DAYS, type Deployment } from "../deployment.ts";
 import type { Endpoint } from "./application.ts";
+import { isOfLastRelease } from "./executables.ts";
 import type { Findings } from "./findings.ts";
 
 const COMMAND_TIMEOUT = "300s";
 /** A saturated host moves only five segments per second. */
 const REMOVAL_MS_MAX = 300_000;
+/** A node logs its leader moves after it has begun them. */
+const MOVE_LOG_DELAY_MS = 2000;
+const MIB = 1024 * 1024;
 
 /** Owns the nodes of a cluster, and reports their warnings and errors. They use the default failure timeout. */
 export class Site implements Endpoint, Disposable {
@@ -24,6 +28,8 @@ export class Site implements Endpoint, Disposable {
   readonly nodes: LocalNode[] = [];
   readonly #findings: Findings;
   readonly #stopping: Set<LocalNode> = new Set();
+  /** The nodes whose memory probe has not answered yet. */
+  readonly #probed: Set<LocalNode> = new Set();
 
   constructor(
     name: Site["name"],
@@ -78,7 +84,7 @@ export class Site implements Endpoint, Disposable {
     const nodeId = (this.nodes.at(-1)?.options.nodeId ?? 0) + 1;
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     const { access, environment, folder } = this.deployment;
-    const node = new LocalNode({
+    const node: LocalNode = new LocalNode({
       nodeId,
       raftPort,
       clientPort,
@@ -87,20 +93,20 @@ export class Site implements Endpoint, Disposable {
       environment,
       dataDir: `${folder}/node-${nodeId}`,
       ...this.nodes[0] && { joinPort: this.nodes[0].options.raftPort },
-      onLine: (line) => this.#onLine(`${this.name} ${nodeId}`, line),
+      onLine: (line) => this.#onLine(node, line),
     });
     this.nodes.push(node);
     await this.#start(node);
   }
 
   async removeNode(node: LocalNode): Promise<void> {
-    this.#findings.removedAddresses.push(node.clientAddress);
-    await this.#stop(node, async () => {
+    const remove = async () => {
       await this.cli(`nodes remove ${node.options.nodeId}`);
       const endMs = Date.now() + REMOVAL_MS_MAX;
       while (node.isRunning && Date.now() < endMs) await pause(1000);
       return exitCodeOf(node);
-    });
+    };
+    await this.#disrupt(() => this.#stop(node, remove), { removedAddress: node.clientAddress });
     if (!node.isRunning) this.nodes.splice(this.nodes.indexOf(node), 1);
     await this.cli(`nodes expect ${this.nodes.length}`);
     await this.check();
@@ -109,9 +115,11 @@ export class Site implements Endpoint, Disposable {
   /** Restarts one node after the other with an executable. */
   async roll(executable: string): Promise<void> {
     for (const node of this.nodes) {
-      await this.#stop(node, async () => (await node.stop({ timeoutMs: STOP_TIMEOUT_MS })).code);
-      node.options.executable = executable;
-      await this.#start(node);
+      await this.#disrupt(async () => {
+        await this.#stop(node, async () => (await node.stop({ timeoutMs: STOP_TIMEOUT_MS })).code);
+        node.options.executable = executable;
+        await this.#start(node);
+      });
       await this.check(node);
     }
   }
@@ -125,6 +133,15 @@ export class Site implements Endpoint, Disposable {
         await pause(1000);
         return (await mustRun(["openssl", "s_client", "-connect", clientAddress])).includes(pem);
       });
+    }
+  }
+
+  /** Records a sample of each node. See `memory_probe.ts`. */
+  async probeMemory(): Promise<void> {
+    for (const node of this.nodes) {
+      this.#probed.add(node);
+      node.signal("SIGUSR2");
+      await until("the memory probe answers", () => !this.#probed.has(node));
     }
   }
 
@@ -157,20 +174,47 @@ export class Site implements Endpoint, Disposable {
     const name = `stop of ${this.name} ${node.options.nodeId}`;
     this.#findings.progress(`  ${name}`);
     this.#stopping.add(node);
-    const attempt = () => this.#findings.attempt(name, async () => assert.equal(await stop(), 0));
-    if (this.name === "standby") return attempt();
-    return this.#findings.duringStop(attempt);
+    return this.#findings.attempt(name, async () => assert.equal(await stop(), 0));
   }
 
-  #onLine(source: string, line: string): void {
-    this.#findings.log(source, line);
+  /** The standby has no clients, so its stops open no window. */
+  #disrupt(work: () => Promise<void>, details: { removedAddress?: string } = {}): Promise<void> {
+    if (this.name === "standby") return work();
+    return this.#findings.during({ cause: "stop", ...details }, work);
+  }
+
+  #onLine(node: LocalNode, line: string): void {
+    const source = `${this.name} ${node.options.nodeId}`;
+    const findings = this.#findings;
+    const timeMs = Date.now();
+    findings.log(source, line);
     if (this.name === "primary" && line.includes("to reduce leader imbalance")) {
-      this.#findings.onBalancing();
+      findings.record({
+        type: "disruption",
+        cause: "move",
+        timeMs: timeMs - MOVE_LOG_DELAY_MS,
+        endMs: timeMs,
+      });
+    }
+    const probe = /^memory probe: (.*)/.exec(line)?.[1];
+    if (probe) {
+      const { external, heapUsed, rss }: Deno.MemoryUsage = JSON.parse(probe);
+      findings.record({
+        type: "sample",
+        timeMs,
+        node: source,
+        heapMiB: heapUsed / MIB,
+        buffersMiB: external / MIB,
+        residentMiB: rss / MIB,
+        descriptors: [...Deno.readDirSync(`/proc/${node.pid}/fd`)].length,
+      });
+      this.#probed.delete(node);
     }
     const [, level, text] = / (WARN|ERROR) +(.*)/.exec(line) ?? [];
-    if (text) {
-      this.#findings.reporterOf(source)(level === "WARN" ? "node warning" : "node error", text);
-    }
+    if (!text) return;
+    const kind = level === "WARN" ? "node warning" : "node error";
+    const isLastRelease = isOfLastRelease(node.options.executable!);
+    findings.record({ type: "finding", timeMs, source, kind, text, isLastRelease });
   }
 }
 

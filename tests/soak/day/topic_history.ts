@@ -9,15 +9,6 @@ import type { Reporter } from "./findings.ts";
 const KEYS = 100;
 /** One of this many messages has a key of its own, so it must survive all compactions. */
 const UNIQUE_KEY_INTERVAL = 10;
-/**
- * Maximum time from a send to its delivery. It is below the usual request timeout of 30 seconds.
- *
- * kafka-go can reach it if its coordinator moves again before it has rejoined. It then logs "Failed to sync group".
- * That took 17 to 19 s on Kafka.
- */
-const STALL_MS = 20_000;
-/** A stall belongs to the phase in which the message was due, this long after its send. */
-const DUE_MS = 5000;
 const ACKED = 1;
 const FAILED = 2;
 const CONSUMED = 4;
@@ -27,6 +18,14 @@ export interface Stored {
   readonly number: number;
   readonly partition: number;
   readonly offset: number;
+}
+
+/** Options of {@link TopicHistory}. */
+export interface HistoryOptions {
+  readonly isCompacted: boolean;
+  readonly report: Reporter;
+  /** Called at the first delivery of each message. */
+  readonly onDelivery?: (delivery: { partition: string; sentMs: number }) => void;
 }
 
 /** Returns the key of a message. */
@@ -42,12 +41,14 @@ export class TopicHistory {
   delayMsMax = 0;
   consumedCount = 0;
   readonly #report: Reporter;
+  readonly #onDelivery: HistoryOptions["onDelivery"];
   readonly #sentMs: number[] = [];
   readonly #flags: number[] = [];
   /** The highest offset and number that were consumed in each partition. */
   readonly #ends: { offset: number; number: number }[] = [];
 
-  constructor(name: string, { isCompacted, report }: { isCompacted: boolean; report: Reporter }) {
+  constructor(name: string, { isCompacted, onDelivery, report }: HistoryOptions) {
+    this.#onDelivery = onDelivery;
     this.name = name;
     this.isCompacted = isCompacted;
     this.#report = (kind, text, timeMs) => report(kind, `${name}: ${text}`, timeMs);
@@ -89,14 +90,14 @@ export class TopicHistory {
     this.#flags[number]! |= CONSUMED;
     this.consumedCount++;
     if (offset <= end.offset) {
-      this.#report("reorder", `${text} is delivered after offset ${end.offset}`);
+      this.#report("wrong content", `${text} is delivered after offset ${end.offset}`);
     } else if (number < end.number) {
       this.#report("reorder", `${text} is stored after ${end.number}`);
     }
     // The first message waits for the clients to start.
-    const delayMs = number === 0 ? 0 : Date.now() - sentMs;
-    this.delayMsMax = Math.max(this.delayMsMax, delayMs);
-    if (delayMs > STALL_MS) this.#report("stall", `${text} took ${delayMs} ms`, sentMs + DUE_MS);
+    if (number === 0) return;
+    this.delayMsMax = Math.max(this.delayMsMax, Date.now() - sentMs);
+    this.#onDelivery?.({ partition: `${this.name}/${partition}`, sentMs });
   }
 
   /** Reports the acknowledged messages that the log or the consumer lacks, in the phase of their send. */
@@ -105,7 +106,7 @@ export class TopicHistory {
     const lost = new Set(this.#missing((number) => stored.has(number)));
     for (const number of lost.union(new Set(this.#unconsumed()))) {
       const text = `message ${number} is not ${lost.has(number) ? "in the log" : "consumed"}`;
-      this.#report("loss", text, this.#sentMs[number]);
+      this.#report(lost.has(number) ? "loss" : "skip", text, this.#sentMs[number]);
     }
     for (const [number, flags] of this.#flags.entries()) {
       if (flags & (ACKED | FAILED)) continue;

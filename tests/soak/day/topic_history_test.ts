@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { TopicHistory } from "./topic_history.ts";
-import { type Kind, verdictOf } from "./verdicts.ts";
+import type { Kind } from "./timeline.ts";
 
 /** Acknowledges `count` messages. `log` has the number at each offset, and `read` has the consumed offsets. */
 function kindsOf(
@@ -23,7 +23,7 @@ function kindsOf(
 Deno.test("TopicHistory finds lost, repeated and reordered messages", () => {
   assert.deepEqual(kindsOf([0, 1, 2]), []);
   assert.deepEqual(kindsOf([0, 2]), ["loss"]);
-  assert.deepEqual(kindsOf([0, 1, 2], { read: [0, 2] }), ["loss"]);
+  assert.deepEqual(kindsOf([0, 1, 2], { read: [0, 2] }), ["skip"]);
   assert.deepEqual(kindsOf([0, 1, 1, 2]), ["duplicate"]);
   assert.deepEqual(kindsOf([0, 1, 2], { read: [0, 1, 1, 2] }), ["redelivery"]);
   assert.deepEqual(kindsOf([0, 2, 1]), ["reorder"]);
@@ -38,16 +38,4 @@ Deno.test("TopicHistory lets compaction remove only a message that a later one r
   for (const number of [0, 2, 101]) {
     assert.deepEqual(kindsOf(without(number), { count, isCompacted: true }), ["loss"]);
   }
-});
-
-Deno.test("verdictOf() excuses no loss or duplicate that Kafka lacks", () => {
-  const finding = {
-    source: "java-classic",
-    text: "",
-    isNearStop: true,
-    isAfterStop: true,
-    isNearBalancing: false,
-  };
-  assert.equal(verdictOf({ ...finding, kind: "loss" }), "Failures");
-  assert.equal(verdictOf({ ...finding, kind: "duplicate" }), "Failures");
 });

@@ -5,25 +5,24 @@
  */
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
 import { WalrusClient } from "../../../client/mod.ts";
 import type { AclBinding, Cluster, GroupDetails } from "../../../server/protocols/http/api.ts";
 import { LOCAL_NODES } from "../../../tools/local/mod.ts";
 import { memoryMiB, pause, until } from "../../cluster/mod.ts";
-import { exportLastRelease, WORKING_TREE } from "../../compatibility/builds.ts";
 import { usersBy } from "../../helpers/users.ts";
 import { MEMORY_MIB, PASSWORD, prepareDeployment } from "../deployment.ts";
-import { Usage } from "../usage.ts";
 import { TOPICS } from "./application.ts";
 import type { Client } from "./clients.ts";
 import { assertSameContent, READER, readerProperties, readLog } from "./content.ts";
+import { buildLastRelease, buildWorkingTree } from "./executables.ts";
 import type { Findings } from "./findings.ts";
 import { Load } from "./load.ts";
 import { Site } from "./site.ts";
 
 const SAMPLE_MS = 2000;
-const GROWTH_SAMPLES_MIN = 16;
+const PROBE_MS = 5000;
+/** Minimum duration of the steady phase, even if the day is behind its schedule. */
+const STEADY_MS_MIN = 120_000;
 /** Each partition has about this many rollovers in a day of any length. */
 const SEGMENTS = 20;
 /** An hour has the default `balance.after.ms`, and a shorter day has proportionally less. */
@@ -71,13 +70,20 @@ const PHASES: readonly Phase[] = [
     work: ({ primary }) => primary.removeNode(primary.nodes[1]!),
   },
   { name: "new certificates", percent: 4, work: onBoth((site) => site.renewCertificate()) },
-  { name: "steady", percent: 18, work: checkGrowth },
+  {
+    name: "steady",
+    percent: 18,
+    work: ({ primary, standby }, endMs) => probeMemory([primary, standby], endMs),
+  },
 ];
 
 /** Runs the day. @throws {Error} only if the setup fails. */
 export async function runOnWalrus(run: Run): Promise<void> {
   const { clients, durationMs, findings, stack } = run;
-  const executables = await prepareExecutables(findings.folder);
+  const executables = {
+    old: await buildLastRelease(),
+    new: await buildWorkingTree(findings.folder),
+  };
   const primary = await startSite("primary", { ...run, executable: executables.old });
   const standby = await startSite("standby", { ...run, executable: executables.old });
   const day = { ...run, executables, primary, standby };
@@ -101,18 +107,20 @@ export async function runOnWalrus(run: Run): Promise<void> {
   await checkEnd(day, load);
 }
 
-/** Copies the new executable, so that a build during the run changes nothing. */
-async function prepareExecutables(folder: string): Promise<Day["executables"]> {
-  const root = exportLastRelease();
-  const paths = { old: `${root}/dist/walrus`, new: `${folder}/walrus` };
-  await Deno.copyFile(
-    Deno.env.get("WALRUS_EXECUTABLE") ?? `${WORKING_TREE}/dist/walrus`,
-    paths.new,
-  );
-  if (!existsSync(paths.old)) {
-    await runProgram("env", ["-C", root, Deno.execPath(), "task", "compile"]);
-  }
-  return paths;
+/** Runs only a rolling restart and the steady phase, without a standby. That suffices for the planted bugs. */
+export async function runShortDay(run: Run, executable: string): Promise<void> {
+  const { clients, findings, stack } = run;
+  const primary = await startSite("primary", { ...run, executable });
+  await createTopics({ ...run, primary });
+  const load = stack.use(new Load(clients, findings));
+  await load.start(primary);
+  await pause(REST_MS_MIN);
+  findings.beginPhase("rolling restart");
+  await primary.roll(executable);
+  findings.beginPhase("steady");
+  await probeMemory([primary], Date.now());
+  findings.beginPhase("final checks");
+  await load.finish(primary);
 }
 
 async function startSite(name: Site["name"], run: Run & { executable: string }): Promise<Site> {
@@ -149,7 +157,9 @@ function aclsOf(user: string): AclBinding[] {
   ];
 }
 
-async function createTopics({ clients, durationMs, primary }: Day): Promise<void> {
+async function createTopics(
+  { clients, durationMs, primary }: Run & { primary: Site },
+): Promise<void> {
   const ageMs = Math.round(durationMs / SEGMENTS);
   await using admin = await primary.connect();
   for (const client of clients) {
@@ -212,15 +222,11 @@ async function sampleMemory(day: Day, peaks: Map<string, number>): Promise<void>
   }
 }
 
-async function checkGrowth(day: Day, endMs: number): Promise<void> {
-  const usage = new Usage();
-  for (let count = 0; count < GROWTH_SAMPLES_MIN || Date.now() < endMs; count++) {
-    for (const { name, node } of namedNodes(day)) await usage.sampleProcess(name, node);
-    await pause(SAMPLE_MS);
-  }
-  for (const { isFlat, text } of usage.report()) {
-    day.findings.progress(`  ${text}`);
-    if (!isFlat) day.findings.reporterOf("growth")("memory", text);
+async function probeMemory(sites: readonly Site[], scheduledEndMs: number): Promise<void> {
+  const endMs = Math.max(scheduledEndMs, Date.now() + STEADY_MS_MIN);
+  while (Date.now() < endMs) {
+    for (const site of sites) await site.probeMemory();
+    await pause(PROBE_MS);
   }
 }
 

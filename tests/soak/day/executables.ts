@@ -1,0 +1,42 @@
+/**
+ * Builds the executables of the ordinary day.
+ *
+ * @module
+ */
+
+import { existsSync } from "node:fs";
+import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { exportLastRelease, WORKING_TREE } from "../../compatibility/builds.ts";
+import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
+
+const PROBE = "tests/soak/day/memory_probe.ts";
+/** Adds `memory_probe.ts` to the program. */
+export const PROBE_EDIT: Edit = {
+  file: "main.ts",
+  from: "import { start }",
+  to: `import "./${PROBE}";\nimport { start }`,
+};
+
+/** Returns the executable of the last release. */
+export async function buildLastRelease(): Promise<string> {
+  const root = exportLastRelease();
+  return existsSync(`${root}/dist/walrus`) ? `${root}/dist/walrus` : await compile(root);
+}
+
+/** Whether {@link buildLastRelease} returns this path. */
+export function isOfLastRelease(executable: string): boolean {
+  return executable.startsWith(exportLastRelease());
+}
+
+/** Builds a copy of the working tree in `folder`, with the memory probe and `edits`. Returns the executable. */
+export function buildWorkingTree(folder: string, edits: readonly Edit[] = []): Promise<string> {
+  const to = `${folder}/source`;
+  const paths = [...PROGRAM_PATHS, "packaging", "tools", "mod.ts", "LICENSE", PROBE];
+  copySource(WORKING_TREE, { to, paths, edits: [PROBE_EDIT, ...edits] });
+  return compile(to);
+}
+
+async function compile(root: string): Promise<string> {
+  await runProgram("env", ["-C", root, Deno.execPath(), "task", "compile"]);
+  return `${root}/dist/walrus`;
+}
