@@ -45,6 +45,8 @@ export function budgetOf(
   const budget: Outcome = {};
   for (const { measure, values, ...row } of kafka) {
     if (row.client !== client || (cause === "move" && row.cause === "stop")) continue;
+    // Kafka also loses messages with acks=1. Walrus may lose only those with acks=0.
+    if (measure === "loss" && client !== "kafka-go") continue;
     const countsMessages = measure !== "exit" && measure !== "delayMs";
     const worst = Math.max(...values, countsMessages ? ROUND_MESSAGES : 0);
     budget[measure] = Math.max(budget[measure] ?? 0, Math.ceil(MARGIN * worst));

@@ -10,11 +10,11 @@ import { exportLastRelease, WORKING_TREE } from "../../compatibility/builds.ts";
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
 
 const PROBE = "tests/soak/day/memory_probe.ts";
-/** Adds `memory_probe.ts` to the program. */
+/** Adds `memory_probe.ts` to a module that each node loads. */
 export const PROBE_EDIT: Edit = {
-  file: "main.ts",
-  from: "import { start }",
-  to: `import "./${PROBE}";\nimport { start }`,
+  file: "server/shutdown.ts",
+  from: "const PHASES =",
+  to: `import "../${PROBE}";\nconst PHASES =`,
 };
 
 /** Returns the executable of the last release. */

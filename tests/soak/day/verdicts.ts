@@ -12,9 +12,13 @@ import { coverageOf, type Effect, type Outcome, splitByWindow, type Window } fro
 
 /** A longer time from a send to its delivery is a stall. It is a third of the usual request timeout. */
 const STALL_MS = 10_000;
-/** Sarama notices a closed idle connection at its next metadata refresh. */
-const SARAMA_REFRESH_MS = 600_000;
-const SARAMA_IDLE_CLOSED = /broken pipe$|metadata: EOF$/;
+/** The log lines of idle connections. They notice a disruption at their next use, after the client has recovered. */
+const IDLE_CONNECTIONS: Readonly<Record<string, { line: RegExp; idleMsMax: number }>> = {
+  // The periodic metadata refresh.
+  "sarama": { line: /broken pipe$|metadata: EOF$/, idleMsMax: 600_000 },
+  // The changelog's producer sends only at a commit, every 30 seconds.
+  "java-streams": { line: /StreamThread-1-producer/, idleMsMax: 60_000 },
+};
 
 /** What clients log about themselves, with any broker and at any time. */
 const OWN_WARNINGS: Readonly<Record<string, RegExp>> = {
@@ -44,9 +48,9 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
   const coverage = coverageOf(timeline, windows);
   const verdict: Verdict = { failures: [], withinBudget: [], listed: [], coverage, trends: [] };
   for (const window of windows) judgeWindow(window, { budget: budgetOf(window, kafka), verdict });
-  const stops = eventsOf(timeline, "disruption").filter(({ cause }) => cause === "stop");
+  const disruptions = eventsOf(timeline, "disruption");
   for (const finding of [...outside.findings, ...stallsIn(outside)]) {
-    verdict[isHarmless(finding, stops) ? "listed" : "failures"].push(finding);
+    verdict[isHarmless(finding, disruptions) ? "listed" : "failures"].push(finding);
   }
   for (const [source, samples] of Map.groupBy(eventsOf(timeline, "sample"), ({ node }) => node)) {
     const trends = trendsOf(samples);
@@ -98,13 +102,13 @@ function stallsIn({ deliveries }: Pick<Window, "deliveries">): (Finding & { dela
 /** Whether a finding outside all windows is a log line that no server can prevent. */
 function isHarmless(
   { kind, source, text, timeMs }: Finding,
-  stops: readonly Disruption[],
+  disruptions: readonly Disruption[],
 ): boolean {
   if (kind !== "client log") return false;
   if (OWN_WARNINGS[source]?.test(text)) return true;
-  const isIdleClosed = source === "sarama" && SARAMA_IDLE_CLOSED.test(text);
-  return stops.filter((stop) => stop.timeMs <= timeMs).some(({ endMs, removedAddress }) =>
+  const idle = IDLE_CONNECTIONS[source];
+  return disruptions.filter((each) => each.timeMs <= timeMs).some(({ endMs, removedAddress }) =>
     (removedAddress !== undefined && text.includes(removedAddress)) ||
-    (isIdleClosed && timeMs <= endMs + SARAMA_REFRESH_MS)
+    (idle?.line.test(text) && timeMs <= endMs + idle.idleMsMax)
   );
 }

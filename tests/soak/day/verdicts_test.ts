@@ -47,10 +47,12 @@ Deno.test("budgetOf() doubles the client's worst outcome on Kafka", () => {
   assert.deepEqual(budgetOf({ client: "b", cause: "stop" }, KAFKA), {});
 });
 
-Deno.test("The recording has all clients, and a loss only with acks=0", () => {
+Deno.test("The recording has all clients, and allows a loss only with acks=0", () => {
   const rows = readRecording();
   assert.deepEqual(new Set(rows.map(({ client }) => client)), new Set(CLIENTS));
-  assert.ok(rows.every(({ client, measure }) => measure !== "loss" || client === "kafka-go"));
+  assert.deepEqual(CLIENTS.filter((client) => budgetOf({ client, cause: "stop" }, rows).loss), [
+    "kafka-go",
+  ]);
 });
 
 Deno.test("judge() limits each effect at each stop", () => {
