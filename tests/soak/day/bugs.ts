@@ -7,10 +7,12 @@
 import type { Edit } from "../../helpers/source_copy.ts";
 import { breakageIn } from "../../sim/planted/breakage.ts";
 import type { Finding, Kind } from "./timeline.ts";
+import type { ShortPhase } from "./walrus_day.ts";
 
 /** A change of the program, and the failure that it must cause. */
 export interface DayBug {
   readonly edits: readonly Edit[];
+  readonly phase: ShortPhase;
   readonly kind: Kind;
   readonly text: RegExp;
 }
@@ -33,6 +35,7 @@ export const DAY_BUGS: Readonly<Record<string, DayBug>> = {
       from: '? "serve" : "withhold";',
       to: '? "serve" : "serve";',
     }],
+    phase: "steady",
     kind: "redelivery",
     text: /-(single|table): /,
   },
@@ -41,8 +44,9 @@ export const DAY_BUGS: Readonly<Record<string, DayBug>> = {
       { file: "server/shutdown.ts", from: "await this.#handOver();", to: "" },
       { file: "server/shutdown.ts", from: "await this.#drainPeers(deadlineMs);", to: "{}" },
     ],
+    phase: "rolling restart",
     kind: "node warning",
-    text: /./,
+    text: /^connection to peer lost .* closed by peer/,
   },
   // About 4 MiB per minute.
   slowLeak: {
@@ -53,6 +57,7 @@ export const DAY_BUGS: Readonly<Record<string, DayBug>> = {
         const leaked: number[][] = [];
         Deno.unrefTimer(setInterval(() => leaked.push(Array(8800).fill(0.5)), 1000));`,
     }],
+    phase: "steady",
     kind: "growth",
     text: /^heapMiB/,
   },

@@ -23,11 +23,6 @@ export async function buildLastRelease(): Promise<string> {
   return existsSync(`${root}/dist/walrus`) ? `${root}/dist/walrus` : await compile(root);
 }
 
-/** Whether {@link buildLastRelease} returns this path. */
-export function isOfLastRelease(executable: string): boolean {
-  return executable.startsWith(exportLastRelease());
-}
-
 /** Builds a copy of the working tree in `folder`, with the memory probe and `edits`. Returns the executable. */
 export function buildWorkingTree(folder: string, edits: readonly Edit[] = []): Promise<string> {
   const to = `${folder}/source`;

@@ -18,7 +18,7 @@ import { reportOn } from "./report.ts";
 import { cleanUp, installClients, supervise } from "./run.ts";
 import { runOnWalrus } from "./walrus_day.ts";
 
-/** The setup and the final checks take about two more minutes. */
+/** The build, the setup, late phases and the final checks take about five more minutes. */
 const MINUTES_DEFAULT = "10";
 
 async function main(): Promise<number> {

@@ -6,11 +6,17 @@
  * @module
  */
 
-import { exposeCollector, trimMalloc } from "../../../cli/process/garbage_collector.ts";
+import { setTimeout as delay } from "node:timers/promises";
+import { GarbageCollector } from "../../../cli/process/garbage_collector.ts";
 
-Deno.addSignalListener("SIGUSR2", () => {
-  exposeCollector()();
-  trimMalloc();
+const POLL_MS = 20;
+const collector = new GarbageCollector();
+
+Deno.addSignalListener("SIGUSR2", async () => {
+  // Incremental, because on a busy host one full pause costs the node its lease.
+  collector.begin();
+  while (collector.isCollecting) await delay(POLL_MS);
+  collector.collectYoung();
   const line = `memory probe: ${JSON.stringify(Deno.memoryUsage())}\n`;
   Deno.stderr.writeSync(new TextEncoder().encode(line));
 });

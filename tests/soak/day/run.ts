@@ -9,6 +9,9 @@ import { runProgram } from "../../../bench/peers/wire/tools.ts";
 import { print } from "../../../world/real/mod.ts";
 import type { Findings } from "./findings.ts";
 
+/** After an interruption, no further day starts. */
+let interrupted: Promise<never> | undefined;
+
 /** Installs the clients, and builds their drivers. */
 export async function installClients(): Promise<void> {
   await runProgram("bash", [`${import.meta.dirname}/install.sh`]);
@@ -21,8 +24,10 @@ export function supervise(
 ): Promise<void> {
   findings.beginPhase("setup");
   return findings.attempt("day", async () => {
+    interrupted ??= interruption();
+    await Promise.race([interrupted, Promise.resolve()]);
     await using stack = new AsyncDisposableStack();
-    await Promise.race([interruption(), day(stack)]);
+    await Promise.race([interrupted, day(stack)]);
   });
 }
 

@@ -11,7 +11,6 @@ import { renewCertificate } from "../../cluster/certificates.ts";
 import { exitCodeOf, pause, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "../../cluster/mod.ts";
 import { CERTIFICATE_DAYS, type Deployment } from "../deployment.ts";
 import type { Endpoint } from "./application.ts";
-import { isOfLastRelease } from "./executables.ts";
 import type { Findings } from "./findings.ts";
 
 const COMMAND_TIMEOUT = "300s";
@@ -30,6 +29,8 @@ export class Site implements Endpoint, Disposable {
   readonly #stopping: Set<LocalNode> = new Set();
   /** The nodes whose memory probe has not answered yet. */
   readonly #probed: Set<LocalNode> = new Set();
+  /** The nodes are killed one after the other, so the last ones may warn. */
+  #isDisposed = false;
 
   constructor(
     name: Site["name"],
@@ -146,6 +147,7 @@ export class Site implements Endpoint, Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#isDisposed = true;
     for (const node of this.nodes) {
       this.#stopping.add(node);
       node.signal("SIGKILL");
@@ -184,6 +186,7 @@ export class Site implements Endpoint, Disposable {
   }
 
   #onLine(node: LocalNode, line: string): void {
+    if (this.#isDisposed) return;
     const source = `${this.name} ${node.options.nodeId}`;
     const findings = this.#findings;
     const timeMs = Date.now();
@@ -213,8 +216,7 @@ export class Site implements Endpoint, Disposable {
     const [, level, text] = / (WARN|ERROR) +(.*)/.exec(line) ?? [];
     if (!text) return;
     const kind = level === "WARN" ? "node warning" : "node error";
-    const isLastRelease = isOfLastRelease(node.options.executable!);
-    findings.record({ type: "finding", timeMs, source, kind, text, isLastRelease });
+    findings.record({ type: "finding", timeMs, source, kind, text });
   }
 }
 

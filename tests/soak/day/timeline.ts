@@ -29,8 +29,6 @@ export interface Finding {
   readonly source: string;
   readonly kind: Kind;
   readonly text: string;
-  /** Whether the source is a node of the last release. */
-  readonly isLastRelease?: boolean;
 }
 
 /** Planned work that clients can notice. A stop lasts from the operator's command until the node is back or removed. */

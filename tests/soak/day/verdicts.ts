@@ -30,6 +30,9 @@ const OWN_WARNINGS: Readonly<Record<string, RegExp>> = {
   "kcat": /^produce: .* SaslAuthenticateRequest failed: .* handle destroyed/,
 };
 
+/** Each removal must cause this warning, which asks the operator to rotate the cluster password. */
+const ROTATION_REMINDER = /job=password-rotation .* exposed to a removed node/;
+
 /** The result of a run. It has passed if it has no failures. */
 export interface Verdict {
   readonly failures: Finding[];
@@ -99,15 +102,19 @@ function stallsIn({ deliveries }: Pick<Window, "deliveries">): (Finding & { dela
   });
 }
 
-/** Whether a finding outside all windows is a log line that no server can prevent. */
+/** Whether a finding outside all windows is a log line that is expected. */
 function isHarmless(
   { kind, source, text, timeMs }: Finding,
   disruptions: readonly Disruption[],
 ): boolean {
+  const earlier = disruptions.filter((each) => each.timeMs <= timeMs);
+  if (kind === "node warning") {
+    return ROTATION_REMINDER.test(text) && earlier.some((each) => each.removedAddress);
+  }
   if (kind !== "client log") return false;
   if (OWN_WARNINGS[source]?.test(text)) return true;
   const idle = IDLE_CONNECTIONS[source];
-  return disruptions.filter((each) => each.timeMs <= timeMs).some(({ endMs, removedAddress }) =>
+  return earlier.some(({ endMs, removedAddress }) =>
     (removedAddress !== undefined && text.includes(removedAddress)) ||
     (idle?.line.test(text) && timeMs <= endMs + idle.idleMsMax)
   );

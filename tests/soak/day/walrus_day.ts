@@ -107,20 +107,26 @@ export async function runOnWalrus(run: Run): Promise<void> {
   await checkEnd(day, load);
 }
 
-/** Runs only a rolling restart and the steady phase, without a standby. That suffices for the planted bugs. */
-export async function runShortDay(run: Run, executable: string): Promise<void> {
+/** The phases that a short day can have. */
+export const SHORT_PHASES = ["rolling restart", "steady"] as const;
+/** One of {@link SHORT_PHASES}. */
+export type ShortPhase = typeof SHORT_PHASES[number];
+
+/** Runs one phase, without a standby and the final checks. That suffices for the planted bugs. */
+export async function runShortDay(
+  run: Run,
+  { executable, phase }: { executable: string; phase: ShortPhase },
+): Promise<void> {
   const { clients, findings, stack } = run;
   const primary = await startSite("primary", { ...run, executable });
   await createTopics({ ...run, primary });
   const load = stack.use(new Load(clients, findings));
   await load.start(primary);
   await pause(REST_MS_MIN);
-  findings.beginPhase("rolling restart");
-  await primary.roll(executable);
-  findings.beginPhase("steady");
-  await probeMemory([primary], Date.now());
-  findings.beginPhase("final checks");
-  await load.finish(primary);
+  findings.beginPhase(phase);
+  if (phase === "steady") await probeMemory([primary], Date.now());
+  else await primary.roll(executable);
+  await pause(REST_MS_MIN);
 }
 
 async function startSite(name: Site["name"], run: Run & { executable: string }): Promise<Site> {
