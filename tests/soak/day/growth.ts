@@ -7,8 +7,11 @@
 import type { Sample } from "./timeline.ts";
 
 const PARTS = 4;
-/** Growth per minute that counts as flat. The resident size is noisy, but only it shows a leak of native memory. */
-const PER_MINUTE_MAX = { heapMiB: 1, buffersMiB: 1, residentMiB: 10, descriptors: 5 } as const;
+/**
+ * Growth per minute that counts as flat. In its first minutes, the heap of a healthy node gains about 1.5 MiB per minute.
+ * The resident size is noisy, but only it shows a leak of native memory.
+ */
+const PER_MINUTE_MAX = { heapMiB: 2.5, buffersMiB: 2.5, residentMiB: 10, descriptors: 5 } as const;
 
 /**
  * Compares the minimum of each quarter of one node's samples. A resource grows if each minimum exceeds the previous
