@@ -201,6 +201,8 @@ export class HandshakeRejectedError extends Error {
     message: string,
     /** The remote node's rejection, or `null` if the local node rejected the connection. */
     readonly peerRejection: Rejection | null,
+    /** Whether the local node rejected a removed node. */
+    readonly isOfRemovedNode: boolean = false,
   ) {
     super(message);
   }
@@ -463,7 +465,11 @@ async function sendRejection(
   const proof = key === undefined ? NO_PROOF : prove(key, "refuse", [...transcript, body]);
   await writeHandshake(connection, FrameKind.refused, concatBytes([body, proof]));
   const who = hello === undefined ? "a node" : `node ${hello.nodeId}`;
-  throw new HandshakeRejectedError(`Rejected ${who} at ${connection.remote}: ${reason}`, null);
+  throw new HandshakeRejectedError(
+    `Rejected ${who} at ${connection.remote}: ${reason}`,
+    null,
+    code === RejectionCode.removed,
+  );
 }
 
 /**

@@ -10,8 +10,8 @@ import type { Row } from "./record.ts";
 import { type Disruption, eventsOf, type Finding, type Timeline } from "./timeline.ts";
 import { coverageOf, type Effect, type Outcome, splitByWindow, type Window } from "./windows.ts";
 
-/** A longer time from a send to its delivery is a stall. It is a third of the usual request timeout. */
-const STALL_MS = 10_000;
+/** A longer time from a send to its delivery is a stall. On Kafka, starting clients have taken 14 and 23 s. */
+const STALL_MS = 20_000;
 /** The log lines of idle connections. They notice a disruption at their next use, after the client has recovered. */
 const IDLE_CONNECTIONS: Readonly<Record<string, { line: RegExp; idleMsMax: number }>> = {
   // The periodic metadata refresh.
