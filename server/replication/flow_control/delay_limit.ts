@@ -11,8 +11,8 @@ import type { Clock } from "../../../world/mod.ts";
 export const LIMIT_BYTES_MIN: number = 256 * 1024;
 /** The target while no light connection is active, in milliseconds. It is far below the failure timeouts. */
 const RELAXED_MS = 250;
-/** The target beside a light connection: a multiple of the base delay, within these bounds in milliseconds. */
-const STRICT = { factor: 4, minMs: 15, maxMs: 100 } as const;
+/** The target beside a light connection: a multiple of the base or the fixed delay, within bounds in milliseconds. */
+const STRICT = { baseFactor: 2, fixedFactor: 6, minMs: 15, maxMs: 100 } as const;
 /** Any target exceeds the fixed delay by this factor. A slow fsync or a long link is no queue. */
 const FIXED_FACTOR = 1.5;
 /** The size up to which the delay of a flight counts as fixed, in bytes. */
@@ -62,8 +62,10 @@ export class DelayLimit {
   }
 
   get #targetMs(): number {
-    const strictMs = Math.min(STRICT.maxMs, Math.max(STRICT.minMs, STRICT.factor * this.#baseMs));
-    return Math.max(this.isStrict ? strictMs : RELAXED_MS, FIXED_FACTOR * (this.#fixedMs ?? 0));
+    const fixedMs = this.#fixedMs ?? 0;
+    const neededMs = Math.max(STRICT.baseFactor * this.#baseMs, STRICT.fixedFactor * fixedMs);
+    const strictMs = Math.min(STRICT.maxMs, Math.max(STRICT.minMs, neededMs));
+    return Math.max(this.isStrict ? strictMs : RELAXED_MS, FIXED_FACTOR * fixedMs);
   }
 
   /** Called when the limit holds something back. Only then does it grow. */
