@@ -238,7 +238,9 @@ async function requireRunnableCluster(
   }
   throw new RejectedError(
     `the cluster has metadata version ${version} or older, but this release needs ${METADATA_FORMAT_MIN} or later. ` +
-      `${upgradePathFrom(version)}. This node has not joined. If the upgrade is already finalized, start it again`,
+      `${
+        upgradePathFrom(version)
+      }. This node has not joined. If the upgrade is already finalized, start it again`,
   );
 }
 

@@ -7,7 +7,7 @@ import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts
 const ANY = 1;
 const [TOPIC, GROUP, CLUSTER, DELEGATION_TOKEN] = [2, 3, 4, 6];
 const [MATCH, LITERAL, PREFIXED] = [2, 3, 4];
-const [ALL, READ, WRITE, ALTER, ALTER_CONFIGS, IDEMPOTENT_WRITE] = [2, 3, 4, 7, 11, 12];
+const [ALL, READ, WRITE, ALTER, IDEMPOTENT_WRITE] = [2, 3, 4, 7, 12];
 const [DENY, ALLOW] = [2, 3];
 
 function clientWithUsers() {
