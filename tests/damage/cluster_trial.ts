@@ -1,6 +1,7 @@
 /**
  * One case of the sweep on three nodes. One node is down while the others acknowledge messages. Those two then stop,
- * one of them is damaged, and all three start one by one. Nothing may be lost.
+ * one of them is damaged, and all three start one by one. Nothing may be lost, except as docs/concepts/guarantees.md
+ * allows. The intact node must then have kept it.
  *
  * @module
  */
@@ -18,6 +19,7 @@ import {
   SHORT_FAILURE_TIMEOUT,
   STOP_TIMEOUT_MS,
   until,
+  walrus,
   withCluster,
 } from "../cluster/mod.ts";
 import { damageDirectory, type Files } from "../helpers/storage/disk_damage.ts";
@@ -32,8 +34,9 @@ const RECOVERY_MS = 15_000;
 export async function runClusterTrial(
   random: SeededRandom,
   notes: string[],
-): Promise<"unharmed" | "refused"> {
+): Promise<"unharmed" | "refused" | "kept"> {
   let isRefused = false;
+  let isKept = false;
   await withCluster(SHORT_FAILURE_TIMEOUT, async ({ logOf, nodes }) => {
     const [victim, behind, intact] = random.shuffled(nodes) as [LocalNode, LocalNode, LocalNode];
     const { clientPort } = intact.options;
@@ -70,6 +73,22 @@ export async function runClusterTrial(
     await putAll(clientPort, ["last"]);
     // A retried PUT may be stored twice.
     const read = [...new Set(await fetchTopic(TOPIC, clientPort))];
+    isKept = isKilled && last === intact && read.length <= values.length;
+    if (isKept) {
+      await until(
+        "the tail is kept",
+        () => logOf(intact.options.nodeId).some((line) => line.includes("beyond a seal")),
+      );
+      await intact.stop({ timeoutMs: STOP_TIMEOUT_MS });
+      const { out } = await walrus([
+        "dump",
+        TOPIC,
+        "--tails",
+        "--data-dir",
+        intact.options.dataDir,
+      ]);
+      read.splice(-1, 0, ...new Set(out.trimEnd().split("\n")));
+    }
     assert.ok(
       read.join() === [...values, "last"].join(),
       `read ${read.length - 1} of ${values.length} messages`,
@@ -77,6 +96,7 @@ export async function runClusterTrial(
     isRefused = !victim.isRunning;
     if (isRefused) assert.match(logOf(nodeId).join("\n"), /nodes remove/);
   });
+  if (isKept) return "kept";
   return isRefused ? "refused" : "unharmed";
 }
 

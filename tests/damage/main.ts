@@ -135,7 +135,7 @@ function printCounts(results: readonly Result[]): void {
   );
   const countsOf = (rows: typeof results) =>
     Object.fromEntries(
-      [...OUTCOMES, "refused", "failed"].map((name) => [
+      [...OUTCOMES, "refused", "kept", "failed"].map((name) => [
         name,
         rows.filter(({ outcome }) => outcome === name).length,
       ]),

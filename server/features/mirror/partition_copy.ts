@@ -468,7 +468,7 @@ export class PartitionCopy {
     const records = copied.finish();
     const window = this.#context.flowControl.windowOf(this.#context.nodeId);
     const ticket = await window.acquire(this.#flow, {
-      key: this.segment.partition,
+      key: this.#info.name,
       lengthBytes: records.bytes.length,
     });
     const accepted = await this.segment.batches.appendAt(from.offset, records).catch(

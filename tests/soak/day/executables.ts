@@ -5,11 +5,13 @@
  */
 
 import { existsSync } from "node:fs";
+import { relative } from "node:path";
+import { fileURLToPath } from "node:url";
 import { runProgram } from "../../../bench/peers/wire/tools.ts";
 import { exportLastRelease, WORKING_TREE } from "../../compatibility/builds.ts";
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
 
-const PROBE = "tests/soak/day/memory_probe.ts";
+const PROBE = relative(WORKING_TREE, fileURLToPath(new URL("./memory_probe.ts", import.meta.url)));
 /** Adds `memory_probe.ts` to a module that each node loads. */
 export const PROBE_EDIT: Edit = {
   file: "server/shutdown.ts",

@@ -15,7 +15,7 @@ import { type Client, CLIENTS } from "./clients.ts";
 import { Findings } from "./findings.ts";
 import { runOnKafka } from "./kafka_day.ts";
 import { reportOn } from "./report.ts";
-import { cleanUp, installClients, supervise } from "./run.ts";
+import { cleanUp, installClients, interruption, supervise } from "./run.ts";
 import { runOnWalrus } from "./walrus_day.ts";
 
 /** The build, the setup, late phases and the final checks take about five more minutes. */
@@ -43,7 +43,10 @@ async function main(): Promise<number> {
   const findings = new Findings();
   findings.progress(`logs: ${findings.folder}`);
   const run = values.kafka ? runOnKafka : runOnWalrus;
-  await supervise(findings, (stack) => run({ clients, durationMs, findings, stack }));
+  await supervise(
+    { findings, interrupted: interruption() },
+    (stack) => run({ clients, durationMs, findings, stack }),
+  );
   const code = printReport(findings.folder);
   await cleanUp(findings, { isKept: code !== 0 || !!values.keep || !!values.kafka });
   return code;

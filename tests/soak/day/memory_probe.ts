@@ -10,7 +10,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { GarbageCollector } from "../../../cli/process/garbage_collector.ts";
 
 const POLL_MS = 20;
-const collector = new GarbageCollector();
+const collector: Readonly<GarbageCollector> = new GarbageCollector();
 
 Deno.addSignalListener("SIGUSR2", async () => {
   // Incremental, because on a busy host one full pause costs the node its lease.

@@ -14,7 +14,7 @@ import { DAY_BUGS, detectionsOf } from "./bugs.ts";
 import { buildWorkingTree } from "./executables.ts";
 import { Findings } from "./findings.ts";
 import { describe, reportOn } from "./report.ts";
-import { cleanUp, installClients, supervise } from "./run.ts";
+import { cleanUp, installClients, interruption, supervise } from "./run.ts";
 import { runShortDay, SHORT_PHASES, type ShortPhase } from "./walrus_day.ts";
 
 /** Platformatic refreshes its metadata every five seconds, so it notices each new leader. */
@@ -38,11 +38,12 @@ try {
       { name, executable: await buildWorkingTree(`${builds}/${name}`, DAY_BUGS[name]?.edits) }
     )),
   );
+  const interrupted = interruption();
   for (const phase of SHORT_PHASES) {
     const own = days.filter(({ name }) => (DAY_BUGS[name]?.phase ?? phase) === phase);
     await Promise.all(own.map(async ({ executable, name }, i) => {
       await pause(i * STAGGER_MS);
-      await runDay(name, { executable, phase });
+      await runDay(name, { executable, interrupted, phase });
     }));
   }
 } finally {
@@ -52,11 +53,11 @@ Deno.exit();
 
 async function runDay(
   name: string,
-  form: { executable: string; phase: ShortPhase },
+  { interrupted, ...form }: { interrupted: Promise<never>; executable: string; phase: ShortPhase },
 ): Promise<void> {
   const findings = new Findings();
   await supervise(
-    findings,
+    { findings, interrupted },
     (stack) => runShortDay({ clients: CLIENTS, durationMs: DURATION_MS, findings, stack }, form),
   );
   const { failures, text } = reportOn(findings.folder);

@@ -9,9 +9,6 @@ import { runProgram } from "../../../bench/peers/wire/tools.ts";
 import { print } from "../../../world/real/mod.ts";
 import type { Findings } from "./findings.ts";
 
-/** After an interruption, no further day starts. */
-let interrupted: Promise<never> | undefined;
-
 /** Installs the clients, and builds their drivers. */
 export async function installClients(): Promise<void> {
   await runProgram("bash", [`${import.meta.dirname}/install.sh`]);
@@ -19,12 +16,12 @@ export async function installClients(): Promise<void> {
 
 /** Runs a day, and ends its processes. An error or an interruption is a finding. */
 export function supervise(
-  findings: Findings,
+  { findings, interrupted }: { findings: Findings; interrupted: Promise<never> },
   day: (stack: AsyncDisposableStack) => Promise<void>,
 ): Promise<void> {
   findings.beginPhase("setup");
   return findings.attempt("day", async () => {
-    interrupted ??= interruption();
+    // After an interruption, no further day starts.
     await Promise.race([interrupted, Promise.resolve()]);
     await using stack = new AsyncDisposableStack();
     await Promise.race([interrupted, day(stack)]);
@@ -41,7 +38,7 @@ export async function cleanUp(
 }
 
 /** Rejects on a signal or an unhandled rejection, so that the run still ends its processes and reports. */
-function interruption(): Promise<never> {
+export function interruption(): Promise<never> {
   return new Promise((_, reject) => {
     for (const signal of ["SIGINT", "SIGTERM"] as const) {
       Deno.addSignalListener(signal, () => reject(new Error(`Interrupted by ${signal}`)));

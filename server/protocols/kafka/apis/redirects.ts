@@ -88,12 +88,12 @@ export class Redirects {
 
   /** Called with the last round of each fetch. Removes the records that must be withheld. */
   maybeWithhold(
-    fetch: RoutedFetch,
+    request: RoutedFetch,
     { hasWaited, round }: { hasWaited: boolean; round: Round },
   ): void {
-    const { broker, isInZone } = fetch;
+    const { broker, isInZone } = request;
     if (isInZone) return;
-    this.observe(fetch, round.targets);
+    this.observe(request, round.targets);
     let hasWithheld = false;
     for (const { partition, result } of hasWaited ? round.filled : []) {
       const wasLedHere = this.#moves.wasLedHere(partition);
