@@ -32,7 +32,7 @@ export interface LivenessDeps {
     failoverAtMs(node: NodeInfo | undefined): number;
   };
   /** See `NodeHealth.impaired`. */
-  impaired: () => ReadonlyMap<number, Pick<Verdict, "cause">>;
+  impaired: () => ReadonlyMap<number, Omit<Verdict, "reason">>;
   /** This node's own availability. */
   own: { readonly isWithdrawn: boolean; readonly isDiskFull: boolean };
   clock: Pick<Clock, "nowMs">;
@@ -76,7 +76,11 @@ export class Liveness {
    * protect no zone, and the failure of one more node would take its partition offline.
    */
   storingNodes(): number[] {
-    return this.#willingNodes().filter((id) => this.#deps.impaired().get(id)?.cause !== "links");
+    return this.#willingNodes().filter((id) => {
+      const verdict = this.#deps.impaired().get(id);
+      // After a network partition, old reports briefly blame healthy nodes.
+      return !(verdict?.cause === "links" && verdict.isRepeated);
+    });
   }
 
   #willingNodes(): number[] {

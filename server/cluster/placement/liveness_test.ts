@@ -24,7 +24,7 @@ class Group {
   readonly stalledMs: Map<number, number> = new Map();
   /** The node epoch of each node that is not running in its registered epoch. */
   readonly nodeEpochs: Map<number, string> = new Map();
-  readonly impaired: Map<number, { cause: "disk" }> = new Map();
+  readonly impaired: Map<number, { cause: "disk"; isRepeated: true }> = new Map();
   readonly own = { isWithdrawn: false, isDiskFull: false };
   readonly liveness: Liveness;
   readonly placer: Placer;
@@ -234,7 +234,7 @@ Deno.test("Liveness ranks the nodes, and lets an impaired one lead only if there
   const { goneMs, heardMs, impaired, liveness } = new Group(4);
   goneMs.set(2, 0);
   heardMs.set(3, -Infinity);
-  impaired.set(4, { cause: "disk" });
+  impaired.set(4, { cause: "disk", isRepeated: true });
   assert.deepEqual([1, 2, 3, 4].map((id) => liveness.rankOf(id)), [
     RANK.healthy,
     RANK.withdrawn,
@@ -242,6 +242,6 @@ Deno.test("Liveness ranks the nodes, and lets an impaired one lead only if there
     RANK.impaired,
   ]);
   assert.deepEqual([liveness.availableNodes(), liveness.leaderNodes()], [[1, 4], [1]]);
-  impaired.set(1, { cause: "disk" });
+  impaired.set(1, { cause: "disk", isRepeated: true });
   assert.deepEqual([liveness.leaderNodes(), liveness.mustYield(4)], [[1, 4], false]);
 });
