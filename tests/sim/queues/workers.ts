@@ -14,6 +14,7 @@ import { CLIENT_PORT } from "../machine.ts";
 
 /** The path of the queue `senders` on the topic `mails`. */
 export const PATH = "/v1/topics/mails/queues/senders";
+const ROLLOVER_MS = 20;
 
 /** The requests that a client has sent. */
 export interface Traffic {
@@ -110,9 +111,14 @@ export async function workerCluster(
     put: (count: number, partition = 0) =>
       admin.produce(`mails/${partition}`, Array.from({ length: count }, () => `${jobs++}`)),
     numbers: async () => {
-      const { deadTotal, retriedTotal, acquired, available } = await run(
-        admin.http<QueueDetails>(`GET ${PATH}`),
-      );
+      const read = () => run(admin.http<QueueDetails>(`GET ${PATH}`));
+      let details = await read();
+      // A report omits a partition during its rollover, and says so.
+      if (details.unavailablePartitions > 0) {
+        await clock.runFor(ROLLOVER_MS);
+        details = await read();
+      }
+      const { deadTotal, retriedTotal, acquired, available } = details;
       return { available, acquired, retriedTotal, deadTotal };
     },
   };
