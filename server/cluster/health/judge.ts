@@ -12,13 +12,13 @@ import type { WorkSample } from "../../common/mod.ts";
 import { type HealthReport, PADDING_BYTES, type Verdict } from "./health_calls.ts";
 import { blameLinks } from "./link_blame.ts";
 
-/** Appends stall if one takes this part of a tick, in so many of the last ticks. Flow control aims at less. */
+/** Appends stall if their latency reaches `share` of a tick, in `count` of the last `ticks`. */
 export const STALL = { share: 0.4, count: 3, ticks: 15 } as const;
 /** ⛔ Busy is not broken: a node with this much client traffic does its work, in bytes per millisecond. */
 const BUSY_BYTES_PER_MS = 1000;
 /** A commit is slow if it takes longer than one of these latencies, and writes less than its rate. */
 const SLOW_COMMITS = [{ ms: 100, bytesPerMs: 2000 }, { ms: 300, bytesPerMs: 20_000 }] as const;
-/** A disk is slow after so many slow samples in a row, which take this many times longer than those of peers. */
+/** The number of consecutive slow samples that make a disk slow, and their minimum ratio to the latency of peers. */
 export const SLOW_DISK = { samples: 5, factor: 10 } as const;
 /** Harm that continues for this long is repeated. A tie counts only then, because old reports cause brief ones. */
 const LASTING_TICKS = 8;

@@ -98,7 +98,7 @@ export class Link {
     this.isProbing = false;
   }
 
-  /** Tests whether the link carries so many bytes promptly, unless a recent result tells. Never rejects. */
+  /** Times an echo of `bytes`, unless there is a recent result. Never rejects. */
   async maybeTime(bytes: number): Promise<void> {
     const { tick } = this.#deps;
     const last = this.#timed.get(bytes) ?? { tick: -Infinity, misses: 0 };
