@@ -46,7 +46,7 @@ export interface NodeHealthDeps {
 
 /** This node's view of which nodes are impaired. */
 export class NodeHealth {
-  readonly endpoints: Endpoints = serveHealth(() => this.#report);
+  readonly endpoints: Endpoints = serveHealth(() => this.#currentReport());
   readonly metrics: Metrics = [
     defineRowMetrics({
       rows: () => [...this.#deps.metadata().nodes.keys()].map((peer) => ({ peer })),
@@ -157,6 +157,14 @@ export class NodeHealth {
       };
       this.#links.set(peer, new Link(deps, { peer, nodeEpoch }));
     }
+  }
+
+  /** Omits the faults from before the first contact with a peer's process, which a slow start causes. */
+  #currentReport(): HealthReport {
+    const faulty = this.#report.faulty.filter(({ peer }) =>
+      this.#links.get(peer)?.nodeEpoch === this.#deps.peers.helloOf(peer)?.nodeEpoch
+    );
+    return { ...this.#report, faulty };
   }
 
   #ownReport(isStalled: boolean): HealthReport {
