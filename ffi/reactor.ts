@@ -86,6 +86,7 @@ export class Reactor {
     nowMs: () => this.#clock.nowMs(),
     after: (delayMs, task) => this.#clock.after(delayMs, task),
     soon: (task) => this.soon(task),
+    isQuiet: () => this.#callbackCount <= 1,
   });
   readonly largeSends: LargeSends;
   readonly #clock: Clock;
@@ -110,6 +111,8 @@ export class Reactor {
   /** Whether the reactor woke since the last turn. Waking always reports the runtime's eventfd, maybe spuriously. */
   #hasWoken = false;
   #turns = 0;
+  /** Number of event handlers and tasks in the last turn. */
+  #callbackCount = 0;
   #isClosed = false;
 
   /**
@@ -250,6 +253,7 @@ export class Reactor {
       }
     }
     this.#hasWoken = false;
+    this.#callbackCount = events + calls.length + tasks.length + Number(this.#mustPoll);
     if (!isIdle) {
       for (const call of calls) call();
       // Each task runs after the microtasks of this turn.

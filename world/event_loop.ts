@@ -22,4 +22,9 @@ export interface EventLoop {
   after(delayMs: number, task: () => void): Timer;
   /** Runs `task` once, after the I/O events that are already pending. Cheaper than a timer. */
   soon(task: () => void): void;
+  /**
+   * Called from a task. Returns whether its turn had no I/O event and no other task. Absent if the runtime polls for
+   * I/O, because that reports neither.
+   */
+  isQuiet?(): boolean;
 }

@@ -34,6 +34,7 @@ export * from "./scratch.ts";
 export * from "./semaphore.ts";
 export * from "./shared_timers.ts";
 export * from "./short_lived.ts";
+export * from "./steps.ts";
 export * from "./turn_tasks.ts";
 export * from "./until_aborted.ts";
 export * from "./until_returned.ts";

@@ -6,6 +6,10 @@
  * waits in a lane, which is a FIFO queue. Turns go round-robin to the lanes with waiters, so a backlog in one lane does
  * not delay the others. Urgent lanes hold only small steps, and are served in every turn.
  *
+ * All other lanes hold *bulk work*, which runs in *slices*. A live request needs several turns, and must not meet a
+ * slice in each. After a slice, bulk work therefore yields until the event loop is quiet, but for no longer than the
+ * slice took. The next slice is as long as that wait, so bulk work also progresses on a saturated node.
+ *
  * The clock cannot measure work that has not run yet, and a simulated clock does not advance within a turn. Each lane
  * therefore also has a budget for estimated and reported work. These budgets make a simulation yield too.
  *
@@ -19,6 +23,8 @@ import type { EventLoop } from "./event_loop.ts";
 
 /** Time budget for all scheduled work in one event loop turn, in milliseconds. A running step is never preempted. */
 export const TURN_MS = 2;
+/** Bounds of the time budget of a slice, in milliseconds. */
+export const SLICE_MS = { min: 0.5, max: 2 * TURN_MS } as const;
 /** Estimated duration of a step in the `short` lane, in milliseconds. */
 const SHORT_STEP_MS = 0.25;
 /** Number of initial steps for which a request uses the `short` lane. */
@@ -73,6 +79,8 @@ const LANES = {
   receive: { allocates: true },
   /** Large reads of logs. */
   read: { allocates: true },
+  /** Socket writes of large responses. */
+  send: {},
   /** Large values in JSON responses. They hold a lot of memory, so they do not queue behind requests. */
   encode: {},
   // Decompression and record scans. One batch can take many milliseconds. Other work then gets equal time, because an
@@ -121,12 +129,13 @@ class LaneState {
   }
 
   /** The first step of a turn always fits. */
-  fits(estimateMs: number): boolean {
-    return this.reservedMs === 0 || this.reservedMs + estimateMs <= this.budgetMs;
+  fits(estimateMs: number, sliceMs: number): boolean {
+    const budgetMs = this.isUrgent ? this.budgetMs : sliceMs;
+    return this.reservedMs === 0 || this.reservedMs + estimateMs <= budgetMs;
   }
 
-  resumeFitting(): void {
-    while (this.waiters.length > 0 && this.fits(this.waiters[0]!.estimateMs)) {
+  resumeFitting(sliceMs: number): void {
+    while (this.waiters.length > 0 && this.fits(this.waiters[0]!.estimateMs, sliceMs)) {
       const { estimateMs, resume } = this.waiters.shift()!;
       this.reservedMs += estimateMs;
       resume();
@@ -159,6 +168,12 @@ export class Scheduler {
   #nextTurnWaiters: (() => void)[] = [];
   /** Start of the scheduled work in this turn, or `null` if there has been none. */
   #startMs: number | null = null;
+  /** Time budget of this turn. */
+  #budgetMs = TURN_MS;
+  /** Start of this turn's slice, or `null` if it has none. */
+  #sliceStartMs: number | null = null;
+  /** The period after the last slice in which bulk work yields, or `null` if it is over. */
+  #yielding: { sinceMs: number; untilMs: number } | null = null;
   #isTurnScheduled = false;
   /** End of the recovery period, in which only urgent lanes are served, or `null`. */
   #recoveryEndMs: number | null = null;
@@ -177,7 +192,7 @@ export class Scheduler {
       this.#startMs = nowMs;
       this.#scheduleTurn();
     }
-    return nowMs - this.#startMs >= TURN_MS;
+    return nowMs - this.#startMs >= this.#budgetMs;
   }
 
   /** Yields, and resolves in a later turn when the lane serves the caller. */
@@ -204,9 +219,12 @@ export class Scheduler {
    */
   admit(lane: Lane, estimateMs: number): Promise<void> | undefined {
     const state = this.#lanes[lane];
-    if (state.waiters.length > 0 || state.isThrottled || !state.fits(estimateMs) || this.isTimeUp) {
+    const mustYield = !state.isUrgent && this.#yielding !== null;
+    const isBlocked = mustYield || state.waiters.length > 0 || state.isThrottled;
+    if (isBlocked || !state.fits(estimateMs, this.#budgetMs) || this.isTimeUp) {
       return this.#wait(state, estimateMs);
     }
+    if (!state.isUrgent) this.#sliceStartMs ??= this.#clock.nowMs();
     state.reservedMs += estimateMs;
     return undefined;
   }
@@ -215,12 +233,16 @@ export class Scheduler {
   finish(lane: Lane, estimateMs: number): void {
     const state = this.#lanes[lane];
     state.reservedMs = Math.max(0, state.reservedMs - estimateMs);
-    if (state.waiters.length > 0 && !state.isThrottled && !this.isTimeUp) state.resumeFitting();
+    if (state.waiters.length === 0 || state.isThrottled) return;
+    const mayRun = state.isUrgent || this.#sliceStartMs !== null;
+    if (mayRun && !this.isTimeUp) state.resumeFitting(this.#budgetMs);
   }
 
   /** Charges completed work to a lane, in milliseconds. The value may be an estimate based on bytes. */
   spend(lane: Lane, workMs: number): void {
-    this.#lanes[lane].spentMs += workMs;
+    const state = this.#lanes[lane];
+    state.spentMs += workMs;
+    if (!state.isUrgent) this.#sliceStartMs ??= this.#clock.nowMs() - workMs;
     this.#scheduleTurn();
   }
 
@@ -294,6 +316,7 @@ export class Scheduler {
     if (wasLong && !this.#isLaneDelayed) this.#recoveryEndMs = nowMs + RECOVERY_MS;
     else if (nowMs >= (this.#recoveryEndMs ?? Infinity)) this.#recoveryEndMs = null;
     this.#startMs = null;
+    this.#budgetMs = TURN_MS;
     for (const state of this.#allLanes) this.#endLaneTurn(state);
     if (this.#nextTurnWaiters.length > 0) {
       for (const resume of this.#nextTurnWaiters) resume();
@@ -301,15 +324,32 @@ export class Scheduler {
     }
     // Serve one non-urgent lane first. Urgent lanes always run, and could otherwise use up the turn's budget.
     const at = this.#rotation.findIndex(this.#isReady);
-    this.#isLaneDelayed = at >= 0 && this.#recoveryEndMs !== null;
-    if (this.#isLaneDelayed) this.#awaitRecovery(this.#recoveryEndMs! - nowMs);
+    const sliceMs = this.#nextSliceMs(nowMs);
+    this.#isLaneDelayed = at >= 0 && (this.#recoveryEndMs !== null || sliceMs === null);
+    if (sliceMs === null) this.#scheduleTurn();
+    else if (this.#isLaneDelayed) this.#awaitRecovery(this.#recoveryEndMs! - nowMs);
     else if (at >= 0) {
       const state = this.#rotation.splice(at, 1)[0]!;
       this.#rotation.push(state);
+      this.#sliceStartMs = nowMs;
+      this.#budgetMs = sliceMs;
       this.#serve(state);
     }
     for (const state of this.#urgentLanes) if (state.waiters.length > 0) this.#serve(state);
   };
+
+  /** Ends the last turn's slice. Returns the budget of the next one, or `null` while bulk work yields. */
+  #nextSliceMs(nowMs: number): number | null {
+    const lastSliceMs = nowMs - (this.#sliceStartMs ?? nowMs);
+    this.#sliceStartMs = null;
+    // Short slices gain nothing if the runtime polls for I/O, because it does so only every few milliseconds.
+    if (this.#clock.isQuiet === undefined) return TURN_MS;
+    this.#yielding ??= { sinceMs: nowMs, untilMs: nowMs + Math.min(lastSliceMs, SLICE_MS.max) };
+    const { sinceMs, untilMs } = this.#yielding;
+    if (nowMs < untilMs && !this.#clock.isQuiet()) return null;
+    this.#yielding = null;
+    return Math.min(Math.max(nowMs - sinceMs, SLICE_MS.min), SLICE_MS.max);
+  }
 
   readonly #isReady = (state: LaneState): boolean =>
     state.waiters.length > 0 && state.pausedUntilMs === null && !state.isThrottled;
@@ -326,7 +366,7 @@ export class Scheduler {
 
   #serve(state: LaneState): void {
     this.#startMs ??= this.#clock.nowMs();
-    state.resumeFitting();
+    state.resumeFitting(this.#budgetMs);
     this.#scheduleTurn();
   }
 

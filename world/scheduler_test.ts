@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../tests/sim/world/mod.ts";
-import { type Lane, TURN_MS } from "./scheduler.ts";
+import { type Lane, SLICE_MS, TURN_MS } from "./scheduler.ts";
+import { nextTurn } from "./clock.ts";
 
 /** A clock that advances only through work, and records the work in each turn. */
 class WorkClock extends SimClock {
@@ -163,4 +164,47 @@ Deno.test("Scheduler.throttle() pauses a lane only after a large step", async ()
   assert.deepEqual(stoppedLanes(), ["decompress"]);
   await clock.runFor(100);
   assert.deepEqual(stoppedLanes(), []);
+});
+
+/** A clock that tells whether live work is ready, as the reactor does. */
+class LiveClock extends WorkClock {
+  hasLiveWork = false;
+
+  isQuiet(): boolean {
+    return !this.hasLiveWork;
+  }
+
+  /** Serves a request that needs several turns. Returns its duration. */
+  async serve({ turnMs, turns }: { turnMs: number; turns: number }): Promise<number> {
+    const startMs = this.nowMs();
+    this.hasLiveWork = true;
+    for (let turn = 0; turn < turns; turn++) {
+      await nextTurn(this);
+      this.work(turnMs);
+    }
+    this.hasLiveWork = false;
+    return this.nowMs() - startMs;
+  }
+}
+
+Deno.test("Scheduler runs all turns of a live request between two slices", async () => {
+  const clock = new LiveClock();
+  for (const lane of ["read", "send", "decompress"] as const) clock.workIn(lane, 100);
+  const served = clock.scheduler.next("background").then(() =>
+    clock.serve({ turnMs: 0.05, turns: 8 })
+  );
+  const durationMs = await clock.settle(served);
+  assert.ok(durationMs <= 2 * SLICE_MS.min, `${durationMs} ms`);
+});
+
+Deno.test("Scheduler gives bulk work its share if the event loop is never quiet", async () => {
+  for (const turnMs of [0.01, 0.3, 1, 3]) {
+    const clock = new LiveClock();
+    let bulkMs = 0;
+    clock.workIn("read", 1000, () => bulkMs += 0.5);
+    const share = await clock.settle(
+      clock.serve({ turnMs, turns: 100 / turnMs }).then((ms) => bulkMs / ms),
+    );
+    assert.ok(share >= 0.25 && share <= 0.7, `${share} with turns of ${turnMs} ms`);
+  }
 });

@@ -20,6 +20,8 @@ import {
 } from "./record_batch.ts";
 import { BatchReader } from "./records.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
+import { runSync, type Steps } from "../../world/mod.ts";
+import { decompressInSteps } from "./codecs.ts";
 
 /** Fixed cost of a check, expressed in bytes, for an uncompressed and for a compressed batch. */
 const CHECK_BYTES = 4 * 1024;
@@ -33,9 +35,21 @@ const RELATIVE_COST: Readonly<Record<Codec, number>> = {
   zstd: 1,
 };
 
+/** Number of records in one step of a validation. */
+const RECORDS_PER_STEP = 1024;
+
+/** The properties of a batch's records that a topic's settings restrict. */
+export interface RecordSummary {
+  /** The oldest timestamp, or `Infinity` if no record has one. */
+  readonly timestampMsMin: number;
+  /** The newest timestamp, or -1 if no record has one. */
+  readonly timestampMsMax: number;
+  /** The indexes of the records without a key. */
+  readonly keyless: number[];
+}
+
 /**
- * Validates the records of a batch with a valid header. Returns their maximum timestamp, or `null` if the budget didn't
- * allow the check.
+ * Validates the records of a batch with a valid header. Returns `null` if the budget didn't allow the check.
  *
  * @param options.isRequired Whether to check the records regardless of the budget.
  * @throws {RecordBatchError} with a non-retriable code.
@@ -44,9 +58,9 @@ export function validateBatchRecords(
   batch: Uint8Array,
   decompression: DecompressionBudget,
   { isRequired = false } = {},
-): number | null {
+): RecordSummary | null {
   const codec = codecOf(batch);
-  const bytesMax = codec === "none" ? batch.length : decompressedBytesMax(codec, batch);
+  const bytesMax = recordBytesMaxOf(batch);
   const canExceedLimit = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
   if (canExceedLimit && decompression.isSpent) throw tooLargeError();
   const costBytes = RELATIVE_COST[codec] * bytesMax +
@@ -55,24 +69,41 @@ export function validateBatchRecords(
     decompression.tryChargeCheck(costBytes, recordCountOf(batch));
   if (!isChecked) return null;
   const startMs = decompression.nowMs();
-  let workBytes = 0;
+  // A failed attempt allocates up to the limit.
+  const workBytes = codec === "none" ? 0 : Math.min(bytesMax, DECOMPRESSED_BYTES_MAX);
   try {
-    return checkMessages(batch);
-  } catch (error) {
-    if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
-    if (canExceedLimit) {
-      // The failed attempt has allocated this many bytes.
-      workBytes = DECOMPRESSED_BYTES_MAX;
-      throw tooLargeError();
-    }
-    // CORRUPT_MESSAGE means corruption in transit and is retriable, so clients would resend the batch for minutes.
-    throw new RecordBatchError("INVALID_RECORD", `The batch is malformed. ${error.message}`);
+    return runSync(validateInSteps(batch));
   } finally {
     decompression.spendSince(startMs, workBytes);
   }
 }
 
-function decompressedBytesMax(codec: Codec, batch: Uint8Array): number {
+/**
+ * Validates all records of a batch with a valid header, in steps.
+ *
+ * @param allocate Provides memory for the decompressed records.
+ * @throws {RecordBatchError} with a non-retriable code.
+ */
+export function* validateInSteps(
+  batch: Uint8Array,
+  allocate?: (lengthBytes: number) => Uint8Array,
+): Steps<RecordSummary> {
+  const codec = codecOf(batch);
+  try {
+    const bytes = yield* decompressInSteps(codec, batch.subarray(BATCH_HEADER_BYTES), { allocate });
+    return yield* summarize(new BatchReader(batch, { bytes }));
+  } catch (error) {
+    if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
+    if (codec !== "none" && recordBytesMaxOf(batch) > DECOMPRESSED_BYTES_MAX) throw tooLargeError();
+    // CORRUPT_MESSAGE means corruption in transit and is retriable, so clients would resend the batch for minutes.
+    throw new RecordBatchError("INVALID_RECORD", `The batch is malformed. ${error.message}`);
+  }
+}
+
+/** Returns the decompressed size that a batch declares, in bytes. @throws {RecordBatchError} */
+export function recordBytesMaxOf(batch: Uint8Array): number {
+  const codec = codecOf(batch);
+  if (codec === "none") return batch.length;
   try {
     return decompressedBytesMaxOf(codec, batch.subarray(BATCH_HEADER_BYTES));
   } catch (error) {
@@ -81,18 +112,22 @@ function decompressedBytesMax(codec: Codec, batch: Uint8Array): number {
   }
 }
 
-/** Returns the maximum timestamp. */
-function checkMessages(batch: Uint8Array): number {
-  const reader = new BatchReader(batch);
+function* summarize(reader: BatchReader): Steps<RecordSummary> {
+  const keyless: number[] = [];
+  let timestampMsMin = Infinity;
   let timestampMsMax = -1;
   for (let index = 0; reader.next(); index++) {
-    timestampMsMax = Math.max(timestampMsMax, reader.timestampMs);
+    if (index % RECORDS_PER_STEP === 0) yield;
+    const { hasKey, timestampMs } = reader;
+    if (!hasKey) keyless.push(index);
+    if (timestampMs >= 0) timestampMsMin = Math.min(timestampMsMin, timestampMs);
+    timestampMsMax = Math.max(timestampMsMax, timestampMs);
     if (reader.offsetDelta === index) continue;
     const text =
       `Record ${index} of the batch has offset delta ${reader.offsetDelta}, expected ${index}.`;
     throw new RecordBatchError("INVALID_RECORD", text, [index]);
   }
-  return timestampMsMax;
+  return { keyless, timestampMsMax, timestampMsMin };
 }
 
 /**

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
-import { concatBytes } from "../../world/mod.ts";
+import { concatBytes, runSync } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import {
   BATCH_HEADER_BYTES,
@@ -11,9 +11,10 @@ import {
   DecompressionBudget,
   type RecordBatchError,
   validateBatchRecords,
+  validateInSteps,
 } from "./mod.ts";
 import { encodeBatch, recordedBatches } from "../../tests/helpers/records/mod.ts";
-import { decompressRecords } from "./codecs.ts";
+import { compressRecords, decompressRecords } from "./codecs.ts";
 import { decompressedBytesMaxOf } from "./decompressed_size.ts";
 
 /** Returns a batch with a valid header and arbitrary records. */
@@ -111,4 +112,11 @@ Deno.test("validateBatchRecords() reports an oversized batch as a large step", a
   assert.ok(!decompression.isSpent);
   clock.scheduler.throttle({ isStopped: false, afterLargeStepMs: 1000 });
   assert.ok(decompression.isSpent);
+});
+
+Deno.test("validateInSteps() takes a step for each block, and ignores the old contents of its buffer", () => {
+  const batch = packed("lz4", compressRecords("lz4", recordsOf(new Uint8Array(1_000_000))));
+  const steps = () => validateInSteps(batch, (lengthBytes) => new Uint8Array(lengthBytes).fill(7));
+  assert.ok([...steps()].length >= 16);
+  assert.deepEqual(runSync(steps()), { keyless: [0], timestampMsMax: 1, timestampMsMin: 1 });
 });

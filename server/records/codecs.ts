@@ -10,7 +10,7 @@
 
 import { gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { compress } from "@stablelib/snappy";
-import { assertLocal } from "../../world/mod.ts";
+import { assertLocal, runSync, type Steps } from "../../world/mod.ts";
 import { compressLz4Frame, decompressLz4Frame } from "./lz4_frame.ts";
 import { type Codec, RecordBatchError } from "./record_batch.ts";
 import { decompressSnappy } from "./snappy.ts";
@@ -18,16 +18,6 @@ import { DECOMPRESSED_BYTES_MAX, decompressedBytesMaxOf } from "./decompressed_s
 
 /** Records that decompress to at least this many bytes are written into one preallocated buffer. */
 const PRESIZED_BYTES_MIN = 256 * 1024;
-
-type Decompress = (compressed: Uint8Array, bytesMax: number) => Uint8Array;
-
-const DECOMPRESSORS: Readonly<Record<Codec, Decompress>> = {
-  none: (records) => records,
-  gzip: (compressed, bytesMax) => decompressWithZlib("gzip", compressed, bytesMax),
-  snappy: decompressSnappy,
-  lz4: decompressLz4Frame,
-  zstd: (compressed, bytesMax) => decompressWithZlib("zstd", compressed, bytesMax),
-};
 
 /**
  * Decompresses the records that follow a batch header.
@@ -40,8 +30,34 @@ export function decompressRecords(
   compressed: Uint8Array,
   bytesMax: number = DECOMPRESSED_BYTES_MAX,
 ): Uint8Array {
+  return codec === "none"
+    ? compressed
+    : runSync(decompressInSteps(codec, compressed, { bytesMax }));
+}
+
+/**
+ * Like {@link decompressRecords}, with a step for each block. The runtime's codecs take one step.
+ *
+ * @param options.allocate Provides the memory for the blocks.
+ */
+export function* decompressInSteps(
+  codec: Codec,
+  compressed: Uint8Array,
+  options: { allocate?: ((lengthBytes: number) => Uint8Array) | undefined; bytesMax?: number },
+): Steps<Uint8Array> {
+  const { allocate = (length) => new Uint8Array(length), bytesMax = DECOMPRESSED_BYTES_MAX } =
+    options;
   try {
-    return DECOMPRESSORS[codec](compressed, bytesMax);
+    switch (codec) {
+      case "none":
+        return compressed;
+      case "lz4":
+        return yield* decompressLz4Frame(compressed, bytesMax, allocate);
+      case "snappy":
+        return yield* decompressSnappy(compressed, bytesMax, allocate);
+      default:
+        return decompressWithZlib(codec, compressed, bytesMax);
+    }
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     const message = `Failed to decompress ${codec} records (limit ${bytesMax} bytes): ${reason}`;
@@ -81,7 +97,7 @@ const COMPRESSORS: Readonly<Record<Codec, (records: Uint8Array) => Uint8Array>> 
 /** Compresses records. ⛔ It verifies the result by decompressing it, because it replaces the only copy of the data. */
 export function compressRecords(codec: Codec, records: Uint8Array): Uint8Array {
   const compressed = COMPRESSORS[codec](records);
-  const decompressed = DECOMPRESSORS[codec](compressed, records.length + 1);
+  const decompressed = decompressRecords(codec, compressed, records.length + 1);
   let at = decompressed === records ? records.length : 0;
   while (at < records.length && decompressed[at] === records[at]) at++;
   assertLocal(

@@ -8,8 +8,9 @@
  * @module
  */
 
-import type { Clock } from "../../world/mod.ts";
+import type { Clock, Steps } from "../../world/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
+import { DECOMPRESSED_BYTES_MAX } from "./decompressed_size.ts";
 
 /** Fixed cost of each message and header, in bytes. Many small messages cost as much as a large one. */
 export const ELEMENT_BYTES = 64;
@@ -155,6 +156,33 @@ export class DecompressionBudget {
     const next = this.#holdQueue!.shift();
     if (next === undefined) this.#holdQueue = null;
     else next();
+  }
+
+  /** Runs the steps as bulk work, and holds the lock of {@link hold} meanwhile. `bytes` is the decompressed size. */
+  async runInSlices<T>(steps: Steps<T>, bytes: number): Promise<T> {
+    const { scheduler } = this.#clock;
+    await (this.hold() ?? this.next());
+    try {
+      if (bytes >= LARGE_BYTES_MIN) scheduler.reportLargeStep("decompress");
+      this.spend(Math.min(bytes, DECOMPRESSED_BYTES_MAX), 0);
+      for (;;) {
+        const step = this.#timed(() => steps.next());
+        if (step.done) return step.value;
+        if (scheduler.isTimeUp) await this.next();
+      }
+    } finally {
+      this.endHold();
+    }
+  }
+
+  /** Charges the actual time, because a batch may understate its size. */
+  #timed<T>(work: () => T): T {
+    const startMs = this.nowMs();
+    try {
+      return work();
+    } finally {
+      this.spendSince(startMs);
+    }
   }
 
   /** Whether a caller with a batch of this stored size must wait for {@link next} before it opens the batch. */

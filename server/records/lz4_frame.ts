@@ -20,7 +20,7 @@
  */
 
 import { compressBlock, compressBlockBound, uncompressBlock } from "@rinsuki/lz4-ts";
-import { asU32, MalformedError } from "../../world/mod.ts";
+import { asU32, MalformedError, type Steps } from "../../world/mod.ts";
 
 const MAGIC = 0x184d2204;
 const FLAGS_AT = 4;
@@ -72,18 +72,23 @@ export function decompressedLz4BytesMax(compressed: Uint8Array): number {
   return blocksOf(compressed).reduce((sum, { bytesMax }) => sum + bytesMax, 0);
 }
 
-/** Decompresses a frame. @throws {Error} if it is corrupt or the result exceeds `bytesMax`. */
-export function decompressLz4Frame(compressed: Uint8Array, bytesMax: number): Uint8Array {
+/** Decompresses a frame, one block per step. @throws {Error} if it is corrupt or the result exceeds `bytesMax`. */
+export function* decompressLz4Frame(
+  compressed: Uint8Array,
+  bytesMax: number,
+  allocate: (lengthBytes: number) => Uint8Array,
+): Steps<Uint8Array> {
   requireIndependentBlocks(compressed);
   const blocks = blocksOf(compressed);
   const upperBound = blocks.reduce((sum, block) => sum + block.bytesMax, 0);
-  const decompressed = new Uint8Array(Math.min(upperBound, bytesMax));
+  const decompressed = allocate(Math.min(upperBound, bytesMax));
   let at = 0;
   for (const { bytes, isPlain, bytesMax } of blocks) {
     // An oversized block doesn't fit into the view, so both branches throw.
     const target = decompressed.subarray(at, at + bytesMax);
     if (isPlain) target.set(bytes);
     at += isPlain ? bytes.length : uncompressBlock(bytes, target);
+    yield;
   }
   return decompressed.subarray(0, at);
 }

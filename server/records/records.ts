@@ -50,23 +50,8 @@ export function* readMessages(
   batch: Uint8Array,
   decompressedBytesMax?: number,
 ): Generator<Message, void, undefined> {
-  const reader = new BatchReader(batch, decompressedBytesMax);
+  const reader = new BatchReader(batch, { bytesMax: decompressedBytesMax });
   while (reader.next()) yield reader.message(reader.header.baseOffset + reader.offsetDelta);
-}
-
-/**
- * Checks that every message has a key, as compaction requires. Returns the decompressed size of the records, in
- * bytes.
- *
- * @throws {RecordBatchError} with the indexes of the messages without a key, or if the batch is unreadable.
- */
-export function requireKeys(batch: Uint8Array): number {
-  const keyless: number[] = [];
-  const reader = new BatchReader(batch);
-  for (let index = 0; reader.next(); index++) if (!reader.hasKey) keyless.push(index);
-  if (keyless.length === 0) return reader.bytes.length;
-  const text = "a topic with cleanup.policy=compact does not accept messages without a key";
-  throw new RecordBatchError("INVALID_RECORD", text, keyless);
 }
 
 /** An allocation-free cursor over a batch's messages: `while (reader.next()) use(reader.start, reader.end)`. */
@@ -100,12 +85,19 @@ export class BatchReader {
   #headersAt = 0;
   #allHeaders = 0;
 
-  /** @throws {RecordBatchError} */
-  constructor(batch: Uint8Array, decompressedBytesMax?: number) {
+  /**
+   * @param decompressed The decompressed records if the caller has them, or else their maximum size.
+   * @throws {RecordBatchError}
+   */
+  constructor(
+    batch: Uint8Array,
+    decompressed?: { bytes?: Uint8Array; bytesMax?: number | undefined },
+  ) {
     const header = decodeBatchHeader(batch);
     const records = batch.subarray(BATCH_HEADER_BYTES, header.lengthBytes);
     this.header = header;
-    this.bytes = decompressRecords(header.codec, records, decompressedBytesMax);
+    this.bytes = decompressed?.bytes ??
+      decompressRecords(header.codec, records, decompressed?.bytesMax);
     this.#remaining = header.recordCount;
   }
 

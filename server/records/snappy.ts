@@ -15,7 +15,7 @@
  */
 
 import { decompress, decompressedLength } from "@stablelib/snappy";
-import { MalformedError } from "../../world/mod.ts";
+import { MalformedError, type Steps } from "../../world/mod.ts";
 
 const FRAME_START: readonly number[] = [0x82, ...new TextEncoder().encode("SNAPPY"), 0];
 const FRAME_HEADER_BYTES = 16;
@@ -28,21 +28,26 @@ export function decompressedSnappyBytes(compressed: Uint8Array): number {
   return blocksOf(compressed).reduce((sum, block) => sum + decompressedLength(block), 0);
 }
 
-/** Decompresses a raw block or a frame. @throws {Error} if it is corrupt or the result exceeds `bytesMax`. */
-export function decompressSnappy(compressed: Uint8Array, bytesMax: number): Uint8Array {
+/** Decompresses a raw block or a frame, one block per step. @throws {Error} if it is corrupt or exceeds `bytesMax`. */
+export function* decompressSnappy(
+  compressed: Uint8Array,
+  bytesMax: number,
+  allocate: (lengthBytes: number) => Uint8Array,
+): Steps<Uint8Array> {
   const blocks = blocksOf(compressed);
   const lengths = blocks.map((block) => decompressedLength(block));
   const length = lengths.reduce((sum, each) => sum + each, 0);
   if (lengths.some((each) => each < 0) || length > bytesMax) {
     throw new MalformedError(`The decompressed size of ${length} bytes is too large.`);
   }
-  const decompressed = new Uint8Array(length);
+  const decompressed = allocate(length);
   let at = 0;
-  blocks.forEach((block, index) => {
+  for (const [index, block] of blocks.entries()) {
     const end = at + lengths[index]!;
     decompress(block, decompressed.subarray(at, end));
     at = end;
-  });
+    yield;
+  }
   return decompressed;
 }
 

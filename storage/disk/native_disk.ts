@@ -50,6 +50,15 @@ const WRITE_RING_ENTRIES = 64;
 export const READ_RING_ENTRIES = 64;
 /** Maximum number of read batches in flight. Each occupies a runtime thread. */
 const READ_RINGS_MAX = 4;
+/**
+ * While the disk has commits, large reads start only below this many bytes in flight. A commit waits behind them at the
+ * device. Two reads of a replay fit, which keeps the device busy.
+ */
+const READ_IN_FLIGHT_BYTES_MAX = 1536 * 1024;
+/** Reads up to this size are not held back, in bytes. */
+const SMALL_READ_BYTES_MAX = 128 * 1024;
+/** Time after a commit for which more are expected, in milliseconds. */
+const COMMITS_EXPECTED_MS = 1000;
 
 /** Reads up to this size are first attempted from the page cache on the main thread, which takes at most 10 µs. */
 const CACHED_READ_BYTES_MAX = 64 * 1024;
@@ -109,6 +118,10 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   /** Whether direct writes are enabled. False after one was rejected, or if the file system lacks `fallocate`. */
   #useDirect = true;
   #waitingReads: WaitingReads[] = [];
+  /** The large reads that wait for {@link READ_IN_FLIGHT_BYTES_MAX}, and the size of the admitted ones. */
+  readonly #heldReads: { lengthBytes: number; admit: () => void }[] = [];
+  #admittedBytes = 0;
+  #lastCommitMs = -Infinity;
   /** The writes of the in-flight commit. The reference keeps their buffers alive while the kernel reads them. */
   #inFlightWrites: readonly DiskWrite[] | null = null;
   /** The promise of the most recent commit. */
@@ -171,6 +184,7 @@ export class NativeDisk extends DirectoryDisk implements Disk {
 
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     onCommitStarted(syncs);
+    this.#lastCommitMs = performance.now();
     if (this.#inlineCommits === null || !this.#useDirect) return this.#runThreaded(writes, syncs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const isInline = this.#inlineCommits.start(writes, syncs, (outcome) => {
@@ -233,7 +247,31 @@ export class NativeDisk extends DirectoryDisk implements Disk {
     const opening = this.descriptors.acquire(reads, []);
     if (opening !== undefined) await opening;
     if (this.#maybeReadCached(reads)) return release(reads, []);
-    await new Promise<void>((resolve, reject) => {
+    const lengthBytes = lengthOf(reads);
+    if (lengthBytes <= SMALL_READ_BYTES_MAX) return await this.#readThreaded(reads);
+    await new Promise<void>((resolve) => {
+      const admit = () => resolve(this.#readThreaded(reads));
+      this.#heldReads.push({ lengthBytes, admit });
+      this.#admitReads();
+    }).finally(() => {
+      this.#admittedBytes -= lengthBytes;
+      this.#admitReads();
+    });
+  }
+
+  #admitReads(): void {
+    const hasCommits = this.#inFlightWrites !== null ||
+      performance.now() - this.#lastCommitMs < COMMITS_EXPECTED_MS;
+    const bytesMax = hasCommits ? READ_IN_FLIGHT_BYTES_MAX : Infinity;
+    while (this.#heldReads.length > 0 && this.#admittedBytes < bytesMax) {
+      const { admit, lengthBytes } = this.#heldReads.shift()!;
+      this.#admittedBytes += lengthBytes;
+      admit();
+    }
+  }
+
+  #readThreaded(reads: readonly DiskRead[]): Promise<void> {
+    return new Promise((resolve, reject) => {
       this.#waitingReads.push({ reads, resolve, reject, needsOwnBatch: false });
       this.#maybeRead();
     });

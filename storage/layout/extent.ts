@@ -55,6 +55,13 @@ export class FrameIndex {
   static readonly NO_POINTS: FrameIndex = new FrameIndex();
   /** The points in ascending order, interleaved. One array per field would use more memory than a small extent. */
   readonly #values: number[] = [];
+  /** While sequential reads build the index, the start of the first frame that none has passed. `null` if complete. */
+  frontier: LogPoint | null = null;
+
+  /** Returns whether the target is within one stride of a point. */
+  covers({ at, measure }: LogTarget): boolean {
+    return this.frontier === null || at <= this.frontier[measure];
+  }
 
   get size(): number {
     return this.#values.length / FIELDS;
@@ -93,6 +100,12 @@ export class FrameIndex {
       payload: this.#value(index, Field.Payload),
       location: this.#value(index, Field.Location),
     };
+  }
+
+  /** Returns the last indexed location at or before `location`, or 0. */
+  floorLocation(location: number): number {
+    const index = this.#lastAtMost(Field.Location, location);
+    return index < 0 ? 0 : this.#value(index, Field.Location);
   }
 
   #value(index: number, field: Field): number {
@@ -134,7 +147,7 @@ export class Extent implements ExtentFields {
   laidOutBytes: number;
   /** The value that `lastControl` will have once all allocated frames are written. */
   laidOutControl: number;
-  /** The frame index. Built while the extent is written; otherwise `null` until a read scans the extent. */
+  /** The frame index. Built while the extent is written; otherwise `null` until it is read. */
   index: FrameIndex | null = null;
   /** Whether the in-flight cycle created this extent. */
   isNew = false;

@@ -9,6 +9,7 @@
 import { assert, type Disk, Semaphore } from "../../world/mod.ts";
 import {
   claimsOfHeader,
+  copyPoint,
   dataFileName,
   type Extent,
   ExtentCursor,
@@ -237,10 +238,16 @@ export class LogReader {
     return last;
   }
 
-  /** Returns an extent's frame index, and builds it by a scan if necessary. */
-  async #ensureIndex(log: LogState, extent: Extent): Promise<FrameIndex> {
+  /** Returns a frame index that covers the target, and builds it by a scan if necessary. */
+  async #ensureIndex(log: LogState, extent: Extent, target: LogTarget): Promise<FrameIndex> {
+    // A replay enters an extent at its start, and builds the index as it reads. The last extent may still grow.
+    const isAtStart = target.at === extent.first[target.measure];
+    if (extent.index === null && isAtStart && extent !== log.extents.at(-1)) {
+      extent.index = new FrameIndex();
+      extent.index.frontier = { ...extent.first };
+    }
     // Loop, because reads of other extents may evict the index before this call resumes.
-    while (extent.index === null) {
+    while (!extent.index?.covers(target)) {
       let scan = this.#scans.get(extent);
       if (scan === undefined) {
         scan = this.#scanPermits.take(() => this.#scan(log, extent))
@@ -326,12 +333,29 @@ export class LogReader {
         out = new ReadBuilder(positionInBody(body, at, target.at), limits);
       }
       out?.take({ ...header, body }, { at, validEnd });
-      cursor.advance();
+      this.#advanceAndIndex(cursor);
     }
     if (out === null || out.count === 0) throw new StaleRead();
     out.isCutShort = !out.isFull && cursor.at.position === validEnd &&
       validEnd < log.writtenPosition;
     return out.finish();
+  }
+
+  /** Advances past a valid frame. If it is the frontier of an incomplete index, the index grows. */
+  #advanceAndIndex(cursor: ExtentCursor): void {
+    const { at, extent, extent: { index } } = cursor;
+    const isFrontier = index?.frontier?.position === at.position;
+    cursor.advance();
+    if (!isFrontier) return;
+    if (at.position >= cursor.validEnd.position) {
+      index.frontier = null;
+      if (index.size === 0) extent.index = FrameIndex.NO_POINTS;
+      return;
+    }
+    copyPoint(index.frontier!, at);
+    if (cursor.location - index.lastFrameLocation < this.#store.limits.indexStrideBytes) return;
+    index.add(at, cursor.location);
+    this.#store.indexes.markUsed(extent);
   }
 
   async #pointOnce(
@@ -382,9 +406,18 @@ export class LogReader {
     const { at, measure } = target;
     const extent = log.extents[log.extentAt(at, measure)];
     if (extent === undefined) throw errorBeforeFirstExtent(log, target);
-    const index = await this.#ensureIndex(log, extent);
+    const index = await this.#ensureIndex(log, extent, target);
     this.#checkStale(log, extent, measure === "position" ? at : null);
-    return this.#cursor(log, { extent, point: index.find(target), moreBytes, window });
+    const point = index.find(target);
+    const { indexStrideBytes } = this.#store.limits;
+    const start = point?.location ?? 0;
+    const end = start + indexStrideBytes + moreBytes;
+    if (moreBytes >= TRIMMED_READ_BYTES_MIN && index.frontier === null && end < extent.usedBytes) {
+      // A partly loaded frame is useless, and the next read loads it again. With large batches, that is a third more.
+      const lastFrame = index.floorLocation(end);
+      if (lastFrame > start && end - lastFrame > 2 * indexStrideBytes) moreBytes -= end - lastFrame;
+    }
+    return this.#cursor(log, { extent, point, moreBytes, window });
   }
 
   #cursor(
@@ -476,7 +509,9 @@ export class LogReader {
     validEnd: number,
     visit: (cursor: ExtentCursor, isAfterCorruptRange: boolean) => void,
   ): Promise<void> {
-    const cursor = this.#cursor(log, { extent, point: null, moreBytes: SCAN_WINDOW_BYTES });
+    const windowBytes = this.#store.limits.indexStrideBytes + SCAN_WINDOW_BYTES;
+    const window = new Uint8Array(Math.min(windowBytes, extent.usedBytes));
+    const cursor = this.#cursor(log, { extent, point: null, moreBytes: SCAN_WINDOW_BYTES, window });
     let isAfterCorruptRange = false;
     while (cursor.at.position < validEnd) {
       const verdict = cursor.tryValidate() ?? await cursor.validate();
@@ -492,6 +527,8 @@ export class LogReader {
 
 const NO_CONTENT = { bytes: new Uint8Array(0), frame: { bodyBytes: 0, seed: 0, checksum: 0 } };
 
+/** A read of at least this many bytes ends at a frame boundary, if the index has one. */
+const TRIMMED_READ_BYTES_MIN = 512 * 1024;
 /** Read size for extent scans, in bytes. */
 const SCAN_WINDOW_BYTES = 1 << 20;
 /**

@@ -200,3 +200,36 @@ Deno.test("Log.read() limits the number of concurrent extent scans", async () =>
   assert(most < 100, `${most} at a time`);
   await store.close();
 });
+
+Deno.test("Log.readFromOffset() builds the index during a replay, and reads old data once", async () => {
+  const [count, entryBytes] = [600, 10_000];
+  const limits = {
+    extentBytesMax: 512 * 1024,
+    journalExtentBytesMin: 64 * 1024,
+    tailCacheBytes: 0,
+  };
+  const drive = newDrive();
+  const first = await open(drive, { limits });
+  const written = first.create("log");
+  for (let i = 0; i < count; i++) await written.append(batchOf(new Uint8Array(entryBytes).fill(i)));
+  await first.close();
+  let disk!: Disk;
+  const store = await open(drive, { limits, wrap: (mounted) => disk = mounted });
+  const read = disk.read.bind(disk);
+  let readBytes = 0;
+  disk.read = (reads) => {
+    for (const { length } of reads) readBytes += length;
+    return read(reads);
+  };
+  const log = store.get("log")!;
+  const readAt = async (offset: number, maxBytes: number) => {
+    const { bytes, entryCount, firstOffset } = await log.readFromOffset(offset, { maxBytes });
+    assert.deepEqual([firstOffset, bytes[100]], [offset, offset % 256]);
+    return entryCount;
+  };
+  for (let offset = 0; offset < count;) offset += await readAt(offset, 1024 * 1024);
+  const ratio = readBytes / (count * entryBytes);
+  assert.ok(ratio > 0.5 && ratio < 1.2, `${ratio}`);
+  for (let offset = count - 1; offset >= 0; offset -= 7) await readAt(offset, 1);
+  await store.close();
+});

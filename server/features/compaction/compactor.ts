@@ -26,8 +26,6 @@ import { statePlanOf } from "./state_plan.ts";
 
 /** Size of one read, in bytes. Processing it blocks the main thread. */
 const READ_BYTES = 128 * 1024;
-/** Number of event loop turns between reads. Turns are longer on a busy node, so compaction yields to clients. */
-const TURNS_BETWEEN_READS = 32;
 /** Minimum bytes charged to the rate limit per read, because small segments also have a fixed cost. */
 const CHARGED_BYTES_MIN = 16 * 1024;
 /** Interval at which a throttled run rereads the rate limit, in milliseconds. */
@@ -308,7 +306,7 @@ export class Compactor {
     if (from >= end) return gapOf(offset, end);
     this.#releaseRead();
     const startMs = await this.#throttle();
-    for (let turn = 0; turn < TURNS_BETWEEN_READS; turn++) await this.#deps.clock.scheduler.rest();
+    await this.#deps.clock.scheduler.next("background");
     const { bytes, count, firstOffset, release } = await fetchPartition(routes, partition.name, {
       offset: from,
       count: end - from,

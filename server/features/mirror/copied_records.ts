@@ -231,7 +231,7 @@ class AbortFilter {
     if (!header.isControl) {
       return !header.isTransactional || !this.#producers.has(header.producerId);
     }
-    const marker = new BatchReader(batch, batch.length);
+    const marker = new BatchReader(batch, { bytesMax: batch.length });
     const isAbort = marker.next() && getInt16(marker.bytes, marker.keyStart + 2) === 0;
     if (isAbort) this.#producers.delete(header.producerId);
     return false;

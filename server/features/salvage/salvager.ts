@@ -344,7 +344,7 @@ export class Salvager {
   #rebuild(sealed: Sealed, log?: NewLog): Promise<Rebuilt> {
     const pause = async () => {
       this.#job.progressed();
-      await this.#deps.clock.scheduler.rest();
+      await this.#deps.clock.scheduler.next("background");
       this.#stop.signal.throwIfAborted();
     };
     return rebuildSegment(

@@ -7,35 +7,55 @@
 
 import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
-import { explicitValueOf, type SettingValues, valueOf } from "../../common/mod.ts";
 import {
-  BatchReader,
+  type BufferLease,
+  explicitValueOf,
+  type SettingValues,
+  valueOf,
+} from "../../common/mod.ts";
+import {
   codecOf,
   type DecompressionBudget,
   firstTimestampOf,
   hasExactMaxTimestamp,
   maxTimestampOf,
   RecordBatchError,
-  recordCountOf,
-  requireKeys,
+  recordBytesMaxOf,
+  type RecordSummary,
   setMaxTimestamp,
   validateBatchRecords,
+  validateInSteps,
 } from "../../records/mod.ts";
 import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
+import type { ReadBuffers } from "../cache/mod.ts";
+
+/** The bytes that a connection decompresses before it yields. The target takes about half a millisecond. */
+const SLICE_BYTES = { target: 96 * 1024, max: 256 * 1024 } as const;
 
 /** Validates the batches of one connection. Called by `ConnectionAppends`. */
 export class BatchChecks {
+  /** Resolves when the connection may read further batches. `null` if it may do so now. */
+  nextSlice: Promise<void> | null = null;
+  /** The bytes decompressed since the connection last yielded. */
+  #sliceBytes = 0;
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #decompression: DecompressionBudget;
   /** The last wall-clock reading. It is a lower bound of the current time, so most batches need no clock read. */
   #lastWallMs = 0;
+  readonly #buffers: Pick<ReadBuffers, "pool">;
   readonly #crc32c: Crc32c;
   /** Whether a batch had a wrong maximum timestamp. The client's library then writes wrong ones as a rule. */
   #hadWrongHeader = false;
 
   constructor(
-    deps: { clock: Pick<Clock, "wallMs">; decompression: DecompressionBudget; crc32c: Crc32c },
+    deps: {
+      clock: Pick<Clock, "wallMs">;
+      decompression: DecompressionBudget;
+      crc32c: Crc32c;
+      buffers: Pick<ReadBuffers, "pool">;
+    },
   ) {
+    this.#buffers = deps.buffers;
     this.#crc32c = deps.crc32c;
     this.#clock = deps.clock;
     this.#decompression = deps.decompression;
@@ -43,7 +63,7 @@ export class BatchChecks {
 
   /**
    * Validates a batch against the topic's settings, and corrects the maximum timestamp in its header. Returns false if
-   * that needs a decompression, and this turn's budget is spent. Call it again after `DecompressionBudget.next()`.
+   * that needs a decompression which is long, or exceeds this turn's budget. Then call {@link checkInSlices}.
    * A request can hold thousands of 1 KB batches that each decompress to megabytes.
    *
    * @throws {RecordBatchError | TooLargeError}
@@ -56,22 +76,70 @@ export class BatchChecks {
         `record batch of ${batch.length} bytes exceeds the topic's max.message.bytes of ${batchBytesMax}`;
       throw new TooLargeError(text);
     }
-    const needsKeys = isCompacted(topic);
-    const hasCreateTime = !hasAppendTime(settings);
-    const isRequired = hasCreateTime && this.#mayHaveWrongTimestamp(batch);
-    const needsOldest = hasCreateTime &&
-      valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings) < Infinity;
-    const decompresses = (needsKeys || needsOldest || isRequired) && codecOf(batch) !== "none";
-    if (decompresses && this.#decompression.isSpent) return false;
-    const timestampMs = validateBatchRecords(batch, this.#decompression, { isRequired });
-    if (needsKeys) this.#validateKeys(batch);
-    if (!hasCreateTime) return true;
-    if (timestampMs !== null && timestampMs !== maxTimestampOf(batch)) {
-      this.#hadWrongHeader = true;
-      setMaxTimestamp(batch, timestampMs, this.#crc32c);
-    }
-    this.#validateTimestamps(batch, settings);
+    const needsTimestamps = !hasAppendTime(settings) &&
+      (valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings) < Infinity ||
+        this.#mayHaveWrongTimestamp(batch));
+    const isRequired = isCompacted(topic) || needsTimestamps;
+    if (isRequired && codecOf(batch) !== "none" && !this.#tryCharge(batch)) return false;
+    this.#checkRecords(
+      batch,
+      topic,
+      validateBatchRecords(batch, this.#decompression, { isRequired }),
+    );
     return true;
+  }
+
+  /** Completes the validation as bulk work. The batch must stay valid meanwhile. @throws {RecordBatchError} */
+  async checkInSlices(batch: Uint8Array, topic: TopicInfo): Promise<void> {
+    let lease: BufferLease | undefined;
+    const steps = validateInSteps(batch, (lengthBytes) => {
+      lease = this.#buffers.pool.lease(lengthBytes);
+      return lease.bytes;
+    });
+    try {
+      this.#checkRecords(
+        batch,
+        topic,
+        await this.#decompression.runInSlices(steps, recordBytesMaxOf(batch)),
+      );
+    } finally {
+      lease?.release();
+    }
+  }
+
+  /** Whether a batch may be decompressed at once. It can then join other batches, and needs no commit of its own. */
+  #tryCharge(batch: Uint8Array): boolean {
+    const bytes = this.#sliceBytes + recordBytesMaxOf(batch);
+    if (bytes > SLICE_BYTES.max || this.#decompression.isSpent) return false;
+    this.#sliceBytes = bytes;
+    if (bytes < SLICE_BYTES.target) return true;
+    this.nextSlice ??= this.#decompression.next().then(() => {
+      this.nextSlice = null;
+      this.#sliceBytes = 0;
+    });
+    return true;
+  }
+
+  /** @param summary `null` if the records were not read. */
+  #checkRecords(batch: Uint8Array, topic: TopicInfo, summary: RecordSummary | null): void {
+    const { settings } = topic;
+    if (summary !== null && summary.keyless.length > 0 && isCompacted(topic)) {
+      const text = "a topic with cleanup.policy=compact does not accept messages without a key";
+      throw new RecordBatchError("INVALID_RECORD", text, summary.keyless);
+    }
+    if (hasAppendTime(settings)) return;
+    if (summary !== null && summary.timestampMsMax !== maxTimestampOf(batch)) {
+      this.#hadWrongHeader = true;
+      setMaxTimestamp(batch, summary.timestampMsMax, this.#crc32c);
+    }
+    const afterMs = valueOf(TOPIC_SETTINGS.timestampAfterMsMax, settings);
+    const beforeMs = valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings);
+    const newestMs = maxTimestampOf(batch);
+    if (newestMs <= this.#lastWallMs + afterMs && beforeMs === Infinity) return;
+    const nowMs = Math.round(this.#clock.wallMs());
+    this.#lastWallMs = nowMs;
+    validateTimestamp(newestMs, { nowMs, settings });
+    validateTimestamp(Math.min(summary?.timestampMsMin ?? nowMs, nowMs), { nowMs, settings });
   }
 
   /**
@@ -82,38 +150,6 @@ export class BatchChecks {
   #mayHaveWrongTimestamp(batch: Uint8Array): boolean {
     if (codecOf(batch) === "none") return !hasExactMaxTimestamp(batch);
     return this.#hadWrongHeader || maxTimestampOf(batch) < firstTimestampOf(batch);
-  }
-
-  #validateKeys(batch: Uint8Array): void {
-    const decompression = this.#decompression;
-    const startMs = decompression.nowMs();
-    try {
-      decompression.spend(requireKeys(batch), recordCountOf(batch));
-    } catch (error) {
-      decompression.spendSince(startMs);
-      throw error;
-    }
-  }
-
-  #validateTimestamps(batch: Uint8Array, settings: SettingValues): void {
-    const afterMs = valueOf(TOPIC_SETTINGS.timestampAfterMsMax, settings);
-    const beforeMs = valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings);
-    const lastMs = maxTimestampOf(batch);
-    if (lastMs <= this.#lastWallMs + afterMs && beforeMs === Infinity) return;
-    const nowMs = Math.round(this.#clock.wallMs());
-    this.#lastWallMs = nowMs;
-    validateTimestamp(lastMs, { nowMs, settings });
-    if (beforeMs === Infinity) return;
-    // The header has the first timestamp, which need not be the oldest.
-    const startMs = this.#decompression.nowMs();
-    try {
-      for (const reader = new BatchReader(batch); reader.next();) {
-        const { timestampMs } = reader;
-        if (timestampMs < nowMs - beforeMs) validateTimestamp(timestampMs, { nowMs, settings });
-      }
-    } finally {
-      this.#decompression.spendSince(startMs);
-    }
   }
 }
 

@@ -44,7 +44,7 @@ export interface OrderedAppends {
    * retry. Call the returned function once the response is sent.
    */
   postpone(partition: string): () => void;
-  /** Resolves when flow control holds back no batch, and is `null` if it holds none. Read no more batches until then. */
+  /** Resolves when flow control and the scheduler admit more batches, and is `null` if they do. Read none until then. */
   admitted(): Promise<void> | null;
 }
 
@@ -112,7 +112,7 @@ export class ConnectionAppends implements OrderedAppends {
   }
 
   admitted(): Promise<void> | null {
-    return this.#context.flow.admitted;
+    return this.#context.flow.admitted ?? this.#checks.nextSlice;
   }
 
   #queueOf(partition: string): PartitionQueue {

@@ -5,6 +5,7 @@ import { crc32cByTables, RecordReader } from "../../../storage/mod.ts";
 import { concatBytes } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import {
+  BufferPool,
   ConcurrentTransactionsError,
   errorCodeOf,
   MemoryBudget,
@@ -64,6 +65,7 @@ function setUp(
     clock,
     crc32c: crc32cByTables,
     decompression: new DecompressionBudget(clock),
+    buffers: { pool: new BufferPool(clock, () => 0) },
     callLeader,
     partitionNow: () => ({
       segments: [{ baseOffset: 0, leader: 2, count: null }],

@@ -296,8 +296,9 @@ export class PendingAppend implements BatchesWaiter {
     const checks = this.#deferredChecks ?? new BatchChecks(routes);
     try {
       for (const reader = new RecordReader(this.#records.bytes); reader.next();) {
-        while (!checks.maybeCheck(reader.payload(), topic)) await routes.decompression.next();
-        reader.largestTimestampMs = maxTimestampOf(reader.payload());
+        const batch = reader.payload();
+        if (!checks.maybeCheck(batch, topic)) await checks.checkInSlices(batch, topic);
+        reader.largestTimestampMs = maxTimestampOf(batch);
       }
     } catch (error) {
       if (this.#waiters.length === 1) throw error;

@@ -16,7 +16,7 @@
  * @module
  */
 
-import { MalformedError, putInt32 } from "../../../world/mod.ts";
+import { MalformedError, putInt32, runSync, type Steps } from "../../../world/mod.ts";
 import type { SupportedApi } from "./apis/api.ts";
 import * as APIS from "./apis/mod.ts";
 import {
@@ -25,8 +25,6 @@ import {
   decodeFieldsInSteps,
   type Encodable,
   encodeFieldsInSteps,
-  runSync,
-  type Steps,
   WireReader,
   WireWriter,
 } from "./codec/mod.ts";

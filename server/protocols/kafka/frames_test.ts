@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { concatBytes, MalformedError } from "../../../world/mod.ts";
-import { decodeFieldsInSteps, ELEMENTS_MAX, runSync, STRING_BYTES_MAX } from "./codec/mod.ts";
+import { concatBytes, MalformedError, runSync } from "../../../world/mod.ts";
+import { decodeFieldsInSteps, ELEMENTS_MAX, STRING_BYTES_MAX } from "./codec/mod.ts";
 import {
   type ApiName,
   APIS,

@@ -10,7 +10,7 @@
  */
 
 import { FrameReader, type FrameStatus } from "../../../client/wire/mod.ts";
-import { hostOf } from "../../../world/mod.ts";
+import { hostOf, runSync, type Steps } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { isBug } from "../../common/mod.ts";
 import type { HeldRequest } from "../../features/groups/mod.ts";
@@ -38,14 +38,7 @@ import { SaslLogin } from "./apis/sasl_login.ts";
 import { FetchSessionSlot } from "./apis/fetch_session.ts";
 import { Redirects } from "./apis/redirects.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
-import {
-  type ApiSchema,
-  ERROR_CODES,
-  lengthOf,
-  runSync,
-  type Steps,
-  type WireWriter,
-} from "./codec/mod.ts";
+import { type ApiSchema, ERROR_CODES, lengthOf, type WireWriter } from "./codec/mod.ts";
 import {
   type ApiName,
   APIS,

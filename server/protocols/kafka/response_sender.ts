@@ -13,6 +13,12 @@ import { type ResponseBuffers, sizeOfBuffers } from "./response_buffers.ts";
 const WRITE_BYTES = 64 * 1024;
 /** Minimum progress between two releases of a large response's sent buffers, in bytes. */
 const RELEASE_BYTES = 512 * 1024;
+/** Responses of at least this many bytes are sent as bulk work. */
+const BULK_BYTES_MIN = 512 * 1024;
+/** Maximum bytes of one step of that work. A write without `sendParts` may have to encrypt them. */
+const STEP_BYTES_MAX = { sendParts: 1024 * 1024, write: 256 * 1024 } as const;
+/** Estimated duration of such a step, in milliseconds. */
+const STEP_MS = 0.5;
 
 const DONE = Promise.resolve();
 
@@ -164,8 +170,12 @@ export class ResponseSender {
     const connection = this.#connection;
     const totalBytes = lengthOf(unsent);
     for (let newBytes = 0; unsent.length > 0;) {
-      newBytes += dropBytes(unsent, connection.sendParts(unsent));
+      if (totalBytes >= BULK_BYTES_MIN) await this.#clock.scheduler.admit("send", STEP_MS);
+      const sentBytes = connection.sendParts(firstBytes(unsent, STEP_BYTES_MAX.sendParts));
+      newBytes += dropBytes(unsent, sentBytes);
       if (unsent.length === 0) return;
+      // Fill the socket before releasing buffers, because that starts prefetches.
+      if (sentBytes === STEP_BYTES_MAX.sendParts) continue;
       if (newBytes >= RELEASE_BYTES) {
         newBytes = 0;
         const buffers = new Set(unsent.map(({ buffer }) => buffer));
@@ -173,7 +183,7 @@ export class ResponseSender {
         for (const response of this.#written) response.keepOnly(buffers);
       }
       // `sendParts` doesn't block, so use `write` to wait for space in the socket buffer.
-      const chunk = firstChunk(unsent);
+      const chunk = firstChunk(unsent).subarray(0, STEP_BYTES_MAX.write);
       await connection.write(chunk);
       newBytes += dropBytes(unsent, chunk.length);
     }
@@ -194,6 +204,17 @@ export class ResponseSender {
     this.#isDiscarded = true;
     for (const response of this.#responses.splice(0)) response.release();
   }
+}
+
+/** Returns views of the first `bytesMax` bytes of the slices. */
+function firstBytes(slices: readonly Uint8Array[], bytesMax: number): readonly Uint8Array[] {
+  let leftBytes = bytesMax;
+  for (let index = 0; index < slices.length; index++) {
+    const slice = slices[index]!;
+    if (slice.length >= leftBytes) return [...slices.slice(0, index), slice.subarray(0, leftBytes)];
+    leftBytes -= slice.length;
+  }
+  return slices;
 }
 
 /** Removes the first `countBytes` from the slices, and returns that number. */

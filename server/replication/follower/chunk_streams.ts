@@ -13,6 +13,7 @@ import type { Crc32c, Log } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { BoundedLog, type SharedDigests } from "../segment/mod.ts";
 import type { LocatedBatch } from "./replica.ts";
+import type { Scheduler } from "../../../world/mod.ts";
 
 /** Identifies one chunk of a stream. */
 export interface ChunkRequest {
@@ -45,13 +46,21 @@ interface PartialDigest {
  * Each log has one stream. If a second target starts a copy, the first target's stream is canceled and it retries.
  */
 export class ChunkStreams {
+  readonly #scheduler: Scheduler;
   readonly #crc32c: Crc32c;
   readonly #digests: Pick<SharedDigests, "remember">;
   readonly #streams: WeakMap<Log, Stream> = new WeakMap();
   /** Kept across streams, because a large copy uses many streams. */
   readonly #partialDigests: WeakMap<Log, PartialDigest> = new WeakMap();
 
-  constructor({ crc32c, digests }: { crc32c: Crc32c; digests: Pick<SharedDigests, "remember"> }) {
+  constructor(
+    { crc32c, digests, scheduler }: {
+      crc32c: Crc32c;
+      digests: Pick<SharedDigests, "remember">;
+      scheduler: Scheduler;
+    },
+  ) {
+    this.#scheduler = scheduler;
     this.#crc32c = crc32c;
     this.#digests = digests;
   }
@@ -76,6 +85,7 @@ export class ChunkStreams {
     }
     stream.chunks++;
     const located = stream.next.then(async (position) => {
+      await this.#scheduler.next("background");
       const batch = await new BoundedLog(log, end).readAppendsAt(position, maxBytes);
       this.#addToDigest(log, { batch, position });
       if (position + batch.count === end) this.#streams.delete(log);

@@ -20,7 +20,7 @@ async function setUp() {
       remembered.push(digest);
     },
   };
-  const streams = new ChunkStreams({ crc32c, digests });
+  const streams = new ChunkStreams({ crc32c, digests, scheduler: clock.scheduler });
   const read = (position: number, chunk: number) =>
     streams.read(log, { position, chunk, end: END, maxBytes: 1 });
   /** Reads one chunk in each stream, up to the end. */

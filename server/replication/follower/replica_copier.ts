@@ -144,6 +144,7 @@ export class ReplicaCopier {
     try {
       for await (const located of this.#chunks(replica, { ...slice, start, appends })) {
         bytes += located.batch.bytes.length;
+        await this.#deps.clock.scheduler.next("background");
         const { durable } = await this.#admitChunk(replica, located, slice);
         appends.push(durable);
         if (appends.length > this.#inFlightMax / 2) await appends.shift();

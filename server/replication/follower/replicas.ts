@@ -142,7 +142,11 @@ export class Replicas {
     this.tails = new KeptTails(deps);
     this.#copier = new ReplicaCopier(deps, this.tails);
     this.#digests = new SharedDigests(deps);
-    this.chunks = new ChunkStreams({ crc32c: deps.crc32c, digests: this.#digests });
+    this.chunks = new ChunkStreams({
+      crc32c: deps.crc32c,
+      digests: this.#digests,
+      scheduler: deps.clock.scheduler,
+    });
     this.#unregisteredCopies = new UnregisteredCopies(
       deps.clock,
       deps.store.list().map(({ name }) => name),

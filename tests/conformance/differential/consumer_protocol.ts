@@ -9,11 +9,10 @@ import {
   decodeFieldsInSteps,
   encodeFieldsInSteps,
   type Fields,
-  runSync,
   WireReader,
   WireWriter,
 } from "../../../server/protocols/kafka/codec/mod.ts";
-import { concatBytes } from "../../../world/mod.ts";
+import { concatBytes, runSync } from "../../../world/mod.ts";
 import { type Body, named, Placeholder, resolve, textOf } from "./steps.ts";
 
 const PARTITIONS = [{ topic: "string", partitions: ["int32"] }] as const;

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { type Clock, type Scheduler, sleep, TURN_MS } from "../../../../world/mod.ts";
+import { type Scheduler, TURN_MS } from "../../../../world/mod.ts";
 import {
   type DecompressionBudget,
   type MessageReader,
@@ -21,27 +21,10 @@ const FILTER_COST = 4;
 const SCAN_MS_MAX = 8;
 /** Each read decompresses its first batch again. It may filter for this multiple of that time, or for one turn. */
 const SCAN_TO_OPEN_RATIO = 4;
-/** Length of a search's pause, in milliseconds. */
-const PAUSE_MS = 1;
 /** Number of bytes filtered between two clock checks. */
 const BYTES_PER_CHECK = 16 * 1024;
 /** Minimum time charged for one filter step, in milliseconds. */
 const STEP_MS_MIN = 0.25;
-
-/**
- * Returns a function that pauses a search after each turn's worth of work. Yielding is not enough: an append needs
- * several turns, and would wait for the search in each.
- */
-export function searchPacer(clock: Clock): () => Promise<void> | undefined {
-  let resumedMs = clock.nowMs();
-  const pause = async () => {
-    await sleep(clock, PAUSE_MS);
-    // Many timers can expire in one turn.
-    await clock.scheduler.next("request");
-    resumedMs = clock.nowMs();
-  };
-  return () => clock.nowMs() - resumedMs >= TURN_MS ? pause() : undefined;
-}
 
 /** Applies a filter to the messages of one read, within a time limit. Call `close` after the read. */
 export class FilterScan {

@@ -55,8 +55,8 @@ export interface ReaderOptions {
   readonly filter: MessageFilter | null;
   /** Decodes messages before they are filtered. */
   readonly decoder?: MessageDecoder | null;
-  /** Awaited before each read. See `searchPacer()`. */
-  readonly maybePause?: () => Promise<void> | undefined;
+  /** Whether each read is a slice of bulk work. */
+  readonly isBulk?: boolean;
   readonly scheduler: Scheduler;
   readonly decompression: DecompressionBudget;
   /** Returns the current read-ahead limit, in bytes. Called only while reading. Default: {@link READ_BYTES_MAX}. */
@@ -290,8 +290,8 @@ class PartitionSource {
     offset: number,
     { count, allowsLarge = false }: { count: number; allowsLarge?: boolean },
   ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
-    const { broker, topic: { topicId }, decompression, maybePause } = this.#options;
-    if (maybePause !== undefined) await maybePause();
+    const { broker, topic: { topicId }, decompression, isBulk, scheduler } = this.#options;
+    if (isBulk) await scheduler.next("request");
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
     const { isNonBlocking } = this;
     const fetched = decompression.readInTurn(() =>

@@ -9,7 +9,6 @@ import type { TopicDescription } from "../../../broker/mod.ts";
 import type { Clock } from "../../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import { appendDepsOf, appendLines, appendMessages } from "../common/appends.ts";
-import { searchPacer } from "../common/filter_scan.ts";
 import { liveEvents } from "../common/live.ts";
 import { MergedReader } from "../common/merged_reader.ts";
 import { CONDITION, filterOf, type FilterQuery } from "../common/message_filter.ts";
@@ -285,7 +284,7 @@ async function beginReading(
     decoder: await decoderOf(call),
     // A live stream has no scan time. It must keep up with the producers.
     ...filter !== null && query.scanMs !== undefined &&
-      { maybePause: searchPacer(session.client.clock) },
+      { isBulk: true },
     scheduler: session.client.budgets.scheduler,
     decompression: deps.decompression,
     largeValues,

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { concatBytes } from "../../../../world/mod.ts";
+import { concatBytes, runSync } from "../../../../world/mod.ts";
 import {
   decodeOffsetRecord,
   GROUP_STATE,
@@ -22,13 +22,7 @@ import {
   type StoredRecords,
 } from "../../../records/mod.ts";
 import { parsePartitionName } from "../../../metadata/mod.ts";
-import {
-  type Encodable,
-  encodeFieldsInSteps,
-  type Fields,
-  runSync,
-  WireWriter,
-} from "../codec/mod.ts";
+import { type Encodable, encodeFieldsInSteps, type Fields, WireWriter } from "../codec/mod.ts";
 import type { Call } from "./api.ts";
 
 /** Limits of one read. Translation blocks other clients, and offset deltas in a batch must be below 2^31. */

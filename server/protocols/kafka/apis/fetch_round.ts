@@ -48,7 +48,7 @@ const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
  */
 const DELAY_MS_MAX = 5000;
 /** Minimum size of a batch that is copied or sent as a separate slice, in bytes. A smaller one is faster to move. */
-const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 32 * 1024 } as const;
+const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 10 * 1024 } as const;
 
 /**
  * From this Fetch version on, all tested clients hide markers. kafka-go (version 10) and kafka-python 2.0 (version 4)

@@ -9,6 +9,7 @@ import {
   type Network,
   NetworkError,
   putInt32,
+  runSync,
   sleep,
 } from "../../../../world/mod.ts";
 import { RealClock, RealNetwork, RealRandom } from "../../../../world/real/mod.ts";
@@ -20,7 +21,6 @@ import {
   decodeFieldsInSteps,
   encodeFieldsInSteps,
   ERROR_CODES,
-  runSync,
   WireReader,
   WireWriter,
 } from "../codec/mod.ts";

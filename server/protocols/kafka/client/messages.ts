@@ -4,15 +4,13 @@
  * @module
  */
 
-import { concatBytes, MalformedError } from "../../../../world/mod.ts";
+import { concatBytes, MalformedError, runSync, type Steps } from "../../../../world/mod.ts";
 import {
   type ApiSchema,
   type Decoded,
   decodeFieldsInSteps,
   ELEMENTS_MAX,
   encodeFieldsInSteps,
-  runSync,
-  type Steps,
   WireReader,
   WireWriter,
 } from "../codec/mod.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { MalformedError } from "../../../../world/mod.ts";
-import { END_OF_ELEMENT, generatedFunctions, type Scope, type Steps } from "./generated_code.ts";
+import { MalformedError, type Steps } from "../../../../world/mod.ts";
+import { END_OF_ELEMENT, generatedFunctions, type Scope } from "./generated_code.ts";
 import {
   type FieldLayout,
   isInVersion,

@@ -4,14 +4,12 @@
  * @module
  */
 
-import { concatBytes } from "../../../../world/mod.ts";
+import { concatBytes, runSync, type Steps } from "../../../../world/mod.ts";
 import {
   ELEMENTS_PER_STEP,
   END_OF_ELEMENT,
   generatedFunctions,
-  runSync,
   type Scope,
-  type Steps,
 } from "./generated_code.ts";
 import {
   emptyValue,

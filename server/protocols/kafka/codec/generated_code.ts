@@ -15,17 +15,6 @@ export const ELEMENTS_PER_STEP = 2000;
 /** The statement that ends an array element. */
 export const END_OF_ELEMENT = `if (++stepped % ${ELEMENTS_PER_STEP} === 0) yield;`;
 
-/** A computation that yields wherever it can be suspended to let other work run. */
-export type Steps<T> = Generator<void, T, void>;
-
-/** Runs all steps synchronously and returns the result. */
-export function runSync<T>(steps: Steps<T>): T {
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-  }
-}
-
 /** The names that one generated function uses. */
 export class Scope {
   readonly #constants: unknown[] = [];

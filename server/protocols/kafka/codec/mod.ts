@@ -15,7 +15,7 @@
 export * from "./decoder.ts";
 export * from "./encoder.ts";
 export * from "./error_codes.ts";
-export { ELEMENTS_PER_STEP, runSync, type Steps } from "./generated_code.ts";
+export { ELEMENTS_PER_STEP } from "./generated_code.ts";
 export * from "./layout.ts";
 export * from "./schema.ts";
 export * from "./wire.ts";
