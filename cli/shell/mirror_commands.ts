@@ -202,19 +202,23 @@ function promoteCommand(deps: ShellDeps): Command {
   }).argument("[topic...]")
     .option("--all", "all topics of the mirror")
     .option("--force", "promote even if the source is down or ahead")
+    .option("--allow-hidden-groups", "promote even if the source may hide groups")
     .option("-y, --yes", "don't prompt for confirmation")
     .option("--json", "print JSON")
     .clientAction(
       async (
         client,
         names: string[],
-        flags: AllFlag & JsonFlag & NameFlag & YesFlag & { force?: boolean },
+        flags: AllFlag & JsonFlag & NameFlag & YesFlag & {
+          force?: boolean;
+          allowHiddenGroups?: true;
+        },
       ) => {
-        const { all = false, force = false, json, name, yes } = flags;
+        const { all = false, allowHiddenGroups, force = false, json, name, yes } = flags;
         if (all === (names.length > 0)) throw new UsageError("Specify either topics or --all.");
         const question = "Records that are not copied yet will never be copied. Promote anyway?";
         if (force) await requireConfirmation(deps, { question, yes });
-        const body = { topics: all ? null : names.map(topicName), force };
+        const body = { topics: all ? null : names.map(topicName), force, allowHiddenGroups };
         const result = await client.http<MirrorPromotion>(
           `POST /v1/mirrors/${name}/promote`,
           body,

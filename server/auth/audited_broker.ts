@@ -137,7 +137,11 @@ function auditedMirrors(mirrors: Mirrors, audit: Audit): Mirrors {
       audit(() => mirrors.promote(request), [
         "promote topics",
         request.name,
-        textOf({ topics: request.topics?.join() ?? "all", isForced: request.isForced }),
+        textOf({
+          topics: request.topics?.join() ?? "all",
+          isForced: request.isForced,
+          ...request.allowsHiddenGroups && { allowsHiddenGroups: true },
+        }),
       ]),
     recopy: (name, topics) =>
       audit(() => mirrors.recopy(name, topics), ["recopy topics", name, topics.join(" ")]),

@@ -89,6 +89,8 @@ export interface TopicAdminDeps {
   memoryBytes: number;
   /** Whether the caller is a mirror, which may change only its copies. Others may change only other topics. */
   isMirror?: boolean;
+  /** See `MirrorFeature`. */
+  onCreationRefused?: (topic: string, mirror: string) => void;
 }
 
 /** Options for creating or altering a topic. */
@@ -261,6 +263,7 @@ export class TopicAdmin implements MirroredTopics {
     if (existing !== undefined || !create || !defaults.get("autoCreateTopics")) return existing;
     const mirror = this.#mirrorSelectors.find(this.#deps.metadata.state.mirrors, topic);
     if (mirror !== undefined) {
+      this.#deps.onCreationRefused?.(topic, mirror);
       throw new UnknownTopicError(
         topic,
         `it is not created automatically, because the mirror ${mirror} selects this name. ` +

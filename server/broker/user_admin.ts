@@ -25,6 +25,7 @@ import {
   type CommandOf,
   type Metadata,
   newUserSecret,
+  requireLocalAcls,
   type ScramCredential,
   type UserCommand,
   type UserInfo,
@@ -223,9 +224,10 @@ export class UserAdmin implements UserApi {
     change: AclChange,
   ): Promise<UserReport> {
     const { metadata } = this.#deps;
-    if (change.remove?.length) await metadata.refresh();
+    if (change.remove?.length || metadata.state.mirrors.size > 0) await metadata.refresh();
     const { add = [] } = change;
     const remove = this.#revokedBy(name, change);
+    requireLocalAcls(metadata.state, { user: name, add, remove });
     await metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
   }

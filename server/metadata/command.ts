@@ -603,7 +603,7 @@ const COMMANDS = {
   stopCopy: struct({ ...COPY, index: u32, stop: orNull(mirrorStop) }),
   /** Lets the topic's stopped partitions continue, unless they have diverged from the source. */
   skipStops: struct(COPY),
-  /** Replaces the ACLs that a mirror grants to a user. It leaves those that an operator has granted. */
+  /** Replaces the ACLs that a mirror grants to a user. After a promotion, it only tracks them (`mirror_acls.ts`). */
   mirrorAcls: struct({ mirror: string, user: string, acls }),
   /** Makes all of these copies writable, or none. With `isAll`, they must be all that the mirror has. */
   promoteTopics: struct({

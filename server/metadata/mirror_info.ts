@@ -45,8 +45,8 @@ export interface MirrorInfo {
   readonly promoted: Map<string, { sourceId: string; ends: readonly number[] }>;
   /** The ACLs that exist only because this mirror has granted them, by user. */
   readonly acls: Map<string, readonly AclBinding[]>;
-  /** The ACLs that a promotion has made local, by user, also after their revocation. See `promoted_acls.ts`. */
-  promotedAcls?: Map<string, readonly AclBinding[]>;
+  /** Other ACLs that the source has or had, by user. They grant nothing. See `mirror_acls.ts`. */
+  trackedAcls?: Map<string, readonly AclBinding[]>;
 }
 
 /** What the source has done to a partition. Metadata stores the index. */

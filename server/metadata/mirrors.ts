@@ -4,14 +4,14 @@
  * @module
  */
 
-import { RejectedError } from "../common/mod.ts";
+import { EXACT_ACLS_FORMAT, RejectedError } from "../common/mod.ts";
 import type { CommandOf } from "./command.ts";
 import { isSkippable, type MirrorInfo, type MirrorStop } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
-import { followAgain, followedAclsOf, narrowedAclsOf, promoteAcls } from "./promoted_acls.ts";
+import { applyMirrorAcls } from "./mirror_acls.ts";
+import { promoteAcls } from "./mirror_acls_v3.ts";
 import type { MetadataState } from "./state.ts";
 import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
-import { aclKeyOf } from "./users.ts";
 import { endRecopy, replaceCopy, setFirstOffset } from "./mirror_recopy.ts";
 
 /** Maximum number of mirrors. Each has connections from every node to every broker of its source. */
@@ -139,9 +139,9 @@ function changeMirror(
       changeStops(topics.get(command.topic), command);
       return null;
     case "mirrorAcls":
-      return mirror.isPromoted || !mirror.spec.copiesAcls
-        ? null
-        : mirrorAcls(state, { ...command, mirror }, changes);
+      return mirror.spec.copiesAcls
+        ? applyMirrorAcls(state, { ...command, mirror }, changes)
+        : null;
     case "promoteTopics":
       return promote(state, { ...command, mirror }, changes);
   }
@@ -151,31 +151,6 @@ function changeMirror(
 type Resolved<Kind extends MirrorCommand["kind"]> = Omit<CommandOf<Kind>, "mirror"> & {
   mirror: MirrorInfo;
 };
-
-function mirrorAcls(
-  state: MetadataState,
-  { acls, mirror, user }: Resolved<"mirrorAcls">,
-  changes: Change[],
-): string | null {
-  const { users } = state;
-  const remove = mirror.acls.get(user) ?? [];
-  const others = new Set(users.acls.get(user)?.map(aclKeyOf)).difference(
-    new Set(remove.map(aclKeyOf)),
-  );
-  const { kept, patterns } = narrowedAclsOf(state, { acls, mirror, user });
-  const add = followedAclsOf(state, { acls, mirror, user }).filter((acl) =>
-    !others.has(aclKeyOf(acl))
-  );
-  const problem = users.apply(
-    { kind: "alterAcls", user, add: [...add, ...kept], remove },
-    changes,
-  );
-  if (problem !== null) return problem;
-  followAgain({ acls: patterns, mirror, user });
-  if (add.length > 0) mirror.acls.set(user, add);
-  else mirror.acls.delete(user);
-  return null;
-}
 
 function promote(
   state: MetadataState,
@@ -199,7 +174,12 @@ function promote(
     delete info.mirror;
   }
   if (isAll) state.mirrors.set(name, { ...mirror, isPaused: false, isPromoted: true });
-  else promoteAcls(state, { mirror, names: left.map(({ topic }) => topic) });
+  else if (state.format === EXACT_ACLS_FORMAT) {
+    promoteAcls(state, {
+      mirror,
+      names: left.map(({ topic }) => topic),
+    });
+  }
   return null;
 }
 

@@ -44,4 +44,4 @@ export * from "./topic_settings.ts";
 export * from "./users.ts";
 export * from "./versions.ts";
 export { basicAclsOf, upgradeAcls } from "./acl_formats.ts";
-export { followedAclsOf } from "./promoted_acls.ts";
+export * from "./mirror_acls.ts";

@@ -141,7 +141,7 @@ const TOPIC: Field<
 const MIRRORS = struct({
   mirrors: keyedBy(
     ({ spec }) => spec.name,
-    struct<Omit<MirrorInfo, "promotedAcls">>({
+    struct<Omit<MirrorInfo, "trackedAcls">>({
       spec: mirrorSpec,
       clusterId: string,
       isPaused: bool,
@@ -154,7 +154,7 @@ const MIRRORS = struct({
 const TOPIC_MIRROR = orNull(topicMirror);
 
 /** From version 3 on, one for each mirror follows {@link LOGINS}. */
-const PROMOTED_ACLS = orNull(mapOf(string, acls));
+const TRACKED_ACLS = orNull(mapOf(string, acls));
 
 const EPOCH_STARTS = list(struct<EpochStart>({ leaderEpoch: u32, offset: u64 }));
 
@@ -299,8 +299,8 @@ function encodeHead(state: MetadataState): ByteWriter {
   });
   MIRRORS.write(writer, state);
   LOGINS.write(writer, state.users);
-  for (const { promotedAcls = null } of state.mirrors.values()) {
-    PROMOTED_ACLS.write(writer, promotedAcls);
+  for (const { trackedAcls = null } of state.mirrors.values()) {
+    TRACKED_ACLS.write(writer, trackedAcls);
   }
   return writer;
 }
@@ -404,8 +404,8 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   if (state.format >= 2) Object.assign(state, MIRRORS.read(reader));
   if (state.format >= 2) Object.assign(state.users, LOGINS.read(reader));
   for (const mirror of state.mirrors.values()) {
-    const promotedAcls = state.format >= 3 ? PROMOTED_ACLS.read(reader) : null;
-    if (promotedAcls !== null) mirror.promotedAcls = promotedAcls;
+    const trackedAcls = state.format >= 3 ? TRACKED_ACLS.read(reader) : null;
+    if (trackedAcls !== null) mirror.trackedAcls = trackedAcls;
   }
   const context = { epochs: DICTIONARY.read(reader), state, topicDefaults: topicDefaultsOf(state) };
   let pausedBytes = reader.remainingBytes;

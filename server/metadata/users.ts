@@ -237,3 +237,20 @@ export function isValidAcl({ isPrefix, name, resource }: AclBinding): boolean {
 export function aclKeyOf({ operation, resource, ...pattern }: AclBinding): string {
   return `${operation} ${resource} ${pattern.isPrefix} ${pattern.name}`;
 }
+
+/** Returns the ACLs that are not among `others`. */
+export function withoutAcls(
+  acls: readonly AclBinding[] = [],
+  others: readonly AclBinding[] = [],
+): AclBinding[] {
+  const keys = new Set(others.map(aclKeyOf));
+  return acls.filter((acl) => !keys.has(aclKeyOf(acl)));
+}
+
+/** Returns the ACLs that are also among `others`. */
+export function commonAcls(
+  acls: readonly AclBinding[] = [],
+  others: readonly AclBinding[] = [],
+): AclBinding[] {
+  return withoutAcls(acls, withoutAcls(acls, others));
+}

@@ -12,7 +12,7 @@ import { retainPublicAcls, upgradeAcls } from "./acl_formats.ts";
 import type { MirrorInfo } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
 import type { TopicInfo } from "./partition_info.ts";
-import { promoteAcls } from "./promoted_acls.ts";
+import { promoteAcls } from "./mirror_acls_v3.ts";
 import type { UserTable } from "./users.ts";
 
 /** The part of the metadata state that versions depend on. */

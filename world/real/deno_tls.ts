@@ -77,6 +77,9 @@ async function openSocket(
   }
 }
 
+/** A parsed certificate holds native memory until a full collection, and a node redials a lost peer constantly. */
+const usableAuthorities = new WeakMap<readonly string[], string[]>();
+
 function authoritiesOf({ authorities, verifiesHost }: TlsOptions): readonly string[] {
   const isDefault = authorities.length === 0;
   if (isDefault && rootStoreState() !== "empty") return [];
@@ -86,7 +89,10 @@ function authoritiesOf({ authorities, verifiesHost }: TlsOptions): readonly stri
       "this process has downloaded its dependencies, and must verify host names: restart it",
     );
   }
-  const usable = isDefault ? defaultAuthorities() : certificatesIn(authorities).map(String);
+  const usable = isDefault
+    ? defaultAuthorities()
+    : usableAuthorities.getOrInsertComputed(authorities, () =>
+      certificatesIn(authorities).map(String));
   // ⛔ Without a CA, the runtime may panic.
   if (usable.some((pem) => pem.includes("BEGIN CERTIFICATE"))) return usable;
   throw new Error('no CA is trusted: specify a PEM file with a valid "BEGIN CERTIFICATE" block');

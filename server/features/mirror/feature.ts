@@ -33,6 +33,8 @@ export interface MirrorReport extends MirrorLag {
 /** The mirror feature. */
 export interface MirrorFeature extends Feature<{ readonly mirrors: Mirrors }> {
   readonly report: () => MirrorReport[];
+  /** Called when a client may not auto-create a name, because the mirror selects it. */
+  readonly onCreationRefused: (topic: string, mirror: string) => void;
 }
 
 /** Creates the feature, which runs the mirrors that metadata lists. */
@@ -128,6 +130,7 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
         ),
       }),
     ],
+    onCreationRefused: (topic, mirror) => running.get(mirror)?.onCreationRefused(topic),
     onRegistered() {
       isActive = true;
       reconcile();

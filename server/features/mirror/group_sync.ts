@@ -64,6 +64,22 @@ export const GROUP_FINDINGS = {
   share: { isObstacle: false, text: "share groups and queues are not mirrored" },
 } as const;
 
+/** ⛔ MR11. What to report if the source may omit groups from its list. They would skip their unread messages here. */
+export const HIDDEN_GROUPS = {
+  all: null,
+  unlessDenied: {
+    isObstacle: false,
+    text: "a deny rule could hide groups from the source's user",
+    advice: "to rule that out, grant it Describe on the cluster",
+  },
+  some: {
+    isObstacle: true,
+    text: "groups may be hidden from the source's user, and would skip their unread messages",
+    advice:
+      "grant it Describe on the cluster and on all groups, or promote with --allow-hidden-groups",
+  },
+} as const;
+
 /** See {@link GROUP_FINDINGS}. */
 export type GroupFinding = keyof typeof GROUP_FINDINGS;
 
@@ -86,6 +102,8 @@ export class GroupSync {
   readonly #session: MirrorSession;
   readonly #topics: ReadonlySet<string>;
   #copies: ReadonlyMap<string, CopyState> = new Map();
+  /** The topics with unread messages, for each group that has members in the source. */
+  readonly #unread = new Map<string, Set<string>>();
 
   /** @param topics The mirrored topics whose offsets are copied. */
   constructor(session: MirrorSession, topics: ReadonlySet<string>) {
@@ -109,6 +127,14 @@ export class GroupSync {
     }
     this.#session.unverifiedCommits.endPass();
     return this;
+  }
+
+  /** Finds the groups that still consume the topics. Applications may share a group id, so it asks for the members. */
+  async findConsumers(): Promise<void> {
+    await forEachConcurrently([...this.#unread], async ([group, topics]) => {
+      const consumed = await this.#session.source.consumedTopics(group);
+      if (consumed?.some((topic) => topics.has(topic)) ?? true) this.#note("consuming", group);
+    }, COMMAND_LIMIT);
   }
 
   /**
@@ -275,10 +301,12 @@ export class GroupSync {
     if (infos.some(({ topic }) => !local.movedTopics.has(topic.name))) this.following++;
     if (!group.isStable) this.#note("unstable", group.name);
     else if (!["", "Empty", "Dead"].includes(group.state)) {
-      const hasUnread = group.commits.entries().some(([name, { offset }]) =>
-        offset < (this.#copies.get(name)?.offset ?? 0)
-      );
-      this.#note(hasUnread ? "consuming" : "idle", group.name);
+      for (const [name, { offset, topic }] of group.commits) {
+        if (offset < (this.#copies.get(name)?.offset ?? 0)) {
+          this.#unread.getOrInsert(group.name, new Set()).add(topic);
+        }
+      }
+      if (!this.#unread.has(group.name)) this.#note("idle", group.name);
     }
     for (const info of infos) {
       const finding = this.#differenceIn(info, { group, local });

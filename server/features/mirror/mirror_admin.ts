@@ -11,11 +11,14 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import {
+  commonAcls,
   isRecopied,
   isSkippable,
   type MirrorInfo,
+  mirrorsOfSource,
   type MirrorSpec,
   openSegmentOf,
+  sourceOwnsAcls,
   type TopicInfo,
   topicsOfMirror,
 } from "../../metadata/mod.ts";
@@ -68,11 +71,12 @@ export class MirrorAdmin implements Mirrors {
     this.#running = running;
   }
 
-  plan(spec: MirrorSpec): Promise<MirrorPlan> {
-    return this.#plan(spec, { isDryRun: true });
+  async plan(spec: MirrorSpec): Promise<MirrorPlan> {
+    const { narrowings: _, ...plan } = await this.#plan(spec, { isDryRun: true });
+    return plan;
   }
 
-  async #plan(spec: MirrorSpec, { isDryRun }: { isDryRun: boolean }): Promise<MirrorPlan> {
+  async #plan(spec: MirrorSpec, { isDryRun }: { isDryRun: boolean }) {
     const { metadata, peers } = this.#context;
     validateSpec(spec);
     await metadata.refresh();
@@ -91,12 +95,23 @@ export class MirrorAdmin implements Mirrors {
 
   async start(spec: MirrorSpec): Promise<MirrorPlan> {
     const { clock, metadata } = this.#context;
-    const plan = await this.#plan(spec, { isDryRun: false });
+    const { narrowings, ...plan } = await this.#plan(spec, { isDryRun: false });
     const { clusterId, skipped: [skipped], topics } = plan;
     if (topics.length === 0 && skipped !== undefined && !metadata.state.mirrors.has(spec.name)) {
       throw new RejectedError(`no topic can be copied. For ${skipped.topic}: ${skipped.reason}`);
     }
     await metadata.propose({ kind: "putMirror", spec, clusterId });
+    for (const { add, remove, text, user } of narrowings) {
+      await metadata.refresh();
+      // Another operator may have revoked it during the plan.
+      if (commonAcls(remove, metadata.state.users.acls.get(user)).length === 0) continue;
+      await metadata.propose({ kind: "alterAcls", user, add, remove });
+      this.#context.logger.log("info", "narrowed a withdrawn ACL", {
+        mirror: spec.name,
+        user,
+        reason: text,
+      });
+    }
     await withLimit(clock, CREATION_MS_MAX, this.#createTopics({ spec, clusterId }));
     return plan;
   }
@@ -168,7 +183,7 @@ export class MirrorAdmin implements Mirrors {
   }
 
   async remove(mirror: string, topics: "keep" | "delete" | null): Promise<void> {
-    await this.#mustFind(mirror);
+    this.#requireLastOfMove(await this.#mustFind(mirror));
     const { length } = this.#topicsOf(mirror, null);
     if (topics === null && length > 0) {
       throw new RejectedError(
@@ -195,6 +210,20 @@ export class MirrorAdmin implements Mirrors {
     const mirror = this.#running.get(request.name);
     if (mirror !== undefined && this.#context.isRaftLeader()) return mirror.promote(request);
     throw new UnavailableError("nothing was promoted, because the Raft leader has changed: retry");
+  }
+
+  /** ⛔ MR15. Without this mirror's records, another one would follow the ACLs again, or miss their withdrawal. */
+  #requireLastOfMove({ clusterId, promoted, spec }: MirrorInfo): void {
+    const { state } = this.#context.metadata;
+    if (promoted.size === 0 && (!spec.copiesAcls || sourceOwnsAcls(state, clusterId))) return;
+    const other = mirrorsOfSource(state, clusterId).find((each) =>
+      each.spec.name !== spec.name && each.spec.copiesAcls && !each.isPromoted
+    )?.spec.name;
+    if (other === undefined) return;
+    throw new RejectedError(
+      `the mirror ${other} has the same source, and needs the ACL history of ${spec.name}: ` +
+        `first promote all its topics, or run ${commandOf(other, "start --no-acls")}`,
+    );
   }
 
   /** ⛔ MR14. Consumers may be ahead of a replaced copy. Only a promotion records the end that they go back to. */

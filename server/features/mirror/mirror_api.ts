@@ -79,6 +79,8 @@ export interface PromotionRequest {
   readonly topics: readonly string[] | null;
   /** Turns all obstacles into warnings. */
   readonly isForced: boolean;
+  /** Turns only the obstacle of possibly hidden groups into a warning. */
+  readonly allowsHiddenGroups?: boolean;
 }
 
 /** The outcome of a promotion. */

@@ -12,6 +12,8 @@ import type { UnverifiedCommits } from "./unverified_commits.ts";
 
 /** A running mirror owns one. */
 export interface MirrorSession {
+  /** The id of the source cluster. */
+  readonly clusterId: string;
   readonly context: MirrorContext;
   readonly nodes: MirrorNodes;
   readonly source: Source;

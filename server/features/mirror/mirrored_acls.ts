@@ -6,8 +6,8 @@
 
 import {
   type AclBinding,
+  BASIC_OPERATIONS,
   EVERYONE,
-  forEachConcurrently,
   GROUP_PREFIX,
   isExternalPrincipal,
   isUserName,
@@ -15,12 +15,11 @@ import {
   type Operation,
   OPERATION_CODES,
   OPERATIONS,
+  operationsAllowedBy,
   type Resource,
 } from "../../common/mod.ts";
-import { aclKeyOf, followedAclsOf, isValidAcl } from "../../metadata/mod.ts";
-import { COMMAND_LIMIT } from "./context.ts";
+import { isValidAcl } from "../../metadata/mod.ts";
 import type { SourceAcl } from "./source.ts";
-import type { MirrorSession } from "./mirror_session.ts";
 
 /** The codes of Kafka's protocol. */
 const RESOURCES: Readonly<Record<number, Resource>> = {
@@ -36,6 +35,8 @@ const CLUSTER_OPERATIONS: readonly Operation[] = [
   "idempotentWrite",
   "clusterAction",
 ];
+/** The operations into which `all` is split if a deny rule takes some of them away. */
+const PARTS_OF_ALL: readonly Operation[] = [...BASIC_OPERATIONS, "alterConfigs"];
 const LITERAL = 3;
 const PREFIXED = 4;
 const ALLOW = 3;
@@ -68,14 +69,79 @@ export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
   const keys = new Set(allowed.map(keyOf));
   const result: MirroredAcls = { byUser: new Map(), omitted: new Map() };
   for (const acl of allowed) {
-    const isDenied = deniesOf(acl.principal)
-      .some((rules) => rules.length > DENIES_MAX || rules.some((rule) => overlaps(rule, acl)));
-    const binding = isDenied ? "a deny rule overlaps them" : bindingOf(acl, keys);
+    const omit = (reason: string) =>
+      result.omitted.getOrInsert(reason, new Set()).add(acl.principal);
+    const binding = bindingOf(acl, keys);
     if (typeof binding === "string") {
-      result.omitted.getOrInsert(binding, new Set()).add(acl.principal);
-    } else result.byUser.getOrInsert(acl.principal.slice("User:".length), []).push(binding);
+      omit(binding);
+      continue;
+    }
+    const isDenied = (each: AclBinding) =>
+      deniesOf(acl.principal).some((rules) =>
+        rules.length > DENIES_MAX ||
+        rules.some((rule) => overlaps(rule, acl) && deniesAny(rule, each))
+      );
+    let bindings = [binding];
+    if (isDenied(binding)) {
+      omit("a deny rule overlaps them");
+      bindings = partsOf(binding).filter((part) => !isDenied(part));
+    }
+    for (const each of bindings) {
+      result.byUser.getOrInsert(acl.principal.slice("User:".length), []).push(each);
+    }
   }
   return result;
+}
+
+/** Evaluates a source's rules for single topics. A pattern that can't be copied may still apply to most of them. */
+export class SourceRights {
+  /** The rules for topics, by the name or prefix in their pattern. */
+  readonly #rules: Map<string, SourceAcl[]>;
+
+  constructor(acls: readonly SourceAcl[]) {
+    const rules = acls.filter(({ resourceType }) => RESOURCES[resourceType] === "topic");
+    this.#rules = Map.groupBy(rules, (rule) => patternOf(rule).name);
+  }
+
+  /** Returns the parts of an ACL that the source grants to the user on this topic, as ACLs for that topic. */
+  granted(acl: AclBinding, { topic, user }: { topic: string; user: string }): AclBinding[] {
+    const principal = `User:${user}`;
+    const rules = Array.from({ length: topic.length + 1 }, (_, end) => topic.slice(0, end))
+      .flatMap((prefix) => this.#rules.get(prefix) ?? [])
+      .filter((rule) => coversName(patternOf(rule), topic))
+      .flatMap((rule) => {
+        if (rule.permissionType !== ALLOW) return rule;
+        const applies = [principal, "User:*"].includes(rule.principal);
+        return applies ? { ...rule, principal } : [];
+      });
+    const allowed = (mirroredAclsOf(rules).byUser.get(user) ?? []).flatMap(operationsAllowedBy);
+    const literal = { ...acl, name: topic, isPrefix: false };
+    const parts = partsOf(literal);
+    const granted = parts.filter((part) =>
+      operationsAllowedBy(part).every((each) => allowed.includes(each))
+    );
+    return granted.length === parts.length ? [literal] : granted;
+  }
+
+  /** Whether the source grants all that the ACL allows on this topic. */
+  allows(acl: AclBinding, access: { topic: string; user: string }): boolean {
+    return this.granted(acl, access)[0]?.operation === acl.operation;
+  }
+}
+
+/** Whether an ACL's pattern matches a name. */
+export function coversName(pattern: Pick<AclBinding, "isPrefix" | "name">, name: string): boolean {
+  return pattern.isPrefix ? name.startsWith(pattern.name) : name === pattern.name;
+}
+
+function partsOf(acl: AclBinding): AclBinding[] {
+  return acl.operation === "all" ? PARTS_OF_ALL.map((operation) => ({ ...acl, operation })) : [acl];
+}
+
+/** Whether a deny rule names an operation that the ACL allows here. An unknown operation counts as all. */
+function deniesAny(rule: SourceAcl, acl: AclBinding): boolean {
+  const denied = OPERATIONS.find((each) => OPERATION_CODES[each] === rule.operation) ?? "all";
+  return denied === "all" || operationsAllowedBy(acl).includes(denied);
 }
 
 /** Returns the binding, or the reason why there is none. */
@@ -122,7 +188,7 @@ function patternOf(
     : { name: "", isPrefix: true };
 }
 
-/** Ignores hosts and operations, because one operation implies others. */
+/** Whether two rules have a resource in common. It ignores hosts. */
 function overlaps(first: SourceAcl, second: SourceAcl): boolean {
   const a = patternOf(first);
   const b = patternOf(second);
@@ -135,32 +201,4 @@ function keyOf(
   { host, operation, patternType, principal, resourceName, resourceType }: SourceAcl,
 ): string {
   return JSON.stringify([principal, host, operation, patternType, resourceName, resourceType]);
-}
-
-/** Grants what the source grants, and revokes what this mirror granted and the source no longer does. */
-export async function syncAcls(
-  { context: { metadata }, source, spec }: MirrorSession,
-): Promise<MirroredAcls> {
-  const wanted = mirroredAclsOf(await source.acls() ?? []);
-  const { mirrors, users } = metadata.state;
-  const mirror = mirrors.get(spec.name);
-  if (mirror === undefined) return wanted;
-  const copied = mirror.acls;
-  const includes = (all: readonly AclBinding[] = [], some: readonly AclBinding[] = []) =>
-    new Set(all.map(aclKeyOf)).isSupersetOf(new Set(some.map(aclKeyOf)));
-  const errors: unknown[] = [];
-  await forEachConcurrently(new Set([...copied.keys(), ...wanted.byUser.keys()]), async (user) => {
-    const acls = followedAclsOf(metadata.state, {
-      acls: wanted.byUser.get(user) ?? [],
-      mirror,
-      user,
-    });
-    if (includes(users.acls.get(user), acls) && includes(acls, copied.get(user))) return;
-    // One user at a limit must not keep the rights of others from being revoked.
-    await metadata.propose({ kind: "mirrorAcls", mirror: spec.name, user, acls }).catch((error) =>
-      errors.push(error)
-    );
-  }, COMMAND_LIMIT);
-  if (errors.length > 0) throw errors[0];
-  return wanted;
 }

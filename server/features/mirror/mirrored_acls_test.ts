@@ -40,6 +40,12 @@ Deno.test("mirroredAclsOf() copies the rules that mean the same here", () => {
   );
 });
 
+Deno.test("mirroredAclsOf() omits only the operations that a deny rule names", () => {
+  const fence = { ...DENY, principal: "User:*", operation: 4 };
+  assert.equal(granted(PREFIX, { operation: 4 }, fence), "read topic lo*");
+  assert.match(granted({ operation: 2 }, fence), /^read topic logs,create topic logs,/);
+});
+
 Deno.test("mirroredAclsOf() never grants more than the source", () => {
   const wider: Partial<SourceAcl>[][] = [
     [PREFIX, DENY],

@@ -4,9 +4,15 @@
  * @module
  */
 
-import { RejectedError } from "../../common/mod.ts";
+import {
+  type AclBinding,
+  type Operation,
+  operationsAllowedBy,
+  RejectedError,
+  type Resource,
+} from "../../common/mod.ts";
 import { compressionWarningOf } from "../../common/compression_warning.ts";
-import type { MirrorSpec } from "../../metadata/mod.ts";
+import { isInternal, type MirrorSpec, selectorOf, sourceOwnsAcls } from "../../metadata/mod.ts";
 import { listing, type MirrorContext, partitionsOf } from "./context.ts";
 import { FirstBatches } from "./first_batches.ts";
 import type { MirrorPlan } from "./mirror_api.ts";
@@ -14,7 +20,9 @@ import { FIRST_COPY_MS } from "./partition_copy.ts";
 import type { Source, SourcePartition } from "./source.ts";
 import { type DescribedTopic, TopicSync } from "./topic_sync.ts";
 import { TooLargeError } from "../../../storage/mod.ts";
-import { type MirroredAcls, mirroredAclsOf } from "./mirrored_acls.ts";
+import { mirroredAclsOf } from "./mirrored_acls.ts";
+import { AclSync, type Narrowing, omissionsOf } from "./acl_sync.ts";
+import { HIDDEN_GROUPS } from "./group_sync.ts";
 
 /** Maximum size of a response to the fetch that tests the right to read, in bytes. */
 const PROBE_BYTES_MAX = 4 * 1024 * 1024;
@@ -26,6 +34,10 @@ const OPEN_TRANSACTIONS =
   "Transactions are open. One that hangs blocks the copy and the promotion, until kafka-transactions.sh aborts it";
 const SHORT_TOMBSTONES =
   "delete.retention.ms is short, so a key that is deleted during the first copy may stay, and an interruption may stop the copy. Raise it in the source";
+const IMPLICIT_RIGHTS =
+  "Rights from allow.everyone.if.no.acl.found or super.users have no ACL, and are not copied. Grant them with walrus cli grant.";
+const LOCAL_ACLS =
+  "ACLs are no longer copied, because topics of this source are promoted. The status shows the differences.";
 
 const ALWAYS_DIFFERENT = [
   "Aborted messages are not copied, and open transactions only once they end. So read_uncommitted reads as read_committed does.",
@@ -37,7 +49,7 @@ const ALWAYS_DIFFERENT = [
 export async function planOf(
   context: MirrorContext,
   { isDryRun, source, spec }: { source: Source; spec: MirrorSpec; isDryRun: boolean },
-): Promise<MirrorPlan> {
+): Promise<MirrorPlan & { narrowings: Narrowing[] }> {
   const sync = new TopicSync(context, { source, spec });
   const { broker, metadata } = context;
   const { clusterId, topics: all } = await source.metadata(null);
@@ -47,6 +59,13 @@ export async function planOf(
     );
   }
   const described = await sync.describe(sync.select(all));
+  const names = described.map(({ topic }) => topic.name);
+  const { exposed, narrowings } = await exposureOf(context, {
+    clusterId,
+    source,
+    spec,
+    topics: names,
+  });
   const rows = await rowsOf(source, described.flatMap(({ topic }) => partitionsOf(topic)));
   const byTopic = Map.groupBy(rows, ({ source }) => source.topic);
   let added = 0;
@@ -56,6 +75,7 @@ export async function planOf(
     const partitions = own.length;
     try {
       const failed = own.find(({ error }) => error !== null);
+      if (exposed.has(name)) throw new RejectedError(exposed.get(name)!);
       if (failed !== undefined) throw new RejectedError(failed.error!);
       if (!metadata.state.topics.has(name)) {
         broker().mirroredTopics.validateMirrored(name, { partitions, after: added });
@@ -76,11 +96,17 @@ export async function planOf(
   const undecided = readable.filter(({ offset, stable }) => stable < offset)
     .map(({ source, stable }) => `${source.topic}/${source.index} at offset ${stable}`);
   const isExposed = context.isOpen() && await hasLogins(source, spec);
-  const ofClients = await clientDifferences(source, spec);
+  const ofClients = await clientDifferences(context, {
+    clusterId,
+    source,
+    spec,
+    topics: topics.map(({ name }) => name),
+  });
   // These reads come last, because an abandoned one may still fill a slow link.
   const ofBatches = isDryRun ? await new FirstBatches(context, source).read(starts) : [];
   const differences = [
     ...isExposed ? [OPEN_CLUSTER] : [],
+    ...narrowings.map(({ text }) => text),
     ...ofBatches,
     ...undecided.length > 0 ? [listing(OPEN_TRANSACTIONS, undecided).text] : [],
     ...settingDifferences(described, context.config.maxFrameBytes),
@@ -97,6 +123,7 @@ export async function planOf(
     topics: topics.sort((a, b) => a.name < b.name ? -1 : 1),
     skipped: sync.skipped,
     differences,
+    narrowings,
   };
 }
 
@@ -170,33 +197,103 @@ function settingDifferences(topics: readonly DescribedTopic[], batchBytesMax: nu
   );
 }
 
-/** Describes the ACLs that are not copied. */
-export function aclDifferences({ omitted }: MirroredAcls): string[] {
-  return Array.from(
-    omitted,
-    ([reason, principals]) =>
-      listing(`Some ACLs are not copied, because ${reason}`, principals).text,
-  );
+/** What a mirror would copy. */
+interface Selection {
+  readonly clusterId: string;
+  readonly source: Source;
+  readonly spec: MirrorSpec;
+  readonly topics: readonly string[];
 }
 
-async function clientDifferences(
-  source: Source,
-  { copiesAcls }: { copiesAcls: boolean },
+/** ⛔ MR16. An operator who selects further topics also narrows the ACLs for them. All other exposed topics wait. */
+async function exposureOf(
+  context: MirrorContext,
+  selection: Selection,
+): Promise<{ exposed: Map<string, string>; narrowings: Narrowing[] }> {
+  const { mirrors, topics } = context.metadata.state;
+  const added = selection.topics.filter((name) => !topics.has(name));
+  const before = mirrors.get(selection.spec.name)?.spec;
+  const endsAcls = before?.copiesAcls && !selection.spec.copiesAcls;
+  const acls = added.length === 0 || endsAcls ? null : await AclSync.read(context, selection);
+  if (acls === null) return { exposed: new Map(), narrowings: [] };
+  const wasSelected = before && selectorOf(before);
+  const narrowings = await acls.narrowings(added.filter((name) => !wasSelected?.(name)));
+  return { exposed: await acls.exposed(added, narrowings), narrowings };
+}
+
+async function aclDifferences(
+  { metadata }: MirrorContext,
+  { clusterId, groups, source, topics }: Selection & { groups: readonly string[] },
 ): Promise<string[]> {
-  const texts = copiesAcls
-    ? aclDifferences(mirroredAclsOf(await source.acls() ?? []))
-    : ["ACLs are copied only with --acls."];
-  if (copiesAcls) texts.push("The Describe right on a topic or group also shows its settings.");
+  const wanted = mirroredAclsOf(await source.acls() ?? []);
+  const { state } = metadata;
+  const isFollowing = sourceOwnsAcls(state, clusterId);
+  const acls = [...(isFollowing ? wanted.byUser : state.users.acls).values()].flat();
+  const coverageFor = (resource: Resource, operation: Operation) =>
+    coverageOf(
+      acls.filter((acl) =>
+        acl.resource === resource && operationsAllowedBy(acl).includes(operation)
+      ),
+    );
+  // The mirror's own user reads all topics and describes all groups, so only other operations show a gap.
+  const isWritable = coverageFor("topic", "write");
+  const isReadable = coverageFor("topic", "read");
+  const isJoinable = coverageFor("group", "read");
+  const own = state.topics.values().filter(({ mirror, name }) => !mirror && !isInternal(name)).map((
+    { name },
+  ) => name);
+  const lists = [
+    ...omissionsOf(wanted),
+    listing(
+      "No copied ACL allows writing to these topics",
+      topics.filter((name) => !isWritable(name)),
+    ),
+    listing(
+      "No copied ACL allows reading these topics",
+      topics.filter((name) => !isReadable(name)),
+    ),
+    listing(
+      "No copied ACL allows joining these groups",
+      groups.filter((name) => !isJoinable(name)),
+    ),
+    listing(
+      "Until the first promotion, the source's ACLs also apply to this cluster's own topics",
+      isFollowing ? own : [],
+    ),
+  ];
+  return [
+    ...isFollowing ? [] : [LOCAL_ACLS],
+    ...lists.filter(({ names }) => names.length > 0).map(({ text }) => text),
+    IMPLICIT_RIGHTS,
+    "The Describe right on a topic or group also shows its settings.",
+  ];
+}
+
+/** Returns a test for the names that any of the ACLs matches. It needs one lookup for each length of a prefix. */
+function coverageOf(acls: readonly AclBinding[]): (name: string) => boolean {
+  const literals = new Set(acls.map(({ name }) => name));
+  const prefixes = new Set(acls.filter(({ isPrefix }) => isPrefix).map(({ name }) => name));
+  const lengths = [...new Set(prefixes.values().map(({ length }) => length))];
+  return (name) =>
+    literals.has(name) || lengths.some((length) => prefixes.has(name.slice(0, length)));
+}
+
+async function clientDifferences(context: MirrorContext, selection: Selection): Promise<string[]> {
+  const { source, spec } = selection;
+  const texts: string[] = [];
   const groups = await source.groups().catch((error) => {
     texts.push(`Groups can't be listed now: ${error.message}.`);
   });
   const shared =
     groups?.filter(({ protocolType }) => protocolType === "share").map(({ name }) => name) ?? [];
   if (shared.length > 0) texts.push(listing("Share groups and queues are not copied", shared).text);
-  if (groups?.length === 0) {
-    texts.push(
-      "The source shows no group. Its user needs the Describe right on all groups that should move.",
-    );
+  if (groups !== undefined) {
+    const hidden = HIDDEN_GROUPS[await source.groupVisibility()];
+    if (hidden !== null) {
+      texts.push(`Before the promotion, note that ${hidden.text}: ${hidden.advice}.`);
+    }
   }
-  return texts;
+  if (!spec.copiesAcls) return [...texts, "ACLs are copied only with --acls."];
+  const names = groups?.map(({ name }) => name) ?? [];
+  return [...texts, ...await aclDifferences(context, { ...selection, groups: names })];
 }

@@ -9,15 +9,14 @@ import { RejectedError, type SerialTasks, UnavailableError, withLimit } from "..
 import { commonEndOf, openSegmentOf, partitionName, type TopicInfo } from "../../metadata/mod.ts";
 import { findEndOffsets } from "../../partitions/mod.ts";
 import { commandOf, copiesOf, explain, listing, partitionsOf } from "./context.ts";
-import { GROUP_FINDINGS, GroupSync } from "./group_sync.ts";
+import { GROUP_FINDINGS, GroupSync, HIDDEN_GROUPS } from "./group_sync.ts";
 import type { Promotion, PromotionRequest } from "./mirror_api.ts";
 import type { CopyState } from "./mirror_nodes.ts";
-import { syncAcls } from "./mirrored_acls.ts";
-import { aclDifferences } from "./plan.ts";
 import { hasSalvageLoss, statusOf, totalLag } from "./progress.ts";
 import type { SourcePartition } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
 import type { MirrorSession } from "./mirror_session.ts";
+import { AclSync } from "./acl_sync.ts";
 
 /** Time for which the source must stand still, in milliseconds. */
 const QUIET_MS = 2000;
@@ -236,12 +235,19 @@ export class Promoter {
   /** @param options.waits Repeats the pass while offsets wait for a slow fetch. */
   async #copyGroupsAndAcls({ waits }: { waits: boolean }): Promise<void> {
     this.#step = "the offsets of the groups";
+    const hidden = HIDDEN_GROUPS[await this.#session.source.groupVisibility()];
     let sync = await this.#groupSync().run();
     while (waits && sync.findings.has("unverified") && !this.#isAbandoned) {
       await sleep(this.#session.context.clock, DRAIN_MS.pause);
       sync = await this.#groupSync().run();
     }
+    await sync.findConsumers();
     if (this.#isAbandoned) return;
+    if (hidden?.isObstacle && !this.#request.allowsHiddenGroups) {
+      this.#object(hidden.text, hidden.advice);
+    } else if (hidden !== null) {
+      this.#warnings.push(hidden.isObstacle ? hidden.text : `${hidden.text}: ${hidden.advice}`);
+    }
     this.#hasComparedGroups = sync.failures.size === 0;
     this.#groups = sync.following;
     for (const [reason, names] of sync.failures) {
@@ -252,8 +258,9 @@ export class Promoter {
       if (isObstacle) this.#obstacles.set(text, [...names]);
       else this.#warnings.push(listing(text, names).text);
     }
-    if (this.#session.spec.copiesAcls) {
-      this.#warnings.push(...aclDifferences(await syncAcls(this.#session)));
+    const acls = await AclSync.read(this.#session.context, this.#session);
+    for (const { advice, text } of await acls?.run() ?? []) {
+      this.#warnings.push(`${text}. ${advice}`);
     }
   }
 

@@ -35,6 +35,7 @@ import {
   readLastMessages,
   replacedLastMessageOf,
 } from "./log_comparison.ts";
+import { AclSync } from "./acl_sync.ts";
 
 /** The end of a partition that is still a part of the source's log, or `null` if the source may have other records. */
 type CommonEnd = { offset: number; epoch: number; last?: MessageDigest | undefined } | null;
@@ -55,13 +56,18 @@ export class Recopy {
 
   /** ⛔ A copy stays unless the source describes its topic, because it may be all that is left. */
   async run(copies: readonly TopicInfo[]): Promise<void> {
-    const { topics } = await this.#source.metadata(copies.map(({ name }) => name));
+    const names = copies.map(({ name }) => name);
+    const { clusterId, topics } = await this.#source.metadata(names);
+    const acls = await AclSync.read(this.#context, { clusterId, source: this.#source });
+    const exposed = await acls?.exposed(names);
     const isExcluded = excluderOf(this.#spec);
     const byName = new Map(topics.map((topic) => [topic.name, topic]));
     await forEachConcurrently(copies, (copy) => {
       const topic = byName.get(copy.name);
       if (topic === undefined) throw rejection(copy, "the source doesn't describe it");
       const isGone = isUnknownTopic(topic.error) || isExcluded(copy.name);
+      // ⛔ MR16
+      if (!isGone && exposed?.has(copy.name)) throw rejection(copy, exposed.get(copy.name)!);
       return isGone ? this.#delete(copy) : this.#replace(copy, topic);
     }, COMMAND_LIMIT);
   }

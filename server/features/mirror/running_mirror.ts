@@ -8,17 +8,17 @@ import type { MirrorInfo, MirrorSpec } from "../../metadata/mod.ts";
 import { addressOf, commandOf, copiesOf, listing, type MirrorContext } from "./context.ts";
 import { Copier } from "./copier.ts";
 import type { MirrorProblem, Promotion, PromotionRequest, SkippedTopic } from "./mirror_api.ts";
-import { type NodeProgress, progressOf } from "./progress.ts";
+import { type NodeProblem, type NodeProgress, progressOf } from "./progress.ts";
 import type { Source } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
-import { SerialTasks } from "../../common/mod.ts";
+import { BoundedMap, SerialTasks } from "../../common/mod.ts";
 import { GROUP_FINDINGS, type GroupFinding, GroupSync } from "./group_sync.ts";
-import { syncAcls } from "./mirrored_acls.ts";
 import { findDivergence } from "./divergence.ts";
 import { UnverifiedCommits } from "./unverified_commits.ts";
 import { Promoter } from "./promotion.ts";
 import type { MirrorNodes } from "./mirror_nodes.ts";
 import type { MirrorSession } from "./mirror_session.ts";
+import { AclSync } from "./acl_sync.ts";
 
 /** Pauses between the syncs, in milliseconds. A sync that takes long is followed by a longer one. */
 const SYNC_MS = {
@@ -31,6 +31,8 @@ const SYNC_MS = {
 const PAUSE_PER_SYNC_MS = 4;
 /** Maximum length of an advised pattern, in characters. The HTTP API takes no longer one. */
 const PATTERN_CHARS_MAX = 4096;
+/** Bounds of the refused auto-creations that a status lists. */
+const REFUSALS = { namesMax: 100, reportedMs: 3_600_000 } as const;
 
 /** The findings about groups that a status reports. The others matter only in a promotion. */
 const GROUP_PROBLEMS: Partial<Record<GroupFinding, Omit<MirrorProblem, "names" | "text">>> = {
@@ -47,7 +49,7 @@ const GROUP_PROBLEMS: Partial<Record<GroupFinding, Omit<MirrorProblem, "names" |
 /** One of the Raft leader's periodic tasks. */
 class Sync {
   /** The findings of the last complete run. They outlast the source, so that a forced promotion can name them. */
-  problems: readonly MirrorProblem[] = [];
+  problems: readonly (MirrorProblem & { forMs?: number })[] = [];
   /** Why the last run was incomplete. */
   failure: MirrorProblem | null = null;
   /** When the last run without problems ended. */
@@ -64,25 +66,26 @@ class Sync {
 /** Owns all that a node runs for one spec of a mirror. The feature replaces it when the spec changes. */
 export class RunningMirror implements MirrorSession {
   readonly spec: MirrorSpec;
+  readonly clusterId: string;
   readonly copier: Copier;
   readonly context: MirrorContext;
   readonly source: Source;
   readonly unverifiedCommits: UnverifiedCommits = new UnverifiedCommits();
+  /** The time of the last refused auto-creation, by topic. */
+  readonly #refusedMs = new BoundedMap<string, number>(REFUSALS.namesMax);
   readonly #groupSyncs = new SerialTasks();
   readonly #watch = new Sync("promoted topics", SYNC_MS.promoted, () => findDivergence(this));
   readonly #syncs: readonly Sync[] = [
     new Sync("topics", SYNC_MS.topics, () => this.#syncTopics({ isIncomplete: true })),
     new Sync("settings", SYNC_MS.settings, () => this.#syncTopics({ isIncomplete: false })),
     new Sync("groups", SYNC_MS.groups, () => this.#groupSyncs.run(() => this.#syncGroups())),
-    new Sync("ACLs", SYNC_MS.acls, async () => {
-      if (this.spec.copiesAcls) await syncAcls(this);
-      return [];
-    }),
+    new Sync("ACLs", SYNC_MS.acls, () => this.#syncAcls()),
     this.#watch,
   ];
 
   constructor(context: MirrorContext, info: MirrorInfo, readonly nodes: MirrorNodes) {
     this.spec = info.spec;
+    this.clusterId = info.clusterId;
     this.context = context;
     this.source = context.openSource(addressOf(info));
     this.copier = new Copier(context, { source: this.source, spec: info.spec });
@@ -92,9 +95,30 @@ export class RunningMirror implements MirrorSession {
     const nowMs = this.context.clock.nowMs();
     const progress = progressOf(this.copier, { name: this.spec.name, nowMs });
     const own = this.#syncs.flatMap(({ failure, fineMs, problems }) =>
-      problems.concat(failure ?? []).map((each) => ({ ...each, forMs: nowMs - fineMs }))
+      problems.concat(failure ?? []).map((each) => ({ forMs: nowMs - fineMs, ...each }))
     );
-    return { ...progress, problems: [...progress.problems, ...own] };
+    return { ...progress, problems: [...progress.problems, ...own, ...this.#refusals()] };
+  }
+
+  /** Called when a client may not auto-create a name, because this mirror selects it. */
+  onCreationRefused(topic: string): void {
+    this.#refusedMs.set(topic, this.context.clock.nowMs());
+  }
+
+  /** Kafka's protocol can't tell the client the reason. */
+  #refusals(): NodeProblem[] {
+    const { clock, metadata } = this.context;
+    const names = [...this.#refusedMs]
+      .filter(([name, atMs]) =>
+        clock.nowMs() - atMs < REFUSALS.reportedMs && !metadata.state.topics.has(name)
+      )
+      .map(([name]) => name);
+    return names.length === 0 ? [] : [{
+      kind: "waiting",
+      ...listing("clients can't auto-create names that the mirror selects", names),
+      advice: "If the topic won't come from the source, run: walrus cli topics create TOPIC",
+      forMs: 0,
+    }];
   }
 
   tick(): void {
@@ -152,6 +176,14 @@ export class RunningMirror implements MirrorSession {
       commandOf(name, "start --from HOST:PORT")
     }`;
     return { kind: "failing", text, names: [], advice };
+  }
+
+  async #syncAcls(): Promise<Sync["problems"]> {
+    const sync = await AclSync.read(this.context, this);
+    // No retry ends a difference, so it has no grace period.
+    return (await sync?.run() ?? []).map((each) =>
+      each.kind === "failing" ? { ...each, forMs: Number.MAX_SAFE_INTEGER } : each
+    );
   }
 
   async #syncGroups(): Promise<Sync["problems"]> {

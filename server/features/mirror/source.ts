@@ -116,6 +116,10 @@ export interface Source {
   sizes(partitions: readonly SourcePartition[]): Promise<(number | null)[]>;
   /** Lists the groups that the user may describe. It throws unless all brokers respond. */
   groups(): Promise<SourceGroup[]>;
+  /** Returns which groups {@link groups} lists. */
+  groupVisibility(): Promise<"all" | "unlessDenied" | "some">;
+  /** Returns the topics that the members of a listed group consume, or `null` if that is unknown, as in a rebalance. */
+  consumedTopics(group: string): Promise<string[] | null>;
   /** Returns all committed offsets of groups. `isStable` is false if an open transaction has newer ones, which are omitted. */
   commits(
     groups: readonly string[],

@@ -16,6 +16,7 @@ import {
 import type { SkippedTopic } from "./mirror_api.ts";
 import { mirroredSettingsOf } from "./mirrored_settings.ts";
 import type { Source, SourceTopic } from "./source.ts";
+import { AclSync } from "./acl_sync.ts";
 
 /** Kafka's own state. Not every source marks these topics as internal. */
 const INTERNAL_TOPICS = [
@@ -98,9 +99,23 @@ export class TopicSync {
     return this.#context.metadata.state.topics.get(name)?.partitions.length ?? 0;
   }
 
+  /** ⛔ MR16. Skips the new topics that a withdrawn ACL would open. It reads the ACLs after the topics were listed. */
+  async #withoutExposed(topics: readonly SourceTopic[]): Promise<readonly SourceTopic[]> {
+    const clusterId = this.#context.metadata.state.mirrors.get(this.#spec.name)?.clusterId;
+    const names = topics.filter((topic) => this.#countOf(topic) === 0).map(({ name }) => name);
+    if (names.length === 0 || clusterId === undefined) return topics;
+    const acls = await AclSync.read(this.#context, { clusterId, source: this.#source });
+    const reasons = await acls?.exposed(names);
+    return topics.filter((topic) => {
+      const reason = reasons?.get(topic.name);
+      if (reason !== undefined) this.skip(topic, reason);
+      return reason === undefined;
+    });
+  }
+
   /** Brings the copies of selected topics up to date. */
   async update(topics: readonly SourceTopic[]): Promise<void> {
-    const described = await this.describe(topics);
+    const described = await this.describe(await this.#withoutExposed(topics));
     const added = described.flatMap(({ topic }) => partitionsOf(topic).slice(this.#countOf(topic)));
     const starts = added.length === 0 ? [] : await this.#source.offsets(added, "logStartOffset");
     const byTopic = Map.groupBy(starts, (_, at) => added[at]!.topic);

@@ -174,7 +174,7 @@ const PROBES = {
   lost: (site, topic) => site.metadata.partitions.get(topic)!.lost,
   mirror: async (site, name) =>
     (await call(site, ({ mirrors }) => mirrors.list())).find((each) => each.name === name),
-  promotedAcls: (site, user) => site.metadata.mirrors.get(MIRROR)!.promotedAcls?.get(user),
+  promotedAcls: (site, user) => site.metadata.mirrors.get(MIRROR)!.trackedAcls?.get(user),
   /** Starts the mirror's source, and resumes the mirror until it has copied another message of the topic. */
   async resumeMirror(site, topic, { mirrorSource }) {
     const source = await startMirrorSource(site, mirrorSource);

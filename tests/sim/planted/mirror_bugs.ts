@@ -97,8 +97,8 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
   mirrorIgnoresDenies: foundBy({ file: `${MIRROR}mirrored_acls_test.ts`, filter: "never grants" }, {
     rule: "MR10: no denied right is granted",
     file: `${MIRROR}mirrored_acls.ts`,
-    from: "binding = isDenied",
-    to: "binding = false",
+    from: "if (isDenied(binding))",
+    to: "if (false)",
   }),
   mirrorSkipsSilently: foundBy({ file: COPY, filter: "has deleted" }, {
     rule: "MR4: only an operator accepts a loss",

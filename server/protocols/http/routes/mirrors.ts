@@ -162,11 +162,19 @@ export const MIRROR_ROUTES: readonly Route[] = [
       json: only({
         topics: listOf(TopicName).nullable().describe("`null` selects all topics"),
         force: z.boolean().default(false).describe("Promote even if records may be missing"),
+        allowHiddenGroups: z.boolean().default(false).describe(
+          "Promote even if the source may hide groups from the mirror's user",
+        ),
       }).openapi("MirrorPromote"),
       response: jsonOf(MirrorPromotion, "The topics are promoted"),
     },
     ({ broker, json, params: { name } }) =>
-      broker.mirrors.promote({ name, topics: json.topics, isForced: json.force }),
+      broker.mirrors.promote({
+        name,
+        topics: json.topics,
+        isForced: json.force,
+        allowsHiddenGroups: json.allowHiddenGroups,
+      }),
   ),
 
   route("DELETE /v1/mirrors/{name}", {

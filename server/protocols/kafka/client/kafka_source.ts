@@ -5,7 +5,7 @@
  */
 
 import type { Scheduler } from "../../../../world/mod.ts";
-import { RejectedError, UnavailableError } from "../../../common/mod.ts";
+import { OPERATION_CODES, RejectedError, UnavailableError } from "../../../common/mod.ts";
 import type {
   OpenSource,
   Source,
@@ -31,6 +31,7 @@ import {
   settingsOf,
   topicOf,
 } from "./source_results.ts";
+import { assignedPartitions } from "../../../features/groups/mod.ts";
 
 /** Maximum number of items per request. */
 const CHUNK = {
@@ -48,6 +49,17 @@ const CONSUMER = -1;
 const [LATEST, EARLIEST] = [-1, -2] as const;
 /** Matches all values in an ACL filter. */
 const ANY = 1;
+const ALL_ACLS = {
+  resourceTypeFilter: ANY,
+  resourceNameFilter: null,
+  patternTypeFilter: ANY,
+  principalFilter: null,
+  hostFilter: null,
+  operation: ANY,
+  permissionType: ANY,
+};
+/** A made-up name. Only an ACL for all groups matches it. */
+const PROBED_GROUP = "~walrus-mirror-probe";
 const NO_LEADER = { error: "LEADER_NOT_AVAILABLE" } as const;
 /** The errors that stale metadata causes. */
 const STALE: ReadonlySet<string | null> = new Set([
@@ -202,12 +214,10 @@ class KafkaSource implements Source {
     const items = partitions.map((source) => ({ source }));
     const sizes = await this.#askLeaders(items, async (address, chunk) => {
       const body = { topics: byTopic(chunk, ({ source }) => source.index) };
-      const { results } = await this.#brokers.ask(address, { api, body, allocate }).catch(
-        (error) => {
-          if (error instanceof RejectedError) return { results: [] }; // hosted services lack this API
-          throw error;
-        },
+      const response = await this.#brokers.ask(address, { api, body, allocate }).catch(
+        ifUnsupported,
       );
+      const results = response?.results ?? [];
       const found = new Map(
         results.flatMap(({ topics }) => topics).flatMap(({ name, partitions }) =>
           partitions.filter(({ isFutureKey }) => !isFutureKey)
@@ -240,6 +250,58 @@ class KafkaSource implements Source {
     return [...groups.values()];
   }
 
+  /** Kafka lists all groups to a user who may describe the cluster. `DescribeAcls` needs the same right. */
+  async groupVisibility() {
+    const filter = { ...ALL_ACLS, resourceNameFilter: PROBED_GROUP };
+    const acls = await this.#brokers.askAny({ api: "DescribeAcls", body: filter }).catch(
+      ifUnsupported,
+    );
+    if (acls !== null && ["NONE", "SECURITY_DISABLED"].includes(errorName(acls.errorCode))) {
+      return "all";
+    }
+    const body = { groups: [PROBED_GROUP], includeAuthorizedOperations: true };
+    // Only the coordinator reports the operations. ⛔ MR5: FindCoordinator could create a topic.
+    for (const address of new Set((await this.#brokers.metadata([])).brokers.map(addressText))) {
+      const response = await this.#brokers.ask(address, { api: "DescribeGroups", body }).catch(
+        ifUnsupported,
+      );
+      const group = response?.groups[0];
+      if (group === undefined || group.errorCode === ERROR_CODES.GROUP_AUTHORIZATION_FAILED) {
+        return "some";
+      }
+      // `allow.everyone.if.no.acl.found` allows all operations on this group, but none on groups that have ACLs.
+      if ((group.authorizedOperations & 1 << OPERATION_CODES.delete) !== 0) return "some";
+    }
+    return "unlessDenied";
+  }
+
+  async consumedTopics(name: string) {
+    const allocate = callBudget();
+    const address = this.#listedBy.get(name);
+    if (!address) return null;
+    const classic = await this.#brokers.ask(address, {
+      api: "DescribeGroups",
+      body: { groups: [name] },
+      allocate,
+    }).catch(ifUnsupported);
+    const group = classic?.groups[0];
+    if (group?.groupState === "Stable" && group.protocolType === "consumer") {
+      const topics = group.members.flatMap((member) => assignedPartitions(member.memberAssignment))
+        .map(([topic]) => topic);
+      return topics.length > 0 ? topics : null;
+    }
+    const body = { groupIds: [name], includeAuthorizedOperations: false };
+    const modern = await this.#brokers.ask(address, {
+      api: "ConsumerGroupDescribe",
+      body,
+      allocate,
+    }).catch(ifUnsupported);
+    if (modern?.groups[0]?.groupState !== "Stable") return null;
+    return modern.groups[0].members.flatMap(({ assignment }) => assignment.topicPartitions).map((
+      { topicName },
+    ) => topicName);
+  }
+
   async commits(groups: readonly string[]) {
     const allocate = callBudget();
     const send = async (address: string, chunk: string[]) => {
@@ -270,17 +332,8 @@ class KafkaSource implements Source {
   }
 
   async acls() {
-    const body = {
-      resourceTypeFilter: ANY,
-      resourceNameFilter: null,
-      patternTypeFilter: ANY,
-      principalFilter: null,
-      hostFilter: null,
-      operation: ANY,
-      permissionType: ANY,
-    };
     const allocate = callBudget();
-    const response = await this.#brokers.askAny({ api: "DescribeAcls", body, allocate });
+    const response = await this.#brokers.askAny({ api: "DescribeAcls", body: ALL_ACLS, allocate });
     if (errorName(response.errorCode) === "SECURITY_DISABLED") return null;
     mustSucceed(response.errorCode, "list its ACLs");
     return response.resources.flatMap(({ acls, ...resource }) =>
@@ -338,6 +391,12 @@ class KafkaSource implements Source {
     if (results.some(({ error }) => STALE.has(error))) this.#brokers.suspectMetadata();
     return results;
   }
+}
+
+/** Hosted services and old versions lack some APIs. */
+function ifUnsupported(error: unknown): null {
+  if (error instanceof RejectedError) return null;
+  throw error;
 }
 
 function keyOf({ source }: PartitionItem): string {

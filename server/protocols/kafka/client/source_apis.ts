@@ -45,6 +45,8 @@ export const SOURCE_APIS = {
   DescribeConfigs: APIS.DescribeConfigs,
   DescribeLogDirs: APIS.DescribeLogDirs,
   DescribeAcls: APIS.DescribeAcls,
+  DescribeGroups: APIS.DescribeGroups,
+  ConsumerGroupDescribe: APIS.ConsumerGroupDescribe,
   ListGroups: APIS.ListGroups,
   FindCoordinator: APIS.FindCoordinator,
   OffsetFetch: { ...APIS.OffsetFetch, versions: [2, 8] },

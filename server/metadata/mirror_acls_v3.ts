@@ -1,14 +1,7 @@
 /**
- * Makes the ACLs of promoted topics local, so that a team that has moved can remove its rights in the source. It needs
- * metadata version 3.
- *
- * | ACL | When the source revokes it |
- * | --- | --- |
- * | covers promoted topics, and no mirrored one | it remains |
- * | covers both | ⛔ MR10: it is replaced with one ACL for each promoted topic |
- * | is not for a topic, and its principal reads or writes a promoted topic | it remains |
- *
- * The mirror never grants such an ACL again after an operator has revoked it.
+ * The effects of `mirrorAcls` and `promoteTopics` on ACLs up to metadata version 3. Nodes of 0.3 apply the same log,
+ * and restores replay it, so they must not change. This release never proposes `mirrorAcls` after a promotion at that
+ * version. `mirror_acls.ts` has the current rules.
  *
  * @module
  */
@@ -16,16 +9,17 @@
 import { type AclBinding, EVERYONE, EXACT_ACLS_FORMAT } from "../common/mod.ts";
 import type { MirrorInfo } from "./mirror_info.ts";
 import type { TopicInfo } from "./partition_info.ts";
-import { aclKeyOf, type UserTable } from "./users.ts";
+import { aclKeyOf, type UserTable, withoutAcls } from "./users.ts";
+import type { Change } from "./outcome.ts";
 
-interface State {
+export interface AclState {
   readonly format: number;
   readonly topics: ReadonlyMap<string, TopicInfo>;
   readonly users: UserTable;
 }
 
 /** The ACLs that a mirror's source has for a user. */
-interface SourceAcls {
+export interface SourceAcls {
   readonly acls: readonly AclBinding[];
   readonly mirror: MirrorInfo;
   readonly user: string;
@@ -33,10 +27,9 @@ interface SourceAcls {
 
 /** Makes the ACLs of the promoted topics with these names local. */
 export function promoteAcls(
-  { format, users }: State,
+  { users }: AclState,
   { mirror, names }: { mirror: MirrorInfo; names: readonly string[] },
 ): void {
-  if (format < EXACT_ACLS_FORMAT) return;
   const coversPromoted = coverageOf(names);
   const isForClients = (acl: AclBinding) =>
     coversPromoted(acl) && ["read", "write", "all"].includes(acl.operation);
@@ -46,38 +39,67 @@ export function promoteAcls(
     const hasMoved = user === EVERYONE ? isForAnyone : isForEveryone || acls.some(isForClients);
     const moved = acls.filter((acl) => acl.resource === "topic" ? coversPromoted(acl) : hasMoved);
     if (moved.length === 0) continue;
-    const earlier = without(mirror.promotedAcls?.get(user), moved);
-    mirror.promotedAcls ??= new Map();
-    mirror.promotedAcls.set(user, [...earlier, ...moved]);
+    const earlier = withoutAcls(mirror.trackedAcls?.get(user), moved);
+    mirror.trackedAcls ??= new Map();
+    mirror.trackedAcls.set(user, [...earlier, ...moved]);
     // A prefix may cover a topic that is mirrored later, so its revocation decides what remains.
     const local = moved.filter((acl) => acl.resource !== "topic" || !acl.isPrefix);
-    const owned = without(mirror.acls.get(user), local);
+    const owned = withoutAcls(mirror.acls.get(user), local);
     if (owned.length > 0) mirror.acls.set(user, owned);
     else mirror.acls.delete(user);
   }
 }
 
+/** Applies `mirrorAcls`. Returns the rejection reason, or `null`. */
+export function applyMirrorAclsV3(
+  state: AclState,
+  { acls, mirror, user }: SourceAcls,
+  changes: Change[],
+): string | null {
+  if (mirror.isPromoted) return null;
+  const { users } = state;
+  const remove = mirror.acls.get(user) ?? [];
+  const others = new Set(users.acls.get(user)?.map(aclKeyOf)).difference(
+    new Set(remove.map(aclKeyOf)),
+  );
+  const { kept, patterns } = narrowedAclsOf(state, { acls, mirror, user });
+  const add = followedAclsOf(state, { acls, mirror, user }).filter((acl) =>
+    !others.has(aclKeyOf(acl))
+  );
+  const problem = users.apply(
+    { kind: "alterAcls", user, add: [...add, ...kept], remove },
+    changes,
+  );
+  if (problem !== null) return problem;
+  followAgain({ acls: patterns, mirror, user });
+  if (add.length > 0) mirror.acls.set(user, add);
+  else mirror.acls.delete(user);
+  return null;
+}
+
 /** Returns the source's ACLs that the mirror still follows. */
-export function followedAclsOf(
-  { format, users }: State,
+function followedAclsOf(
+  { format, users }: AclState,
   { acls, mirror, user }: SourceAcls,
 ): readonly AclBinding[] {
   if (format < EXACT_ACLS_FORMAT) return acls;
-  const revoked = without(mirror.promotedAcls?.get(user), users.acls.get(user));
-  return without(acls, revoked).filter(({ isPrefix, name, resource }) =>
+  const revoked = withoutAcls(mirror.trackedAcls?.get(user), users.acls.get(user));
+  return withoutAcls(acls, revoked).filter(({ isPrefix, name, resource }) =>
     resource !== "topic" || isPrefix || !mirror.promoted.has(name)
   );
 }
 
 /** Returns the ACLs that keep the access to promoted topics, for the patterns that the source has revoked. */
-export function narrowedAclsOf(
-  { topics, users }: State,
+function narrowedAclsOf(
+  { topics, users }: AclState,
   { acls, mirror, user }: SourceAcls,
 ): { patterns: AclBinding[]; kept: AclBinding[] } {
-  const inEffect = keysOf(mirror.promotedAcls?.get(user)).intersection(
+  const inEffect = keysOf(mirror.trackedAcls?.get(user)).intersection(
     keysOf(users.acls.get(user)),
   );
-  const revoked = without(mirror.acls.get(user), acls).filter((acl) => inEffect.has(aclKeyOf(acl)));
+  const revoked = withoutAcls(mirror.acls.get(user), acls).filter((acl) =>
+    inEffect.has(aclKeyOf(acl))
+  );
   if (revoked.length === 0) return { patterns: [], kept: [] };
   const copies = topics.values().filter((topic) => topic.mirror?.name === mirror.spec.name);
   const patterns = revoked.filter(coverageOf(copies.map(({ name }) => name).toArray()));
@@ -85,12 +107,12 @@ export function narrowedAclsOf(
     [...mirror.promoted.keys()].filter((name) => name.startsWith(acl.name) && topics.has(name))
       .map((name) => ({ ...acl, name, isPrefix: false }))
   );
-  return { patterns, kept: [...without(revoked, patterns), ...literals] };
+  return { patterns, kept: [...withoutAcls(revoked, patterns), ...literals] };
 }
 
 /** Lets the source grant these narrowed patterns again. */
-export function followAgain({ acls, mirror: { promotedAcls }, user }: SourceAcls): void {
-  if (acls.length > 0) promotedAcls?.set(user, without(promotedAcls.get(user), acls));
+function followAgain({ acls, mirror: { trackedAcls }, user }: SourceAcls): void {
+  if (acls.length > 0) trackedAcls?.set(user, withoutAcls(trackedAcls.get(user), acls));
 }
 
 /** Returns a check whether an ACL covers any of the topics. It reads the names once for each prefix length. */
@@ -104,12 +126,4 @@ function coverageOf(names: readonly string[]): (acl: AclBinding) => boolean {
 
 function keysOf(acls: readonly AclBinding[] = []): Set<string> {
   return new Set(acls.map(aclKeyOf));
-}
-
-function without(
-  acls: readonly AclBinding[] = [],
-  others: readonly AclBinding[] = [],
-): AclBinding[] {
-  const keys = keysOf(others);
-  return acls.filter((acl) => !keys.has(aclKeyOf(acl)));
 }
