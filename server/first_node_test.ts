@@ -101,3 +101,33 @@ Deno.test("beforeBootstrap runs only when all nodes report no cluster, and its e
   end.abort(new Error("aborted"));
   assert.deepEqual(await clock.settle(Promise.all([second, third])), ["aborted", "aborted"]);
 });
+
+Deno.test("A node reports another cluster at an address in --join, until that one stops", async () => {
+  const clock = new SimClock();
+  const random = new SeededRandom(1);
+  const network = new SimNetwork(clock, random);
+  const parts = { clock, random, logger: silentLogger };
+  const drives = { a: new SimDrive(parts), b: new SimDrive(parts) };
+  const start = (host: "a" | "b", join: Address | null) => {
+    drives[host].kill();
+    return clock.settle(
+      startNode(configOf(1, host, { join }), {
+        ...parts,
+        disk: drives[host].mount(),
+        network: network.host(host),
+      }),
+    );
+  };
+  await clock.settle((await start("a", null)).stop());
+  const other = await start("b", null);
+  const node = await start("a", { host: "b", port: 6000 });
+  const problems = async () => {
+    await clock.runFor(12_000);
+    const [status] = await clock.settle(node.broker.allStatuses());
+    return status!.jobs.flatMap(({ problem }) => problem?.error ?? []).join();
+  };
+  assert.match(await problems(), /another cluster is at b:6000/);
+  await clock.settle(other.stop());
+  assert.equal(await problems(), "");
+  await clock.settle(node.stop());
+});

@@ -11,12 +11,14 @@ import { type NodeShareSessions, shareSessionMetrics } from "./protocols/kafka/m
 import type { ClientListener } from "./protocols/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
 import {
+  type BackgroundJob,
   BackgroundJobs,
   ClientWork,
   DirectoryRejectedError,
   type FailureTimeouts,
   failureTimeoutsOf,
   FSYNC_POLICY,
+  LOST_QUORUM_ADVICE,
   membersOf,
   MemoryBudget,
   type NodeConfig,
@@ -40,10 +42,10 @@ import {
   IdentitySaver,
   isClusterAt,
   joinCluster,
-  logExistingMembership,
   NodeSecret,
   PeerAddresses,
   RejectionTracker,
+  watchForOtherClusters,
 } from "./cluster/membership/mod.ts";
 import { MetricRegistry } from "./metrics/mod.ts";
 import { DecompressionBudget } from "./records/mod.ts";
@@ -123,6 +125,7 @@ export class RunningNode implements Node {
   #peers: Peers | null = null;
   #addresses!: PeerAddresses;
   #raft: RaftNode | null = null;
+  #clusterWatch: BackgroundJob | null = null;
   #services: Services | null = null;
   #clients: ClientListener | null = null;
   #broker: Broker = unavailableBroker(
@@ -263,6 +266,10 @@ export class RunningNode implements Node {
     await this.#makeOrJoinCluster();
     await this.#warnIfNoBackup();
     await this.#startRaft();
+    this.#clusterWatch = watchForOtherClusters(
+      { ...this.#world, jobs: this.jobs, peers: this.#peers! },
+      membersOf(this.#config),
+    );
     this.metrics.register(
       this.jobs,
       this.#memory,
@@ -334,7 +341,7 @@ export class RunningNode implements Node {
       await this.#listen();
       const deps = { clock, logger, peers: this.#peers!, signal };
       const hasCluster = async () => {
-        if (await isClusterAt(deps, membersOf(this.#config), { needsAll: true })) return true;
+        if (await isClusterAt(deps, membersOf(this.#config))) return true;
         await this.#bootstrapGuard.waitUntilUnclaimed(this.#config, deps);
         return false;
       };
@@ -541,7 +548,11 @@ export class RunningNode implements Node {
     const { signal } = this.#startAbort;
     const deps = { ...this.#world, logger: this.#logger, peers: this.#peers!, signal };
     const { join } = this.#config;
-    if (identity.clusterId !== null) return logExistingMembership(this.#logger, identity, join);
+    if (identity.clusterId !== null) {
+      return this.#logger.log("info", "found an existing cluster membership", {
+        cluster: identity.clusterId,
+      });
+    }
     const addresses = membersOf(this.#config);
     if (join !== null || await isClusterAt(deps, addresses)) {
       this.#isAnnounced = true;
@@ -612,7 +623,7 @@ export class RunningNode implements Node {
       const isClosed = !this.#access.passwords.areNeeded && !this.#identity.hadUsers;
       const text = "no contact with the quorum; serving clients with limited functionality" +
         (isClosed ? "; only authenticated clients are accepted (walrus cli --data-dir)" : "");
-      this.#logger.log("warn", text);
+      this.#logger.log("warn", text, { advice: LOST_QUORUM_ADVICE });
     }
   }
 
@@ -720,6 +731,7 @@ export class RunningNode implements Node {
   async #closeAll(): Promise<void> {
     this.#clients?.close();
     this.#access.stop();
+    this.#clusterWatch?.stop();
     this.#services?.stop();
     this.#services = null;
     this.#rpcServer?.close();

@@ -1,30 +1,46 @@
 /**
- * Describes what a restore from a data directory keeps, what is lost, and what is unknown.
+ * Describes what a restore from data directories keeps, what is lost, and what is unknown.
  *
  * @module
  */
 
 import { type DirectoryPlan, LOCK_USER } from "../../server/features/backup/restore/mod.ts";
 import { offsetsText } from "../../server/features/salvage/loss_text.ts";
-import { hasLogins, isCompacted, isInternal, logStartOffsetOf } from "../../server/metadata/mod.ts";
-import type { StoreRemains } from "../../storage/mod.ts";
+import {
+  hasLogins,
+  isCompacted,
+  isInternal,
+  logStartOffsetOf,
+  openSegmentOf,
+} from "../../server/metadata/mod.ts";
 import { bytesText, counted } from "../../world/units.ts";
 
 /** Returns one line per finding. The list is complete, because it is the only record of the loss. */
-export function describeDirectory(plan: DirectoryPlan, store: StoreRemains): string {
-  const { size } = store.correctedFrames;
+export function describeDirectory(plan: DirectoryPlan): string {
   const sections = {
-    DAMAGE: [
-      ...store.problems,
-      ...size > 0 ? [`a flipped bit was corrected in ${counted(size, "frame")}`] : [],
-    ],
+    SOURCE: sourcesOf(plan),
+    DAMAGE: plan.survivors.flatMap(({ path, store: { correctedFrames: { size }, problems } }) =>
+      [...problems, ...size > 0 ? [`a flipped bit was corrected in ${counted(size, "frame")}`] : []]
+        .map((text) => plan.survivors.length > 1 ? `${path}: ${text}` : text)
+    ),
     KEPT: keptOf(plan),
     LOST: lossesOf(plan),
-    UNKNOWN: doubtsOf(plan, store),
+    UNKNOWN: doubtsOf(plan),
   };
   return Object.entries(sections).flatMap(([label, lines]) =>
     [...new Set(lines)].map((line) => `${label.padEnd(8)}${line}\n`)
   ).join("");
+}
+
+function sourcesOf({ lastActivitiesMs, survivors }: DirectoryPlan): string[] {
+  return survivors.map(({ identity, index, path, term }, at) => {
+    const timeMs = lastActivitiesMs[at]!;
+    const activity = timeMs > 0 ? `last activity ${new Date(timeMs).toISOString()}` : "no messages";
+    const use = at === 0 && survivors.length > 1 ? ". Its metadata is the newest" : "";
+    return `${path}: node ${
+      identity?.nodeId ?? "unknown"
+    }, ${activity}, Raft term ${term}, index ${index}${use}`;
+  });
 }
 
 function keptOf(
@@ -74,7 +90,8 @@ function lossesOf(
     }
   }
   for (const name of withoutEnd) {
-    lines.push(`${name}: the newest segment, which only other nodes had`);
+    const { baseOffset } = openSegmentOf(state.partitions.get(name)!);
+    lines.push(`${name}: any messages from offset ${baseOffset} on, which only other nodes had`);
   }
   for (const name of guessedTopics) {
     lines.push(
@@ -90,10 +107,9 @@ function lossesOf(
 }
 
 function doubtsOf(
-  { identity, isDamaged, sources, state }: DirectoryPlan,
-  store: StoreRemains,
+  { isDamaged, sources, state, survivors }: DirectoryPlan,
 ): string[] {
-  const nodeCount = Math.max(state.nodes.size, 1 + (identity?.peers.length ?? 0));
+  const nodeCount = Math.max(state.nodes.size, 1 + (survivors[0]!.identity?.peers.length ?? 0));
   const lines: string[] = [];
   for (const [name, { isEndGuessed }] of sources) {
     if (isEndGuessed) {
@@ -119,10 +135,10 @@ function doubtsOf(
   }
   if (nodeCount > 1) {
     lines.push(
-      `what the rest of the ${nodeCount} nodes accepted without this one. Continue only if a majority is permanently lost, and stop the others`,
+      `what the rest of the ${nodeCount} nodes accepted later. Add each surviving disk with another --from-dir. Continue only if a majority is permanently lost, and stop the others`,
     );
   }
-  if (nodeCount > 1 || store.isJournalDamaged) {
+  if (nodeCount > 1 || survivors[0]!.store.isJournalDamaged) {
     lines.push(
       "the end of each partition. The last messages and offset commits may be missing, even from a committed transaction. Unacknowledged ones may be present",
     );

@@ -33,7 +33,7 @@ export interface BackupFlags {
 /** Flags of `walrus restore`. */
 export interface RestoreFlags extends BackupFlags, AccessFlags {
   nodeId: number;
-  fromDir?: string;
+  fromDir?: string[];
   yes?: boolean;
   dryRun?: boolean;
   json?: boolean;
@@ -82,13 +82,20 @@ export function makeRestoreCommand(
     "backup location, as on the original nodes",
   )
     .addOption(
-      new Option("--from-dir <path>", "restore from a stopped node's data directory instead")
+      new Option(
+        "--from-dir <path>",
+        "restore from a stopped node's data directory instead; repeat it for each survivor",
+      )
+        .argParser((path, paths: string[] | undefined) => [...paths ?? [], path])
         .conflicts(["bucket", "at", "cluster", "json", "download", "topic", "as", "consumers"]),
     )
     .option("--yes", "with --from-dir, don't ask for confirmation")
     .option("--dry-run", "only show what would be restored")
     .option("--json", "with --dry-run, print JSON")
-    .option("--data-dir <path>", "empty target directory (default: ./data, or in place)")
+    .option(
+      "--data-dir <path>",
+      "empty target directory (default: ./data, or the first --from-dir in place)",
+    )
     .option("--node-id <n>", "id of the restored node", integerBetween(1, NODE_ID_MAX), 1)
     .addOption(
       new Option("--download <mode>", "needed: leave old segments in the bucket").choices([
@@ -114,7 +121,7 @@ export function makeRestoreCommand(
         dataDir: isSpecified("dataDir") ? flags.dataDir : undefined,
       };
       return deps.onExitCode(
-        await restoreFromDirectory({ ...flags, ...target, fromDir: flags.fromDir }, deps.output),
+        await restoreFromDirectory({ ...flags, ...target, fromDirs: flags.fromDir }, deps.output),
       );
     }
     if (flags.bucket === undefined) {
@@ -166,4 +173,4 @@ Examples:
   walrus restore --bucket s3://backups/prod --dry-run
   walrus restore --bucket s3://backups/prod --data-dir data/1 --node-id 1
   walrus restore --bucket s3://backups/prod --at 1d --topic logs --as old-logs
-  walrus restore --from-dir data/1`;
+  walrus restore --from-dir data/1 --from-dir data/2`;

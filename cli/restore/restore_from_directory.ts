@@ -1,5 +1,5 @@
 /**
- * `walrus restore --from-dir`: makes a single-node cluster from what is left of a data directory.
+ * `walrus restore --from-dir`: makes a single-node cluster from what is left of data directories.
  *
  * @module
  */
@@ -11,6 +11,7 @@ import {
   planDirectoryRestore,
   restoreDirectory,
   RestoreError,
+  type Survivor,
 } from "../../server/features/backup/restore/mod.ts";
 import { openDisk, type RealDisk } from "../../storage/disk/mod.ts";
 import { StoreRemains, UnusableDirectoryError } from "../../storage/mod.ts";
@@ -39,19 +40,24 @@ const SPACE_BYTES_MIN = 64e6;
 
 /** Flags of `walrus restore --from-dir`. */
 export interface DirectoryRestoreFlags {
-  fromDir: string;
-  /** The target. Default: `fromDir`. */
+  fromDirs: readonly string[];
+  /** The target. Default: the first of `fromDirs`. */
   dataDir?: string | undefined;
-  /** Default: the id of the old node. */
+  /** Default: the id of the node that is restored in place, or else of the newest one. */
   nodeId?: number | undefined;
   dryRun?: boolean;
   yes?: boolean;
 }
 
+/** A directory that is read. Its disk holds the lock. */
+interface Source extends Omit<Survivor, "store"> {
+  readonly disk: RealDisk;
+  readonly isTarget: boolean;
+}
+
 interface Run extends DirectoryRestoreFlags {
   readonly dataDir: string;
-  /** The source. It holds the directory's lock. */
-  readonly disk: RealDisk;
+  readonly sources: readonly Source[];
   readonly output: Output;
   /** `null` if the target is another directory. */
   readonly swap: DirectorySwap | null;
@@ -62,39 +68,49 @@ export async function restoreFromDirectory(
   flags: DirectoryRestoreFlags,
   output: Output,
 ): Promise<number> {
-  const { fromDir, dataDir = fromDir } = flags;
-  const [from, to] = await Promise.all(
-    [fromDir, dataDir].map((path) => Deno.stat(path).catch(() => null)),
-  );
-  if (!from?.isDirectory) throw new FailureError(`${fromDir} is not a Walrus data directory.`);
-  const swap = from.dev === to?.dev && from.ino === to.ino ? new DirectorySwap(dataDir) : null;
-  // ⛔ The operator later deletes the old directory, and would delete the new cluster with it.
-  if (swap === null && await isWithin(dataDir, from)) {
-    throw new FailureError(
-      `${dataDir} is inside ${fromDir}. Choose a directory outside it, or omit --data-dir to restore in place.`,
-    );
-  }
-  const disk = await openDisk({ directory: fromDir, isReadOnly: true });
-  const run = { ...flags, dataDir, disk, output, swap };
-  try {
-    const identity = await readIdentity(disk).catch((error) => {
-      if (UnusableDirectoryError.of(error) === null) throw error;
-      return null;
-    });
-    if (identity?.restoring !== undefined) {
+  const { fromDirs, dataDir = fromDirs[0]! } = flags;
+  await using disks = new AsyncDisposableStack();
+  const to = await Deno.stat(dataDir).catch(() => null);
+  const byInode = new Map<string, Source>();
+  for (const path of fromDirs) {
+    const from = await Deno.stat(path).catch(() => null);
+    if (!from?.isDirectory) throw new FailureError(`${path} is not a Walrus data directory.`);
+    const inode = `${from.dev} ${from.ino}`;
+    if (byInode.has(inode)) continue;
+    const isTarget = from.dev === to?.dev && from.ino === to.ino;
+    // ⛔ The operator later deletes the old directory, and would delete the new cluster with it.
+    if (!isTarget && await isWithin(dataDir, from)) {
       throw new FailureError(
-        `${fromDir} is the target of an unfinished restore. Run that command again.`,
+        `${dataDir} is inside ${path}. Choose a directory outside it, or omit --data-dir to restore in place.`,
       );
     }
-    if (identity?.oldFilesDirectory === undefined) await planAndRestore(run, identity);
-    else if (swap !== null && !flags.dryRun) await finish(run, identity);
-    else {throw new FailureError(
-        `A restore was interrupted. Finish it with walrus restore --from-dir ${shellWord(fromDir)}`,
-      );}
-    return EXIT.ok;
-  } finally {
-    await disk.close();
+    const disk = await openDisk({ directory: path, isReadOnly: true });
+    disks.defer(() => disk.close());
+    byInode.set(inode, { path, disk, isTarget, identity: await identityOf(disk, path) });
   }
+  const sources = [...byInode.values()];
+  const swap = sources.some(({ isTarget }) => isTarget) ? new DirectorySwap(dataDir) : null;
+  const run = { ...flags, dataDir, output, sources, swap };
+  const interrupted = sources.find(({ identity }) => identity?.oldFilesDirectory !== undefined);
+  if (interrupted === undefined) await planAndRestore(run);
+  else if (interrupted.isTarget && !flags.dryRun) await finish(run, interrupted.identity!);
+  else {
+    throw new FailureError(
+      `A restore was interrupted. Finish it with walrus restore --from-dir ${
+        shellWord(interrupted.path)
+      }`,
+    );
+  }
+  return EXIT.ok;
+}
+
+async function identityOf(disk: RealDisk, path: string): Promise<Identity | null> {
+  const identity = await readIdentity(disk).catch((error) => {
+    if (UnusableDirectoryError.of(error) === null) throw error;
+    return null;
+  });
+  if (identity?.restoring === undefined) return identity;
+  throw new FailureError(`${path} is the target of an unfinished restore. Run that command again.`);
 }
 
 /** Whether a path is the directory or lies below it. The path may not exist yet. */
@@ -105,17 +121,31 @@ async function isWithin(path: string, directory: Deno.FileInfo): Promise<boolean
   return dirname(real) !== real && await isWithin(dirname(real), directory);
 }
 
-async function planAndRestore(run: Run, identity: Identity | null): Promise<void> {
-  const { dataDir, disk, fromDir, output, swap } = run;
-  const deps = { identity, clock: new RealClock(), random: new RealRandom() };
-  const totalBytes = (await disk.list()).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-  output.error(`Reading up to ${bytesText(totalBytes)} in ${fromDir}\n`);
-  const { plan, store } = await withProgress({ output, totalBytes }, async (onProgress) => {
-    const store = await openRemains(run, (bytes) => onProgress(Math.min(bytes, totalBytes)));
-    return { store, plan: await planDirectoryRestore({ store, crc32c: disk.crc32c }, deps) };
+async function planAndRestore(run: Run): Promise<void> {
+  const { dataDir, output, sources, swap } = run;
+  const paths = sources.map(({ path }) => path).join(", ");
+  const deps = {
+    clock: new RealClock(),
+    crc32c: sources[0]!.disk.crc32c,
+    random: new RealRandom(),
+  };
+  const files = await Promise.all(sources.map(({ disk }) => disk.list()));
+  const totalBytes = files.flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  output.error(`Reading up to ${bytesText(totalBytes)} in ${paths}\n`);
+  const plan = await withProgress({ output, totalBytes }, async (onProgress) => {
+    let readBytes = 0;
+    const onRead = (lengthBytes: number) => {
+      readBytes += lengthBytes;
+      onProgress(Math.min(readBytes, totalBytes));
+    };
+    const survivors = await Array.fromAsync(
+      sources,
+      async (source) => ({ ...source, store: await openRemains(source, onRead) }),
+    );
+    return await planDirectoryRestore(survivors, deps);
   });
   const neededBytes = SPACE_FACTOR * plan.bytes + SPACE_BYTES_MIN;
-  output.out(describeDirectory(plan, store));
+  output.out(describeDirectory(plan));
   output.out(
     `Undecided transactions are aborted. The restore needs about ${
       bytesText(neededBytes)
@@ -136,30 +166,28 @@ async function planAndRestore(run: Run, identity: Identity | null): Promise<void
     throw new FailureError(
       `${
         describeError(error, { withStack: false }).replace(/\.$/, "")
-      }. The files in ${fromDir} are unchanged. ` +
+      }. The files in ${paths} are unchanged. ` +
         "Run the command again, or restore to another disk with --data-dir <path>.",
       { cause: error },
     );
   });
-  await store.close();
+  for (const { store } of plan.survivors) await store.close();
   const oldFilesDirectory = oldFilesDirectoryAt(deps.clock.wallMs());
   await swap?.begin(restored, oldFilesDirectory).catch(failInSwap);
   await finish(run, { ...restored, oldFilesDirectory });
 }
 
 async function openRemains(
-  { disk, fromDir }: Run,
-  onRead: (totalBytes: number) => void,
+  { disk, path }: Source,
+  onRead: (lengthBytes: number) => void,
 ): Promise<StoreRemains> {
-  let totalBytes = 0;
   const counting: ReadableDisk = {
     list: () => disk.list(),
     open: (name, options) => disk.open(name, options),
     closeFile: (file) => disk.closeFile(file),
     readSmall: (name) => disk.readSmall(name),
     read(reads) {
-      for (const { length } of reads) totalBytes += length;
-      onRead(totalBytes);
+      for (const { length } of reads) onRead(length);
       return disk.read(reads);
     },
   };
@@ -173,9 +201,9 @@ async function openRemains(
   });
   if (store !== null) return store;
   throw new FailureError(
-    `${fromDir} has no readable index of its logs (checkpoint-a or checkpoint-b). Nothing was changed. ` +
-      "Use another node's directory, an offline copy, or walrus restore --bucket <url>. Without any of them, keep this directory, " +
-      "and start with an empty --data-dir. That cluster has no data and no users.",
+    `${path} has no readable index of its logs (checkpoint-a or checkpoint-b). Nothing was changed. ` +
+      "Use only other nodes' directories, an offline copy, or walrus restore --bucket <url>. Without any of them, keep this directory, " +
+      "and start with another --data-dir. That cluster has no data and no users.",
   );
 }
 
@@ -184,7 +212,8 @@ async function write(
   run: Run,
   { neededBytes, plan }: { plan: DirectoryPlan; neededBytes: number },
 ): Promise<Identity> {
-  const { dataDir, nodeId = plan.identity?.nodeId ?? 1, output, swap } = run;
+  const { identity } = run.sources.find(({ isTarget }) => isTarget) ?? plan.survivors[0]!;
+  const { dataDir, nodeId = identity?.nodeId ?? 1, output, swap } = run;
   const disk = await openDisk({ directory: swap?.staging ?? dataDir });
   try {
     const freeBytes = await freeSpaceOf(dataDir, disk);
@@ -204,7 +233,7 @@ async function write(
 }
 
 async function finish(
-  { dataDir, fromDir, output, swap }: Run,
+  { dataDir, output, sources, swap }: Run,
   { nodeId, oldFilesDirectory }: Identity,
 ): Promise<void> {
   // After an interruption, the node must be able to read the mark, which names the remedy.
@@ -213,9 +242,11 @@ async function finish(
   await chownToDirectoryOwner(dataDir);
   output.out(
     `Restored. The old files are in ${
-      swap ? join(dataDir, oldFilesDirectory!) : fromDir
+      sources.map(({ isTarget, path }) => isTarget ? join(path, oldFilesDirectory!) : path).join(
+        ", ",
+      )
     }: delete them when you have checked the data.\n` +
-      "Start this node with its usual flags, and restart its clients. Other nodes join it with empty disks:\n" +
+      "Start this node with its usual flags, and restart its clients. Other nodes join it with new data directories:\n" +
       `  walrus serve --node-id ${nodeId} --data-dir ${shellWord(dataDir)}\n`,
   );
 }

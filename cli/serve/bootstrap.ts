@@ -91,7 +91,7 @@ async function requireNoCluster(
   throw new FailureError(
     "The restore was cancelled, because another node in --join now has a cluster. " +
       `To keep that cluster, empty ${dataDir} and replace this node. ` +
-      "To resume the restore, start the other nodes with empty data directories.",
+      "To resume the restore, move the other nodes' data directories aside, and keep them.",
   );
 }
 

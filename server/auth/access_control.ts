@@ -21,6 +21,7 @@ import {
   type AclBinding,
   type ExternalIdentity,
   type LoginThrottle,
+  LOST_QUORUM_ADVICE,
   Passwords,
   type ScramMechanism,
   UnauthenticatedError,
@@ -259,7 +260,9 @@ export class AccessControl {
   /** @throws {UnavailableError} if the user table may be stale. */
   #knownUsers(): UserTable {
     if (this.#deps.areUsersKnown()) return this.#deps.users();
-    throw new UnavailableError("user metadata is not loaded yet: retry on another node");
+    throw new UnavailableError(
+      `user metadata is not loaded yet, because this node has not reached a quorum: retry on another node. ${LOST_QUORUM_ADVICE}`,
+    );
   }
 
   /** Returns the caller of a session token, or `null` if the token is invalid. @throws {UnavailableError} */

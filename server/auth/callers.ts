@@ -7,6 +7,7 @@
 import {
   type AclBinding,
   GRANTEE_SEPARATOR,
+  LOST_QUORUM_ADVICE,
   type Operation,
   type Resource,
 } from "../common/mod.ts";
@@ -174,7 +175,7 @@ export class AnonymousCaller extends BrokerCaller {
   /** A broker that fails every call with a retriable error. */
   readonly #unavailableBroker: Broker = new OwnerCaller(ANONYMOUS).view(
     unavailableBroker(
-      "user metadata is not loaded yet: retry on another node",
+      `user metadata is not loaded yet, because this node has not reached a quorum: retry on another node. ${LOST_QUORUM_ADVICE}`,
     ),
   );
 

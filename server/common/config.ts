@@ -64,7 +64,7 @@ export interface NodeConfig
   join: Address | null;
   /**
    * Further members, tried round-robin with `join`. ⛔ Without `join`, a node with an empty disk bootstraps a cluster
-   * only if a majority of these addresses report that they belong to no cluster. Without this check, a member that has
+   * only if all of these addresses report that they belong to no cluster. Without this check, a member that has
    * lost its disk would create a second cluster.
    */
   otherMembers?: readonly Address[];

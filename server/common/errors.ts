@@ -297,3 +297,7 @@ export function rejectionOf(error: unknown): RpcRejection {
 function rowOf(error: unknown): typeof ERRORS[number] {
   return ERRORS.find(({ types }) => types.some((type) => error instanceof type)) ?? INTERNAL;
 }
+
+/** Ends each message that a lost quorum can cause. */
+export const LOST_QUORUM_ADVICE =
+  "If a majority of the nodes is permanently lost, see docs/operating/runbooks/quorum-lost.md";

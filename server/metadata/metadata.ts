@@ -13,6 +13,7 @@ import {
 } from "../../raft/mod.ts";
 import { type Clock, MalformedError, sleep } from "../../world/mod.ts";
 import {
+  LOST_QUORUM_ADVICE,
   OutcomeUnknownError,
   RejectedError,
   REQUEST_TIMEOUT_MS,
@@ -300,7 +301,7 @@ function validateEncoding(command: Uint8Array): void {
 
 function noLeaderError(waitedMs: number): UnavailableError {
   return new UnavailableError(
-    `no metadata leader after ${waitedMs} ms: check that a majority of the nodes is running`,
+    `no metadata leader after ${waitedMs} ms: check that a majority of the nodes is running. ${LOST_QUORUM_ADVICE}`,
   );
 }
 

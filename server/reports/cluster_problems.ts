@@ -6,7 +6,7 @@
  */
 
 import { counted } from "../../world/units.ts";
-import type { NodeReport } from "../common/mod.ts";
+import { LOST_QUORUM_ADVICE, type NodeReport } from "../common/mod.ts";
 import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
@@ -199,7 +199,8 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       text: `node ${queriedId} has no Raft leader: ` +
         `it is isolated, or no majority of the nodes is running`,
       runbook: "runbooks/no-raft-leader.md",
-      advice: "Start the nodes that are down, and check the network between them",
+      advice:
+        `Start the nodes that are down, and check the network between them. ${LOST_QUORUM_ADVICE}`,
     });
   }
   const voters = targetVoters(nodes);
@@ -211,7 +212,9 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
         severity: "error",
         text: `node ${queriedId} can't reach node ${id}`,
         advice: `Start it. If it is running, see the log of node ${queriedId} for the cause. ` +
-          `If it is permanently lost, remove it: walrus cli nodes remove ${id}`,
+          (hasRaftLeader(nodes)
+            ? `If it is permanently lost, remove it: walrus cli nodes remove ${id}`
+            : LOST_QUORUM_ADVICE),
       });
     }
     if (isDraining) {

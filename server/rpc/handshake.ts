@@ -201,8 +201,8 @@ export class HandshakeRejectedError extends Error {
     message: string,
     /** The remote node's rejection, or `null` if the local node rejected the connection. */
     readonly peerRejection: Rejection | null,
-    /** Whether the local node rejected a removed node. */
-    readonly isOfRemovedNode: boolean = false,
+    /** Whether the local node rejected a removed node, or its own probe of an address in `--join`. */
+    readonly isExpected: boolean = false,
   ) {
     super(message);
   }
@@ -468,7 +468,9 @@ async function sendRejection(
   throw new HandshakeRejectedError(
     `Rejected ${who} at ${connection.remote}: ${reason}`,
     null,
-    code === RejectionCode.removed,
+    code === RejectionCode.removed ||
+      (code === RejectionCode.sameId && hello?.purpose === "visit" &&
+        hello.clusterId !== NO_CLUSTER),
   );
 }
 

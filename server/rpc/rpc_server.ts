@@ -200,7 +200,7 @@ export class RpcServer {
     }
     this.#failuresLogged.add(reason);
     // A removed node keeps connecting while it stops, and may learn of its removal that way.
-    const isRefused = error instanceof HandshakeRejectedError && !error.isOfRemovedNode;
+    const isRefused = error instanceof HandshakeRejectedError && !error.isExpected;
     // During a join, members learn of the new node before it does and connect too early. That is expected.
     const isTooEarly = isRefused && this.#options.self().clusterId === NO_CLUSTER;
     const level = isTooEarly ? "debug" : isRefused ? "warn" : "info";

@@ -39,9 +39,8 @@ export function preserveDirectoryAdvice(
   return "Move the data directory aside and keep it: it may be the last copy. " +
     `If other nodes have replicas, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
     "--join to replicate the data again. If no quorum is left, restore a backup, or " +
-    (isRestorable
-      ? "run walrus restore --from-dir <path>."
-      : "use another node's directory: see docs/operating/runbooks/quorum-lost.md.");
+    (isRestorable ? "run walrus restore --from-dir <path>" : "use another node's directory") +
+    ": see docs/operating/runbooks/quorum-lost.md.";
 }
 
 /** Returns the error with which a failed store rejects all later appends. */

@@ -5,7 +5,7 @@ import { pause } from "./load.ts";
 
 const RUNBOOK = new URL("../../docs/operating/runbooks/quorum-lost.md", import.meta.url);
 
-Deno.test("The runbook for a lost quorum makes three nodes from one survivor", () =>
+Deno.test("The runbook for a lost quorum makes three nodes from the surviving disks", () =>
   withCluster({}, async ({ nodes, restart }) => {
     const survivor = nodes[0]!;
     const { clientPort, dataDir } = survivor.options;
@@ -15,14 +15,14 @@ Deno.test("The runbook for a lost quorum makes three nodes from one survivor", (
     // The survivor may not be part of the last write quorum.
     await pause(1000);
     await killAll(nodes);
-    for (const { options } of nodes.slice(1)) {
-      await Deno.remove(options.dataDir, { recursive: true });
-    }
+    const other = `${nodes[1]!.options.dataDir}.old`;
+    await Deno.rename(nodes[1]!.options.dataDir, other);
+    await Deno.remove(nodes[2]!.options.dataDir, { recursive: true });
 
     const [review, restore] = (await Deno.readTextFile(RUNBOOK)).matchAll(
       /^ +walrus (restore .*)/gm,
     )
-      .map(([, words]) => words!.replace("/var/lib/walrus", dataDir));
+      .map(([, words]) => words!.replace("/var/lib/walrus", dataDir).replace("/mnt/db2", other));
     const identity = await Deno.readTextFile(`${dataDir}/node.json`);
     const inside = startCommand(`${restore} --data-dir ${dataDir}/new/node --yes`, {});
     assert.equal(await inside.code, 1, inside.text);
@@ -33,7 +33,7 @@ Deno.test("The runbook for a lost quorum makes three nodes from one survivor", (
       assert.equal(await run.code, code, run.text);
       assert.match(
         run.text,
-        /KEPT +1 topic, 1 partition, 3 offsets.*revoked ACLs may return.*needs about/s,
+        /(SOURCE .*last activity.*){2}KEPT +1 topic, 1 partition, 3 offsets.*revoked ACLs may return.*needs about/s,
       );
     }
     survivor.start();

@@ -191,15 +191,13 @@ const SCENARIOS: Record<string, (hosts: Hosts) => Promise<void>> = {
   },
 
   async "a lost quorum without a backup, and a shared directory as the new bucket"(hosts) {
-    await onAll((id) => hosts.run(id, "move aside"));
+    await hosts.exec(1, "systemctl stop walrus");
+    for (const id of IDS.slice(1)) await hosts.run(id, "move aside");
+    await hosts.exec(1, `walrus restore --from-dir ${DATA} --yes`);
     await hosts.exec(1, "install -d -m 2770 -g backup /mnt/nas/walrus");
     await onAll((id) => hosts.run(id, "shared directory"));
     await onAll((id) => hosts.run(id, "start"));
     await hosts.run(1, "wait");
-    for (const logs of ["logs", "orders"]) {
-      await hosts.run(1, "copy messages", { db4: "db1", "data/1": `${DATA}/.old-*`, logs });
-    }
-    await hosts.run(1, "reset group", { db4: "db1" });
     await untilSucceeds(hosts, 2, "walrus dump orders --bucket file:///mnt/nas/walrus | grep 1000");
   },
 };

@@ -58,7 +58,7 @@ export function admit(
   return {
     reject:
       `node ${hello.nodeId} has an outdated cluster secret. If this persists, it cannot decrypt the new secret: ` +
-      `remove the node, and add it again with an empty data directory`,
+      `remove the node, and add it again with a new data directory. Keep the old one`,
   };
 }
 
@@ -71,7 +71,9 @@ function admitByIdentity(
     ? rejectionOfWelcome(hello)
     : rejectionOfUnknownNode(view, hello);
   if (rejection !== null) return rejection;
-  if (hello.nodeId === view.nodeId) {
+  const isForeign = view.clusterId !== null &&
+    ![NO_CLUSTER, view.clusterId].includes(hello.clusterId);
+  if (hello.nodeId === view.nodeId && !isForeign) {
     return {
       reject: hello.incarnation === view.incarnation
         ? SELF_TEXT

@@ -13,7 +13,7 @@ import {
   type Random,
   sleep,
 } from "../../../world/mod.ts";
-import type { NodeConfig } from "../../common/mod.ts";
+import { LOST_QUORUM_ADVICE, type NodeConfig } from "../../common/mod.ts";
 import { bootstrapCluster, type Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
 
@@ -114,6 +114,6 @@ function claimText(
   return `bootstrap is delayed: node ${caller} at ${formatAddress(raftAddress)} reports that ` +
     `its cluster ${clusterId} has ${member}, but the data directory is empty. ` +
     `Check that the correct volume is mounted. If the data is lost, run walrus cli ` +
-    `nodes remove ${id} in that cluster, and start this node with --join. If you don't recognize node ${caller}, block its access to ` +
+    `nodes remove ${id} in that cluster, and start this node with --join. ${LOST_QUORUM_ADVICE}. If you don't recognize node ${caller}, block its access to ` +
     `this port, or give all nodes a --cluster-password-file`;
 }

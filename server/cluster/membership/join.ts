@@ -19,7 +19,12 @@ import {
   string,
   struct,
 } from "../../../world/mod.ts";
-import { errorCodeOf, RejectedError, UnavailableError } from "../../common/mod.ts";
+import {
+  errorCodeOf,
+  LOST_QUORUM_ADVICE,
+  RejectedError,
+  UnavailableError,
+} from "../../common/mod.ts";
 import { METADATA_FORMAT_MIN, upgradePathFrom } from "../../common/metadata_version.ts";
 import { type Identity, peersOf } from "./identity.ts";
 import {
@@ -85,24 +90,6 @@ export const JOIN_RPC = defineService("membership", {
   }),
 });
 
-/**
- * Logs the id of the node's cluster. Warns that `--join` is ignored if the node was first started without it and has
- * bootstrapped its own cluster.
- */
-export function logExistingMembership(
-  logger: Logger,
-  { clusterId, peers }: Pick<Identity, "clusterId" | "peers">,
-  join: Address | null,
-): void {
-  logger.log("info", "found an existing cluster membership", { cluster: clusterId });
-  if (join === null || peers.length > 0) return;
-  logger.log(
-    "warn",
-    "ignoring --join because the node has already bootstrapped its own cluster: use an empty --data-dir to join another",
-    { join: formatAddress(join) },
-  );
-}
-
 /** Dependencies of a joining node. */
 export interface JoinDeps {
   peers: Pick<Peers, "callAddress">;
@@ -113,8 +100,8 @@ export interface JoinDeps {
 }
 
 /**
- * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them does, or when a
- * majority, including this node, has no cluster. With `needsAll`, a majority is not enough.
+ * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them does, or when all have
+ * no cluster. ⛔ A majority is not enough: it may have lost its disks, while the last node is stopped for a restore.
  *
  * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have lost its disk. With
  * a timeout, it would bootstrap a second cluster and acknowledge messages there.
@@ -122,7 +109,6 @@ export interface JoinDeps {
 export async function isClusterAt(
   deps: JoinDeps,
   addresses: readonly Address[],
-  { needsAll = false } = {},
 ): Promise<boolean> {
   const { clock, logger, signal } = deps;
   for (let attempt = 0;; attempt++) {
@@ -132,15 +118,17 @@ export async function isClusterAt(
     );
     if (reported.includes(true)) return true;
     if (reported.length === addresses.length) return false;
-    if (!needsAll && 2 * (reported.length + 1) > addresses.length + 1) return false;
     if (attempt % LOGGED_ATTEMPTS === 0) {
-      const text = needsAll
-        ? "waiting for all nodes in --join; a cluster may already exist"
-        : "waiting for a majority of the nodes in --join; a cluster may already exist";
+      const text = "waiting for all nodes in --join; a cluster may already exist";
+      const missing = addresses.filter((_, at) => results[at]!.status === "rejected");
       const reasons = results.flatMap((result) =>
         result.status === "rejected" ? [(result.reason as Error).message] : []
       );
-      logger.log(attempt === 0 ? "info" : "warn", text, { reasons: reasons.join("; ") });
+      logger.log(attempt === 0 ? "info" : "warn", text, {
+        missing: missing.map(formatAddress).join(),
+        reasons: reasons.join("; "),
+        advice: `start them. ${LOST_QUORUM_ADVICE}`,
+      });
     }
     await sleep(clock, JOIN_RETRY_MS, signal);
   }
@@ -276,7 +264,9 @@ export function serveJoin(deps: AdmitDeps & { peers: Peers }): Endpoints {
       const { role, leader } = raft.status;
       if (role === "leader") return await admitNewNode(deps, decodeField(nodeInfo, ownBody));
       if (leader === null) {
-        throw new UnavailableError("the cluster has no Raft leader: retry later");
+        throw new UnavailableError(
+          `the cluster has no Raft leader: retry later. ${LOST_QUORUM_ADVICE}`,
+        );
       }
       return await JOIN_RPC.join.call(peers, leader, ownBody);
     },

@@ -12,13 +12,7 @@ import {
 import type { Metadata, NodeInfo } from "../../metadata/mod.ts";
 import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
-import {
-  admitNewNode,
-  isClusterAt,
-  logExistingMembership,
-  requestJoin,
-  serveJoin,
-} from "./join.ts";
+import { admitNewNode, isClusterAt, requestJoin, serveJoin } from "./join.ts";
 import { publicKeyOf } from "./sealed_secret.ts";
 
 function nodeOf(incarnation: string): NodeInfo {
@@ -164,7 +158,7 @@ Deno.test("requestJoin() logs the error from each address", async () => {
   assert.deepEqual(lines, ["info n1", "info n2", "warn n1", "warn n2"]);
 });
 
-Deno.test("isClusterAt() returns false only when a majority reports no cluster", async () => {
+Deno.test("isClusterAt() returns false only when all nodes report no cluster", async () => {
   const member = new RemoteError(16, "not now", new Uint8Array(0));
   const unknown = new PeerUnavailableError("nobody is there");
   const result = async (...results: Error[]) => {
@@ -177,29 +171,14 @@ Deno.test("isClusterAt() returns false only when a majority reports no cluster",
     return await clock.settle(isClusterAt(parts, addresses).catch((reason) => reason));
   };
   assert.equal(await result(), false);
-  assert.equal(await result(unknown, refusal("noCluster")), false);
+  assert.equal(await result(unknown, refusal("noCluster")), "waits");
+  assert.equal(await result(refusal("noCluster"), refusal("noCluster")), false);
   assert.equal(await result(refusal("noCluster"), member), true);
   assert.equal(await result(refusal("noCluster"), refusal("needsToken")), true);
   assert.equal(await result(unknown, unknown), "waits");
   assert.equal(await result(unknown), "waits");
   // A node that rejects the password or the version may still be a member.
   assert.equal(await result(refusal("notNow"), refusal("notNow")), "waits");
-});
-
-Deno.test("logExistingMembership() warns if a node with --join has a cluster of its own", () => {
-  const join = { host: "db1", port: 6000 };
-  const peer = { id: 1, host: "db1", port: 6000 };
-  const warningsOf = (peers: typeof peer[], to: typeof join | null) => {
-    const lines: string[] = [];
-    const log: Logger["log"] = (level, message) => {
-      if (level === "warn") lines.push(message);
-    };
-    logExistingMembership({ ...silentLogger, log }, { clusterId: "c", peers }, to);
-    return lines.join();
-  };
-  assert.match(warningsOf([], join), /ignoring --join.*empty --data-dir/);
-  assert.equal(warningsOf([], null), "");
-  assert.equal(warningsOf([peer], join), "");
 });
 
 Deno.test("join rejects a node that does not support the metadata version", async () => {

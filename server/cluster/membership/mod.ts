@@ -17,3 +17,4 @@ export * from "./peer_addresses.ts";
 export * from "./peer_discovery.ts";
 export * from "./secret_rotation.ts";
 export * from "./upgrade.ts";
+export * from "./other_clusters.ts";

@@ -9,7 +9,7 @@
  */
 
 import type { Clock, Logger, Timer } from "../../../world/mod.ts";
-import { type FailureTimeouts, LEASE_CHECK_MS } from "../../common/mod.ts";
+import { type FailureTimeouts, LEASE_CHECK_MS, LOST_QUORUM_ADVICE } from "../../common/mod.ts";
 import type { SegmentEvents } from "../segment/mod.ts";
 
 /** Margin for a timer that fires early, in milliseconds. */
@@ -88,7 +88,9 @@ export class Leases {
       }
       this.#loggedState = "contact";
     } else if (!wasValid && this.#loggedState === "contact" && !this.#deps.isRemoved()) {
-      logger.log("warn", "lost contact with the quorum; rejecting writes");
+      logger.log("warn", "lost contact with the quorum; rejecting writes", {
+        advice: LOST_QUORUM_ADVICE,
+      });
       this.#loggedState = "lost";
     }
   }

@@ -156,7 +156,11 @@ export function restoreFirstDirectory(
   const run = async () => {
     const store = (await StoreRemains.open({ disk: source, clock, crc: crc32c }))!;
     const identity = await readIdentity(source);
-    const plan = await planDirectoryRestore({ store, crc32c }, { clock, random, identity });
+    const plan = await planDirectoryRestore([{ path: "old", store, identity }], {
+      clock,
+      crc32c,
+      random,
+    });
     onPlan?.(plan.state);
     const world = { disk: target.mount(), clock, random };
     await restoreDirectory(plan, world, { nodeId: 1, limits: shape.storage });

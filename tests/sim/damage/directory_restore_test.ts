@@ -39,22 +39,24 @@ const BUCKET = { everyMs: 1000, keepMs: 60_000 };
 async function restoreTo(
   disk: Disk,
   { clock, machines, shape }: DamagedCluster,
-  { edit }: { edit?: Edit | undefined } = {},
+  { edit, drives = [machines[0]!.drive] }: {
+    edit?: Edit | undefined;
+    drives?: SimDrive[] | undefined;
+  } = {},
 ) {
-  const { drive } = machines[0]!;
-  drive.kill();
-  const source = drive.mount();
   const random = new SeededRandom(`${clock.nowMs()}`);
-  const store = (await StoreRemains.open({ disk: source, clock, crc: crc32c }))!;
-  edit?.(store);
-  const plan = await planDirectoryRestore({ store, crc32c }, {
-    clock,
-    random,
-    identity: await readIdentity(source),
+  const survivors = await Array.fromAsync(drives, async (drive) => {
+    drive.kill();
+    const source = drive.mount();
+    const store = (await StoreRemains.open({ disk: source, clock, crc: crc32c }))!;
+    edit?.(store);
+    const identity = await readIdentity(source);
+    return { path: `data/${identity?.nodeId}`, store, identity };
   });
-  const report = describeDirectory(plan, store);
+  const plan = await planDirectoryRestore(survivors, { clock, crc32c, random });
+  const report = describeDirectory(plan);
   await restoreDirectory(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage });
-  return { ...plan, report, isJournalDamaged: store.isJournalDamaged };
+  return { ...plan, report, isJournalDamaged: survivors[0]!.store.isJournalDamaged };
 }
 
 function newDrive({ clock }: DamagedCluster): SimDrive {
@@ -64,11 +66,15 @@ function newDrive({ clock }: DamagedCluster): SimDrive {
 /** Restores the disk of the first node, which must be down, and starts that node from the result. */
 async function restore(
   cluster: DamagedCluster,
-  { edit, target = newDrive(cluster) }: { edit?: Edit; target?: SimDrive } = {},
+  { drives, edit, target = newDrive(cluster) }: {
+    drives?: SimDrive[];
+    edit?: Edit;
+    target?: SimDrive;
+  } = {},
 ) {
   const machine = cluster.machines[0]!;
   const before = machine.drive.copyFiles();
-  const plan = await cluster.clock.settle(restoreTo(target.mount(), cluster, { edit }));
+  const plan = await cluster.clock.settle(restoreTo(target.mount(), cluster, { drives, edit }));
   assert.deepEqual(machine.drive.copyFiles(), before, "the source is only read");
   target.crash("lost");
   machine.drive = target;
@@ -446,3 +452,61 @@ Deno.test("A compacted topic with a lost segment stays readable, and the report 
   assert.match(report, /LOST +t: offsets 0 to .*deleted keys may return/);
   cluster.finish();
 });
+
+/** Returns the offsets of `t` that a restore keeps. */
+function keptOffsets({ partitions, sources }: Awaited<ReturnType<typeof restoreTo>>): Set<number> {
+  const { endOffset = 0 } = partitions.find(({ info }) => info.name === "t") ?? {};
+  const isLost = (offset: number) =>
+    sources.get("t")!.lost.some((hole) => hole.firstOffset <= offset && offset < hole.endOffset);
+  return new Set(
+    Array.from({ length: endOffset }, (_, offset) => offset).filter((offset) => !isLost(offset)),
+  );
+}
+
+for (const seed of testSeeds(8)) {
+  Deno.test(`A restore keeps what any survivor has, in any order, and nothing that was deleted: seed ${seed}`, async () => {
+    const random = new SeededRandom(seed);
+    const nodes = 3 + random.below(5);
+    const cluster = await damagedCluster(`${seed}`, "", {
+      nodes,
+      replicationFactor: 3,
+      maxSegmentEntries: random.pick([4, 15, 1000]),
+      ...random.chance(0.3) && { bucket: BUCKET },
+    });
+    const { call, clock, machines } = cluster;
+    const acls = [{ operation: "read", resource: "topic", name: "t", isPrefix: false } as const];
+    assert.equal(await cluster.ask(`REGISTER deleted replicas=${nodes}`), "OK");
+    assert.equal(await cluster.ask("PUT deleted secret"), "OK");
+    await call(({ users }) => users.alterAcls("eve", { add: acls }));
+    await cluster.write(1 + random.below(20));
+    const stale = random.pick(machines.slice(1));
+    stale.kill();
+    await cluster.wait(10_000);
+    await call((broker) => broker.deleteTopic("deleted"));
+    await call(({ users }) => users.alterAcls("eve", { remove: acls }));
+    const model = await load(cluster, random);
+    await cluster.wait(3000);
+    for (const machine of machines) machine.kill();
+
+    const current = random.shuffled(machines.filter((each) => each !== stale)).slice(
+      0,
+      1 + random.below(nodes - 1),
+    );
+    const drives = random.shuffled([stale, ...current]).map(({ drive }) => drive);
+    const planOf = (drives: SimDrive[]) =>
+      clock.settle(restoreTo(newDrive(cluster).mount(), cluster, { drives }));
+    const alone = await Array.fromAsync(drives, (drive) => planOf([drive]));
+    const reversed = await planOf(drives.toReversed());
+    const plan = await restore(cluster, { drives });
+    assert.equal(plan.report, reversed.report);
+    for (const each of alone) {
+      assert.deepEqual([...keptOffsets(each).difference(keptOffsets(plan))], []);
+    }
+    assert.equal(plan.survivors.at(-1)!.identity!.nodeId, machines.indexOf(stale) + 1);
+    assert.deepEqual([plan.state.topics.has("deleted"), plan.state.users.aclCount], [false, 0]);
+    await compare(cluster, { ...model, plan });
+    machines[0]!.kill();
+    await assert.rejects(planOf([machines[0]!.drive, stale.drive]), /same cluster/);
+    cluster.finish();
+  });
+}

@@ -1,5 +1,5 @@
 /**
- * Rebuilds the cluster's metadata from what is left of one node's Raft log (docs/internals/directory-restore.md).
+ * Rebuilds the cluster's metadata from what is left of the survivors' Raft logs (docs/internals/directory-restore.md).
  *
  * @module
  */
@@ -30,8 +30,24 @@ const UNLIMITED_RETENTION = {
   "retention.messages": "-1",
 };
 
-/** The metadata of a data directory. */
+/** The data directory of a surviving node. */
+export interface Survivor {
+  /** Its name in messages. */
+  readonly path: string;
+  readonly store: StoreRemains;
+  /** `null` if it is lost. */
+  readonly identity: Identity | null;
+}
+
+/** What is left of one Raft log. */
+export interface RaftRemains extends Pick<RaftLogRemains, "entries" | "snapshot"> {
+  readonly isEndLost: boolean;
+}
+
+/** The newest metadata of the survivors. */
 export interface DirectoryMetadata {
+  /** With the end of each Raft log. The newest comes first. */
+  readonly survivors: readonly (Survivor & { readonly term: number; readonly index: number })[];
   readonly state: MetadataState;
   /** Whether the node may have stored commands that are now unreadable. */
   readonly isDamaged: boolean;
@@ -40,29 +56,75 @@ export interface DirectoryMetadata {
 }
 
 /**
- * Applies every readable command. ⛔ That includes those beyond the stored commit index: it lags, and the lost nodes may
+ * Applies every readable command of the newest Raft log. ⛔ That includes those beyond the stored commit index: it lags, and the lost nodes may
  * have committed them. None of them was reported as failed.
  */
 export async function readDirectoryMetadata(
-  store: StoreRemains,
-  identity: Identity | null,
+  survivors: readonly Survivor[],
 ): Promise<DirectoryMetadata> {
-  let raft = await readRaftLog(store);
-  const lastIndex = (raft.snapshot?.index ?? 0) + raft.entries.length;
-  if (raft.isEndLost || raft.entries.some(({ index }) => index > lastIndex)) {
-    await store.searchCopiesOf(RAFT_LOG_NAME);
-    raft = await readRaftLog(store);
-  }
-  const { hasGap, state, trims } = replayRemains(raft, identity);
+  const ranked = await Array.fromAsync(survivors, async (survivor) => {
+    const raft = await findRaftLog(survivor.store);
+    const { index = 0, term = 0 } = raft.entries.at(-1) ?? raft.snapshot ?? {};
+    return {
+      ...survivor,
+      index,
+      term,
+      raft,
+      isDamaged: hasGapIn(raft) || raft.isEndLost || survivor.store.isJournalDamaged,
+    };
+  });
+  // ⛔ Raft's election restriction (§5.4.1): the first log has each committed entry that any other has.
+  ranked.sort((a, b) =>
+    b.term - a.term || b.index - a.index || Number(a.isDamaged) - Number(b.isDamaged) ||
+    a.identity!.nodeId - b.identity!.nodeId || (a.path < b.path ? -1 : 1)
+  );
+  const newest = ranked[0]!;
+  const { hasGap, state, trims } = replayRemains(
+    ranked.map(({ raft }) => raft).reduce(fillGaps),
+    newest.identity,
+  );
   state.queues.lastId += SKIPPED_QUEUE_IDS;
-  const guessedTopics = addUnknownPartitions(state, store);
+  // ⛔ A gap may hide the deletion of a topic whose logs a stale directory still has.
+  const logNames = (hasGap ? [newest] : ranked).flatMap(({ store }) => [...store.logs.keys()]);
+  const guessedTopics = addUnknownPartitions(state, logNames);
   // The state machine ignores a trim in a segment whose creation is lost.
   for (const { firstOffset, firstSegment, partition: name } of trims) {
     const partition = state.partitions.get(name);
     if (partition === undefined || firstSegment < partition.topicEpoch) continue;
     partition.deleteRecordsOffset = Math.max(partition.deleteRecordsOffset, firstOffset);
   }
-  return { state, guessedTopics, isDamaged: hasGap || raft.isEndLost || store.isJournalDamaged };
+  return {
+    state,
+    guessedTopics,
+    survivors: ranked.map(({ raft: _, ...survivor }) => survivor),
+    // Any log that has lost its end may have been the newest.
+    isDamaged: hasGap || ranked.some(({ raft, store }) => raft.isEndLost || store.isJournalDamaged),
+  };
+}
+
+/** Takes missing entries from another log. Two logs are equal up to any entry that they share (Raft §5.3). */
+export function fillGaps(log: RaftRemains, other: RaftRemains): RaftRemains {
+  if (!hasGapIn(log)) return log;
+  const own = new Map(log.entries.map((entry) => [entry.index, entry]));
+  const shared = [...other.snapshot ? [other.snapshot] : [], ...other.entries].findLast((
+    { index, term },
+  ) => own.get(index)?.term === term);
+  if (shared === undefined) return log;
+  for (const entry of other.entries) if (entry.index <= shared.index) own.set(entry.index, entry);
+  const { snapshot } = (other.snapshot?.index ?? 0) > (log.snapshot?.index ?? 0) ? other : log;
+  const entries = [...own.values()].filter(({ index }) => index > (snapshot?.index ?? 0));
+  return { ...log, snapshot, entries: entries.sort((a, b) => a.index - b.index) };
+}
+
+function hasGapIn({ entries, snapshot }: RaftRemains): boolean {
+  return (entries.at(-1)?.index ?? 0) > (snapshot?.index ?? 0) + entries.length;
+}
+
+async function findRaftLog(store: StoreRemains): Promise<RaftRemains> {
+  const raft = await readRaftLog(store);
+  if (!raft.isEndLost && !hasGapIn(raft)) return raft;
+  await store.searchCopiesOf(RAFT_LOG_NAME);
+  return await readRaftLog(store);
 }
 
 /** Applies the entries to the snapshot. `trims` are those that follow a gap. */
@@ -115,7 +177,7 @@ function afterGap(command: Command): Command {
   return command.kind === "createQueue" ? { ...command, fromMs: command.fromMs ?? 0 } : command;
 }
 
-async function readRaftLog({ logs }: StoreRemains) {
+async function readRaftLog({ logs }: StoreRemains): Promise<RaftRemains> {
   const names = logs.has(RAFT_LOG_NAME)
     ? [RAFT_LOG_NAME]
     : logs.keys().filter((name) => name.startsWith(UNNAMED_LOG_PREFIX));
@@ -150,9 +212,9 @@ async function readRaftLog({ logs }: StoreRemains) {
 }
 
 /** Adds the partitions that have logs, but are neither in metadata nor known to be deleted. Returns the new topics. */
-function addUnknownPartitions(state: MetadataState, { logs }: StoreRemains): string[] {
+function addUnknownPartitions(state: MetadataState, logNames: readonly string[]): string[] {
   const counts = new Map<string, number>();
-  for (const target of logs.keys().map(parseSegmentLogName)) {
+  for (const target of logNames.map(parseSegmentLogName)) {
     if (target === null || state.partitions.has(target.partition) || state.isGone(target)) continue;
     const { index, topic } = parsePartitionName(target.partition);
     counts.set(topic, Math.max(counts.get(topic) ?? 0, index + 1));

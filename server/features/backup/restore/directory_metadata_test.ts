@@ -3,7 +3,7 @@ import { registration } from "../../../../tests/helpers/metadata/mod.ts";
 import { ANONYMOUS, BASIC_OPERATIONS, EVERYONE, type Operation } from "../../../common/mod.ts";
 import { encodeCommand } from "../../../metadata/command.ts";
 import { type Command, MetadataState, raiseRestoredFormat } from "../../../metadata/mod.ts";
-import { replayRemains } from "./directory_metadata.ts";
+import { fillGaps, replayRemains } from "./directory_metadata.ts";
 
 const FINALIZE: Command = { kind: "raiseFormat", format: 3 };
 const GRANT = alter(EVERYONE, "add", ["read"]);
@@ -57,4 +57,18 @@ Deno.test("replayRemains() applies a revocation that follows a lost finalization
 
 Deno.test("replayRemains() keeps the version of an old log that doesn't begin with a registration", () => {
   assert.deepEqual(restoredPrincipals([GRANT, start(1, 2)]), [EVERYONE, ANONYMOUS]);
+});
+
+Deno.test("fillGaps() takes entries only up to one that both logs have", () => {
+  const logOf = (...terms: (number | null)[]) => ({
+    snapshot: null,
+    isEndLost: false,
+    entries: terms.flatMap((term, at) =>
+      term === null ? [] : { index: at + 1, term, kind: "command" as const, data: new Uint8Array() }
+    ),
+  });
+  assert.deepEqual(
+    fillGaps(logOf(1, null, 1, null, 3), logOf(1, 1, 1, 2, 2)),
+    logOf(1, 1, 1, null, 3),
+  );
 });

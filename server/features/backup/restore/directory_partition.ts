@@ -1,5 +1,5 @@
 /**
- * Plans and copies one partition of a data directory. Complete segments are copied unchanged, and the others are
+ * Plans and copies one partition of the data directories. Complete segments are copied unchanged, and the others are
  * salvaged.
  *
  * @module
@@ -14,7 +14,13 @@ import {
   recordSalvageOutcome,
   type SegmentInfo,
 } from "../../../metadata/mod.ts";
-import { type Control, decodeControl, NO_CONTROL } from "../../../replication/segment/mod.ts";
+import {
+  type Control,
+  decodeControl,
+  logNameOf,
+  NO_CONTROL,
+  targetOf,
+} from "../../../replication/segment/mod.ts";
 import { PatchedLog, rebuildSegment, type Rebuilt, salvagedFieldsOf } from "../../salvage/mod.ts";
 import { copiesOf, type DirectorySource, type FoundSegment } from "./directory_segments.ts";
 import type { Hole } from "./folded_ranges.ts";
@@ -79,7 +85,7 @@ export class DirectoryPartition {
       const segment = { ...found.segment };
       info.segments.push(segment);
       if (!found.hasSeal) segment.sealedMs = wallMs;
-      if (this.#isOnlyInBucket(found)) this.inBucket.push(segment);
+      if (await this.#isOnlyInBucket(found)) this.inBucket.push(segment);
       else await this.#planSegment(found, { info, visit });
     }
     const last = info.segments.at(-1)!;
@@ -123,12 +129,18 @@ export class DirectoryPartition {
     return bytes === this.bytes;
   }
 
-  #isOnlyInBucket({ hasSeal, logs, segment }: FoundSegment): boolean {
+  async #isOnlyInBucket(found: FoundSegment): Promise<boolean> {
+    const { hasSeal, logs, segment } = found;
     const { name, producersSegment, queuesSegment } = this.#original;
     if (!hasSeal || segment.stored === null || isInternal(name)) return false;
     // The closing segment is built from local state.
     const hasState = segment.number === producersSegment || segment.number === queuesSegment;
-    return isOffloaded(segment) || (logs.length === 0 && !hasState);
+    if (isOffloaded(segment)) return true;
+    if (hasState || this.#source.stores[0]!.logs.has(logNameOf(targetOf(name, segment)))) {
+      return false;
+    }
+    // ⛔ The partial copy of a stale directory must not replace the complete one in the bucket.
+    return logs.length === 0 || !(await this.#scan(found, () => {})).log.isComplete;
   }
 
   /** Completes the last segment of `info`. */

@@ -1,12 +1,11 @@
 /**
- * Restores a single-node cluster from one node's data directory (docs/internals/directory-restore.md). The directory is
+ * Restores a single-node cluster from the survivors' data directories (docs/internals/directory-restore.md). They are
  * only read: once to plan, and once to copy.
  *
  * @module
  */
 
 import type { Clock, Random } from "../../../../world/mod.ts";
-import type { Identity } from "../../../cluster/membership/identity.ts";
 import { type TransactionNumber, transactionNumber } from "../../../common/mod.ts";
 import {
   hasLogins,
@@ -23,22 +22,28 @@ import {
 } from "../../groups/offsets/mod.ts";
 import { RestoreError } from "./backup.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
-import { type DirectoryMetadata, readDirectoryMetadata } from "./directory_metadata.ts";
+import {
+  type DirectoryMetadata,
+  readDirectoryMetadata,
+  type Survivor,
+} from "./directory_metadata.ts";
 import { type ChunkVisitor, DirectoryPartition } from "./directory_partition.ts";
-import { type DirectorySource, findSegments } from "./directory_segments.ts";
+import { findSegments, newestMessageMs } from "./directory_segments.ts";
 import { CommitFinder, OpenTransactions } from "./directory_transactions.ts";
 import type { ClusterPlan, PlannedPartition } from "./plan.ts";
 import { type Restored, type RestoreOptions, type RestoreWorld, writeCluster } from "./restore.ts";
+import type { Crc32c } from "../../../../storage/mod.ts";
 
 /** A user without a password. It keeps authentication enabled if all real users are lost. */
 export const LOCK_USER = "restore-lock";
 
-/** What a directory still has. Executing the plan modifies it, so it can be used only once. */
+/** What the directories still have. Executing the plan modifies it, so it can be used only once. */
 export interface DirectoryPlan extends ClusterPlan, DirectoryMetadata {
-  readonly identity: Identity | null;
+  /** The time of the newest message in each of `survivors`, in Unix milliseconds. 0 if it has none. */
+  readonly lastActivitiesMs: readonly number[];
   /** By partition name, including the offsets topic. */
   readonly sources: ReadonlyMap<string, DirectoryPartition>;
-  /** The partitions whose open segment had no replica on this node. */
+  /** The partitions whose open segment had no replica on a survivor. */
   readonly withoutEnd: readonly string[];
   /** The transactions that lack their marker in a partition. */
   readonly unfinished: ReadonlySet<TransactionNumber>;
@@ -48,27 +53,36 @@ export interface DirectoryPlan extends ClusterPlan, DirectoryMetadata {
   readonly bytes: number;
 }
 
-/** Reads the whole directory. `identity` is `null` if it is lost. @throws {DiskError} */
+/** Reads all directories. Their order doesn't matter. @throws {RestoreError | DiskError} */
 export async function planDirectoryRestore(
-  source: DirectorySource,
-  { clock, identity, random }: { identity: Identity | null; clock: Clock; random: Random },
+  directories: readonly Survivor[],
+  { clock, crc32c, random }: { clock: Clock; crc32c: Crc32c; random: Random },
 ): Promise<DirectoryPlan> {
-  const metadata = await readDirectoryMetadata(source.store, identity);
-  const { state } = metadata;
+  requireOneCluster(directories);
+  const metadata = await readDirectoryMetadata(directories);
+  const { state, survivors } = metadata;
+  const source = { stores: survivors.map(({ store }) => store), crc32c };
   const wallMs = Math.round(clock.wallMs());
-  const targets = Map.groupBy(
-    source.store.logs.keys().map(parseSegmentLogName).filter((target) => target !== null).filter((
-      target,
-    ) => !state.isGone(target)),
-    ({ partition }) => partition,
-  );
+  const guessedTopics = new Set(metadata.guessedTopics);
+  const targets = source.stores.map(({ logs }) => {
+    const all = logs.keys().map(parseSegmentLogName).filter((target) => target !== null);
+    return Map.groupBy(all.filter((target) => !state.isGone(target)), ({ partition }) => partition);
+  });
   const sources = new Map<string, DirectoryPartition>();
   const withoutEnd: string[] = [];
   const planPartition = async (partition: PartitionInfo, visit: ChunkVisitor) => {
     const { name, topic } = partition;
-    const found = await findSegments(source, { partition, targets: targets.get(name) ?? [] });
-    const isReplica = identity === null ||
-      openSegmentOf(partition).replicas.includes(identity.nodeId);
+    // ⛔ Without a topic's metadata, nothing tells a stale directory's deleted segments from current ones.
+    const count = metadata.isDamaged && guessedTopics.has(topic.name) && targets[0]!.has(name)
+      ? 1
+      : targets.length;
+    const found = await findSegments({ crc32c, stores: source.stores.slice(0, count) }, {
+      partition,
+      targets: targets.slice(0, count).flatMap((byPartition) => byPartition.get(name) ?? []),
+    });
+    const isReplica = survivors.some(({ identity }) =>
+      identity === null || openSegmentOf(partition).replicas.includes(identity.nodeId)
+    );
     if (!isReplica && found.at(-1)!.logs.length === 0) withoutEnd.push(name);
     const hasQueues = state.queues.of(topic.name).size > 0;
     sources.set(name, new DirectoryPartition(source, { partition, found, hasQueues }));
@@ -95,9 +109,13 @@ export async function planDirectoryRestore(
     for (const transaction of open.numbers()) unfinished.add(transaction);
   }
   const inBucket = sources.values().flatMap((each) => each.inBucket);
+  const timeMs = lastActivityOf(partitions, wallMs);
   return {
     ...metadata,
-    identity,
+    // A single directory needs no further pass.
+    lastActivitiesMs: survivors.length === 1
+      ? [timeMs]
+      : await Array.fromAsync(source.stores, (store) => newestMessageMs(store, wallMs)),
     sources,
     withoutEnd,
     unfinished,
@@ -107,8 +125,8 @@ export async function planDirectoryRestore(
     inBucket: new Map(
       inBucket.map((segment) => [segment, { stored: segment.stored!, sha256: segment.sha256! }]),
     ),
-    restorePoint: { timeMs: lastActivityOf(partitions, wallMs) },
-    isLocked: maybeLock(metadata, { identity, random }),
+    restorePoint: { timeMs },
+    isLocked: maybeLock(metadata, random),
     bytes: sources.values().reduce((sum, { bytes }) => sum + bytes, 0),
   };
 }
@@ -130,7 +148,7 @@ export function restoreDirectory(
   };
   return writeCluster(plan, world, {
     ...options,
-    oldClusterId: plan.identity?.clusterId ?? "",
+    oldClusterId: plan.survivors[0]!.identity?.clusterId ?? "",
     // Nothing of an interrupted restore is reused, because the source may have changed.
     restoring: `directory ${world.random.uuid()}`,
     awaitsBucket: plan.partitions.some(({ info }) =>
@@ -148,6 +166,17 @@ export function restoreDirectory(
   });
 }
 
+/** ⛔ Two clusters have logs with the same names and different records. @throws {RestoreError} */
+function requireOneCluster(directories: readonly Survivor[]): void {
+  const ids = directories.map(({ identity }) => identity?.clusterId ?? null);
+  if (ids.length === 1 || ids.every((id) => id !== null && id === ids[0])) return;
+  const found = directories.map(({ path }, at) => `${path} has ${ids[at] ?? "no cluster id"}`);
+  throw new RestoreError(
+    `the directories don't belong to the same cluster: ${found.join(", ")}. ` +
+      "Omit those of different clusters. If one is already restored, use its .old-TIME subdirectory",
+  );
+}
+
 /** Estimates when the node stopped, for rule M8 of docs/internals/restore.md. */
 function lastActivityOf(partitions: readonly PlannedPartition[], wallMs: number): number {
   return partitions.values().flatMap(({ info }) => info.segments)
@@ -157,10 +186,11 @@ function lastActivityOf(partitions: readonly PlannedPartition[], wallMs: number)
 
 /** ⛔ A cluster that may have had users never comes up open. Returns whether {@link LOCK_USER} was needed. */
 function maybeLock(
-  { isDamaged, state }: DirectoryMetadata,
-  { identity, random }: { identity: Identity | null; random: Random },
+  { isDamaged, state, survivors }: DirectoryMetadata,
+  random: Random,
 ): boolean {
-  const mayHaveHadUsers = hasLogins(state) || (identity === null ? isDamaged : identity.hadUsers);
+  const mayHaveHadUsers = hasLogins(state) ||
+    survivors.some(({ identity }) => identity === null ? isDamaged : identity.hadUsers);
   if (!mayHaveHadUsers || hasLogins({ nodes: new Map(), users: state.users })) return false;
   const user = { name: LOCK_USER, credentials: [], quota: null, expectedVersion: null };
   state.apply({ kind: "putUser", ...user, secret: newUserSecret(random) }, []);

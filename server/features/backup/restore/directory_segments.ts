@@ -1,5 +1,5 @@
 /**
- * Matches a partition's metadata with the logs of one data directory. Either may be ahead of the other.
+ * Matches a partition's metadata with the logs of the data directories. Either may be ahead of the other.
  *
  * @module
  */
@@ -21,22 +21,24 @@ import {
   type IntactRun,
   intactRunsIn,
   logNameOf,
+  parseSegmentLogName,
   replacementLogName,
   type SegmentTarget,
   targetOf,
 } from "../../../replication/segment/mod.ts";
 import type { SegmentCopy } from "../../salvage/mod.ts";
 
-/** The directory that a restore reads. */
+/** The directories that a restore reads. */
 export interface DirectorySource {
-  readonly store: StoreRemains;
+  /** The one with the newest metadata comes first. */
+  readonly stores: readonly StoreRemains[];
   readonly crc32c: Crc32c;
 }
 
 /** A segment with a known end. */
 export interface FoundSegment {
   readonly segment: SegmentInfo;
-  /** The replica, and the copy that a repair was writing. Empty if the node has neither. */
+  /** The replicas, and the copies that repairs were writing, longest first. All are prefixes of one log. */
   readonly logs: readonly LogRemains[];
   /** Whether a seal describes the segment. Otherwise only its records show its transactions and its state. */
   hasSeal: boolean;
@@ -55,8 +57,8 @@ export async function findSegments(
 ): Promise<FoundSegment[]> {
   const logsOf = (target: SegmentTarget) =>
     [logNameOf(target), replacementLogName(target)].flatMap((name) =>
-      source.store.logs.get(name) ?? []
-    );
+      source.stores.flatMap(({ logs }) => logs.get(name) ?? [])
+    ).sort((a, b) => b.end.position - a.end.position);
   const open = openSegmentOf(partition);
   const byNumber = new Map(partition.segments.map((segment): [number, FoundSegment] => [
     segment.number,
@@ -85,7 +87,7 @@ export async function findSegments(
     if (!each.hasSeal) {
       const [log] = each.logs;
       const assumed = each.segment === open ? open.baseOffset : end;
-      const baseOffset = await baseOffsetOf(log, source.crc32c);
+      const baseOffset = await baseOffsetOf(each.logs, source.crc32c);
       each.isBaseGuessed = baseOffset === null && each.segment !== open;
       segment.baseOffset = baseOffset ?? assumed;
       segment.count = log?.end.offset ?? 0;
@@ -101,8 +103,8 @@ export async function findSegments(
 }
 
 /** Derives a segment's base offset from its first intact batch. */
-async function baseOffsetOf(log: LogRemains | undefined, crc32c: Crc32c): Promise<number | null> {
-  for await (const part of log?.parts() ?? []) {
+async function baseOffsetOf(logs: readonly LogRemains[], crc32c: Crc32c): Promise<number | null> {
+  for await (const part of partsOf(logs)) {
     if ("corrupt" in part) continue;
     for (const { offset, reader } of recordsOf(part)) {
       const header = reader.isControl ? null : intactBatchHeader(reader.payload(), crc32c);
@@ -114,11 +116,11 @@ async function baseOffsetOf(log: LogRemains | undefined, crc32c: Crc32c): Promis
 
 /** Makes a segment end where the next one begins. A replica may be longer or shorter than its lost seal. */
 async function endAt(found: FoundSegment, endOffset: number): Promise<void> {
-  const { logs: [log], segment } = found;
+  const { logs, segment } = found;
   const count = endOffset - segment.baseOffset;
   if (count === segment.count) return;
   let end = { position: 0, offset: 0 };
-  for await (const part of log?.parts() ?? []) {
+  for await (const part of partsOf(logs)) {
     if ("corrupt" in part) continue;
     for (const { offset, position, reader } of recordsOf(part)) {
       if (offset >= count || offset + reader.offsets > count || position < end.position) continue;
@@ -135,7 +137,7 @@ async function endAt(found: FoundSegment, endOffset: number): Promise<void> {
 /** Opens a segment's logs for one pass. */
 export function copiesOf(
   { logs, segment }: FoundSegment,
-  { crc32c, store }: DirectorySource,
+  { crc32c, stores }: DirectorySource,
 ): SegmentCopy[] {
   return logs.map((log) => {
     const parts = log.parts();
@@ -146,7 +148,9 @@ export function copiesOf(
         return { runs: intactRunsIn(part.corrupt, { ...segment, crc32c }), next: position };
       }
       return {
-        runs: store.correctedFrames.size > 0 ? verifiedRuns(part, crc32c) : [part],
+        runs: stores.some(({ correctedFrames }) => correctedFrames.size > 0)
+          ? verifiedRuns(part, crc32c)
+          : [part],
         next: position,
       };
     };
@@ -162,6 +166,33 @@ function verifiedRuns(run: IntactRun, crc32c: Crc32c): IntactRun[] {
       bytes: run.bytes.subarray(reader.recordStart, reader.end),
     }))
     .toArray();
+}
+
+/** Returns the time of a directory's newest message before `wallMs`, or 0. It reads the end of each partition. */
+export async function newestMessageMs({ logs }: StoreRemains, wallMs: number): Promise<number> {
+  const lastLogs = new Map<string, { log: LogRemains; segment: number }>();
+  for (const [name, log] of logs) {
+    const target = parseSegmentLogName(name);
+    if (target === null || log.end.offset === 0) continue;
+    const { partition, segment } = target;
+    if (segment > (lastLogs.get(partition)?.segment ?? -1)) {
+      lastLogs.set(partition, { log, segment });
+    }
+  }
+  let newestMs = 0;
+  for await (const part of partsOf(lastLogs.values().map(({ log }) => log))) {
+    if ("corrupt" in part) continue;
+    for (const { reader } of recordsOf(part)) {
+      if (reader.isBatch && reader.largestTimestampMs < wallMs) {
+        newestMs = Math.max(newestMs, reader.largestTimestampMs);
+      }
+    }
+  }
+  return newestMs;
+}
+
+async function* partsOf(logs: Iterable<LogRemains>) {
+  for (const log of logs) yield* log.parts();
 }
 
 function* recordsOf({ bytes, offset, position }: IntactRun) {

@@ -31,3 +31,4 @@ export { planInPlace } from "./in_place_restore.ts";
 export * from "./partition_consumers.ts";
 export * from "./plan.ts";
 export * from "./restore.ts";
+export type { Survivor } from "./directory_metadata.ts";

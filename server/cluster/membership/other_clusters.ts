@@ -1,0 +1,65 @@
+/**
+ * Finds other clusters at the addresses in `--join`. Clients usually list the same hosts, and would be split between
+ * the clusters. That happens if old nodes return after a restore.
+ *
+ * @module
+ */
+
+import { type Address, type Clock, formatAddress } from "../../../world/mod.ts";
+import { type BackgroundJob, type BackgroundJobs, RejectedError } from "../../common/mod.ts";
+import { HandshakeRejectedError, type Peers, RejectionCode } from "../../rpc/mod.ts";
+import { DISCOVERY_RPC } from "./peer_discovery.ts";
+
+/** Interval between two probes of an address, in milliseconds. `known` applies if it is another name of a member. */
+const PROBE_MS = { unknown: 5000, known: 60_000 } as const;
+
+const JOB = {
+  name: "join-addresses",
+  impact: "an address in --join belongs to another cluster, so clients may write to either",
+  advice:
+    "Stop the nodes of the unwanted cluster, and keep their data: see docs/operating/runbooks/quorum-lost.md. " +
+    "If both clusters are intended, correct --join",
+  severity: "error",
+  graceMs: 0,
+} as const;
+
+/** Dependencies of {@link watchForOtherClusters}. */
+export interface OtherClustersDeps {
+  readonly clock: Pick<Clock, "nowMs">;
+  readonly jobs: Pick<BackgroundJobs, "register">;
+  readonly peers: Pick<Peers, "addressOf" | "callAddress" | "nodeIds">;
+}
+
+/** Starts the job. It skips the addresses of members, because `check` already fails if one is unreachable. */
+export function watchForOtherClusters(
+  { clock, jobs, peers }: OtherClustersDeps,
+  addresses: readonly Address[],
+): BackgroundJob | null {
+  if (addresses.length === 0) return null;
+  const dueMs = new Map<Address, number>();
+  const probe = async (address: Address): Promise<string[]> => {
+    try {
+      await DISCOVERY_RPC.knownAddresses.callAddress(peers, address, undefined);
+    } catch (error) {
+      const rejection = error instanceof HandshakeRejectedError ? error.peerRejection : null;
+      if (rejection === null || rejection.code === RejectionCode.noCluster) return [];
+      if (rejection.code === RejectionCode.otherCluster) {
+        return [`${formatAddress(address)} (${rejection.reason})`];
+      }
+    }
+    dueMs.set(address, clock.nowMs() + PROBE_MS.known);
+    return [];
+  };
+  const job = jobs.register(JOB);
+  job.every(PROBE_MS.unknown, async () => {
+    const members = new Set(
+      peers.nodeIds().flatMap((id) => peers.addressOf(id) ?? []).map(formatAddress),
+    );
+    const due = addresses.filter((each) =>
+      !members.has(formatAddress(each)) && clock.nowMs() >= (dueMs.get(each) ?? -Infinity)
+    );
+    const found = (await Promise.all(due.map(probe))).flat();
+    if (found.length > 0) throw new RejectedError(`another cluster is at ${found.join(", ")}`);
+  });
+  return job;
+}
