@@ -261,6 +261,14 @@ export class TopicAdmin implements MirroredTopics {
     const existing = this.#findLocally(topic) ?? await this.#refreshAndFind(topic);
     const { defaults } = this.#deps;
     if (existing !== undefined || !create || !defaults.get("autoCreateTopics")) return existing;
+    this.requireUnselected(topic);
+    const partitions = defaults.get("numPartitions");
+    await this.#proposeCreation(this.creation(topic, { owner, partitions, settings: {} }));
+    return this.#findLocally(topic);
+  }
+
+  /** @throws {UnknownTopicError} if a mirror selects the name of this missing topic. */
+  requireUnselected(topic: string): void {
     const mirror = this.#mirrorSelectors.find(this.#deps.metadata.state.mirrors, topic);
     if (mirror !== undefined) {
       this.#deps.onCreationRefused?.(topic, mirror);
@@ -270,9 +278,6 @@ export class TopicAdmin implements MirroredTopics {
           `Create it in the source, or here with "walrus cli register ${topic}", or exclude it from the mirror`,
       );
     }
-    const partitions = defaults.get("numPartitions");
-    await this.#proposeCreation(this.creation(topic, { owner, partitions, settings: {} }));
-    return this.#findLocally(topic);
   }
 
   /** Increases the topic's partition count to `count`. */

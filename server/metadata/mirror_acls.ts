@@ -7,14 +7,17 @@
 
 import { type AclBinding, aclsText, RejectedError } from "../common/mod.ts";
 import { type AclState, applyMirrorAclsV3, type SourceAcls } from "./mirror_acls_v3.ts";
-import type { MirrorInfo } from "./mirror_info.ts";
+import type { FormerSource, MirrorInfo } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
 import { commonAcls, withoutAcls } from "./users.ts";
 
 /** The first metadata version in which `mirrorAcls` can track ACLs without granting them. */
 export const TRACKED_ACLS_FORMAT = 4;
+/** Maximum number of sources whose removed mirrors are remembered. */
+const FORMER_SOURCES_MAX = 8;
 
 interface MirrorTable {
+  readonly formerSources: Map<string, FormerSource>;
   readonly mirrors: ReadonlyMap<string, MirrorInfo>;
 }
 
@@ -25,7 +28,8 @@ export function mirrorsOfSource({ mirrors }: MirrorTable, clusterId: string): Mi
 
 /** Whether no topic of this source is promoted, so that it still owns the copied ACLs. */
 export function sourceOwnsAcls(state: MirrorTable, clusterId: string): boolean {
-  return mirrorsOfSource(state, clusterId).every(({ promoted }) => promoted.size === 0);
+  return !state.formerSources.get(clusterId)?.promoted.length &&
+    mirrorsOfSource(state, clusterId).every(({ promoted }) => promoted.size === 0);
 }
 
 /** Returns a user's ACLs that are known to come from the mirror's source. They need not be in effect. */
@@ -55,6 +59,49 @@ export function requireLocalAcls(
         `change it in the source, or make all ACLs local with walrus cli mirror start --name ${name} --no-acls`,
     );
   }
+}
+
+/** Records a mirror that is being removed. Teams may move one after another, each with a new mirror. */
+export function rememberMirror(
+  state: AclState & MirrorTable,
+  { copies, mirror }: { copies: readonly string[]; mirror: MirrorInfo },
+): void {
+  if (state.format < TRACKED_ACLS_FORMAT) return;
+  const { formerSources, users } = state;
+  const { clusterId } = mirror;
+  const { acls, promoted }: FormerSource = formerSources.get(clusterId) ??
+    { acls: new Map(), promoted: [] };
+  const isFollowing = sourceOwnsAcls(state, clusterId);
+  for (const [user, inEffect] of mirror.spec.copiesAcls ? users.acls : []) {
+    const own = isFollowing ? mirror.acls.get(user) ?? [] : aclsFromSource(mirror, user);
+    const copied = commonAcls(inEffect, [...acls.get(user) ?? [], ...own]);
+    if (copied.length > 0) acls.set(user, copied);
+  }
+  formerSources.delete(clusterId);
+  formerSources.set(clusterId, {
+    acls,
+    promoted: [...new Set([...promoted, ...mirror.promoted.keys(), ...copies])],
+  });
+  if (formerSources.size > FORMER_SOURCES_MAX) {
+    formerSources.delete(formerSources.keys().next().value!);
+  }
+}
+
+/** Passes the ACLs of removed mirrors to a current one. The promotions of a trial no longer count once it is deleted. */
+export function inheritAcls(state: AclState & MirrorTable, clusterId: string): void {
+  const former = state.formerSources.get(clusterId);
+  if (former === undefined) return;
+  const promoted = former.promoted.filter((name) => state.topics.has(name));
+  state.formerSources.set(clusterId, { ...former, promoted });
+  const heir = mirrorsOfSource(state, clusterId).find(({ spec }) => spec.copiesAcls);
+  if (heir === undefined) return;
+  for (const [user, acls] of former.acls) {
+    heir.acls.set(
+      user,
+      commonAcls(state.users.acls.get(user), [...heir.acls.get(user) ?? [], ...acls]),
+    );
+  }
+  former.acls.clear();
 }
 
 /** Applies `mirrorAcls`. Returns the rejection reason, or `null`. */

@@ -49,6 +49,14 @@ export interface MirrorInfo {
   trackedAcls?: Map<string, readonly AclBinding[]>;
 }
 
+/** What the removed mirrors of one source leave for its next mirror. It needs metadata version 4. */
+export interface FormerSource {
+  /** The topics that they have made writable. */
+  readonly promoted: string[];
+  /** The ACLs that came from the source, by user. */
+  readonly acls: Map<string, readonly AclBinding[]>;
+}
+
 /** What the source has done to a partition. Metadata stores the index. */
 const STOP_CAUSES = ["deleted", "compacted", "unreadable", "truncated", "recreated"] as const;
 

@@ -8,7 +8,7 @@ import { EXACT_ACLS_FORMAT, RejectedError } from "../common/mod.ts";
 import type { CommandOf } from "./command.ts";
 import { isSkippable, type MirrorInfo, type MirrorStop } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
-import { applyMirrorAcls } from "./mirror_acls.ts";
+import { applyMirrorAcls, inheritAcls, rememberMirror } from "./mirror_acls.ts";
 import { promoteAcls } from "./mirror_acls_v3.ts";
 import type { MetadataState } from "./state.ts";
 import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
@@ -79,9 +79,10 @@ export function applyMirrorCommand(
 }
 
 function putMirror(
-  { mirrors }: MetadataState,
+  state: MetadataState,
   { clusterId, spec }: CommandOf<"putMirror">,
 ): string | null {
+  const { mirrors } = state;
   const { name } = spec;
   const mirror = mirrors.get(name);
   if (mirror === undefined && mirrors.size >= MIRRORS_MAX) {
@@ -102,6 +103,7 @@ function putMirror(
     clusterId,
     spec,
   });
+  inheritAcls(state, clusterId);
   return null;
 }
 
@@ -121,8 +123,13 @@ function changeMirror(
       mirrors.set(name, { ...mirror, isPaused: command.isPaused });
       return null;
     case "removeMirror":
+      rememberMirror(state, {
+        mirror,
+        copies: topicsOfMirror(state, name).map(({ name }) => name),
+      });
       for (const topic of topicsOfMirror(state, name)) delete topic.mirror;
       mirrors.delete(name);
+      inheritAcls(state, mirror.clusterId);
       return null;
     case "mirrorTopic":
       if (mirror.isPaused || mirror.isPromoted || mirror.promoted.has(command.topic)) return null;

@@ -62,7 +62,14 @@ import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
 import type { BackupHistory } from "./backup_history.ts";
 import type { DeletedQueue } from "./deleted_queues.ts";
 import type { UserInfo } from "./users.ts";
-import { type MirrorInfo, mirrorSpec, recopyInfo, topicMirror } from "./mirror_info.ts";
+import {
+  type FormerSource,
+  type MirrorInfo,
+  mirrorSpec,
+  recopyInfo,
+  topicMirror,
+} from "./mirror_info.ts";
+import { TRACKED_ACLS_FORMAT } from "./mirror_acls.ts";
 
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;
@@ -154,6 +161,10 @@ const MIRRORS = struct({
 const TOPIC_MIRROR = orNull(topicMirror);
 
 /** From version 3 on, one for each mirror follows {@link LOGINS}. */
+const FORMER_SOURCES = mapOf(
+  string,
+  struct<FormerSource>({ promoted: list(string), acls: mapOf(string, acls) }),
+);
 const TRACKED_ACLS = orNull(mapOf(string, acls));
 
 const EPOCH_STARTS = list(struct<EpochStart>({ leaderEpoch: u32, offset: u64 }));
@@ -302,6 +313,7 @@ function encodeHead(state: MetadataState): ByteWriter {
   for (const { trackedAcls = null } of state.mirrors.values()) {
     TRACKED_ACLS.write(writer, trackedAcls);
   }
+  if (state.format >= TRACKED_ACLS_FORMAT) FORMER_SOURCES.write(writer, state.formerSources);
   return writer;
 }
 
@@ -407,6 +419,7 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
     const trackedAcls = state.format >= 3 ? TRACKED_ACLS.read(reader) : null;
     if (trackedAcls !== null) mirror.trackedAcls = trackedAcls;
   }
+  if (state.format >= TRACKED_ACLS_FORMAT) state.formerSources = FORMER_SOURCES.read(reader);
   const context = { epochs: DICTIONARY.read(reader), state, topicDefaults: topicDefaultsOf(state) };
   let pausedBytes = reader.remainingBytes;
   for (let left = reader.u32(); left > 0; left--) {

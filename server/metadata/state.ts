@@ -61,7 +61,7 @@ import { retentionIn } from "./topic_settings.ts";
 import { UserTable } from "./users.ts";
 import { formatMaxOf, raiseFormat, tooOldText } from "./versions.ts";
 import { applySalvage } from "./salvage.ts";
-import type { MirrorInfo } from "./mirror_info.ts";
+import type { FormerSource, MirrorInfo } from "./mirror_info.ts";
 import { applyMirrorCommand } from "./mirrors.ts";
 
 export * from "./partition_info.ts";
@@ -117,6 +117,8 @@ export class MetadataState {
   readonly users: UserTable = new UserTable();
   readonly queues: QueueTable = new QueueTable();
   readonly mirrors: Map<string, MirrorInfo> = new Map();
+  /** By cluster id, oldest first. */
+  formerSources: Map<string, FormerSource> = new Map();
   /** Dynamic settings by node id. Id 0 holds the cluster-wide defaults. See `broker/node_settings.ts`. */
   readonly nodeSettings: Map<number, SettingValues> = new Map();
   startupSettings: StartupSettings = { resolved: {}, agreed: {} };

@@ -9,8 +9,10 @@ import {
   aclsText,
   forEachConcurrently,
   isSuperuserAcl,
+  operationsAllowedBy,
   resourceWord,
   shellWordOf,
+  UnavailableError,
 } from "../../common/mod.ts";
 import {
   aclKeyOf,
@@ -25,10 +27,11 @@ import {
   TRACKED_ACLS_FORMAT,
   withoutAcls,
 } from "../../metadata/mod.ts";
-import { COMMAND_LIMIT, listing, type MirrorContext } from "./context.ts";
+import { addressOf, COMMAND_LIMIT, listing, type MirrorContext } from "./context.ts";
 import type { MirrorProblem } from "./mirror_api.ts";
 import { coversName, type MirroredAcls, mirroredAclsOf, SourceRights } from "./mirrored_acls.ts";
-import type { Source, SourceAcl } from "./source.ts";
+import type { SourceAcl } from "./source.ts";
+import type { MirrorSession } from "./mirror_session.ts";
 
 /** Maximum number of differences of one kind that get their commands. The others are listed by principal. */
 const DETAILED_MAX = 100;
@@ -81,12 +84,26 @@ export class AclSync {
   /** Returns `null` unless a mirror of this source has `copiesAcls`. */
   static async read(
     context: MirrorContext,
-    { clusterId, source }: { clusterId: string; source: Source },
+    { clusterId, source, spec }: Pick<MirrorSession, "clusterId" | "source" | "spec">,
   ): Promise<AclSync | null> {
-    const isUsed = mirrorsOfSource(context.metadata.state, clusterId).some(({ spec }) =>
+    const mirror = mirrorsOfSource(context.metadata.state, clusterId).find(({ spec }) =>
       spec.copiesAcls
     );
-    return isUsed ? new AclSync(context, { acls: await source.acls(), clusterId }) : null;
+    if (mirror === undefined) return null;
+    if (spec.copiesAcls) return new AclSync(context, { acls: await source.acls(), clusterId });
+    // This mirror's own login may lack the right to list them.
+    const other = context.openSource(addressOf(mirror));
+    try {
+      return new AclSync(context, { acls: await other.acls(), clusterId });
+    } catch (error) {
+      throw new UnavailableError(
+        `the mirror ${mirror.spec.name} can't read the ACLs; repair or remove it: ${
+          (error as Error).message
+        }`,
+      );
+    } finally {
+      other.close();
+    }
   }
 
   private constructor(
@@ -95,7 +112,7 @@ export class AclSync {
   ) {
     this.#context = context;
     this.#clusterId = clusterId;
-    this.#wanted = mirroredAclsOf(acls ?? []);
+    this.#wanted = mirroredAclsOf(acls ?? [], context.metadata.state);
     this.#rights = acls && new SourceRights(acls);
   }
 
@@ -128,31 +145,45 @@ export class AclSync {
   async narrowings(added: readonly string[]): Promise<Narrowing[]> {
     const { clock: { scheduler }, metadata } = this.#context;
     const narrowings: Narrowing[] = [];
-    await scheduler.forEach(this.#isFollowing ? [] : this.#withdrawn(), async (grant) => {
-      const { acl, user } = grant;
-      const exposed = await this.#exposedBy(grant, added);
-      if (exposed.length === 0) return;
-      const existing = coveredTopics(
-        acl,
-        [...metadata.state.topics.keys()].filter((name) => !isInternal(name)),
-      );
-      // An ACL that already opens a copy needs the operator's decision, and keeps failing `check`.
-      if ((await this.#exposedBy(grant, this.#copies)).length > 0) return;
-      const add = [
-        ...existing.map((name) => ({ ...acl, name, isPrefix: false })),
-        ...coveredTopics(acl, added).flatMap((topic) =>
-          this.#rights!.granted(acl, { topic, user })
-        ),
-      ];
-      const { text } = listing(
-        `The ACL ${
-          textOf(grant)
-        } is replaced with one for each other topic that it covers now, because the source refuses it for`,
-        exposed,
-      );
-      narrowings.push({ user, add, remove: [acl], text });
-    });
+    await scheduler.forEach(
+      this.#isFollowing || metadata.state.format < TRACKED_ACLS_FORMAT ? [] : this.#withdrawn(),
+      async (grant) => {
+        const { acl, user } = grant;
+        const exposed = await this.#exposedBy(grant, added);
+        if (exposed.length === 0) return;
+        const existing = coveredTopics(
+          acl,
+          [...metadata.state.topics.keys()].filter((name) => !isInternal(name)),
+        );
+        // An ACL that already opens a copy needs the operator's decision, and keeps failing `check`.
+        if ((await this.#exposedBy(grant, this.#copies)).length > 0) return;
+        const add = [
+          ...existing.map((name) => ({ ...acl, name, isPrefix: false })),
+          ...coveredTopics(acl, added).flatMap((topic) =>
+            this.#rights!.granted(acl, { topic, user })
+          ),
+        ];
+        const { text } = listing(
+          `The ACL ${
+            textOf(grant)
+          } is replaced with one for each other topic that it covers now, because the source refuses it for`,
+          exposed,
+        );
+        narrowings.push({ user, add, remove: [acl], text });
+      },
+    );
     return narrowings;
+  }
+
+  /** Returns the withdrawn ACLs that allow reading these topics. A right to write may only be fenced for the switch. */
+  async readersOf(topics: readonly string[]): Promise<string[]> {
+    const texts: string[] = [];
+    await this.#context.clock.scheduler.forEach(this.#withdrawn(), async ({ acl, user }) => {
+      if (!operationsAllowedBy(acl).includes("read")) return;
+      const exposed = await this.#exposedBy({ user, acl: { ...acl, operation: "read" } }, topics);
+      if (exposed.length > 0) texts.push(textOf({ acl, user }));
+    });
+    return texts;
   }
 
   /** Updates metadata, and returns the remaining differences. */
@@ -203,8 +234,9 @@ export class AclSync {
   }
 
   get #promoted(): string[] {
-    const { topics } = this.#context.metadata.state;
-    return this.#mirrors.flatMap(({ promoted }) => [...promoted.keys()]).filter((name) =>
+    const { formerSources, topics } = this.#context.metadata.state;
+    const current = this.#mirrors.flatMap(({ promoted }) => [...promoted.keys()]);
+    return [...formerSources.get(this.#clusterId)?.promoted ?? [], ...current].filter((name) =>
       topics.has(name)
     );
   }
@@ -235,11 +267,11 @@ export class AclSync {
     if (!isCurrent) await metadata.propose({ kind: "mirrorAcls", mirror: name, user, acls });
   }
 
-  /** Whether a local ACL grants on one copy what the source grants there in another form. */
+  /** Whether a local ACL seems to be a part of what the source grants in another form. */
   #replacesPattern({ acl, user }: Grant): boolean {
-    if (acl.resource !== "topic" || acl.isPrefix) return false;
+    if (acl.resource !== "topic") return false;
     const topic = this.#context.metadata.state.topics.get(acl.name);
-    const mayBeCopied = topic === undefined || topic.mirror !== undefined;
+    const mayBeCopied = acl.isPrefix || topic === undefined || topic.mirror !== undefined;
     return mayBeCopied && this.#rights?.allows(acl, { topic: acl.name, user }) === true;
   }
 
@@ -270,8 +302,8 @@ export class AclSync {
     const promoted = this.#promoted;
     const differences: Difference[] = [];
     await scheduler.forEach(this.#withdrawn(), async (grant) => {
-      if (this.#replacesPattern(grant)) return;
       const exposed = await this.#exposedBy(grant, copies);
+      if (exposed.length === 0 && !grant.acl.isPrefix && this.#replacesPattern(grant)) return;
       differences.push({ ...grant, type: exposed.length > 0 ? "exposes" : "withdrawn" });
     });
     await scheduler.forEach(this.#wanted.byUser, ([user, acls]) => {
@@ -288,6 +320,10 @@ export class AclSync {
   }
 
   #problemsOf(differences: readonly Difference[]): MirrorProblem[] {
+    const canTrack = this.#context.metadata.state.format >= TRACKED_ACLS_FORMAT;
+    const caveat = canTrack
+      ? ""
+      : "Grants are compared with the source only after walrus cli upgrade finalize. ";
     // Patterns come first, because they may keep further topics from being copied.
     const sorted = differences.toSorted((a, b) => Number(b.acl.isPrefix) - Number(a.acl.isPrefix));
     return [...Map.groupBy(sorted, ({ type }) => type)].flatMap(([type, same]) => {
@@ -295,7 +331,7 @@ export class AclSync {
       const problems = same.slice(0, DETAILED_MAX).map((each) => ({
         kind,
         ...listing(text, [textOf(each)]),
-        advice: this.#adviceFor(each),
+        advice: caveat + this.#adviceFor(each),
       }));
       if (same.length <= DETAILED_MAX) return problems;
       const rest = listing(text, same.slice(DETAILED_MAX).map(textOf));
@@ -305,6 +341,10 @@ export class AclSync {
 
   /** A revoked pattern is replaced first: on the promoted topics, and on the copies where the source still grants it. */
   #adviceFor({ acl, type, user }: Difference): string {
+    // ⛔ The CLI would take such a name for a prefix.
+    if (!acl.isPrefix && acl.name.endsWith("*")) {
+      return "Its name is a literal, so change it with kafka-acls.sh";
+    }
     if (type === "added" || type === "opensPromoted") {
       return `To apply it, run: ${commandFor("grant", { user, acl })}`;
     }

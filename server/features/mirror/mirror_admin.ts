@@ -11,6 +11,7 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import {
+  aclsFromSource,
   commonAcls,
   isRecopied,
   isSkippable,
@@ -18,9 +19,11 @@ import {
   mirrorsOfSource,
   type MirrorSpec,
   openSegmentOf,
-  sourceOwnsAcls,
+  requireFormat,
   type TopicInfo,
   topicsOfMirror,
+  TRACKED_ACLS_FORMAT,
+  withoutAcls,
 } from "../../metadata/mod.ts";
 import { serve } from "../../rpc/mod.ts";
 import { addressOf, COMMAND_LIMIT, commandOf, type MirrorContext } from "./context.ts";
@@ -106,6 +109,13 @@ export class MirrorAdmin implements Mirrors {
       // Another operator may have revoked it during the plan.
       if (commonAcls(remove, metadata.state.users.acls.get(user)).length === 0) continue;
       await metadata.propose({ kind: "alterAcls", user, add, remove });
+      const tracker = mirrorsOfSource(metadata.state, clusterId).find((each) =>
+        each.spec.copiesAcls
+      );
+      if (tracker !== undefined) {
+        const acls = [...add, ...withoutAcls(aclsFromSource(tracker, user), add)];
+        await metadata.propose({ kind: "mirrorAcls", mirror: tracker.spec.name, user, acls });
+      }
       this.#context.logger.log("info", "narrowed a withdrawn ACL", {
         mirror: spec.name,
         user,
@@ -183,7 +193,7 @@ export class MirrorAdmin implements Mirrors {
   }
 
   async remove(mirror: string, topics: "keep" | "delete" | null): Promise<void> {
-    this.#requireLastOfMove(await this.#mustFind(mirror));
+    this.#requireHeir(await this.#mustFind(mirror));
     const { length } = this.#topicsOf(mirror, null);
     if (topics === null && length > 0) {
       throw new RejectedError(
@@ -212,18 +222,17 @@ export class MirrorAdmin implements Mirrors {
     throw new UnavailableError("nothing was promoted, because the Raft leader has changed: retry");
   }
 
-  /** ⛔ MR15. Without this mirror's records, another one would follow the ACLs again, or miss their withdrawal. */
-  #requireLastOfMove({ clusterId, promoted, spec }: MirrorInfo): void {
+  /** ⛔ MR15. The previous metadata version forgets a removed mirror, so another one would follow the ACLs again. */
+  #requireHeir({ clusterId, promoted, spec }: MirrorInfo): void {
     const { state } = this.#context.metadata;
-    if (promoted.size === 0 && (!spec.copiesAcls || sourceOwnsAcls(state, clusterId))) return;
-    const other = mirrorsOfSource(state, clusterId).find((each) =>
+    const isNeeded = mirrorsOfSource(state, clusterId).some((each) =>
       each.spec.name !== spec.name && each.spec.copiesAcls && !each.isPromoted
-    )?.spec.name;
-    if (other === undefined) return;
-    throw new RejectedError(
-      `the mirror ${other} has the same source, and needs the ACL history of ${spec.name}: ` +
-        `first promote all its topics, or run ${commandOf(other, "start --no-acls")}`,
     );
+    if (promoted.size === 0 || !isNeeded) return;
+    requireFormat(state, {
+      name: "removing one of a source's mirrors during a move",
+      format: TRACKED_ACLS_FORMAT,
+    });
   }
 
   /** ⛔ MR14. Consumers may be ahead of a replaced copy. Only a promotion records the end that they go back to. */

@@ -235,13 +235,13 @@ export class Promoter {
   /** @param options.waits Repeats the pass while offsets wait for a slow fetch. */
   async #copyGroupsAndAcls({ waits }: { waits: boolean }): Promise<void> {
     this.#step = "the offsets of the groups";
-    const hidden = HIDDEN_GROUPS[await this.#session.source.groupVisibility()];
     let sync = await this.#groupSync().run();
     while (waits && sync.findings.has("unverified") && !this.#isAbandoned) {
       await sleep(this.#session.context.clock, DRAIN_MS.pause);
       sync = await this.#groupSync().run();
     }
     await sync.findConsumers();
+    const hidden = HIDDEN_GROUPS[await this.#session.source.groupVisibility()];
     if (this.#isAbandoned) return;
     if (hidden?.isObstacle && !this.#request.allowsHiddenGroups) {
       this.#object(hidden.text, hidden.advice);
@@ -261,6 +261,15 @@ export class Promoter {
     const acls = await AclSync.read(this.#session.context, this.#session);
     for (const { advice, text } of await acls?.run() ?? []) {
       this.#warnings.push(`${text}. ${advice}`);
+    }
+    // ⛔ MR16. After the promotion, `check` would no longer report them.
+    for (const text of await acls?.readersOf(this.#topics.map(({ name }) => name)) ?? []) {
+      this.#object(
+        `the source has withdrawn rights to read these topics (${
+          commandOf(this.#request.name, "status")
+        })`,
+        text,
+      );
     }
   }
 

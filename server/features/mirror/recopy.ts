@@ -58,7 +58,11 @@ export class Recopy {
   async run(copies: readonly TopicInfo[]): Promise<void> {
     const names = copies.map(({ name }) => name);
     const { clusterId, topics } = await this.#source.metadata(names);
-    const acls = await AclSync.read(this.#context, { clusterId, source: this.#source });
+    const acls = await AclSync.read(this.#context, {
+      clusterId,
+      source: this.#source,
+      spec: this.#spec,
+    });
     const exposed = await acls?.exposed(names);
     const isExcluded = excluderOf(this.#spec);
     const byName = new Map(topics.map((topic) => [topic.name, topic]));

@@ -104,7 +104,11 @@ export class TopicSync {
     const clusterId = this.#context.metadata.state.mirrors.get(this.#spec.name)?.clusterId;
     const names = topics.filter((topic) => this.#countOf(topic) === 0).map(({ name }) => name);
     if (names.length === 0 || clusterId === undefined) return topics;
-    const acls = await AclSync.read(this.#context, { clusterId, source: this.#source });
+    const acls = await AclSync.read(this.#context, {
+      clusterId,
+      source: this.#source,
+      spec: this.#spec,
+    });
     const reasons = await acls?.exposed(names);
     return topics.filter((topic) => {
       const reason = reasons?.get(topic.name);

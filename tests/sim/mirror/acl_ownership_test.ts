@@ -172,7 +172,8 @@ for (const seed of testSeeds(12)) {
         move.rules.length > 0 && move.rules.splice(random.below(move.rules.length), 1),
       create: () => missing.length > 0 && move.create(missing.pop()!),
       select: () => move.select(".*"),
-      promote: () => move.copies.length > 0 && move.promote(random.pick(move.copies)),
+      promote: () =>
+        move.copies.length > 0 && move.promote(random.pick(move.copies)).catch(ignoreRefusal),
       revoke: () =>
         move.localRules.length > 0 &&
         move.alter("remove", random.pick(move.localRules)).catch(ignoreRefusal),
@@ -239,9 +240,12 @@ Deno.test("A second mirror of the source doesn't follow its ACLs again", async (
   await move.select("u", "second");
   await move.settle();
   assert.deepEqual([move.copies, move.localRules], [["u"], [{ ...READ_ALL, pattern: "t" }]]);
-  await assert.rejects(
-    move.pair.target.administer(({ mirrors }) => mirrors.remove(MIRROR, null)),
-    /ACL history/,
+  await move.pair.target.administer(({ mirrors }) => mirrors.remove(MIRROR, null));
+  await move.settle();
+  assert.deepEqual(move.localRules, [{ ...READ_ALL, pattern: "t" }]);
+  assert.deepEqual(
+    decodeSnapshot(encodeSnapshot(move.state)).formerSources,
+    move.state.formerSources,
   );
 });
 
@@ -259,4 +263,71 @@ Deno.test("The status lists a name that a client may not auto-create", async () 
     /selects this name/,
   );
   assert.deepEqual((await move.problems()).map(({ names }) => names), [["t.DLT"]]);
+});
+
+const failuresOf = async (move: Move) =>
+  (await move.problems()).filter(({ kind }) => kind === "failing").map(({ text }) => text);
+
+Deno.test("A promotion refuses while a withdrawn right opens its topic", async () => {
+  using move = await Move.start("move 1", [READ_ALL]);
+  await move.create("t2");
+  await move.settle();
+  await move.promote("t");
+  move.rules = [];
+  await move.settle();
+  await assert.rejects(move.promote("t2"), /withdrawn/);
+});
+
+Deno.test("A narrowed ACL is tracked at once", async () => {
+  using move = await Move.start("move 2", [READ_ALL]);
+  await move.create("t2");
+  await move.create("u");
+  await move.settle();
+  await move.promote("t");
+  move.rules.push({ ...READ_ALL, pattern: "u", isDeny: true });
+  // The pause only widens the window between two syncs.
+  await move.pair.target.administer(({ mirrors }) => mirrors.pause(MIRROR));
+  await move.select(".*");
+  move.rules = [];
+  await move.pair.target.administer(({ mirrors }) => mirrors.resume(MIRROR));
+  await move.settle();
+  assert.deepEqual(move.excessOf("t2"), ["ann read"]);
+  assert.notDeepEqual(await failuresOf(move), []);
+});
+
+Deno.test("A narrower pattern, as the status advises, is tracked", async () => {
+  using move = await Move.start("move 3", [READ_ALL]);
+  await move.create("t2");
+  await move.settle();
+  await move.promote("t");
+  move.rules.push({ ...READ_ALL, pattern: "u", isDeny: true });
+  await move.alter("add", { ...READ_ALL, pattern: "t*" });
+  await move.alter("remove", READ_ALL);
+  await move.settle();
+  move.rules = [];
+  await move.settle();
+  assert.notDeepEqual(await failuresOf(move), []);
+});
+
+Deno.test("A removed mirror leaves no withdrawn pattern for the next team", async () => {
+  using move = await Move.start("move 5", [READ_ALL]);
+  await move.promote("t");
+  await move.pair.target.administer(({ mirrors }) => mirrors.remove(MIRROR, null))
+    .catch(ignoreRefusal);
+  move.rules = [{ ...READ_ALL, user: "bob" }];
+  await move.create("u");
+  await move.select("u").catch(ignoreRefusal);
+  await move.settle();
+  assert.deepEqual(move.copies.flatMap((topic) => move.excessOf(topic)), []);
+  assert.ok(!accessOf(move.localRules, "t").has("bob read"));
+});
+
+Deno.test("A withdrawal before the first promotion is applied or reported", async () => {
+  using move = await Move.start("move 6", [READ_ALL]);
+  await move.pair.target.administer(({ mirrors }) => mirrors.remove(MIRROR, "delete"));
+  await move.select("t.*");
+  await move.settle();
+  move.rules = [];
+  await move.settle();
+  assert.ok(move.excessOf("t").length === 0 || (await failuresOf(move)).length > 0);
 });

@@ -269,10 +269,13 @@ class KafkaSource implements Source {
       if (group === undefined || group.errorCode === ERROR_CODES.GROUP_AUTHORIZATION_FAILED) {
         return "some";
       }
+      if (group.errorCode !== ERROR_CODES.NONE || group.authorizedOperations < 0) continue;
       // `allow.everyone.if.no.acl.found` allows all operations on this group, but none on groups that have ACLs.
-      if ((group.authorizedOperations & 1 << OPERATION_CODES.delete) !== 0) return "some";
+      return (group.authorizedOperations & 1 << OPERATION_CODES.delete) === 0
+        ? "unlessDenied"
+        : "some";
     }
-    return "unlessDenied";
+    return "some";
   }
 
   async consumedTopics(name: string) {
