@@ -475,7 +475,7 @@ for (const seed of testSeeds(8)) {
     });
     const { call, clock, machines } = cluster;
     const acls = [{ operation: "read", resource: "topic", name: "t", isPrefix: false } as const];
-    assert.equal(await cluster.ask(`REGISTER deleted replicas=${nodes}`), "OK");
+    assert.equal(await cluster.ask(`REGISTER deleted replication.factor=${nodes}`), "OK");
     assert.equal(await cluster.ask("PUT deleted secret"), "OK");
     await call(({ users }) => users.alterAcls("eve", { add: acls }));
     await cluster.write(1 + random.below(20));

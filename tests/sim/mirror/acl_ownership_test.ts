@@ -52,7 +52,7 @@ class Move {
   rules: Rule[];
   readonly pair: ClusterPair;
   readonly client: Source = Object.getPrototypeOf(
-    kafkaSources(fake<Parameters<typeof kafkaSources>[0]>({ clock: {} }))({
+    kafkaSources(fake<Parameters<typeof kafkaSources>[0]>({ clock: { nowMs: () => 0 } }))({
       bootstrap: "s:1",
       configFile: "",
       clusterId: "",
