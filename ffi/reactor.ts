@@ -87,6 +87,7 @@ export class Reactor {
     after: (delayMs, task) => this.#clock.after(delayMs, task),
     soon: (task) => this.soon(task),
     isQuiet: () => this.#callbackCount <= 1,
+    lastTurnEndMs: () => this.#lastTurnEndMs,
   });
   readonly largeSends: LargeSends;
   readonly #clock: Clock;
@@ -113,6 +114,7 @@ export class Reactor {
   #turns = 0;
   /** Number of event handlers and tasks in the last turn. */
   #callbackCount = 0;
+  #lastTurnEndMs = 0;
   #isClosed = false;
 
   /**
@@ -239,6 +241,7 @@ export class Reactor {
     const count = wait(this.#pointer, this.#ready, isIdle && !isWakeupPending ? WAIT_MS : 0);
     assert(count >= 0, "epoll_wait must succeed on an open reactor");
     if (!isIdle) {
+      this.#lastTurnEndMs = this.#clock.nowMs();
       this.#tasks = [];
       this.#calls = [];
     }

@@ -27,4 +27,6 @@ export interface EventLoop {
    * I/O, because that reports neither.
    */
   isQuiet?(): boolean;
+  /** The time at which the previous turn ended, before this turn's I/O handlers ran. */
+  lastTurnEndMs?(): number;
 }

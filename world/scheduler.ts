@@ -187,12 +187,21 @@ export class Scheduler {
 
   /** Whether this turn's time budget is exhausted. If so, the caller should yield with {@link next}. */
   get isTimeUp(): boolean {
+    return this.#elapsedMs >= this.#budgetMs;
+  }
+
+  /** {@link isTimeUp} for urgent work, which the shorter budget of a slice does not limit. */
+  get isTurnOver(): boolean {
+    return this.#elapsedMs >= TURN_MS;
+  }
+
+  get #elapsedMs(): number {
     const nowMs = this.#clock.nowMs();
     if (this.#startMs === null) {
       this.#startMs = nowMs;
       this.#scheduleTurn();
     }
-    return nowMs - this.#startMs >= this.#budgetMs;
+    return nowMs - this.#startMs;
   }
 
   /** Yields, and resolves in a later turn when the lane serves the caller. */
@@ -221,7 +230,7 @@ export class Scheduler {
     const state = this.#lanes[lane];
     const mustYield = !state.isUrgent && this.#yielding !== null;
     const isBlocked = mustYield || state.waiters.length > 0 || state.isThrottled;
-    if (isBlocked || !state.fits(estimateMs, this.#budgetMs) || this.isTimeUp) {
+    if (isBlocked || !state.fits(estimateMs, this.#budgetMs) || this.#isTimeUpFor(state)) {
       return this.#wait(state, estimateMs);
     }
     if (!state.isUrgent) this.#sliceStartMs ??= this.#clock.nowMs();
@@ -235,7 +244,7 @@ export class Scheduler {
     state.reservedMs = Math.max(0, state.reservedMs - estimateMs);
     if (state.waiters.length === 0 || state.isThrottled) return;
     const mayRun = state.isUrgent || this.#sliceStartMs !== null;
-    if (mayRun && !this.isTimeUp) state.resumeFitting(this.#budgetMs);
+    if (mayRun && !this.#isTimeUpFor(state)) state.resumeFitting(this.#budgetMs);
   }
 
   /** Charges completed work to a lane, in milliseconds. The value may be an estimate based on bytes. */
@@ -292,6 +301,10 @@ export class Scheduler {
     }
   }
 
+  #isTimeUpFor(state: LaneState): boolean {
+    return state.isUrgent ? this.isTurnOver : this.isTimeUp;
+  }
+
   #wait(state: LaneState, estimateMs: number): Promise<void> {
     this.#scheduleTurn();
     return new Promise((resume) => state.waiters.push({ estimateMs, resume }));
@@ -340,10 +353,13 @@ export class Scheduler {
 
   /** Ends the last turn's slice. Returns the budget of the next one, or `null` while bulk work yields. */
   #nextSliceMs(nowMs: number): number | null {
-    const lastSliceMs = nowMs - (this.#sliceStartMs ?? nowMs);
+    const startMs = this.#sliceStartMs ?? nowMs;
+    const turnEndMs = this.#clock.lastTurnEndMs?.() ?? nowMs;
+    const lastSliceMs = (turnEndMs >= startMs ? turnEndMs : nowMs) - startMs;
     this.#sliceStartMs = null;
     // Short slices gain nothing if the runtime polls for I/O, because it does so only every few milliseconds.
     if (this.#clock.isQuiet === undefined) return TURN_MS;
+    if (this.#yielding === null && lastSliceMs < SHORT_STEP_MS) return SLICE_MS.min;
     this.#yielding ??= { sinceMs: nowMs, untilMs: nowMs + Math.min(lastSliceMs, SLICE_MS.max) };
     const { sinceMs, untilMs } = this.#yielding;
     if (nowMs < untilMs && !this.#clock.isQuiet()) return null;

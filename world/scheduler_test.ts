@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../tests/sim/world/mod.ts";
-import { type Lane, SLICE_MS, TURN_MS } from "./scheduler.ts";
+import { type Lane, Scheduler, SLICE_MS, TURN_MS } from "./scheduler.ts";
 import { nextTurn } from "./clock.ts";
 
 /** A clock that advances only through work, and records the work in each turn. */
@@ -207,4 +207,22 @@ Deno.test("Scheduler gives bulk work its share if the event loop is never quiet"
     );
     assert.ok(share >= 0.25 && share <= 0.7, `${share} with turns of ${turnMs} ms`);
   }
+});
+
+Deno.test("Scheduler does not charge a slice for the I/O handlers of the next turn", async () => {
+  const tasks: (() => void)[] = [];
+  let [nowMs, steps] = [0, 0];
+  const scheduler = new Scheduler({
+    nowMs: () => nowMs,
+    after: () => assert.fail("no lane pauses"),
+    soon: (task) => tasks.push(task),
+    isQuiet: () => false,
+    lastTurnEndMs: () => nowMs - 2,
+  });
+  for (let waiter = 0; waiter < 200; waiter++) scheduler.next("background").then(() => steps++);
+  for (let turn = 0; turn < 100; turn++) {
+    nowMs += 2;
+    for (const task of tasks.splice(0)) await task();
+  }
+  assert.equal(steps, 100);
 });

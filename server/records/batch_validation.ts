@@ -46,6 +46,8 @@ export interface RecordSummary {
   readonly timestampMsMax: number;
   /** The indexes of the records without a key. */
   readonly keyless: number[];
+  /** The decompressed size of the records, in bytes. */
+  readonly lengthBytes: number;
 }
 
 /**
@@ -70,9 +72,11 @@ export function validateBatchRecords(
   if (!isChecked) return null;
   const startMs = decompression.nowMs();
   // A failed attempt allocates up to the limit.
-  const workBytes = codec === "none" ? 0 : Math.min(bytesMax, DECOMPRESSED_BYTES_MAX);
+  let workBytes = codec === "none" ? 0 : Math.min(bytesMax, DECOMPRESSED_BYTES_MAX);
   try {
-    return runSync(validateInSteps(batch));
+    const summary = runSync(validateInSteps(batch));
+    if (!canExceedLimit) workBytes = Math.min(workBytes, summary.lengthBytes);
+    return summary;
   } finally {
     decompression.spendSince(startMs, workBytes);
   }
@@ -91,7 +95,7 @@ export function* validateInSteps(
   const codec = codecOf(batch);
   try {
     const bytes = yield* decompressInSteps(codec, batch.subarray(BATCH_HEADER_BYTES), { allocate });
-    return yield* summarize(new BatchReader(batch, { bytes }));
+    return yield* summarize(new BatchReader(batch, { bytes }), bytes.length);
   } catch (error) {
     if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
     if (codec !== "none" && recordBytesMaxOf(batch) > DECOMPRESSED_BYTES_MAX) throw tooLargeError();
@@ -112,7 +116,7 @@ export function recordBytesMaxOf(batch: Uint8Array): number {
   }
 }
 
-function* summarize(reader: BatchReader): Steps<RecordSummary> {
+function* summarize(reader: BatchReader, lengthBytes: number): Steps<RecordSummary> {
   const keyless: number[] = [];
   let timestampMsMin = Infinity;
   let timestampMsMax = -1;
@@ -127,7 +131,7 @@ function* summarize(reader: BatchReader): Steps<RecordSummary> {
       `Record ${index} of the batch has offset delta ${reader.offsetDelta}, expected ${index}.`;
     throw new RecordBatchError("INVALID_RECORD", text, [index]);
   }
-  return { keyless, timestampMsMax, timestampMsMin };
+  return { keyless, lengthBytes, timestampMsMax, timestampMsMin };
 }
 
 /**

@@ -118,5 +118,9 @@ Deno.test("validateInSteps() takes a step for each block, and ignores the old co
   const batch = packed("lz4", compressRecords("lz4", recordsOf(new Uint8Array(1_000_000))));
   const steps = () => validateInSteps(batch, (lengthBytes) => new Uint8Array(lengthBytes).fill(7));
   assert.ok([...steps()].length >= 16);
-  assert.deepEqual(runSync(steps()), { keyless: [0], timestampMsMax: 1, timestampMsMin: 1 });
+  assert.partialDeepStrictEqual(runSync(steps()), {
+    keyless: [0],
+    timestampMsMax: 1,
+    timestampMsMin: 1,
+  });
 });

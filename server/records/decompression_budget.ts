@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { Clock, Steps } from "../../world/mod.ts";
+import { type Clock, runSync, type Steps } from "../../world/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { DECOMPRESSED_BYTES_MAX } from "./decompressed_size.ts";
 
@@ -158,9 +158,14 @@ export class DecompressionBudget {
     else next();
   }
 
-  /** Runs the steps as bulk work, and holds the lock of {@link hold} meanwhile. `bytes` is the decompressed size. */
+  /** Runs the steps as bulk work, with the lock of {@link hold} if needed. `bytes` is the decompressed size. */
   async runInSlices<T>(steps: Steps<T>, bytes: number): Promise<T> {
     const { scheduler } = this.#clock;
+    if (bytes <= UNHELD_BYTES_MAX) {
+      await this.next();
+      this.spend(bytes, 0);
+      return this.#timed(() => runSync(steps));
+    }
     await (this.hold() ?? this.next());
     try {
       if (bytes >= LARGE_BYTES_MIN) scheduler.reportLargeStep("decompress");

@@ -339,7 +339,8 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   #maybeReadCached(reads: readonly DiskRead[]): boolean {
     const lengthBytes = lengthOf(reads);
     const isOnlyRead = this.#idleReaders.length === this.#readerCount;
-    const limitBytes = isOnlyRead ? SINGLE_READ_BYTES_MAX : CACHED_READ_BYTES_MAX;
+    const wouldBeHeld = this.#heldReads.length > 0;
+    const limitBytes = isOnlyRead || wouldBeHeld ? SINGLE_READ_BYTES_MAX : CACHED_READ_BYTES_MAX;
     if (reads.length > CACHED_READS_MAX || lengthBytes > limitBytes) return false;
     const job = this.#cachedJob;
     job.clear();

@@ -206,7 +206,6 @@ Deno.test("Log.readFromOffset() builds the index during a replay, and reads old 
   const limits = {
     extentBytesMax: 512 * 1024,
     journalExtentBytesMin: 64 * 1024,
-    tailCacheBytes: 0,
   };
   const drive = newDrive();
   const first = await open(drive, { limits });

@@ -31,6 +31,13 @@ import type { ReadBuffers } from "../cache/mod.ts";
 
 /** The bytes that a connection decompresses before it yields. The target takes about half a millisecond. */
 const SLICE_BYTES = { target: 96 * 1024, max: 256 * 1024 } as const;
+/** A connection that decompressed nothing for this long has yielded by itself, in milliseconds. */
+const IDLE_MS = 10;
+/**
+ * LZ4 and zstd frames may declare only their block size, up to 4 MiB. A batch within that size is expected to have at
+ * most this compression ratio.
+ */
+const EXPECTED = { ratioMax: 16, blockBytesMax: 4 * 1024 * 1024 } as const;
 
 /** Validates the batches of one connection. Called by `ConnectionAppends`. */
 export class BatchChecks {
@@ -38,6 +45,7 @@ export class BatchChecks {
   nextSlice: Promise<void> | null = null;
   /** The bytes decompressed since the connection last yielded. */
   #sliceBytes = 0;
+  #lastChargeMs = -Infinity;
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #decompression: DecompressionBudget;
   /** The last wall-clock reading. It is a lower bound of the current time, so most batches need no clock read. */
@@ -80,12 +88,11 @@ export class BatchChecks {
       (valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings) < Infinity ||
         this.#mayHaveWrongTimestamp(batch));
     const isRequired = isCompacted(topic) || needsTimestamps;
-    if (isRequired && codecOf(batch) !== "none" && !this.#tryCharge(batch)) return false;
-    this.#checkRecords(
-      batch,
-      topic,
-      validateBatchRecords(batch, this.#decompression, { isRequired }),
-    );
+    const isCharged = isRequired && codecOf(batch) !== "none";
+    if (isCharged && !this.#fitsSlice(batch)) return false;
+    const summary = validateBatchRecords(batch, this.#decompression, { isRequired });
+    if (isCharged) this.#charge(summary!.lengthBytes);
+    this.#checkRecords(batch, topic, summary);
     return true;
   }
 
@@ -108,16 +115,21 @@ export class BatchChecks {
   }
 
   /** Whether a batch may be decompressed at once. It can then join other batches, and needs no commit of its own. */
-  #tryCharge(batch: Uint8Array): boolean {
-    const bytes = this.#sliceBytes + recordBytesMaxOf(batch);
-    if (bytes > SLICE_BYTES.max || this.#decompression.isSpent) return false;
-    this.#sliceBytes = bytes;
-    if (bytes < SLICE_BYTES.target) return true;
+  #fitsSlice(batch: Uint8Array): boolean {
+    if (this.#decompression.nowMs() - this.#lastChargeMs >= IDLE_MS) this.#sliceBytes = 0;
+    let bytes = recordBytesMaxOf(batch);
+    if (bytes <= EXPECTED.blockBytesMax) bytes = Math.min(bytes, EXPECTED.ratioMax * batch.length);
+    return this.#sliceBytes + bytes <= SLICE_BYTES.max && !this.#decompression.isSpent;
+  }
+
+  #charge(bytes: number): void {
+    this.#sliceBytes += bytes;
+    this.#lastChargeMs = this.#decompression.nowMs();
+    if (this.#sliceBytes < SLICE_BYTES.target) return;
     this.nextSlice ??= this.#decompression.next().then(() => {
       this.nextSlice = null;
       this.#sliceBytes = 0;
     });
-    return true;
   }
 
   /** @param summary `null` if the records were not read. */

@@ -50,7 +50,7 @@ export class ReadBuffers {
 
   /** Whether even a read from memory should wait for {@link begin}. */
   get isBusy(): boolean {
-    return this.#scheduler.isTimeUp;
+    return this.#scheduler.isTurnOver;
   }
 
   /**

@@ -169,15 +169,22 @@ export class ResponseSender {
   async #sendLarge(unsent: Uint8Array[]): Promise<void> {
     const connection = this.#connection;
     const totalBytes = lengthOf(unsent);
+    let stepBytes = Infinity;
+    let firstKept = unsent[0]!.buffer;
     for (let newBytes = 0; unsent.length > 0;) {
-      if (totalBytes >= BULK_BYTES_MIN) await this.#clock.scheduler.admit("send", STEP_MS);
+      if (totalBytes >= BULK_BYTES_MIN && stepBytes >= STEP_BYTES_MAX.write) {
+        await this.#clock.scheduler.admit("send", STEP_MS);
+        stepBytes = 0;
+      }
       const sentBytes = connection.sendParts(firstBytes(unsent, STEP_BYTES_MAX.sendParts));
       newBytes += dropBytes(unsent, sentBytes);
+      stepBytes += sentBytes;
       if (unsent.length === 0) return;
       // Fill the socket before releasing buffers, because that starts prefetches.
       if (sentBytes === STEP_BYTES_MAX.sendParts) continue;
-      if (newBytes >= RELEASE_BYTES) {
+      if (newBytes >= RELEASE_BYTES && unsent[0]!.buffer !== firstKept) {
         newBytes = 0;
+        firstKept = unsent[0]!.buffer;
         const buffers = new Set(unsent.map(({ buffer }) => buffer));
         this.#releasedBytes = Math.max(0, totalBytes - sizeOfBuffers(buffers));
         for (const response of this.#written) response.keepOnly(buffers);
@@ -186,6 +193,7 @@ export class ResponseSender {
       const chunk = firstChunk(unsent).subarray(0, STEP_BYTES_MAX.write);
       await connection.write(chunk);
       newBytes += dropBytes(unsent, chunk.length);
+      stepBytes += chunk.length;
     }
   }
 

@@ -114,6 +114,7 @@ Deno.test("ResponseSender releases each buffer of a large response as soon as it
   };
   sender.reserve()(slices, buffers);
   await sender.send();
-  assert.deepEqual(seen, [[3e6, 3e6, 1, 2, 3], [2e6, 2e6, 0, 2, 3], [1e6, 1e6, 0, 0, 3]]);
+  const stages = [[3e6, 3e6, 1, 2, 3], [2e6, 2e6, 0, 2, 3], [1e6, 1e6, 0, 0, 3]];
+  assert.deepEqual(seen, stages.flatMap((stage) => Array(4).fill(stage)), "four writes per slice");
   assert.deepEqual([pool.usedBytes, sender.bufferedBytes], [0, 0]);
 });
