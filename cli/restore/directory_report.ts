@@ -6,13 +6,7 @@
 
 import { type DirectoryPlan, LOCK_USER } from "../../server/features/backup/restore/mod.ts";
 import { offsetsText } from "../../server/features/salvage/loss_text.ts";
-import {
-  hasLogins,
-  isCompacted,
-  isInternal,
-  logStartOffsetOf,
-  openSegmentOf,
-} from "../../server/metadata/mod.ts";
+import { hasLogins, isCompacted, isInternal, logStartOffsetOf } from "../../server/metadata/mod.ts";
 import { bytesText, counted } from "../../world/units.ts";
 
 /** Returns one line per finding. The list is complete, because it is the only record of the loss. */
@@ -89,9 +83,8 @@ function lossesOf(
       lines.push(`${name}: some producer, queue or cursor state. Messages may be delivered again`);
     }
   }
-  for (const name of withoutEnd) {
-    const { baseOffset } = openSegmentOf(state.partitions.get(name)!);
-    lines.push(`${name}: any messages from offset ${baseOffset} on, which only other nodes had`);
+  for (const [name, endOffset] of withoutEnd) {
+    lines.push(`${name}: any messages from offset ${endOffset} on, which only other nodes had`);
   }
   for (const name of guessedTopics) {
     lines.push(

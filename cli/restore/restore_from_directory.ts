@@ -69,6 +69,11 @@ export async function restoreFromDirectory(
   output: Output,
 ): Promise<number> {
   const { fromDirs, dataDir = fromDirs[0]! } = flags;
+  if (!flags.dryRun && /\/\.old-[^/]*$/.test(await Deno.realPath(dataDir).catch(() => ""))) {
+    throw new FailureError(
+      `${dataDir} has the old files of an earlier restore, which you will delete. Add --data-dir with a new directory.`,
+    );
+  }
   await using disks = new AsyncDisposableStack();
   const to = await Deno.stat(dataDir).catch(() => null);
   const byInode = new Map<string, Source>();

@@ -165,11 +165,15 @@ function rejectionOfUnknownNode(view: AdmissionView, hello: Hello): Admission | 
   return { reject, code: RejectionCode.needsToken };
 }
 
+/** Ends each rejection for different cluster passwords. Such a rejection has no code of its own. */
+export const PASSWORD_ADVICE = "give both nodes the same --cluster-password-file";
+
 function passwordText({ needsPassword }: AdmissionView, { claim, nodeId }: Hello): string {
-  const advice = "give both nodes the same --cluster-password-file";
-  if (!needsPassword) return `node ${nodeId} has a password, but its peer has none: ${advice}`;
+  if (!needsPassword) {
+    return `node ${nodeId} has a password, but its peer has none: ${PASSWORD_ADVICE}`;
+  }
   const actual = claim.kind === ClaimKind.password ? "a different one" : "none";
-  return `the cluster has a password, and node ${nodeId} has ${actual}: ${advice}`;
+  return `the cluster has a password, and node ${nodeId} has ${actual}: ${PASSWORD_ADVICE}`;
 }
 
 function alreadyRunningText({ id, raftHost, raftPort }: NodeInfo): string {

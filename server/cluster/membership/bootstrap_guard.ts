@@ -114,6 +114,8 @@ function claimText(
   return `bootstrap is delayed: node ${caller} at ${formatAddress(raftAddress)} reports that ` +
     `its cluster ${clusterId} has ${member}, but the data directory is empty. ` +
     `Check that the correct volume is mounted. If the data is lost, run walrus cli ` +
-    `nodes remove ${id} in that cluster, and start this node with --join. ${LOST_QUORUM_ADVICE}. If you don't recognize node ${caller}, block its access to ` +
+    `nodes remove ${id} in that cluster, and start this node with --join. ${LOST_QUORUM_ADVICE}. ` +
+    `If this node has left that cluster, take its address out of the others' --join. ` +
+    `If you don't recognize node ${caller}, block its access to ` +
     `this port, or give all nodes a --cluster-password-file`;
 }

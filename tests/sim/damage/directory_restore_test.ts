@@ -119,7 +119,7 @@ async function compare(
     for (const offset of await cluster.take("next", 100, "q", 10)) delivered.add(offset);
   }
   const { endOffset } = plan.partitions.find(({ info }) => info.name === "t")!;
-  const isCut = (plan.isJournalDamaged || plan.withoutEnd.includes("t")) &&
+  const isCut = (plan.isJournalDamaged || plan.withoutEnd.has("t")) &&
     endOffset <= Math.max(...written.keys()) + 3;
   for (const [offset, { isCommitted, value }] of written) {
     const isAnnounced = isCut ||

@@ -44,15 +44,23 @@ export interface RaftRemains extends Pick<RaftLogRemains, "entries" | "snapshot"
   readonly isEndLost: boolean;
 }
 
+/** The last readable entry of a Raft log. */
+interface RaftLogEnd extends Pick<RaftRemains, "isEndLost"> {
+  readonly term: number;
+  readonly index: number;
+}
+
 /** The newest metadata of the survivors. */
 export interface DirectoryMetadata {
   /** With the end of each Raft log. The newest comes first. */
-  readonly survivors: readonly (Survivor & { readonly term: number; readonly index: number })[];
+  readonly survivors: readonly (Survivor & RaftLogEnd)[];
   readonly state: MetadataState;
   /** Whether the node may have stored commands that are now unreadable. */
   readonly isDamaged: boolean;
   /** The topics that are known only from the names of their logs. */
   readonly guessedTopics: readonly string[];
+  /** The topics whose metadata is unreadable. Nothing tells a stale directory's deleted segments from current ones. */
+  readonly unmergeableTopics: ReadonlySet<string>;
 }
 
 /**
@@ -70,6 +78,7 @@ export async function readDirectoryMetadata(
       index,
       term,
       raft,
+      isEndLost: raft.isEndLost,
       isDamaged: hasGapIn(raft) || raft.isEndLost || survivor.store.isJournalDamaged,
     };
   });
@@ -85,8 +94,11 @@ export async function readDirectoryMetadata(
   );
   state.queues.lastId += SKIPPED_QUEUE_IDS;
   // ⛔ A gap may hide the deletion of a topic whose logs a stale directory still has.
-  const logNames = (hasGap ? [newest] : ranked).flatMap(({ store }) => [...store.logs.keys()]);
-  const guessedTopics = addUnknownPartitions(state, logNames);
+  const isIncomplete = hasGap || newest.isEndLost;
+  const logNames = (isIncomplete ? [newest] : ranked).flatMap((
+    { store },
+  ) => [...store.logs.keys()]);
+  const added = addUnknownPartitions(state, logNames);
   // The state machine ignores a trim in a segment whose creation is lost.
   for (const { firstOffset, firstSegment, partition: name } of trims) {
     const partition = state.partitions.get(name);
@@ -95,7 +107,8 @@ export async function readDirectoryMetadata(
   }
   return {
     state,
-    guessedTopics,
+    guessedTopics: added.filter((topic) => !isInternal(topic)),
+    unmergeableTopics: new Set(isIncomplete ? added : []),
     survivors: ranked.map(({ raft: _, ...survivor }) => survivor),
     // Any log that has lost its end may have been the newest.
     isDamaged: hasGap || ranked.some(({ raft, store }) => raft.isEndLost || store.isJournalDamaged),
@@ -219,9 +232,7 @@ function addUnknownPartitions(state: MetadataState, logNames: readonly string[])
     const { index, topic } = parsePartitionName(target.partition);
     counts.set(topic, Math.max(counts.get(topic) ?? 0, index + 1));
   }
-  const guessed = [...counts.keys()].filter((topic) =>
-    !state.topics.has(topic) && !isInternal(topic)
-  );
+  const guessed = [...counts.keys()].filter((topic) => !state.topics.has(topic));
   for (const [topic, count] of counts) {
     const known = state.topics.get(topic);
     const from = known?.partitions.length ?? 0;

@@ -136,9 +136,9 @@ export class DirectoryPartition {
     // The closing segment is built from local state.
     const hasState = segment.number === producersSegment || segment.number === queuesSegment;
     if (isOffloaded(segment)) return true;
-    if (hasState || this.#source.stores[0]!.logs.has(logNameOf(targetOf(name, segment)))) {
-      return false;
-    }
+    const { stores } = this.#source;
+    const isLocal = stores.length === 1 && stores[0]!.logs.has(logNameOf(targetOf(name, segment)));
+    if (hasState || isLocal) return false;
     // ⛔ The partial copy of a stale directory must not replace the complete one in the bucket.
     return logs.length === 0 || !(await this.#scan(found, () => {})).log.isComplete;
   }

@@ -36,6 +36,8 @@ import type { Crc32c } from "../../../../storage/mod.ts";
 
 /** A user without a password. It keeps authentication enabled if all real users are lost. */
 export const LOCK_USER = "restore-lock";
+/** A directory whose last message is this much older than another's may be stale, in milliseconds. */
+const STALE_MS = 60_000;
 
 /** What the directories still have. Executing the plan modifies it, so it can be used only once. */
 export interface DirectoryPlan extends ClusterPlan, DirectoryMetadata {
@@ -43,8 +45,8 @@ export interface DirectoryPlan extends ClusterPlan, DirectoryMetadata {
   readonly lastActivitiesMs: readonly number[];
   /** By partition name, including the offsets topic. */
   readonly sources: ReadonlyMap<string, DirectoryPartition>;
-  /** The partitions whose open segment had no replica on a survivor. */
-  readonly withoutEnd: readonly string[];
+  /** The restored end offset of each partition whose open segment had no replica on an up-to-date survivor. */
+  readonly withoutEnd: ReadonlyMap<string, number>;
   /** The transactions that lack their marker in a partition. */
   readonly unfinished: ReadonlySet<TransactionNumber>;
   /** Whether {@link LOCK_USER} was added. */
@@ -63,27 +65,31 @@ export async function planDirectoryRestore(
   const { state, survivors } = metadata;
   const source = { stores: survivors.map(({ store }) => store), crc32c };
   const wallMs = Math.round(clock.wallMs());
-  const guessedTopics = new Set(metadata.guessedTopics);
+  // A single directory needs no further pass.
+  const activitiesMs = survivors.length === 1
+    ? null
+    : await Array.fromAsync(source.stores, (store) => newestMessageMs(store, wallMs));
+  if (activitiesMs !== null) requireCurrentMetadata(survivors, activitiesMs);
+  const current = survivors.filter(({ index }) => index === survivors[0]!.index);
   const targets = source.stores.map(({ logs }) => {
     const all = logs.keys().map(parseSegmentLogName).filter((target) => target !== null);
     return Map.groupBy(all.filter((target) => !state.isGone(target)), ({ partition }) => partition);
   });
   const sources = new Map<string, DirectoryPartition>();
-  const withoutEnd: string[] = [];
+  const withoutEnd = new Map<string, number>();
   const planPartition = async (partition: PartitionInfo, visit: ChunkVisitor) => {
     const { name, topic } = partition;
-    // ⛔ Without a topic's metadata, nothing tells a stale directory's deleted segments from current ones.
-    const count = metadata.isDamaged && guessedTopics.has(topic.name) && targets[0]!.has(name)
-      ? 1
-      : targets.length;
+    const count = metadata.unmergeableTopics.has(topic.name) ? 1 : targets.length;
     const found = await findSegments({ crc32c, stores: source.stores.slice(0, count) }, {
       partition,
       targets: targets.slice(0, count).flatMap((byPartition) => byPartition.get(name) ?? []),
     });
-    const isReplica = survivors.some(({ identity }) =>
-      identity === null || openSegmentOf(partition).replicas.includes(identity.nodeId)
+    const open = openSegmentOf(partition);
+    const isReplica = current.some(({ identity }) =>
+      identity === null || open.replicas.includes(identity.nodeId)
     );
-    if (!isReplica && found.at(-1)!.logs.length === 0) withoutEnd.push(name);
+    const { baseOffset, count: keptCount, number } = found.at(-1)!.segment;
+    if (!isReplica && number === open.number) withoutEnd.set(name, baseOffset + keptCount!);
     const hasQueues = state.queues.of(topic.name).size > 0;
     sources.set(name, new DirectoryPartition(source, { partition, found, hasQueues }));
     return await sources.get(name)!.plan({ visit, wallMs });
@@ -112,10 +118,7 @@ export async function planDirectoryRestore(
   const timeMs = lastActivityOf(partitions, wallMs);
   return {
     ...metadata,
-    // A single directory needs no further pass.
-    lastActivitiesMs: survivors.length === 1
-      ? [timeMs]
-      : await Array.fromAsync(source.stores, (store) => newestMessageMs(store, wallMs)),
+    lastActivitiesMs: activitiesMs ?? [timeMs],
     sources,
     withoutEnd,
     unfinished,
@@ -173,7 +176,24 @@ function requireOneCluster(directories: readonly Survivor[]): void {
   const found = directories.map(({ path }, at) => `${path} has ${ids[at] ?? "no cluster id"}`);
   throw new RestoreError(
     `the directories don't belong to the same cluster: ${found.join(", ")}. ` +
-      "Omit those of different clusters. If one is already restored, use its .old-TIME subdirectory",
+      "Omit those of different clusters, or without an id. If one is already restored, pass its .old-TIME " +
+      "subdirectory and a new --data-dir. That result lacks everything written since the first restore",
+  );
+}
+
+/** ⛔ A stale Raft log must not win only because a newer one is unreadable. @throws {RestoreError} */
+function requireCurrentMetadata(
+  survivors: DirectoryMetadata["survivors"],
+  activitiesMs: readonly number[],
+): void {
+  const newer = survivors.find(({ isEndLost }, at) =>
+    isEndLost && activitiesMs[at]! > activitiesMs[0]! + STALE_MS
+  );
+  if (newer === undefined) return;
+  const { path } = survivors[0]!;
+  throw new RestoreError(
+    `${newer.path} has newer messages than ${path}, but its metadata is damaged. ` +
+      `${path} may bring back deleted topics, users and ACLs. Compare them with --dry-run, and omit one`,
   );
 }
 

@@ -64,13 +64,13 @@ export async function findSegments(
     segment.number,
     { segment, logs: logsOf(targetOf(partition.name, segment)), hasSeal: segment !== open },
   ]));
-  // Prefer the oldest generation, because a rewrite may be incomplete.
+  // Prefer the oldest generation, unless a rewrite has more of the segment. Either may be incomplete.
   for (const target of targets.toSorted((a, b) => (a.generation ?? 0) - (b.generation ?? 0))) {
     const { generation = 0, segment: number } = target;
     const known = byNumber.get(number);
-    if (known ? known.logs.length > 0 : number < open.number) continue;
-    const isPartial = logsOf(target)[0]!.end.offset < (known?.segment.count ?? 0);
-    if (known?.segment.stored && isPartial) continue;
+    const count = Math.min(logsOf(target)[0]!.end.offset, known?.segment.count ?? Infinity);
+    if (known ? count <= (known.logs[0]?.end.offset ?? -1) : number < open.number) continue;
+    if (known?.segment.stored && count < known.segment.count!) continue;
     byNumber.set(number, {
       segment: { ...open, number, generation },
       logs: logsOf(target),
@@ -93,8 +93,10 @@ export async function findSegments(
       segment.count = log?.end.offset ?? 0;
       segment.length = log?.end.position ?? 0;
     }
-    // A compaction that metadata lacks has merged this segment into the previous one.
-    if (segment.baseOffset < end && previous?.generation && !all.at(-1)!.hasSeal) continue;
+    // A compaction that metadata lacks has merged this segment into the previous one. ⛔ It may be unfinished.
+    const isMerged = segment.baseOffset < end && previous?.generation && !all.at(-1)!.hasSeal;
+    const keptCount = segment.stored ? segment.count! : each.logs[0]?.end.offset ?? 0;
+    if (isMerged && segment.baseOffset + keptCount <= end) continue;
     while (all.length > 0 && all.at(-1)!.segment.baseOffset > segment.baseOffset) all.pop();
     if (all.length > 0) await endAt(all.at(-1)!, segment.baseOffset);
     all.push({ ...each, segment });
