@@ -160,11 +160,11 @@ const MIRRORS = struct({
 });
 const TOPIC_MIRROR = orNull(topicMirror);
 
-/** From version 3 on, one for each mirror follows {@link LOGINS}. */
 const FORMER_SOURCES = mapOf(
   string,
   struct<FormerSource>({ promoted: list(string), acls: mapOf(string, acls) }),
 );
+/** From version 3 on, one for each mirror follows {@link LOGINS}. */
 const TRACKED_ACLS = orNull(mapOf(string, acls));
 
 const EPOCH_STARTS = list(struct<EpochStart>({ leaderEpoch: u32, offset: u64 }));

@@ -8,7 +8,9 @@
  * The current names of codecs and of fields of binary formats, by their names in a release. These names are not
  * encoded, so they may change.
  */
-export const RENAMED: Readonly<Record<string, string>> = {};
+export const RENAMED: Readonly<Record<string, string>> = {
+  "server/metadata/snapshot.ts PROMOTED_ACLS": "server/metadata/snapshot.ts TRACKED_ACLS",
+};
 
 /** Converts a value to JSON data. Bytes become hexadecimal. */
 export function plainOf(value: unknown): unknown {

@@ -17,6 +17,7 @@ import { sendHttp } from "../../sim/clients/http_client.ts";
 import { ShareConsumer } from "../../sim/queues/share_consumer.ts";
 import { differences, plainOf } from "../differences.ts";
 import { type Files, type FrozenCluster, startMirrorSource } from "./site.ts";
+import { aclsFromSource, commonAcls } from "../../../server/metadata/mod.ts";
 
 /** The probes to run, in order. Some change the cluster. */
 export type Contents = [probe: keyof typeof PROBES, argument: string, result: unknown][];
@@ -174,7 +175,10 @@ const PROBES = {
   lost: (site, topic) => site.metadata.partitions.get(topic)!.lost,
   mirror: async (site, name) =>
     (await call(site, ({ mirrors }) => mirrors.list())).find((each) => each.name === name),
-  promotedAcls: (site, user) => site.metadata.mirrors.get(MIRROR)!.trackedAcls?.get(user),
+  promotedAcls: (site, user) => {
+    const copied = aclsFromSource(site.metadata.mirrors.get(MIRROR)!, user);
+    return commonAcls(site.metadata.users.acls.get(user), copied);
+  },
   /** Starts the mirror's source, and resumes the mirror until it has copied another message of the topic. */
   async resumeMirror(site, topic, { mirrorSource }) {
     const source = await startMirrorSource(site, mirrorSource);
@@ -227,6 +231,12 @@ export async function awaitLeaders(site: Site): Promise<void> {
   }
 }
 
+/** 0.3.0 narrowed a pattern that the source revoked after a promotion. Now the user must keep the same ACLs (MR15). */
+function withCurrentAclRule(contents: Contents): Contents {
+  const isTeam = ([probe, argument]: Contents[number]) => probe === "user" && argument === "team";
+  return contents.map((each) => isTeam(each) ? contents.find(isTeam)! : each);
+}
+
 /** Runs the probes, stops the cluster, and returns the differences from the required results. */
 export async function checkContents(
   site: Site,
@@ -236,7 +246,7 @@ export async function checkContents(
   try {
     await awaitLeaders(site);
     const problems = [];
-    for (const [probe, argument, frozen] of cluster.contents[start]) {
+    for (const [probe, argument, frozen] of withCurrentAclRule(cluster.contents[start])) {
       const current = plainOf(await PROBES[probe](site, argument, cluster));
       problems.push(...differences(`${probe}(${argument})`, { frozen, current }));
     }

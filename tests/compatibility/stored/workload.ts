@@ -570,8 +570,8 @@ async function mirror(site: Site): Promise<FeatureContents> {
     ],
     last: [
       ["resumeMirror", "copied", null],
-      ["messages", "copied", ["1 k=v1", "2 k=v2"]], // The source has revoked both ACLs. They remain only for the promoted topic.
-      ["user", "team", { acls: [write, { ...write, operation: "read" }] }],
+      ["messages", "copied", ["1 k=v1", "2 k=v2"]],
+      ["user", "team", { acls }], // although the source has revoked them
     ],
   };
 }
