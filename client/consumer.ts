@@ -1,12 +1,12 @@
 /**
- * A consumer's HTTP requests: fetch, poll, list offsets and commit. Callers are responsible for retries.
+ * A consumer's HTTP requests: fetch, poll, list offsets, heartbeat and commit. Callers are responsible for retries.
  *
  * @module
  */
 
-import { UnavailableError } from "./errors.ts";
+import { PartitionLostError, ServerError, UnavailableError } from "./errors.ts";
 import type { HttpResponse } from "./http_connection.ts";
-import type { HttpTransport } from "./http_transport.ts";
+import type { HttpOptions, HttpTransport } from "./http_transport.ts";
 import { parseTopicPartition } from "./message.ts";
 import type { Message, MessagePosition, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
@@ -61,7 +61,40 @@ export interface OffsetCommit {
   topic: string;
   topicId: string | undefined;
   offsets: readonly { partition: number | undefined; offset: number }[];
+  member?: Member | undefined;
 }
+
+/** The identity with which a group member commits. */
+export interface Member {
+  id: string;
+  epoch: number;
+}
+
+/** The body of a heartbeat request. */
+export interface Heartbeat extends Member {
+  clientId: string;
+  topic: string;
+  topicId: string;
+  owned: readonly number[];
+  rebalanceTimeoutMs: number;
+}
+
+/** The response to a heartbeat. */
+export interface Assignment {
+  epoch: number;
+  partitions: number[];
+  heartbeatMs: number;
+  sessionMs: number;
+}
+
+/** The codes with which the coordinator rejects a former member or owner. */
+const FENCED_CODES: readonly (string | null)[] = [
+  "unknownMember",
+  "unknownGroup",
+  "fencedEpoch",
+  "staleEpoch",
+  "illegalGeneration",
+];
 
 /** Sends a client's consumer requests. When `closed` aborts, new requests and pending reads are rejected. */
 export class Consumer {
@@ -129,8 +162,30 @@ export class Consumer {
 
   async commit(group: string, body: OffsetCommit): Promise<void> {
     this.closed.throwIfAborted();
-    await this.#transport.send(`POST /v1/groups/${encodeURIComponent(group)}/offsets`, { body });
+    const sent = this.#transport.send(`POST /v1/groups/${encodeURIComponent(group)}/offsets`, {
+      body,
+    });
+    await (body.member === undefined ? sent : sent.catch(rethrowFenced));
   }
+
+  async heartbeat(group: string, body: Heartbeat, options: HttpOptions): Promise<Assignment> {
+    const request = `POST /v1/groups/${encodeURIComponent(group)}/heartbeat` as const;
+    try {
+      return await this.#transport.send(request, { ...options, body, isIdempotent: true });
+    } catch (error) {
+      if (error instanceof ServerError && error.code === "notFound") {
+        error.message =
+          "Consumer groups need Walrus 0.4 or later: upgrade the nodes before this client.";
+      }
+      return rethrowFenced(error);
+    }
+  }
+}
+
+/** Rethrows the error of a member's request. @throws {PartitionLostError} if the member was fenced. */
+export function rethrowFenced(error: unknown): never {
+  if (!(error instanceof ServerError) || !FENCED_CODES.includes(error.code)) throw error;
+  throw Object.assign(new PartitionLostError(error.message), { code: error.code });
 }
 
 /** Returns the offsets if the last stable offset is known. @throws {UnavailableError} otherwise. */

@@ -27,7 +27,7 @@ export class ForbiddenError extends ServerError {
   override readonly name: string = "ForbiddenError";
 }
 
-/** The topic doesn't exist. Create it with `register`, then retry. */
+/** The topic doesn't exist. Create it with `createTopic`, then retry. */
 export class UnknownTopicError extends ServerError {
   override readonly name: string = "UnknownTopicError";
 }
@@ -67,6 +67,11 @@ export class PartitionRequiredError extends ServerError {
 /** Another client changed the group's committed offsets after the transaction read them. Nothing was written. */
 export class OffsetMismatchError extends ServerError {
   override readonly name: string = "OffsetMismatchError";
+}
+
+/** The member no longer owns the partition, so nothing was committed. The new owner receives its messages again. */
+export class PartitionLostError extends OffsetMismatchError {
+  override readonly name: string = "PartitionLostError";
 }
 
 /** The client could not connect to any address. `message` includes the reason for each. */

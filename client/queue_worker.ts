@@ -32,6 +32,7 @@ import {
   REQUEST_JOBS_MAX,
   RETRY_MS,
 } from "./queue_requests.ts";
+import { warn } from "./running_workers.ts";
 
 const PREFETCH_MAX_DEFAULT = 250;
 const DRAIN_MS_DEFAULT = 30_000;
@@ -338,9 +339,4 @@ export class QueueWorker {
 
 function isolationMsOf({ delivery }: AcquiredJob): number {
   return delivery.afterExpiry ? ISOLATION_AFTER_EXPIRY_MS_MAX : ISOLATION_MS_MAX;
-}
-
-function warn({ cause, message }: Error): void {
-  // deno-lint-ignore no-console
-  console.warn(`Walrus worker: ${message}`, ...cause instanceof Error ? [cause] : []);
 }

@@ -1,18 +1,32 @@
 /**
- * Tracks a client's queue workers, so that `close()` can stop them.
+ * Tracks a client's queue workers and tails, so that `close()` can stop them.
  *
  * @module
  */
 
-import type { QueueWorker } from "./queue_worker.ts";
+/** A loop over jobs or messages. */
+export interface Worker {
+  /** Resolves when the loop has ended, and its results are final. */
+  readonly drained: Promise<unknown>;
+  /** Ends the loop after its current work. */
+  stop(): void;
+  /** Stops the loop, and waits for it for a limited time. */
+  close(): Promise<void>;
+}
 
-/** The set of running workers. `WalrusClient` owns it, and each `Queue` adds its workers. */
+/** The default of `onError`. */
+export function warn({ cause, message }: Error): void {
+  // deno-lint-ignore no-console
+  console.warn(`Walrus worker: ${message}`, ...cause instanceof Error ? [cause] : []);
+}
+
+/** The set of running workers. `WalrusClient` owns it, and each loop adds itself. */
 export class RunningWorkers {
-  readonly #workers: Set<QueueWorker> = new Set();
+  readonly #workers: Set<Worker> = new Set();
   #isClosed = false;
 
   /** Adds a worker. After {@link close}, stops the worker immediately instead. */
-  add(worker: QueueWorker): void {
+  add(worker: Worker): void {
     if (this.#isClosed) return worker.stop();
     this.#workers.add(worker);
     worker.drained.then(() => this.#workers.delete(worker));

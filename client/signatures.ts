@@ -37,6 +37,11 @@ const settings = rule(
   "an object of strings, numbers and booleans",
   (value) => isRecord(value) && Object.values(value).every(isSettingValue),
 );
+const topicOptions = optionsOf<TopicOptions>({
+  partitions: is.number,
+  replicationFactor: is.number,
+  settings,
+});
 const tailStart = rule(
   '"earliest", "latest", an offset or an array of offsets',
   (value) =>
@@ -59,6 +64,10 @@ export const CLIENT = {
       maxInFlight: atLeast(1),
       maxWaiting: atLeast(0),
       maxFrameBytes: atLeast(1),
+      clientId: rule(
+        "1 to 100 letters, digits, dots, underscores and hyphens",
+        (value) => typeof value === "string" && /^[\w.-]{1,100}$/.test(value),
+      ),
       user: is.string,
       password: is.string,
       token: rule(
@@ -73,15 +82,21 @@ export const CLIENT = {
   }, { hasSecrets: true }),
   register: new Signature(
     'register(topic, { partitions: 3, settings: { "retention.ms": 60000 } })',
+    { topic, options: topicOptions },
+  ),
+  createTopic: new Signature(
+    'createTopic(topic, { partitions: 3, settings: { "retention.ms": 60000 } })',
+    { topic, options: topicOptions },
+  ),
+  alterTopic: new Signature(
+    'alterTopic(topic, { partitions: 6, settings: { "retention.ms": null } })',
     {
       topic,
-      options: optionsOf<TopicOptions>({
-        partitions: is.number,
-        replicationFactor: is.number,
-        settings,
-      }),
+      changes: objectOf({ partitions: optional(is.number), settings: optional(is.object) }),
     },
   ),
+  listTopics: new Signature("listTopics()", {}),
+  deleteTopic: new Signature("deleteTopic(topic)", { topic }),
   put: new Signature("put(topic, value), or produce(topic, { key, value })", {
     topic,
     value: is.any,
@@ -114,6 +129,8 @@ export const CLIENT = {
     options: optionsOf({
       from: tailStart,
       group: is.string,
+      maxProcessingMs: atLeast(1),
+      onError: is.function,
       follow: is.boolean,
       topicId: is.string,
       maxBytes: is.integer,

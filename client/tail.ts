@@ -1,35 +1,25 @@
 /**
- * Follows the partitions of a topic. They are divided among a few fetchers, each with one long poll in flight. The next
- * poll runs while the caller processes the previous one. With a group, a background loop commits the processed offsets.
+ * Follows the partitions of a topic. `TopicPoller` fetches them. With a group, `GroupConsumer` selects and commits them.
  *
  * @module
  */
 
-import { type Clock, sleep } from "../world/clock.ts";
+import { type Clock } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
 import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
 import { OffsetOutOfRangeError } from "./errors.ts";
-import { isRetriable } from "./http_transport.ts";
 import { parseTopicPartition } from "./message.ts";
 import type { Message, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
+import { GroupConsumer } from "./group_consumer.ts";
 import { retry } from "./retry.ts";
-import type { PolledBatches, PollResponse } from "./wire/poll_response.ts";
+import { type RunningWorkers, warn, type Worker } from "./running_workers.ts";
+import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
 
-/**
- * Duration of a long poll. The client can detect a dead host only after this time. It differs from the 5 s after which
- * a node stops watching a partition that no request is waiting for.
- */
-const WAIT_MS = 4_700;
-/** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
-const COMMIT_INTERVAL_MS = 1000;
-/** Number of regular fetchers. Each needs a connection, and the cost of a poll grows with its partition count. */
-const FETCHERS = 8;
-/** Maximum number of slow partitions that have a fetcher of their own. */
-const SLOW_FETCHERS_MAX = 4;
-/** Minimum interval between two probes of unavailable partitions. */
-const PROBE_INTERVAL_MS = 1000;
-const FETCH_BYTES_MAX = 1024 * 1024;
+/** The default of Kafka's `max.poll.interval.ms`. */
+const PROCESSING_MS_DEFAULT = 300_000;
+/** Maximum time that `WalrusClient.close` waits for the current message of a group's loop. */
+const DRAIN_MS = 30_000;
 
 /** The start in each partition: an offset, −n for the last n messages, or an array with one offset per partition. */
 export type TailStart = "earliest" | "latest" | number | readonly number[];
@@ -38,15 +28,19 @@ export type TailStart = "earliest" | "latest" | number | readonly number[];
 export interface TailOptions {
   /** Where to start. Ignored if the group has any committed offset in the topic. Default: `"latest"`. */
   from?: TailStart;
-  /** The group whose offsets the tail reads and commits. It must have no active members. Default: none. */
+  /** The consumer group to join. Its members share the partitions, and resume at its offsets. Default: none. */
   group?: string | undefined;
+  /** A member that takes longer for one message gives up its partitions, in milliseconds. Default: 300,000. */
+  maxProcessingMs?: number;
+  /** Called with a `PartitionLostError` before the member rejoins. Default: logs a warning to the console. */
+  onError?: (error: Error) => void;
   /** If `false`, stops at the current end of the topic, and fails after the request timeout. Default: `true`. */
   follow?: boolean;
   /** Expected topic id for the offsets in `from`. See `FetchOptions.topicId`. */
   topicId?: string;
   /** Maximum size of one fetch, in bytes. Default and maximum: 1 MiB. */
   maxBytes?: number;
-  /** Ends the loop without an error. */
+  /** Ends the loop after the current message, without an error. */
   signal?: AbortSignal;
   /** Called before each retry while the cluster is unavailable. Throw an error to stop the tail. */
   onRetry?: (error: Error, failingMs: number) => void;
@@ -61,35 +55,12 @@ export interface TailDeps {
   readonly consumer: Pick<Consumer, keyof Consumer>;
   readonly clock: Clock;
   readonly timeoutMs: number;
+  readonly clientId: string;
+  readonly newId: () => string;
+  readonly workers: RunningWorkers;
+  /** The running loops that have a group. */
+  readonly groups: Map<GroupConsumer, { group: string; topic: string }>;
 }
-
-/** The consumer position in one partition. */
-interface Position {
-  readonly partition: number;
-  /** Offset at which the tail stops. Infinite with `follow`, and while it is unknown. */
-  endOffset: number;
-  fetchOffset: number;
-  /** The offset after the last message that the caller has processed. */
-  offset: number;
-  committedOffset: number | null;
-}
-
-/** A set of partitions that share one poll. */
-interface Fetcher {
-  /** The positions by partition. The least recently served is first, so that no partition starves. */
-  readonly positions: Map<number, Position>;
-  /** Cancels the poll. Set until the loop consumes the poll's result. */
-  poll: AbortController | null;
-}
-
-/** A completed poll. `response` is `null` if it was canceled. */
-interface CompletedPoll {
-  readonly fetcher: Fetcher;
-  readonly response: PollResponse | null;
-}
-
-/** The batches of one partition, or a range of trimmed messages if there are no `bytes`. */
-type Delivery = Pick<PolledBatches, "nextOffset"> & { position: Position; bytes?: Uint8Array };
 
 /** See `WalrusClient.tail`. */
 export function tail(
@@ -100,65 +71,133 @@ export function tail(
   return untilReturned((ending) => new Tail(deps, { ...options, ending, name }).messages());
 }
 
-/** Owns the positions and fetches of one `tail()` loop. */
-class Tail {
+/** Owns the positions of one `tail()` loop. */
+class Tail implements Worker {
   readonly #deps: TailDeps;
   readonly #options: TailOptions & { name: string; ending: AbortController };
   readonly #topic: string;
+  /** Aborts with the error of a background task. */
+  readonly #failed = new AbortController();
   /** Aborts when the loop ends for any reason. */
   readonly #signal: AbortSignal;
-  readonly #positions: Position[] = [];
-  readonly #fetchers: Fetcher[] = Array.from(
-    { length: FETCHERS },
-    () => ({ positions: new Map(), poll: null }),
-  );
-  /** Each of these polls one slow partition once, and then returns it to its regular fetcher. */
-  readonly #slowFetchers: Set<Fetcher> = new Set();
-  /** Settled polls and background errors that the loop hasn't consumed yet. */
-  readonly #completedPolls: Promise<CompletedPoll>[] = [];
-  #isProbing = false;
+  /** By partition, including those of other members. */
+  readonly #positions: Map<number, Position> = new Map();
+  #group: GroupConsumer | null = null;
+  #poller: TopicPoller | null = null;
   #topicId = "";
-  #wake = (): void => {};
+  #finishing: Promise<void> | null = null;
+  #onDrained = (): void => {};
+  readonly drained: Promise<void> = new Promise((resolve) => this.#onDrained = resolve);
 
   constructor(deps: TailDeps, options: TailOptions & { name: string; ending: AbortController }) {
     this.#deps = deps;
     this.#options = options;
     this.#topic = parseTopicPartition(options.name).topic;
-    const signals = [options.ending.signal, deps.consumer.closed, options.signal ?? []];
-    this.#signal = AbortSignal.any(signals.flat());
+    this.#signal = AbortSignal.any(
+      [options.ending.signal, this.#failed.signal, options.signal ?? []].flat(),
+    );
+  }
+
+  stop(): void {
+    this.#options.ending.abort();
+  }
+
+  async close(): Promise<void> {
+    this.stop();
+    if (this.#group === null) return;
+    // If the handler ever returns, the loop throws the error of this commit.
+    const timer = this.#deps.clock.after(DRAIN_MS, () => this.#finish().catch(() => {}));
+    await this.drained;
+    timer.cancel();
   }
 
   async *messages(): AsyncGenerator<Message, void, undefined> {
     const { ending, signal: callerSignal } = this.#options;
-    const signal = this.#signal;
-    let autoCommit = Promise.resolve();
+    this.#deps.consumer.closed.throwIfAborted();
+    this.#deps.workers.add(this);
     let hasFailed = false;
     try {
       await this.#begin();
-      autoCommit = this.#autoCommit();
+      const group = this.#group;
       while (true) {
-        const deliveries = await this.#next();
-        if (deliveries === null) break;
-        for (const delivery of deliveries) {
-          signal.throwIfAborted();
-          for (const message of this.#messagesOf(delivery)) {
-            signal.throwIfAborted();
-            yield message;
-            delivery.position.offset = message.offset + 1;
+        const { poller, signal } = await this.#assign();
+        try {
+          for (let deliveries = await poller.next(); deliveries; deliveries = await poller.next()) {
+            for (const delivery of deliveries) {
+              signal.throwIfAborted();
+              const { nextOffset, position } = delivery;
+              for (const message of this.#messagesOf(delivery)) {
+                signal.throwIfAborted();
+                if (message.offset < position.offset) continue; // a transaction has read it
+                while (group?.tryBegin(position, message.offset) === false) {
+                  await group.pause(signal);
+                }
+                yield message;
+                group?.end();
+                position.offset = Math.max(position.offset, message.offset + 1);
+              }
+              position.offset = Math.max(position.offset, nextOffset);
+            }
           }
-          delivery.position.offset = delivery.nextOffset;
+          return await this.#awaitEnd(signal);
+        } catch (error) {
+          this.#signal.throwIfAborted();
+          if (!signal.aborted) throw error; // Otherwise the assignment has changed.
         }
       }
     } catch (error) {
       hasFailed = !ending.signal.aborted && !callerSignal?.aborted;
       if (hasFailed) throw error;
     } finally {
-      ending.abort();
-      await autoCommit;
-      await retry(() => this.#commit(), this.#deps).catch((error) => {
+      await this.#finish().catch((error) => {
         if (!hasFailed) throw error; // Otherwise the first error takes precedence.
       });
     }
+  }
+
+  /** Starts to poll the loop's partitions. `signal` aborts when they change, or the loop ends. */
+  async #assign(): Promise<{ poller: TopicPoller; signal: AbortSignal }> {
+    const { follow = true, maxBytes, name } = this.#options;
+    const { changed, positions } = await this.#group?.rebalance() ??
+      { changed: [], positions: this.#positions.values() };
+    const signal = AbortSignal.any([this.#signal, changed].flat());
+    const takesAdded = follow && name === this.#topic && this.#group === null;
+    const poller: TopicPoller = new TopicPoller({
+      ...this.#deps,
+      retry: this.#retry,
+      topic: this.#topic,
+      topicId: this.#topicId,
+      maxBytes,
+      signal,
+      onPartitionCount: (count) => {
+        while (takesAdded && this.#positions.size < count) {
+          poller.add(this.#positionOf(this.#positions.size));
+        }
+      },
+    });
+    for (const position of positions) poller.add(position);
+    this.#poller = poller;
+    return { poller, signal };
+  }
+
+  /** Called when no partition is left to poll. Rejects if the signal aborts first. */
+  async #awaitEnd(signal: AbortSignal): Promise<void> {
+    if (this.#options.follow === false) await this.#group?.awaitOthers(signal);
+    else if (!signal.aborted) {
+      await new Promise((resolve) => signal.addEventListener("abort", resolve));
+    }
+    signal.throwIfAborted();
+  }
+
+  /** Commits and leaves the group, once. */
+  #finish(): Promise<void> {
+    this.stop();
+    const group = this.#group;
+    return this.#finishing ??= Promise.resolve(group?.close((send) => retry(send, this.#deps)))
+      .finally(() => {
+        if (group !== null) this.#deps.groups.delete(group);
+        this.#onDrained();
+      });
   }
 
   async #begin(): Promise<void> {
@@ -180,161 +219,68 @@ class Tail {
         return { partition, endOffset, fetchOffset: offset, offset, committedOffset };
       });
     });
-    for (const position of positions) this.#add(position);
-    // ⛔ Commit the start now. Otherwise a new group that starts at the end would miss messages if it restarts early.
-    await this.#retry(() => this.#commit());
-    if (follow) return;
+    for (const position of positions) this.#positions.set(position.partition, position);
     // Fetch a start offset that is beyond the end, so that the node reports the error.
-    for (const position of positions) {
-      if (position.offset > position.endOffset) await this.#retry(() => this.#probe(position));
+    for (const { endOffset, offset, partition } of positions) {
+      if (offset <= endOffset) continue;
+      const options = { maxBytes: 1, signal: this.#signal, topicId: this.#topicId };
+      await this.#retry(() =>
+        this.#deps.consumer.fetch(`${this.#topic}/${partition}`, offset, options)
+      );
     }
-    this.#findEndOffsets().catch((error) => this.#fail(error));
+    this.#signal.throwIfAborted();
+    if (group !== undefined) this.#group = this.#openGroup(group);
+    if (!follow) this.#findEndOffsets(positions).catch(this.#fail);
+  }
+
+  #openGroup(group: string): GroupConsumer {
+    const { maxProcessingMs = PROCESSING_MS_DEFAULT, name, onError = warn } = this.#options;
+    const topic = this.#topic;
+    const consumer = new GroupConsumer({
+      ...this.#deps,
+      group,
+      topic,
+      topicId: this.#topicId,
+      manual: name === topic ? null : name,
+      maxProcessingMs,
+      onError,
+      signal: this.#signal,
+      retry: this.#retry,
+      positionOf: this.#positionOf,
+      fail: this.#fail,
+    });
+    this.#deps.groups.set(consumer, { group, topic });
+    return consumer;
   }
 
   /** Looks up the end offsets of the partitions that were unavailable at the start. */
-  async #findEndOffsets(): Promise<void> {
-    if (this.#positions.every(({ endOffset }) => endOffset < Infinity)) return;
+  async #findEndOffsets(positions: readonly Position[]): Promise<void> {
+    if (positions.every(({ endOffset }) => endOffset < Infinity)) return;
     await this.#retry(async () => {
       const listed = await this.#deps.consumer.offsets(this.#options.name, undefined);
-      for (const [i, position] of this.#positions.entries()) {
+      for (const [i, position] of positions.entries()) {
         if (position.endOffset < Infinity || listed[i] === undefined) continue;
         position.endOffset = requireLastStableOffset(listed[i]).lastStableOffset;
-        this.#fetcherOf(position).poll?.abort();
+        this.#poller?.refresh(position);
       }
     });
   }
 
-  #add(position: Position): void {
-    this.#positions.push(position);
-    this.#assign(position);
-  }
+  /** An added partition starts at offset 0, because all its messages are new. */
+  readonly #positionOf = (partition: number): Position => {
+    const endOffset = this.#options.follow === false ? 0 : Infinity;
+    const position = this.#positions.get(partition) ??
+      { partition, endOffset, fetchOffset: 0, offset: 0, committedOffset: null };
+    this.#positions.set(partition, position);
+    return position;
+  };
 
-  /** Adds a partition to its regular fetcher, and restarts that fetcher's poll. */
-  #assign(position: Position): void {
-    const { poll, positions } = this.#fetcherOf(position);
-    positions.set(position.partition, position);
-    poll?.abort();
-  }
-
-  #fetcherOf({ partition }: Position): Fetcher {
-    return this.#fetchers[partition % FETCHERS]!;
-  }
-
-  /** Returns the results of the next completed poll, or `null` if all partitions have reached their end. */
-  async #next(): Promise<Delivery[] | null> {
-    if (!this.#beginPolls()) return null;
-    if (this.#completedPolls.length === 0) {
-      await new Promise<void>((resolve) => this.#wake = resolve);
-    }
-    const { fetcher, response } = await this.#completedPolls.shift()!;
-    this.#signal.throwIfAborted();
-    fetcher.poll = null;
-    const deliveries = response === null ? [] : this.#handleResponse(fetcher, response);
-    if (this.#slowFetchers.delete(fetcher)) fetcher.positions.forEach((each) => this.#assign(each));
-    this.#beginPolls();
-    return deliveries;
-  }
-
-  #handleResponse(fetcher: Fetcher, response: PollResponse): Delivery[] {
-    const { follow = true, name } = this.#options;
-    const { positions } = fetcher;
-    const { partitionCount, partitions, slow, trimmed, unavailable } = response;
-    if (unavailable.length > 0) {
-      this.#maybeProbe(positions.get(unavailable[0]!)!).catch((error) => this.#fail(error));
-    }
-    const skips = trimmed.map(({ partition, logStartOffset }) => ({
-      partition,
-      nextOffset: logStartOffset,
-    }));
-    const deliveries = [...partitions, ...skips].map((result) => {
-      const { nextOffset, partition } = result;
-      const position = positions.get(partition)!;
-      position.fetchOffset = nextOffset;
-      moveToBack(fetcher, partition);
-      return { ...result, position };
-    });
-    for (const partition of unavailable) moveToBack(fetcher, partition);
-    if (slow !== null) this.#isolate(fetcher, positions.get(slow)!);
-    // Read added partitions from offset 0, because all their messages are new.
-    const initial = { endOffset: Infinity, fetchOffset: 0, offset: 0, committedOffset: null };
-    while (follow && name === this.#topic && this.#positions.length < partitionCount) {
-      this.#add({ partition: this.#positions.length, ...initial });
-    }
-    return deliveries;
-  }
-
-  /** Gives a slow partition its own fetcher. If none is free, moves it behind the other partitions. */
-  #isolate(fetcher: Fetcher, position: Position): void {
-    const { partition } = position;
-    if (this.#slowFetchers.size === SLOW_FETCHERS_MAX) return moveToBack(fetcher, partition);
-    fetcher.positions.delete(partition);
-    this.#slowFetchers.add({ positions: new Map([[partition, position]]), poll: null });
-  }
-
-  /** Starts a poll for each fetcher that needs one. Returns whether any fetcher has a poll. */
-  #beginPolls(): boolean {
-    const fetchers = [...this.#fetchers, ...this.#slowFetchers];
-    for (const fetcher of fetchers) if (fetcher.poll === null) this.#maybePoll(fetcher);
-    return fetchers.some(({ poll }) => poll !== null);
-  }
-
-  #maybePoll(fetcher: Fetcher): void {
-    const positions = [];
-    for (const { endOffset, fetchOffset: offset, partition } of fetcher.positions.values()) {
-      if (offset < endOffset) positions.push({ partition, offset });
-    }
-    if (positions.length === 0) return;
-    fetcher.poll = new AbortController();
-    const { signal: canceled } = fetcher.poll;
-    const { maxBytes = FETCH_BYTES_MAX } = this.#options;
-    const signal = AbortSignal.any([canceled, this.#signal]);
-    const options = { maxBytes, positions, signal, topicId: this.#topicId, waitMs: WAIT_MS };
-    const result = this.#retry(() => this.#deps.consumer.poll(this.#topic, options)).catch(
-      (error) => {
-        if (error !== canceled.reason) throw error;
-        return null;
-      },
-    );
-    this.#deliver(result.then((response) => ({ fetcher, response })));
-  }
-
-  /**
-   * Fetches one unavailable partition until a node serves it. This reports the outage, and fails over if only the
-   * current node is affected. The result is discarded, because the partition stays in its poll.
-   */
-  async #maybeProbe(position: Position): Promise<void> {
-    if (this.#isProbing) return;
-    this.#isProbing = true;
-    await this.#retry(() =>
-      this.#probe(position).catch((error) => {
-        if (isRetriable(error)) throw error; // The poll reports all other errors.
-      })
-    );
-    await sleep(this.#deps.clock, PROBE_INTERVAL_MS, this.#signal);
-    this.#isProbing = false;
-  }
-
-  #probe({ fetchOffset, partition }: Position): Promise<unknown> {
-    const options = { isProbe: true, maxBytes: 1, signal: this.#signal, topicId: this.#topicId };
-    return this.#deps.consumer.fetch(`${this.#topic}/${partition}`, fetchOffset, options);
-  }
-
-  /** Queues the result or error for the loop once it settles. */
-  #deliver(result: Promise<CompletedPoll>): void {
-    const onSettled = () => {
-      this.#completedPolls.push(result);
-      this.#wake();
-    };
-    result.then(onSettled, onSettled);
-  }
-
-  #fail(error: unknown): void {
-    this.#deliver(Promise.reject(error));
-  }
+  readonly #fail = (error: unknown): void => this.#failed.abort(error);
 
   /** Decodes a delivery, and reports the messages that it skips. */
   #messagesOf({ bytes, nextOffset, position: { offset, partition } }: Delivery): Message[] {
     const { onTrimmed, onUnreadable } = this.#options;
+    if (nextOffset <= offset) return [];
     if (bytes !== undefined) {
       const { messages, unreadable } = decodeBatches(bytes, { offset, partition });
       for (const range of unreadable) onUnreadable?.(range);
@@ -350,45 +296,11 @@ class Tail {
     return [];
   }
 
-  /** Commits periodically. Never rejects: a failed commit is delivered to the loop as an error. */
-  async #autoCommit(): Promise<void> {
-    try {
-      while (this.#options.group !== undefined) {
-        await sleep(this.#deps.clock, COMMIT_INTERVAL_MS, this.#signal);
-        await this.#retry(() => this.#commit());
-      }
-    } catch (error) {
-      this.#fail(error);
-    }
-  }
-
-  async #commit(): Promise<void> {
-    const { group } = this.#options;
-    const uncommitted = this.#positions.filter((each) => each.offset !== each.committedOffset);
-    if (group === undefined || uncommitted.length === 0) return;
-    const offsets = uncommitted.map(({ offset, partition }) => ({ partition, offset }));
-    await this.#deps.consumer.commit(group, {
-      topic: this.#topic,
-      topicId: this.#topicId,
-      offsets,
-    });
-    for (const [i, position] of uncommitted.entries()) {
-      position.committedOffset = offsets[i]!.offset;
-    }
-  }
-
-  #retry<T>(send: () => Promise<T>): Promise<T> {
+  readonly #retry = <T>(send: () => Promise<T>, signal: AbortSignal = this.#signal): Promise<T> => {
     const { follow = true, onRetry } = this.#options;
     const { clock, timeoutMs } = this.#deps;
-    const signal = this.#signal;
     return retry(send, { clock, onRetry, signal, timeoutMs: follow ? Infinity : timeoutMs });
-  }
-}
-
-function moveToBack({ positions }: Fetcher, partition: number): void {
-  const position = positions.get(partition)!;
-  positions.delete(partition);
-  positions.set(partition, position);
+  };
 }
 
 function startOf(from: TailStart, listed: ListedOffsets): number {

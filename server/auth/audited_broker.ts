@@ -38,12 +38,15 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
   return {
     ...broker,
     // Applications register their topics at each start. Skip the requests that change nothing.
-    async register(name, spec) {
+    async register(name, spec, options) {
       const existing = await broker.describeTopic(name).catch(() => null);
       const action = existing === null
         ? "create topic"
         : wouldAlter(existing, spec) && "alter topic";
-      await audit(() => broker.register(name, spec), action && [action, name, specText(spec)]);
+      await audit(
+        () => broker.register(name, spec, options),
+        action && [action, name, specText(spec)],
+      );
     },
     // A metadata request can auto-create the topic.
     async describeTopic(name, options) {

@@ -119,7 +119,7 @@ function withAcls(check: Authorizer): Broker {
       }
     },
 
-    async register(name, spec) {
+    async register(name, spec, options) {
       if (!check.may("describeConfigs", "topic", name)) topic("create", name);
       // ⛔ Also check a caller that has only `create`. Otherwise it could alter a topic that it cannot describe.
       const existing = await broker.describeTopic(name);
@@ -127,13 +127,16 @@ function withAcls(check: Authorizer): Broker {
       else if ((spec?.partitions ?? 0) > existing.partitions.length) topic("alter", name);
       else if (wouldAlter(existing, spec)) topic("alterConfigs", name);
       // ⛔ Authorize again when the change is applied. Another client may create or delete the topic meanwhile.
-      await broker.register(name, spec, { ...owned({}), authorize: (what) => topic(what, name) });
+      await broker.register(name, spec, {
+        ...owned({ ...options }),
+        authorize: (what) => topic(what, name),
+      });
     },
     createTopic: async (name, spec, options) =>
       await topic("create", name).createTopic(name, spec, owned({ ...options })),
     addPartitions: async (name, ...rest) => await topic("alter", name).addPartitions(name, ...rest),
-    changeSettings: async (name, ...rest) =>
-      await topic("alterConfigs", name).changeSettings(name, ...rest),
+    changeSettings: async (name, settings, options) =>
+      await topic("alterConfigs", name).changeSettings(name, settings, owned({ ...options })),
     previewSettings: async (name, ...rest) =>
       await topic("alterConfigs", name).previewSettings(name, ...rest),
     // A reassignment moves data between nodes, so `alter` on the topic is not sufficient. Kafka has the same rule.

@@ -95,8 +95,10 @@ export interface TopicAdminDeps {
 
 /** Options for creating or altering a topic. */
 export interface ChangeOptions {
-  /** The user who creates the topic (see `createTopic` in metadata/command.ts). Default: the cluster. */
+  /** The user who creates or alters the topic (see `createTopic` in metadata/command.ts). Default: the cluster. */
   owner?: string;
+  /** The address of the caller, for the log. */
+  client?: string;
   /** Validates the request without applying it. Default: false. */
   validateOnly?: boolean;
   /** Replica assignment of the added partitions. By default the cluster places them. */
@@ -104,7 +106,7 @@ export interface ChangeOptions {
 }
 
 /** Options of {@link TopicAdmin.register}. */
-export interface RegisterOptions extends Pick<ChangeOptions, "owner"> {
+export interface RegisterOptions extends Pick<ChangeOptions, "client" | "owner"> {
   /** Called before the topic is created or altered. Throws if the caller is not authorized. */
   authorize?: (operation: "alter" | "alterConfigs" | "create") => void;
 }
@@ -129,7 +131,7 @@ export class TopicAdmin implements MirroredTopics {
   async register(
     topic: string,
     { partitions, settings }: NewTopic = { partitions: null, settings: {} },
-    { authorize, owner = "" }: RegisterOptions = {},
+    { authorize, client = "", owner = "" }: RegisterOptions = {},
   ): Promise<void> {
     // `propose` resolves after the command is applied locally, so each iteration reads current metadata.
     for (let existing = await this.#refreshAndFind(topic);; existing = this.#findLocally(topic)) {
@@ -147,7 +149,7 @@ export class TopicAdmin implements MirroredTopics {
       const isChanged = changesSettings(existing.ownSettings, settings);
       if (count > existing.partitions.length) authorize?.("alter");
       if (isChanged) authorize?.("alterConfigs");
-      await this.#proposeSettings(existing, settings, { validateOnly: !isChanged });
+      await this.#proposeSettings(existing, settings, { client, owner, validateOnly: !isChanged });
       if (count > existing.partitions.length) await this.#proposePartitions(existing, count);
       const latest = this.#findLocally(topic);
       if (latest?.topicEpoch === existing.topicEpoch && latest.partitions.length >= count) return;
@@ -540,9 +542,9 @@ export class TopicAdmin implements MirroredTopics {
   async #proposeSettings(
     topic: TopicInfo,
     changes: SettingChanges,
-    { validateOnly }: ChangeOptions = {},
+    { client, owner, validateOnly }: ChangeOptions = {},
   ): Promise<void> {
-    const { metadata } = this.#deps;
+    const { isMirror, logger, metadata } = this.#deps;
     validateMinInSyncReplicas(changes, metadata.state.replicasFor(topic.replicationFactor));
     const { topicEpoch, name, ownSettings: before } = topic;
     const settings = withSettings(before, changes);
@@ -558,6 +560,14 @@ export class TopicAdmin implements MirroredTopics {
     );
     if (validateOnly || JSON.stringify(settings) === JSON.stringify(withSettings(before, {}))) {
       return;
+    }
+    const by = { ...owner && { user: owner }, client: client || (isMirror ? "mirror" : "node") };
+    // Log first, because a proposal that times out may still take effect.
+    for (const setting of Object.keys(changes)) {
+      const [from = "default", to = "default"] = [before[setting], settings[setting]];
+      if (from !== to) {
+        logger.log("info", "changing a topic setting", { topic: name, setting, from, to, ...by });
+      }
     }
     await metadata.propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings });
   }

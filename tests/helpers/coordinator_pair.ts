@@ -138,7 +138,7 @@ export class Pair {
       isolation: { fallbackCoordinator: null },
       takeovers: { awaitNewLeader: () => Promise.resolve() },
       ensureOffsetsTopic: () => Promise.resolve(),
-      forwardCommits: (group, commits, owner) => calls.commitGroupOffsets(group, commits, owner),
+      forward: () => calls,
       metadata: this.metadata,
     });
     const calls: GroupCalls = new GroupCalls({

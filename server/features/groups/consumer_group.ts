@@ -16,7 +16,7 @@
  * @module
  */
 
-import { type SettingValues, valueOf } from "../../common/mod.ts";
+import { explicitValueOf, type SettingValues, valueOf } from "../../common/mod.ts";
 import { GROUP_SETTINGS } from "../queues/mod.ts";
 import {
   type Assignor,
@@ -68,6 +68,8 @@ import {
 
 /** Heartbeat interval of a member that waits for other members to revoke partitions, in milliseconds. */
 const WAITING_HEARTBEAT_MS = 500;
+/** The timing of members that use HTTP. A service that restarts after a crash waits for its old session to expire. */
+const HTTP_MEMBER = { heartbeatMs: 1000, sessionMs: 10_000 } as const;
 
 /**
  * Minimum interval between two assignments: `msPerMember` for each member beyond `fromMembers`. Computing the
@@ -117,6 +119,8 @@ export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
 interface Member extends MemberInfo {
   /** `null` if the member uses the consumer protocol. */
   classic: ClassicDetails | null;
+  /** False until the member sends a heartbeat to this coordinator. */
+  isHttp: boolean;
   /** Members with equal subscriptions share the object. */
   subscription: Subscription;
   /** See {@link ConsumerHeartbeat}. `null` until the member sends a heartbeat to this coordinator. */
@@ -314,6 +318,7 @@ export class ConsumerGroup implements Group {
       if (!member.isRevoking) member.revokeByMs = Infinity;
       this.#isUnsaved = true;
     }
+    member.isHttp = request.isHttp ?? false;
     this.#renewSession(member, nowMs);
     this.#update(member, request);
     if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
@@ -397,11 +402,14 @@ export class ConsumerGroup implements Group {
    *
    * @throws {GroupError}
    */
-  validateOwnership({ generation, memberId }: MemberOfGeneration, partition: PartitionId): void {
+  validateOwnership(
+    { generation, isHttp, memberId }: MemberOfGeneration,
+    partition: PartitionId,
+  ): void {
     const member = this.#members.get(memberId);
     if (member === undefined) return; // the group is empty
     if (member.classic !== null) return; // it can commit only with its current epoch
-    const since = member.partitions.get(partition) ?? member.epoch;
+    const since = member.partitions.get(partition) ?? (isHttp ? Infinity : member.epoch);
     if (generation < since) throw this.#stale(member, generation);
   }
 
@@ -665,8 +673,10 @@ export class ConsumerGroup implements Group {
     return member;
   }
 
-  #sessionMsOf({ classic }: Member): number {
-    return classic?.sessionTimeoutMs ?? this.#sessionMs;
+  #sessionMsOf({ classic, isHttp }: Member): number {
+    if (!isHttp) return classic?.sessionTimeoutMs ?? this.#sessionMs;
+    return explicitValueOf(GROUP_SETTINGS.consumerSessionMs, this.#deps.settings?.() ?? {}) ??
+      HTTP_MEMBER.sessionMs;
   }
 
   /** The session timeout. A member that sends no heartbeat within it is removed. */
@@ -675,13 +685,23 @@ export class ConsumerGroup implements Group {
   }
 
   #responseTo(member: Member, owned: ReadonlySet<PartitionId> | null): HeartbeatResult {
-    const { id: memberId, epoch, isWaiting } = member;
+    const { id: memberId, epoch, isHttp, isWaiting } = member;
     const heartbeatMs = Math.min(
       isWaiting || this.#isOutdated ? WAITING_HEARTBEAT_MS : Infinity,
       valueOf(GROUP_SETTINGS.consumerHeartbeatMs, this.#deps.settings?.() ?? {}),
+      isHttp ? HTTP_MEMBER.heartbeatMs : Infinity,
       Math.floor(this.#sessionMs / 2),
     );
     const partitions = new Set(assignmentOf(member));
+    if (isHttp) {
+      return {
+        memberId,
+        epoch,
+        heartbeatMs,
+        partitions: [...partitions],
+        sessionMs: this.#sessionMsOf(member),
+      };
+    }
     // A member that reports different partitions has missed a response.
     const hasMissed = owned !== null && !areSame(partitions, owned);
     const mustSend = hasMissed || member.lastSent === null || !areSame(partitions, member.lastSent);
@@ -797,6 +817,7 @@ function newMember(info: MemberInfo): Member {
   return {
     ...infoOf(info),
     classic: null,
+    isHttp: false,
     subscription: NO_SUBSCRIPTION,
     isVisible: null,
     topics: [],

@@ -31,6 +31,8 @@ export interface ConsumerHeartbeat extends MemberIdentity {
   readonly owned: readonly PartitionId[] | null;
   /** Restricts a pattern, or a classic member's topics, to those that the user may describe. Default: all topics. */
   readonly isVisible?: TopicFilter | undefined;
+  /** Whether the member uses HTTP. Any node forwards its heartbeats, and its session is shorter by default. */
+  readonly isHttp?: boolean;
   /** Set if the request is a translated JoinGroup. */
   readonly classic?: ClassicDetails;
 }
@@ -41,6 +43,8 @@ export interface HeartbeatResult {
   readonly epoch: number;
   /** Interval until the member's next heartbeat. */
   readonly heartbeatMs: number;
+  /** The session timeout of a member that uses HTTP. */
+  readonly sessionMs?: number;
   /** The member's assignment, or `null` if it is unchanged. */
   readonly partitions: readonly PartitionId[] | null;
 }

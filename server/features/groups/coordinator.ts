@@ -118,8 +118,22 @@ export interface GroupCoordinatorDeps
   };
   /** Creates the offsets topic if it doesn't exist. */
   readonly ensureOffsetsTopic: () => Promise<void>;
-  /** Forwards a non-member's commit to the coordinator. */
-  readonly forwardCommits: (group: string, commits: OffsetCommit[], owner: string) => Promise<void>;
+  readonly forward: () => Forwarding;
+}
+
+/** Sends the requests that any node accepts to the coordinator. */
+export interface Forwarding {
+  /** The commit of a non-member. */
+  commitGroupOffsets(group: string, commits: OffsetCommit[], owner: string): Promise<void>;
+  commitAsMember(request: MemberCommit, commits: readonly OffsetCommit[]): Promise<void>;
+  heartbeat(group: string, request: ConsumerHeartbeat, caller: string): Promise<HeartbeatResult>;
+}
+
+/** The sender of a commit. */
+export interface MemberCommit {
+  readonly groupId: string;
+  readonly member: MemberOfGeneration;
+  readonly caller: string;
 }
 
 /**
@@ -202,10 +216,21 @@ export class GroupCoordinator implements GroupApi {
     );
   }
 
-  async consumerHeartbeat(
+  consumerHeartbeat(
     groupId: string,
     request: ConsumerHeartbeat,
     caller: string = "",
+  ): Promise<HeartbeatResult> {
+    return request.isHttp
+      ? this.#deps.forward().heartbeat(groupId, request, caller)
+      : this.serveHeartbeat(groupId, request, caller);
+  }
+
+  /** {@link consumerHeartbeat} without forwarding. */
+  async serveHeartbeat(
+    groupId: string,
+    request: ConsumerHeartbeat,
+    caller: string,
   ): Promise<HeartbeatResult> {
     const { clientId, epoch, instanceId, memberId, pattern } = request;
     validateHeartbeat(request);
@@ -299,8 +324,12 @@ export class GroupCoordinator implements GroupApi {
   ): Promise<(unknown | null)[]> {
     const found = await this.#commitsOf(groupId, offsets);
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
-    const errors = isNonMember(member) && this.log.isRemote
-      ? await this.#deps.forwardCommits(groupId, commits, caller).then(() => [])
+    const errors = member.isHttp
+      ? await this.#deps.forward().commitAsMember({ groupId, member, caller }, commits).then(
+        () => [],
+      )
+      : isNonMember(member) && this.log.isRemote
+      ? await this.#deps.forward().commitGroupOffsets(groupId, commits, caller).then(() => [])
       : await this.#commit({ groupId, member, caller }, commits);
     return found.map((each) => each instanceof Error ? each : errors.shift() ?? null);
   }
@@ -362,6 +391,17 @@ export class GroupCoordinator implements GroupApi {
     if (error !== null) throw error;
   }
 
+  /** Serves a forwarded commit. @throws {GroupError} if any offset is fenced. The others are then committed. */
+  async commitAsMember(
+    segment: number | null,
+    request: MemberCommit,
+    commits: readonly OffsetCommit[],
+  ): Promise<void> {
+    for (const error of await this.#commit({ ...request, segment }, commits)) {
+      if (error !== null) throw error;
+    }
+  }
+
   /** Commits offsets for a topic that an import is about to create. The group may have members, as none can own it. */
   importOffsets(
     segment: number | null,
@@ -378,17 +418,18 @@ export class GroupCoordinator implements GroupApi {
 
   /** Returns an error or `null` per commit. */
   #commit(
-    { caller, groupId, member, segment = null }: {
-      groupId: string;
-      member: MemberOfGeneration;
-      caller: string;
+    { caller, groupId, member, segment = null }: MemberCommit & {
       segment?: number | null;
     },
     commits: readonly OffsetCommit[],
   ): Promise<(unknown | null)[]> {
     return this.#serveGroup(groupId, caller, async (nowMs, owner) => {
       const errors = this.#commitErrorsOf({ groupId, member }, commits, nowMs);
-      const allowed = commits.filter((_, i) => errors[i] === null);
+      const isAdvance = ({ offset, partition }: OffsetCommit) =>
+        offset! > (this.#deps.committedOffsets.table.offsetOf(partition, groupId)?.offset ?? -1);
+      const allowed = commits.filter((each, i) =>
+        errors[i] === null && (!member.isHttp || isAdvance(each))
+      );
       const countSkipped = this.skipped.prepare(allowed);
       await this.quotas.write(
         owner,

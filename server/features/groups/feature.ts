@@ -79,7 +79,7 @@ export function groupsFeature(context: GroupsNeeds): GroupsFeature {
   const groups = new GroupCoordinator({
     ...deps,
     clock: new GuardedClock(clock, { bugs, name: "groups", random }),
-    forwardCommits: (group, commits, owner) => calls.commitGroupOffsets(group, commits, owner),
+    forward: () => calls,
     lagProbe: new LagProbe(deps.routes),
     initialDelayMs: () => settings.get("groupInitialDelayMs"),
     retentionMs: () => 60_000 * settings.ofCluster("offsetsRetentionMinutes"),

@@ -34,6 +34,11 @@ export interface MemberIdentity {
 /** A member's identity and generation. The generation is -1 for a client without group management. */
 export interface MemberOfGeneration extends MemberIdentity {
   readonly generation: number;
+  /**
+   * Whether the member uses HTTP. Any node forwards its commits, so they may arrive out of order. They therefore only
+   * advance offsets, and only in partitions that the member owns.
+   */
+  readonly isHttp?: boolean;
 }
 
 /** Returns a copy with only the fields of {@link MemberInfo}. */

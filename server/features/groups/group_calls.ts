@@ -16,8 +16,14 @@ import {
 import { APPEND_BATCH_MESSAGES, type OffsetCommit } from "./offsets/mod.ts";
 import { type PartitionInfo, partitionName, topicOfPartition } from "../../metadata/mod.ts";
 import { routeOffsetAt } from "../../partitions/mod.ts";
-import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
-import type { GroupCoordinator, GroupCoordinatorDeps } from "./coordinator.ts";
+import { defineService, type LocalEndpoints, RemoteError, RpcCode, serve } from "../../rpc/mod.ts";
+import type { ConsumerHeartbeat, HeartbeatResult } from "./consumer_heartbeat.ts";
+import type {
+  Forwarding,
+  GroupCoordinator,
+  GroupCoordinatorDeps,
+  MemberCommit,
+} from "./coordinator.ts";
 import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "./coordinator_calls.ts";
 import type { DescribedGroup } from "./described_group.ts";
 import { GroupError, groupNotFound } from "./group_error.ts";
@@ -37,6 +43,10 @@ const GROUP_RPC = defineService("groups", {
   deleteOffsets: groupRpc<"deleteOffsets">({ isIdempotent: false }),
   describe: groupRpc<"describe">({ isIdempotent: true }),
   commitAsNonMember: groupRpc<"commitAsNonMember">({ isIdempotent: false }),
+  commitAsMember: groupRpc<"commitAsMember">({ isIdempotent: true }),
+  heartbeat: coordinatorRpc<Parameters<Forwarding["heartbeat"]>, HeartbeatResult>({
+    isIdempotent: true,
+  }),
   importOffsets: groupRpc<"importOffsets">({ isIdempotent: true }),
   mirrorOffsets: coordinatorRpc<[groupId: string, commits: readonly OffsetCommit[]], void>({
     isIdempotent: true,
@@ -56,6 +66,8 @@ export function serveGroups(
     deleteOffsets: (request) => coordinator().deleteOffsets(...request),
     describe: (request) => coordinator().describe(...request),
     commitAsNonMember: (request) => coordinator().commitAsNonMember(...request),
+    commitAsMember: (request) => coordinator().commitAsMember(...request),
+    heartbeat: ([, ...request]) => coordinator().serveHeartbeat(...request),
     importOffsets: (request) => coordinator().importOffsets(...request),
     mirrorOffsets: ([segment, groupId, commits]) =>
       storeMirroredOffsets(coordinator(), {
@@ -81,7 +93,7 @@ export interface GroupCallsDeps
 }
 
 /** The client side of the group RPCs. The broker calls it for administrative operations on groups. */
-export class GroupCalls {
+export class GroupCalls implements Forwarding {
   readonly #deps: GroupCallsDeps;
   readonly #rpc: ReturnType<typeof serveGroups>;
 
@@ -108,6 +120,19 @@ export class GroupCalls {
   ): Promise<void> {
     await this.#deps.ensureOffsetsTopic();
     await this.#call(this.#rpc.commitAsNonMember, group, commits, owner);
+  }
+
+  commitAsMember(request: MemberCommit, commits: readonly OffsetCommit[]): Promise<void> {
+    return this.#call(this.#rpc.commitAsMember, request, commits).catch(rethrowIfOld);
+  }
+
+  async heartbeat(
+    group: string,
+    request: ConsumerHeartbeat,
+    caller: string,
+  ): Promise<HeartbeatResult> {
+    await this.#deps.ensureOffsetsTopic();
+    return await this.#call(this.#rpc.heartbeat, group, request, caller).catch(rethrowIfOld);
   }
 
   /** See {@link GroupCoordinator.importOffsets}. */
@@ -243,6 +268,12 @@ export class GroupCalls {
       `offset ${to.offset} is out of range for ${name}: expected ${first} to ${next}`,
     );
   }
+}
+
+/** During a rolling upgrade, the coordinator may run 0.3. The member then retries. */
+function rethrowIfOld(error: unknown): never {
+  const isOld = error instanceof RemoteError && error.code === RpcCode.unknownMethod;
+  throw isOld ? new GroupError("unavailable", error.message) : error;
 }
 
 function ifUnknown<T>(fallback: T): (error: unknown) => T {

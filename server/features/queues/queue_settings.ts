@@ -156,7 +156,8 @@ export const GROUP_SETTINGS = defineSettings("group", {
     name: "consumer.session.timeout.ms",
     type: milliseconds(1000, 1_800_000),
     default: 45_000,
-    description: "Session timeout of members with group.protocol=consumer.",
+    description:
+      "Session timeout of members with group.protocol=consumer. Default over HTTP: 10000.",
     kafka: { default: "45000" },
   },
   consumerHeartbeatMs: {

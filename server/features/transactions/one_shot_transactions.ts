@@ -18,7 +18,7 @@ import {
   UnavailableError,
   wireMessage,
 } from "../../common/mod.ts";
-import { NON_MEMBER } from "../groups/mod.ts";
+import { type MemberOfGeneration, NON_MEMBER } from "../groups/mod.ts";
 import type { BatchProducer } from "../../records/mod.ts";
 import { type Clock, sleep } from "../../../world/mod.ts";
 import type { TransactionCalls } from "./transaction_calls.ts";
@@ -60,9 +60,13 @@ export interface OneShotTransaction {
     readonly partition: string;
     readonly pack: (producer: BatchProducer) => Uint8Array;
   }[];
-  /** The offsets to commit. The group must be empty. */
+  /** The offsets to commit. Without `member`, the group must be empty. */
   readonly group:
-    | { readonly name: string; readonly positions: readonly OffsetCommitChange[] }
+    | {
+      readonly name: string;
+      readonly member?: MemberOfGeneration;
+      readonly positions: readonly OffsetCommitChange[];
+    }
     | null;
   /** Builds the result from the base offset of each batch. It must not exceed `RESULT_BYTES_MAX`. */
   readonly resultOf: (offsets: readonly number[]) => string;
@@ -159,7 +163,7 @@ export class OneShotTransactions {
       const text = `offset ${to} is beyond the high watermark ${end} of ${partition}`;
       throw new OffsetOutOfRangeError(text);
     }));
-    const request = { groupId: group.name, member: NON_MEMBER, offsets, owner };
+    const request = { groupId: group.name, member: group.member ?? NON_MEMBER, offsets, owner };
     for (const endMs = clock.nowMs() + PENDING_WAIT_MS;; await sleep(clock, PENDING_CHECK_MS)) {
       try {
         return await calls.addOffsets(producer, request);

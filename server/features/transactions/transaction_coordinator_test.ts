@@ -137,7 +137,7 @@ class World {
       isolation: { fallbackCoordinator: null },
       takeovers: { awaitNewLeader: () => Promise.resolve() },
       ensureOffsetsTopic: () => Promise.resolve(),
-      forwardCommits: () => Promise.resolve(),
+      forward: () => assert.fail("nothing is forwarded"),
       metadata: { state, topicsVersion: 1 },
     });
     const end = (end: TransactionEnd) => {

@@ -21,7 +21,7 @@ import {
   type TopicNames,
 } from "../../../client/wire/mod.ts";
 import { RecordReader } from "../../../storage/mod.ts";
-import { type Clock, type Scheduler, unreachable } from "../../../world/mod.ts";
+import { type Clock, hostOf, type Scheduler, unreachable } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import type { Access } from "../../auth/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
@@ -345,6 +345,7 @@ export class ClientSession implements Session {
           await broker.register(
             topic,
             parseTopicSettings(new TextDecoder().decode(this.#payload())),
+            { client: hostOf(this.#connection) },
           );
           return this.#writer.ok();
         case "STATE": {

@@ -14,6 +14,8 @@ import { CLIENT_PORT } from "../machine.ts";
 /** See {@link clientCluster}. */
 export interface ClientCluster extends DirectedCluster {
   readonly client: WalrusClient;
+  /** Connects another client from a host of its own. */
+  readonly connect: (host: string, options?: ClientOptions) => Promise<WalrusClient>;
   /** The HTTP request lines that the client has sent. */
   readonly requests: string[];
   /** Number of connections that the client has opened. */
@@ -63,8 +65,17 @@ export async function clientCluster(
   const client = await clock.settle(
     WalrusClient.connect(addresses, { clock, network, ...options }),
   );
-  const run = test({ ...cluster, client, faults, requests, connections: () => connections });
-  await clock.settle(run.finally(() => client.close()), { maxMs: 60_000 });
+  const connect: ClientCluster["connect"] = (host, options) =>
+    WalrusClient.connect(addresses, { clock, network: cluster.network.host(host), ...options });
+  const run = test({
+    ...cluster,
+    client,
+    connect,
+    faults,
+    requests,
+    connections: () => connections,
+  });
+  await clock.settle(run.finally(() => client.close()), { maxMs: 180_000 });
   cluster.finish();
 }
 

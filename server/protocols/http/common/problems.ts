@@ -64,10 +64,11 @@ export const STATUSES: Readonly<Record<HttpErrorCode, number>> = {
   unknownQueue: 404,
 };
 
-/** Statuses of group errors. The default is 409. Membership errors are omitted, because members don't use HTTP. */
+/** Statuses of group errors. The default is 409. */
 const GROUP_STATUSES: Partial<Record<GroupProblem, number>> = {
   unavailable: 503,
   invalidGroup: 400,
+  invalidRequest: 400,
   unknownGroup: 404,
 };
 

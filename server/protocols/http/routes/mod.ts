@@ -29,3 +29,4 @@ export { TOPIC_ROUTES } from "./topics.ts";
 export { TRANSACTION_ROUTES } from "./transactions.ts";
 export { TRIM_ROUTE } from "./trim.ts";
 export { USER_ROUTES } from "./users.ts";
+export { HEARTBEAT_ROUTE } from "./members.ts";

@@ -1,5 +1,5 @@
 /**
- * Routes that list a topic's offsets and commit offsets for standalone consumers.
+ * Routes that list a topic's offsets and commit offsets.
  *
  * @module
  */
@@ -8,7 +8,6 @@ import { z } from "@hono/zod-openapi";
 import type { Scheduler } from "../../../../world/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { errorCodeOf } from "../../../common/mod.ts";
-import { NON_MEMBER } from "../../../features/groups/mod.ts";
 import { parsePartitionName } from "../../../metadata/mod.ts";
 import { GroupName, GroupPath } from "./groups.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
@@ -23,6 +22,7 @@ import {
   TopicPath,
 } from "../common/schemas.ts";
 import { requireTopic } from "../common/topic_lookup.ts";
+import { CommittingMember, memberOf } from "./members.ts";
 
 /** Maximum number of partition lookups that one request starts per event loop turn. */
 const LOOKUPS_PER_TURN = 500;
@@ -45,6 +45,7 @@ export type TopicOffsets = z.infer<typeof TopicOffsets>;
 const OffsetCommit = only({
   topic: TopicName,
   topicId: z.string().max(36).optional().describe("Expected topic id. A mismatch returns 410"),
+  member: CommittingMember,
   offsets: listOf(only({
     partition: count.max(PARTITION_MAX).optional().describe(
       "Required if the topic has more than one partition",
@@ -84,14 +85,14 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
   return { topicId, partitions };
 });
 
-/** Commits the offsets of a standalone consumer. */
+/** Commits a group's offsets. */
 export const COMMIT_OFFSETS_ROUTE: Route = route("POST /v1/groups/{group}/offsets", {
   summary: "Commit offsets",
-  description: "The group must have no members. These offsets never expire.",
+  description: "These offsets never expire.",
   params: GroupPath,
   json: OffsetCommit,
   response: noContent("The offsets were committed"),
-}, async ({ broker, json: { offsets, topic, topicId }, params }) => {
+}, async ({ broker, json: { member, offsets, topic, topicId }, params }) => {
   const { groups, partitions } = broker;
   const commits = [];
   for (const [index, offset] of new Map(offsets.map((each) => [each.partition, each.offset]))) {
@@ -108,7 +109,7 @@ export const COMMIT_OFFSETS_ROUTE: Route = route("POST /v1/groups/{group}/offset
     });
   }
   await groups.coordinator(); // creates the offsets topic on the cluster's first commit
-  const errors = await groups.commit(params.group, NON_MEMBER, commits);
+  const errors = await groups.commit(params.group, memberOf(member), commits);
   for (const error of errors) if (error !== null) throw error;
 });
 

@@ -224,7 +224,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
       z.union([TopicDetails, TopicChangePreview]),
       "The topic, or the result of a dry run",
     ),
-  }, async ({ broker, json: { partitions, settings }, params: { topic }, query }) => {
+  }, async ({ broker, json: { partitions, settings }, params: { topic }, query, session }) => {
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
     const current = await requireTopic(broker, topic);
     const newCount = current.partitions.length === partitions ? undefined : partitions;
@@ -233,7 +233,9 @@ export const TOPIC_ROUTES: readonly Route[] = [
     if (query.dryRun === "true") {
       return previewOf(await broker.previewSettings(topic, changes), newCount);
     }
-    if (settings !== undefined) await broker.changeSettings(topic, changes);
+    if (settings !== undefined) {
+      await broker.changeSettings(topic, changes, { client: session.stream.remoteAddress });
+    }
     if (newCount !== undefined) await broker.addPartitions(topic, newCount);
     return await detailsOf(broker, topic);
   }),

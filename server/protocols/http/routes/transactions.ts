@@ -24,6 +24,7 @@ import { HttpError } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { count, listOf, only, PARTITION_MAX, TopicName } from "../common/schemas.ts";
 import { type RoutedMessage, tombstoneCopies } from "../common/tombstone_copies.ts";
+import { CommittingMember, memberOf } from "./members.ts";
 
 /** Maximum number of partitions per request. Their offsets are stored with the commit, in at most 64 KiB. */
 const PARTITIONS_MAX = 1000;
@@ -45,11 +46,12 @@ export const NewTransaction = only({
   messages: listOf(only({ topic: TopicName, ...NewMessage.shape })).default([]),
   group: only({
     name: GroupName,
+    member: CommittingMember,
     offsets: z.array(OffsetCommitChange).min(1).max(PARTITIONS_MAX).refine(
       (all) => new Set(all.map((each) => `${each.topic}/${each.partition}`)).size === all.length,
       "duplicate partition",
     ),
-  }).optional().describe("Offsets to commit in the transaction. The group must have no members"),
+  }).optional().describe("Offsets to commit in the transaction"),
 }).refine(
   ({ group, messages }) => group !== undefined || messages.length > 0,
   "a transaction requires messages, a group, or both",
@@ -167,6 +169,7 @@ async function commit(
     })),
     group: group === undefined ? null : {
       name: group.name,
+      member: memberOf(group.member),
       positions: group.offsets.map(({ from, partition, to, topic, topicId = null }) => (
         { partition: partitionName(topic, partition), topicId, from, to }
       )),

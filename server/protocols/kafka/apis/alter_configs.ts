@@ -102,7 +102,7 @@ export const IncrementalAlterConfigs = api({
 function changeAll(
   resources: readonly Decoded<typeof CHANGED_RESOURCE>[],
   validateOnly: boolean,
-  { broker, budgets }: Call,
+  { broker, budgets, client }: Call,
 ) {
   const mustBeUnique = uniqueAmong(
     resources,
@@ -128,7 +128,7 @@ function changeAll(
       const topic = await broker.describeTopic(resourceName, { isForSettings: true });
       if (topic === null) throw new UnknownTopicError(resourceName);
       const changes = parseSettings(TOPIC_SETTINGS, changesTo(broker.settingValues(topic)));
-      await broker.changeSettings(resourceName, changes, { validateOnly });
+      await broker.changeSettings(resourceName, changes, { client: client.host, validateOnly });
     });
     return { resourceName, resourceType, ...outcome };
   });

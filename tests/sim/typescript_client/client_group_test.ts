@@ -1,0 +1,202 @@
+import assert from "node:assert/strict";
+import {
+  type Message,
+  OffsetMismatchError,
+  PartitionLostError,
+  type TailOptions,
+  type WalrusClient,
+} from "../../../client/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { testSeeds } from "../../helpers/world/mod.ts";
+import { SeededRandom } from "../world/mod.ts";
+import { type ClientCluster, clientCluster, valuesOf } from "./client_cluster.ts";
+
+const GROUP = { group: "g", from: "earliest" } as const;
+
+type Handler = (message: Message, client: WalrusClient) => unknown;
+
+/** Starts a member of `g` on a client of its own. While `isCut` is set, its requests fail. */
+async function member(cluster: ClientCluster, handle: Handler, options: TailOptions = {}) {
+  const wires = cluster.network.host("member");
+  const state = { isCut: false, errors: [] as Error[] };
+  const client = await cluster.connect("member", {
+    network: {
+      async connect(...all) {
+        const connection = await wires.connect(...all);
+        return {
+          remote: connection.remote,
+          close: () => connection.close(),
+          read: (into) => connection.read(into),
+          write: (bytes) =>
+            state.isCut ? Promise.resolve(connection.close()) : connection.write(bytes),
+        };
+      },
+    },
+  });
+  const loop = (async () => {
+    const onError = (error: Error) => state.errors.push(error);
+    for await (const message of client.tail("t", { ...GROUP, onError, ...options })) {
+      await handle(message, client);
+    }
+  })();
+  return Object.assign(state, { stop: () => Promise.all([client.close(), loop]) });
+}
+
+async function until(
+  { clock }: ClientCluster,
+  isDone: () => boolean | Promise<boolean>,
+): Promise<void> {
+  while (!await isDone()) await sleep(clock, 200);
+}
+
+async function isConsumed({ client }: ClientCluster): Promise<boolean> {
+  return (await client.offsets("t", { group: "g" })).every((each) =>
+    each.committedOffset === each.lastStableOffset
+  );
+}
+
+async function fill({ client }: ClientCluster, count: number): Promise<string[]> {
+  const values = Array.from({ length: count }, (_, i) => `${i}`);
+  await Promise.all(values.map((value) => client.produce("t", { key: value, value })));
+  return values.sort();
+}
+
+async function outputOf({ client }: ClientCluster): Promise<string[]> {
+  return valuesOf(await Array.fromAsync(client.tail("out", { from: "earliest", follow: false })))
+    .sort();
+}
+
+for (const seed of testSeeds(3)) {
+  Deno.test(`A rolling deployment of members repeats nothing (seed ${seed})`, () =>
+    clientCluster({ nodes: 3, settings: "partitions=12" }, async (cluster) => {
+      const random = new SeededRandom(seed);
+      const values = await fill(cluster, 1200);
+      const seen = new Map<WalrusClient, Message[]>();
+      const start = () =>
+        member(cluster, (message, client) => {
+          seen.getOrInsert(client, []).push(message);
+          return sleep(cluster.clock, random.between(0, 100));
+        });
+      const members = [await start(), await start(), await start()];
+      for (let round = 0; round < 6; round++) {
+        members.push(await start());
+        await sleep(cluster.clock, random.between(0, 3000));
+        await members.shift()!.stop();
+      }
+      await until(cluster, () => isConsumed(cluster));
+      for (const each of members) await each.stop();
+      assert.deepEqual(valuesOf([...seen.values()].flat()).sort(), values);
+      assert.ok(seen.size >= 6, `${seen.size} members had messages`);
+    }));
+
+  Deno.test(`A transactional copier repeats nothing if members are cut off and the coordinator dies (seed ${seed})`, () =>
+    clientCluster({ nodes: 3, settings: "partitions=4" }, async (cluster) => {
+      const random = new SeededRandom(seed);
+      const { client, clock, machines } = cluster;
+      await client.createTopic("out");
+      const values = await fill(cluster, 400);
+      const copy: Handler = (message, client) =>
+        client.transaction(async (transaction) => {
+          const more = random.chance(0.5) ? await transaction.read("t", { maxMessages: 3 }) : [];
+          for (const each of [message, ...more]) transaction.put("out", each);
+          await sleep(clock, random.between(0, 600));
+        }, { group: "g" }).catch((error) => {
+          if (!(error instanceof OffsetMismatchError)) throw error;
+        });
+      const members = [await member(cluster, copy), await member(cluster, copy)];
+      await sleep(clock, random.between(2000, 4000));
+      members[0]!.isCut = true;
+      await sleep(clock, random.between(11_000, 16_000));
+      members[0]!.isCut = false;
+      await sleep(clock, random.between(0, 4000));
+      machines[await machines[0]!.node!.broker.groups.coordinator() - 1]!.kill();
+      await until(cluster, () => isConsumed(cluster));
+      for (const each of members) await each.stop();
+      await sleep(clock, 20_000); // for the transactions of the dead node
+      assert.deepEqual(await outputOf(cluster), values);
+      assert.ok(members[0]!.errors.length > 0);
+    }));
+}
+
+Deno.test("A slow handler keeps its partition, and a hung one loses it and is fenced", () =>
+  clientCluster({}, async (cluster) => {
+    const { client, clock } = cluster;
+    await client.createTopic("out");
+    await client.produce("t", ["quick", "slow", "hung"]);
+    const first = await member(cluster, async ({ offset }, client) => {
+      await sleep(clock, offset * 20_000);
+      if (offset < 2) return;
+      const copy = client.transaction((transaction) => transaction.put("out", "late"), {
+        group: "g",
+      });
+      await assert.rejects(copy, PartitionLostError);
+    }, { maxProcessingMs: 25_000 });
+    await sleep(clock, 1000);
+    const seen: Message[] = [];
+    const second = await member(cluster, (message) => seen.push(message));
+    await sleep(clock, 42_000);
+    assert.equal(seen.length, 0);
+    await sleep(clock, 20_000);
+    assert.deepEqual([valuesOf(seen), await outputOf(cluster)], [["hung"], []]);
+    assert.match(first.errors.join(), /t\/0@2 has exceeded maxProcessingMs/);
+    await Promise.all([first.stop(), second.stop()]);
+  }));
+
+Deno.test("The coordinator accepts only the owner's commits, and only forwards", () =>
+  clientCluster({ nodes: 3 }, async (cluster) => {
+    const { client } = cluster;
+    await fill(cluster, 3);
+    const topic = { topic: "t", topicId: (await client.offsets("t"))[0]!.topicId };
+    const join = async (id: string) => {
+      const body = { ...topic, id, epoch: 0, owned: [], rebalanceTimeoutMs: 1000 };
+      return {
+        id,
+        epoch: (await client.http<{ epoch: number }>("POST /v1/groups/g/heartbeat", body)).epoch,
+      };
+    };
+    const [owner, other] = [await join("a"), await join("b")];
+    const commit = (member: object | undefined, offset: number) =>
+      client.http("POST /v1/groups/g/offsets", { ...topic, member, offsets: [{ offset }] });
+    await commit(owner, 2);
+    await commit(owner, 1);
+    await assert.rejects(commit(other, 3), { code: "staleEpoch" });
+    await assert.rejects(commit(undefined, 3), { code: "unknownMember" });
+    const group = { name: "g", member: other, offsets: [{ ...topic, from: 2, to: 3 }] };
+    await assert.rejects(client.http("POST /v1/transactions", { group }), { code: "staleEpoch" });
+    assert.equal((await client.offsets("t", { group: "g" }))[0]!.committedOffset, 2);
+    // Both members have crashed. A run to the end waits for their sessions.
+    assert.equal((await Array.fromAsync(client.tail("t", { ...GROUP, follow: false }))).length, 1);
+  }));
+
+Deno.test("close() lets the handler finish, and then commits and leaves", () =>
+  clientCluster({}, async (cluster) => {
+    const { client, clock } = cluster;
+    await fill(cluster, 5);
+    const running = await member(cluster, async (_, client) => {
+      await sleep(clock, 2000);
+      await client.produce("t", "from the handler");
+    });
+    await sleep(clock, 3000);
+    await running.stop();
+    assert.partialDeepStrictEqual(await client.offsets("t", { group: "g" }), [{
+      committedOffset: 2,
+      lastStableOffset: 7,
+    }]);
+    await client.commit("t", 0, { group: "g" }); // needs an empty group
+  }));
+
+Deno.test("createTopic() never undoes alterTopic()", () =>
+  clientCluster({}, async ({ client }) => {
+    const start = () =>
+      client.createTopic("u", { partitions: 2, settings: { "retention.messages": 100 } });
+    await Promise.all([start(), start()]);
+    await client.alterTopic("u", { partitions: 3, settings: { "retention.messages": null } });
+    await start();
+    assert.partialDeepStrictEqual(await client.http("GET /v1/topics/u"), {
+      partitionCount: 3,
+      retention: { messages: null },
+    });
+    await client.deleteTopic("t");
+    await client.deleteTopic("t");
+    assert.deepEqual((await client.listTopics()).map(({ name }) => name), ["u"]);
+  }));
