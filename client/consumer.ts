@@ -8,9 +8,10 @@ import { PartitionLostError, ServerError, UnavailableError } from "./errors.ts";
 import type { HttpResponse } from "./http_connection.ts";
 import type { HttpOptions, HttpTransport } from "./http_transport.ts";
 import { parseTopicPartition } from "./message.ts";
-import type { Message, MessagePosition, OffsetRange } from "./message_types.ts";
+import type { MessagePosition, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
 import { decodePollResponse, type PollResponse } from "./wire/poll_response.ts";
+import type { ReceivedMessage } from "./received_message.ts";
 
 /** Options of `WalrusClient.fetch`. */
 export interface FetchOptions {
@@ -27,7 +28,7 @@ export interface FetchOptions {
 /** The result of a fetch. */
 export interface Fetched {
   /** The messages, in offset order. Transactions and compaction leave gaps between offsets. */
-  messages: Message[];
+  messages: ReceivedMessage[];
   /** Offset ranges that were skipped because their batch is corrupt. */
   unreadable: OffsetRange[];
   /** Offset for the next fetch. */

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Message } from "./message_types.ts";
+import type { Message, MessagePosition } from "./message_types.ts";
 
 /** Base class of all client errors. */
 export class ClientError extends Error {
@@ -93,6 +93,19 @@ export class RequestTimeoutError extends ClientError {
  */
 export class OutcomeUnknownError extends ClientError {
   override readonly name: string = "OutcomeUnknownError";
+}
+
+/** Some messages of a `produceMany` call failed. Repeating the whole call would write the others twice. */
+export class PartialProduceError extends OutcomeUnknownError {
+  override readonly name: string = "PartialProduceError";
+  /** The position or the error of each message, in call order. */
+  readonly results: readonly (MessagePosition | Error)[];
+
+  constructor(results: readonly (MessagePosition | Error)[]) {
+    const errors = results.filter((each) => each instanceof Error);
+    super(`${errors.length} of ${results.length} messages failed: ${errors[0]?.message}`);
+    this.results = results;
+  }
 }
 
 /** The client is closed, and the request was not sent. */

@@ -4,9 +4,8 @@
  * @module
  */
 
-import { decodeJsonBytes, type JsonBytes } from "./json_bytes.ts";
-import type { Message } from "./message_types.ts";
 import { JOB } from "./signatures.ts";
+import { type MessageJson, messageOfJson, ReceivedMessage } from "./received_message.ts";
 
 /**
  * A message that this worker has acquired. No other worker receives it while this worker holds the lease.
@@ -15,10 +14,12 @@ import { JOB } from "./signatures.ts";
  * confirmed the result. They never reject: errors go to `QueueOptions.onError`. An argument of the wrong type throws a
  * `TypeError` synchronously, and sends no result.
  */
-export interface Job extends Message {
+export interface Job extends ReceivedMessage {
   readonly topic: string;
   /** The delivery attempt, starting at 1. */
   readonly attempt: number;
+  /** Whether the job becomes a dead letter if this attempt fails. */
+  readonly isLastAttempt: boolean;
   /** Aborts if the lease is lost or the result is unconfirmed. Another worker may then process the job again. */
   readonly lost: AbortSignal;
   /** Acknowledges the job as successfully processed. */
@@ -34,13 +35,7 @@ export interface Job extends Message {
 }
 
 /** A job in the response to an `acquire` request. */
-export interface JobJson {
-  partition: number;
-  offset: number;
-  timestamp: string | null;
-  key: JsonBytes;
-  value: JsonBytes;
-  headers: { name: string; value: JsonBytes }[];
+export interface JobJson extends MessageJson {
   receipt: string;
   attempt: number;
 }
@@ -120,27 +115,20 @@ export class AcquiredJob {
   }
 }
 
-class HandlerJob implements Job {
+class HandlerJob extends ReceivedMessage implements Job {
   readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestampMs: number | null;
-  readonly key: Uint8Array | null;
-  readonly value: Uint8Array | null;
-  readonly headers: Job["headers"];
   readonly attempt: number;
   readonly #taken: AcquiredJob;
 
   constructor(json: JobJson, taken: AcquiredJob) {
+    super(messageOfJson(json));
     this.topic = taken.delivery.topic;
-    this.partition = json.partition;
-    this.offset = json.offset;
-    this.timestampMs = json.timestamp === null ? null : Date.parse(json.timestamp);
-    this.key = decodeJsonBytes(json.key);
-    this.value = decodeJsonBytes(json.value);
-    this.headers = json.headers.map(({ name, value }) => ({ name, value: decodeJsonBytes(value) }));
     this.attempt = json.attempt;
     this.#taken = taken;
+  }
+
+  get isLastAttempt(): boolean {
+    return this.#taken.isLastAttempt;
   }
 
   get lost(): AbortSignal {

@@ -22,11 +22,15 @@ export function encodeJsonBytes(bytes: Bytes | null): JsonBytes {
     const isShorter = JSON.stringify(bytes).length <= 4 / 3 * bytes.length;
     return isShorter ? bytes : encodeJsonBytes(new TextEncoder().encode(bytes));
   }
+  return { base64: base64Of(bytes) };
+}
+
+export function base64Of(bytes: Uint8Array): string {
   let text = "";
   for (let at = 0; at < bytes.length; at += CHARS_PER_STEP) {
     text += Reflect.apply(String.fromCharCode, null, bytes.subarray(at, at + CHARS_PER_STEP));
   }
-  return { base64: btoa(text) };
+  return btoa(text);
 }
 
 export function decodeJsonBytes(json: JsonBytes): Uint8Array | null {

@@ -46,6 +46,15 @@ export interface NewMessage {
   timestampMs?: number | null;
 }
 
+/** A {@link NewMessage} that may have a JSON value, headers by name, and a delay. */
+export interface MessageInput extends Omit<NewMessage, "headers" | "value"> {
+  /** Bytes and strings are sent as they are, and `null` is a tombstone. Anything else is sent as JSON. */
+  value: Bytes | null | object | number | boolean;
+  headers?: Required<NewMessage>["headers"] | Readonly<Record<string, Bytes | null>>;
+  /** Queues deliver the message this much later, by this host's clock, in milliseconds. Other consumers don't wait. */
+  delayMs?: number;
+}
+
 /** The partition and offset of a message. */
 export interface MessagePosition {
   /** Partition number, starting at 0. */

@@ -6,10 +6,17 @@
  */
 
 import { BatchSender, type BatchSenderDeps } from "./batch_sender.ts";
-import { BufferFullError, InvalidRequestError, ServerError, UnavailableError } from "./errors.ts";
+import {
+  BufferFullError,
+  InvalidRequestError,
+  OutcomeUnknownError,
+  PartialProduceError,
+  ServerError,
+  UnavailableError,
+} from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { parseTopicPartition, recordOf } from "./message.ts";
-import type { Bytes, MessagePosition, NewMessage, NewRecord } from "./message_types.ts";
+import type { Bytes, MessageInput, MessagePosition, NewRecord } from "./message_types.ts";
 import { encodeBatch, recordsBytesMax } from "./record_batch.ts";
 import { retry } from "./retry.ts";
 import { partitionOfKey } from "./wire/key_partition.ts";
@@ -71,11 +78,44 @@ export class Producer {
   }
 
   /** See `WalrusClient.produce`. */
-  async produce(name: string, messages: readonly (Bytes | NewMessage)[]): Promise<MessagePosition> {
-    const { clock, maxFrameBytes, maxWaiting } = this.#deps;
+  produce(name: string, messages: readonly (Bytes | MessageInput)[]): Promise<MessagePosition> {
+    try {
+      return this.#append(name, this.#recordsOf(messages));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** See `WalrusClient.produceMany`. */
+  async produceMany(
+    name: string,
+    messages: readonly (Bytes | MessageInput)[],
+  ): Promise<MessagePosition[]> {
+    const records = this.#recordsOf(messages);
+    if (this.#calls + records.length > this.#deps.maxWaiting) {
+      if (records.length <= this.#deps.maxWaiting) throw new BufferFullError(this.#deps.maxWaiting);
+      throw new InvalidRequestError(
+        `${records.length} messages exceed maxWaiting (${this.#deps.maxWaiting}): send them in several calls.`,
+      );
+    }
+    const results = await Promise.all(
+      records.map((each) => this.#append(name, [each]).catch((error: Error) => error)),
+    );
+    const errors = results.filter((each) => each instanceof Error);
+    if (errors.length === 0) return results as MessagePosition[];
+    const isUnwritten = errors.length === results.length &&
+      !errors.some((each) => each instanceof OutcomeUnknownError);
+    throw isUnwritten ? errors[0] : new PartialProduceError(results);
+  }
+
+  #recordsOf(messages: readonly (Bytes | MessageInput)[]): NewRecord[] {
+    const nowMs = Math.round(this.#deps.clock.wallMs());
+    return messages.map((message) => recordOf(message, nowMs));
+  }
+
+  async #append(name: string, records: readonly NewRecord[]): Promise<MessagePosition> {
+    const { maxFrameBytes, maxWaiting } = this.#deps;
     const { partition: explicitPartition, topic } = parseTopicPartition(name);
-    const nowMs = Math.round(clock.wallMs());
-    const records = messages.map((message) => recordOf(message, nowMs));
     const lengthBytes = recordsBytesMax(records);
     if (records.length === 0) {
       throw new InvalidRequestError(`The batch for ${name} is empty: pass at least one message.`);
@@ -153,7 +193,7 @@ export class Producer {
       const keyPartition: number | null = key ? partitionOfKey(key, partitionCount) : chosen;
       if (keyPartition !== (chosen ??= keyPartition)) {
         const text =
-          `The keys map to partitions ${chosen} and ${keyPartition}: produce them separately.`;
+          `The keys map to partitions ${chosen} and ${keyPartition}: use produceMany(), or transaction() to write them atomically.`;
         throw new InvalidRequestError(text);
       }
     }

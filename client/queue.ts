@@ -7,12 +7,17 @@
  * @module
  */
 
-import type { Clock } from "../world/clock.ts";
-import { InvalidRequestError } from "./errors.ts";
+import { type Clock, sleep } from "../world/clock.ts";
+import { InvalidRequestError, ServerError } from "./errors.ts";
 import type { HttpRequest, HttpTransport } from "./http_transport.ts";
 import type { Job } from "./job.ts";
-import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
-import { QueueRequests, REQUEST_JOBS_MAX } from "./queue_requests.ts";
+import {
+  emptyReport,
+  type QueueOptions,
+  type RetrySettings,
+  type WorkerReport,
+} from "./queue_options.ts";
+import { QueueRequests, REQUEST_JOBS_MAX, RETRY_MS, settingsOf } from "./queue_requests.ts";
 import type {
   DeadLetter,
   RedriveResult,
@@ -76,9 +81,10 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Yields jobs, and keeps retrying while no node is reachable. Ends after a graceful stop, when all results are final.
+   * Yields jobs, and keeps retrying while no node is reachable, or the topic doesn't exist yet.
+   * Ends after a graceful stop, when all results are final.
    *
-   * @throws {ServerError} if a node rejects the worker's requests, for example because the topic doesn't exist.
+   * @throws {ServerError} if a node rejects the worker's requests, for example because the topic was deleted.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     const worker = this.#startWorker(1);
@@ -132,6 +138,16 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
+   * Replaces these retry settings for all workers. It creates a missing queue.
+   *
+   * @throws {ServerError} if the topic doesn't exist, or a value is out of range.
+   */
+  async alterRetry(retry: RetrySettings): Promise<void> {
+    QUEUE.alterRetry.validate(arguments);
+    await this.#deps.http(`PUT ${this.#requests.path}`, { settings: settingsOf(retry) });
+  }
+
+  /**
    * Discards all available and delayed jobs, and returns their count. In-flight jobs are not affected.
    *
    * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
@@ -162,10 +178,16 @@ export class Queue implements AsyncIterable<Job> {
   /**
    * Iterates over the dead letters that have not been redriven, oldest first.
    *
+   * @param options `waitMs` is the maximum time to wait for the queue and its first dead letter. Default: 0.
    * @throws {ServerError} as for {@link purge}.
    */
-  async *deadLetters(): AsyncGenerator<DeadLetter, void, undefined> {
+  async *deadLetters(
+    options: { waitMs?: number } = {},
+  ): AsyncGenerator<DeadLetter, void, undefined> {
     QUEUE.deadLetters.validate(arguments);
+    const { clock } = this.#deps;
+    const endMs = clock.nowMs() + (options.waitMs ?? 0);
+    while (clock.nowMs() < endMs && !await this.#hasDeadLetters()) await sleep(clock, RETRY_MS);
     for (let query = "";;) {
       const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#deps.http(
         `GET ${this.#requests.path}/dead-letters${query}`,
@@ -196,6 +218,18 @@ export class Queue implements AsyncIterable<Job> {
     const typeError = QUEUE.redriveAll.errorOf(arguments);
     if (typeError !== null) return Promise.reject(typeError);
     return this.#deps.http(`POST ${this.#requests.path}/redrive`);
+  }
+
+  async #hasDeadLetters(): Promise<boolean> {
+    try {
+      return (await this.#deps.http<{ deadLetters: number }>(`GET ${this.#requests.path}`))
+        .deadLetters > 0;
+    } catch (error) {
+      if (error instanceof ServerError && ["unknownQueue", "unknownTopic"].includes(error.code!)) {
+        return false;
+      }
+      throw error;
+    }
   }
 
   #startWorker(concurrency: number): QueueWorker {

@@ -4,8 +4,23 @@
  * @module
  */
 
+/** How a queue retries failed jobs. All queues with the same name share these settings. */
+export interface RetrySettings {
+  /** Number of deliveries, including the first, before a job becomes a dead letter. Default: 5. */
+  readonly attempts?: number;
+  /** Delay after the first failure, in milliseconds. It doubles with each further one. Default: 2,000. */
+  readonly backoffMs?: number;
+  /** Upper bound of that delay, in milliseconds. Default: 60,000, or `backoffMs` if that is more. */
+  readonly maxBackoffMs?: number;
+}
+
 /** Options of a queue worker. */
 export interface QueueOptions {
+  /**
+   * A starting worker stores those of these settings that nobody has set yet, which needs `alterConfigs` on the queue's
+   * group. It reports a different stored value to `onError`, and keeps it. `Queue.alterRetry` replaces it.
+   */
+  readonly retry?: RetrySettings;
   /**
    * Stops the worker gracefully, as `client.close()` does. The worker stops acquiring jobs, returns unstarted jobs, and
    * waits for its handlers and for the confirmation of their results.

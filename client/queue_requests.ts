@@ -6,7 +6,7 @@
 
 import type { HttpTransport } from "./http_transport.ts";
 import type { AcquiredJob, JobJson, JobResult } from "./job.ts";
-import type { QueueOptions } from "./queue_options.ts";
+import type { QueueOptions, RetrySettings } from "./queue_options.ts";
 
 /** Maximum number of jobs or receipts in one request. */
 export const REQUEST_JOBS_MAX = 1000;
@@ -49,6 +49,26 @@ export class QueueRequests {
     this.#query = `${query}`;
   }
 
+  /** Creates the queue, and stores the settings that have no value yet. Returns those that differ, as `name=value`. */
+  async initialize(retry: RetrySettings): Promise<string[]> {
+    const wanted = settingsOf(retry);
+    const put = (settings: object) =>
+      this.#transport.send<{ settings: { name: string; value: string; isOverridden: boolean }[] }>(
+        `PUT ${this.path}`,
+        { body: { settings }, isIdempotent: true },
+      );
+    const different = (await put({})).settings.filter(({ name, value }) =>
+      `${wanted[name] ?? value}` !== `${value}`
+    );
+    const unset = different.filter(({ isOverridden }) => !isOverridden);
+    if (unset.length > 0) {
+      await put(Object.fromEntries(unset.map(({ name }) => [name, wanted[name]])));
+    }
+    return different.filter(({ isOverridden }) => isOverridden).map(({ name, value }) =>
+      `${name}=${value}`
+    );
+  }
+
   /** Acquires jobs. Never cancel this request: each job in an unread response would use up a delivery attempt. */
   acquire(count: number): Promise<AcquireResponse> {
     return this.#transport.send(`POST ${this.path}/acquire?limit=${count}&${this.#query}`);
@@ -74,4 +94,15 @@ export class QueueRequests {
     );
     return results;
   }
+}
+
+/** Returns the settings by their names on the nodes. */
+export function settingsOf(
+  { attempts, backoffMs, maxBackoffMs }: RetrySettings,
+): Record<string, number | undefined> {
+  return {
+    "share.delivery.count.limit": attempts,
+    "share.release.backoff.ms": backoffMs,
+    "share.release.backoff.max.ms": maxBackoffMs,
+  };
 }

@@ -19,7 +19,7 @@
 
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
-import { JobError } from "./errors.ts";
+import { ClientError, JobError, UnknownTopicError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { Acknowledger } from "./acknowledger.ts";
 import { AcquiredJob, type Delivery, describeJobs } from "./job.ts";
@@ -91,6 +91,8 @@ export class QueueWorker {
   /** The queue's `share.delivery.count.limit`, from the latest response. */
   #maxAttempts = 1;
   #isOutageReported = false;
+  /** Whether an `acquire` has succeeded. Until then, the topic may be missing. */
+  #hasResponse = false;
   #isStopping = false;
   #failure: { error: unknown } | null = null;
   #onDrained: () => void = () => {};
@@ -230,6 +232,7 @@ export class QueueWorker {
     try {
       // Let other handlers become idle in this event loop turn.
       await Promise.resolve();
+      if (!this.#hasResponse) await this.#initialize();
       const count = Math.min(this.#idle.length + prefetchCount, REQUEST_JOBS_MAX);
       if (!this.#isStopping) this.#receive(await this.#deps.requests.acquire(count));
     } catch (error) {
@@ -239,8 +242,21 @@ export class QueueWorker {
     this.#advance();
   }
 
+  async #initialize(): Promise<void> {
+    const { retry } = this.#options;
+    const kept = retry === undefined ? [] : await this.#deps.requests.initialize(retry);
+    if (kept.length === 0) return;
+    this.#notify(
+      new ClientError(
+        `The queue keeps ${kept.join(", ")}. To apply the retry option, call queue.alterRetry().`,
+      ),
+    );
+  }
+
   #handleAcquireError(error: unknown): void {
-    if (!isRetriable(error)) return this.#fail(error);
+    if (error instanceof UnknownTopicError && !this.#hasResponse) {
+      error.message = `Waiting until topic ${this.#deps.topic} exists.`;
+    } else if (!isRetriable(error)) return this.#fail(error);
     if (!this.#isOutageReported) this.#notify(error as Error);
     this.#isOutageReported = true;
     if (!this.#isStopping) this.#backOff(RETRY_MS, []);
@@ -260,6 +276,7 @@ export class QueueWorker {
       },
     };
     this.#isOutageReported = false;
+    this.#hasResponse = true;
     this.#maxAttempts = maxAttempts;
     const all = jobs.map((json) => new AcquiredJob(json, delivery));
     // There are more final attempts than idle handlers only if `share.delivery.count.limit` was just lowered.

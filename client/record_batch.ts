@@ -8,8 +8,9 @@
 import { crc32cByTables } from "../storage/common/crc32c.ts";
 import { getInt32, getInt64, putInt16, putInt32, putInt64 } from "../world/big_endian.ts";
 import { asBigInt64, wrapInt32 } from "../world/fixed_width.ts";
-import type { Message, MessageHeader, NewRecord, OffsetRange } from "./message_types.ts";
+import type { MessageHeader, NewRecord, OffsetRange } from "./message_types.ts";
 import { fieldBytes, putSigned, signedBytes } from "./wire/varint.ts";
+import { ReceivedMessage } from "./received_message.ts";
 
 const HEADER_BYTES = 61;
 /** Size of the base offset and length fields, which the batch length excludes. */
@@ -81,8 +82,8 @@ export function encodeBatch(records: readonly NewRecord[], producer: BatchSequen
 export function decodeBatches(
   bytes: Uint8Array,
   { offset, partition }: { offset: number; partition: number },
-): { messages: Message[]; unreadable: OffsetRange[] } {
-  const messages: Message[] = [];
+): { messages: ReceivedMessage[]; unreadable: OffsetRange[] } {
+  const messages: ReceivedMessage[] = [];
   const unreadable: OffsetRange[] = [];
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const lengthBytes = Math.max(HEADER_BYTES, LENGTH_END + getInt32(bytes, at + 8));
@@ -123,7 +124,7 @@ class BatchDecoder {
   }
 
   /** Returns the next message, or `null` at the end of the batch. @throws {RangeError} if the record is corrupt. */
-  next(partition: number): Message | null {
+  next(partition: number): ReceivedMessage | null {
     const bytes = this.#bytes;
     const index = this.#index++;
     const attributes = bytes[22]!;
@@ -140,7 +141,7 @@ class BatchDecoder {
       (this.baseOffset + this.#count < this.endOffset ? delta : index);
     const ms = attributes & APPEND_TIME_BIT ? getInt64(bytes, 35) : createTimeMs;
     const timestampMs = ms >= 0 && Number.isSafeInteger(ms) ? ms : null;
-    return { partition, offset, timestampMs, key, headers, value };
+    return new ReceivedMessage({ partition, offset, timestampMs, key, headers, value });
   }
 
   #headers(): readonly MessageHeader[] {

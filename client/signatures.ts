@@ -18,7 +18,7 @@ import { bytesProblem } from "../world/well_formed.ts";
 import type { ClientOptions, TopicOptions } from "./client_options.ts";
 import type { HttpOptions } from "./http_transport.ts";
 import type { ClientTls } from "./node_network.ts";
-import type { QueueOptions } from "./queue_options.ts";
+import type { QueueOptions, RetrySettings } from "./queue_options.ts";
 import type { SeekOptions } from "./queue_types.ts";
 
 const topic = is.string;
@@ -41,6 +41,11 @@ const topicOptions = optionsOf<TopicOptions>({
   partitions: is.number,
   replicationFactor: is.number,
   settings,
+});
+const retry = optionsOf<RetrySettings>({
+  attempts: is.integer,
+  backoffMs: is.integer,
+  maxBackoffMs: is.integer,
 });
 const tailStart = rule(
   '"earliest", "latest", an offset or an array of offsets',
@@ -105,6 +110,17 @@ export const CLIENT = {
     topic,
     messages: is.any,
   }),
+  produceMany: new Signature("produceMany(topic, [{ key, value }, { key, value }])", {
+    topic,
+    messages: rule("an array", Array.isArray),
+  }),
+  lookup: new Signature("lookup(topic, key)", {
+    topic,
+    key: rule(
+      "a string or a Uint8Array that is not empty",
+      (value) => (typeof value === "string" || value instanceof Uint8Array) && value.length > 0,
+    ),
+  }),
   fetch: new Signature("fetch(topic, offset, { maxBytes, waitMs })", {
     topic,
     offset: is.integer,
@@ -150,6 +166,7 @@ export const CLIENT = {
     name: is.string,
     options: optionsOf<QueueOptions>({
       signal: is.signal,
+      retry,
       leaseMs: is.integer,
       worker: is.string,
       maxPrefetch: is.any,
@@ -178,12 +195,15 @@ export const QUEUE = {
     handle: is.function,
     options: optionsOf({ concurrency: is.any }),
   }),
+  alterRetry: new Signature("alterRetry({ attempts, backoffMs, maxBackoffMs })", { retry }),
   purge: new Signature("purge()", {}),
   seek: new Signature('seek("earliest", { partition, dryRun })', {
     to: seekPosition,
     options: optionsOf<SeekOptions>({ partition: is.integer, dryRun: is.boolean }),
   }),
-  deadLetters: new Signature("deadLetters()", {}),
+  deadLetters: new Signature("deadLetters({ waitMs })", {
+    options: optionsOf({ waitMs: atLeast(0) }),
+  }),
   redrive: new Signature("redrive({ deadLetterOffset })", {
     deadLetter: rule(
       "a dead letter",

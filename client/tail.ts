@@ -9,12 +9,13 @@ import { untilReturned } from "../world/until_returned.ts";
 import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
 import { OffsetOutOfRangeError } from "./errors.ts";
 import { parseTopicPartition } from "./message.ts";
-import type { Message, OffsetRange } from "./message_types.ts";
+import type { OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
 import { GroupConsumer } from "./group_consumer.ts";
 import { retry } from "./retry.ts";
 import { type RunningWorkers, warn, type Worker } from "./running_workers.ts";
 import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
+import type { ReceivedMessage } from "./received_message.ts";
 
 /** The default of Kafka's `max.poll.interval.ms`. */
 const PROCESSING_MS_DEFAULT = 300_000;
@@ -67,7 +68,7 @@ export function tail(
   deps: TailDeps,
   name: string,
   options: TailOptions,
-): AsyncGenerator<Message, void, undefined> {
+): AsyncGenerator<ReceivedMessage, void, undefined> {
   return untilReturned((ending) => new Tail(deps, { ...options, ending, name }).messages());
 }
 
@@ -111,7 +112,7 @@ class Tail implements Worker {
     timer.cancel();
   }
 
-  async *messages(): AsyncGenerator<Message, void, undefined> {
+  async *messages(): AsyncGenerator<ReceivedMessage, void, undefined> {
     const { ending, signal: callerSignal } = this.#options;
     this.#deps.consumer.closed.throwIfAborted();
     this.#deps.workers.add(this);
@@ -278,7 +279,7 @@ class Tail implements Worker {
   readonly #fail = (error: unknown): void => this.#failed.abort(error);
 
   /** Decodes a delivery, and reports the messages that it skips. */
-  #messagesOf({ bytes, nextOffset, position: { offset, partition } }: Delivery): Message[] {
+  #messagesOf({ bytes, nextOffset, position: { offset, partition } }: Delivery): ReceivedMessage[] {
     const { onTrimmed, onUnreadable } = this.#options;
     if (nextOffset <= offset) return [];
     if (bytes !== undefined) {

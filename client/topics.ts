@@ -1,5 +1,5 @@
 /**
- * Creates, alters, lists and deletes topics over HTTP.
+ * Creates, alters, lists and deletes topics over HTTP, and looks up their keys.
  *
  * @module
  */
@@ -7,8 +7,11 @@
 import type { TopicOptions } from "./client_options.ts";
 import { ForbiddenError, ServerError, UnknownTopicError } from "./errors.ts";
 import type { HttpRequest } from "./http_transport.ts";
-import { invalidTopicError } from "./message.ts";
+import { bytesOf, invalidTopicError } from "./message.ts";
 import { isTopicName } from "./wire/mod.ts";
+import { messageOfJson, ReceivedMessage } from "./received_message.ts";
+import { base64Of } from "./json_bytes.ts";
+import type { Bytes } from "./message_types.ts";
 
 /** The changes of `alterTopic()`. Everything else stays as it is. */
 export interface TopicChanges {
@@ -66,6 +69,23 @@ export async function deleteTopic(send: Send, name: string): Promise<void> {
     await send(`DELETE ${pathOf(name)}?id=${id}`);
   } catch (error) {
     if (!(error instanceof UnknownTopicError)) throw error;
+  }
+}
+
+/** See `WalrusClient.lookup`. */
+export async function lookup(
+  send: Send,
+  topic: string,
+  key: Bytes,
+): Promise<ReceivedMessage | null> {
+  const encoded = base64Of(bytesOf(key)).replaceAll("+", "-").replaceAll("/", "_");
+  try {
+    return new ReceivedMessage(
+      messageOfJson(await send(`GET ${pathOf(topic)}/keys/${encoded}?encoding=base64url`)),
+    );
+  } catch (error) {
+    if (error instanceof ServerError && error.code === "unknownKey") return null;
+    throw error;
   }
 }
 

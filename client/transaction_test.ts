@@ -8,13 +8,14 @@ import {
 import { SimClock } from "../tests/sim/world/mod.ts";
 import type { Message } from "./message_types.ts";
 import { runTransaction, type TransactionDeps } from "./transaction.ts";
+import { ReceivedMessage } from "./received_message.ts";
 
 type Fetch = TransactionDeps["consumer"]["fetch"];
 
 /** A fetch result with one message. */
 function fetched(offset: number, more: Partial<Message> = {}): ReturnType<Fetch> {
   const message = { partition: 0, offset, timestampMs: 0, key: null, headers: [], value: null };
-  const messages = [{ ...message, ...more }];
+  const messages = [new ReceivedMessage({ ...message, ...more })];
   return Promise.resolve({
     messages,
     unreadable: [],

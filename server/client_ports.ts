@@ -61,6 +61,7 @@ export async function listenForClients(
         issuers: config.issuers ?? [],
         schemas: schemasOf(world),
         decompression: deps.decompression,
+        allowedOrigins: config.allowedOrigins,
         hasPublicMetrics: config.hasPublicMetrics ?? false,
         reports: deps.broker,
         isEncrypted: world.network.isEncrypted ?? false,

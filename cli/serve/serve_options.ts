@@ -79,6 +79,7 @@ export interface ServeFlags {
   bucket?: string;
   bootstrap?: BootstrapMode;
   publicMetrics?: boolean;
+  allowOrigin?: string[];
   trustedProxy?: TrustedProxies;
   tlsCert?: string;
   tlsKey?: string;
@@ -174,6 +175,7 @@ export function makeServeCommand(): Command {
     .option("--client-advertise-host <host>", "host advertised to clients", host)
     .option("--client-advertise-port <port>", "port advertised to clients", port)
     .option("--client-listener <host:port>", "additional advertised listener", otherListeners)
+    .option("--allow-origin <origins>", "web pages that may call the HTTP API", origins)
     .option(
       "--trusted-proxy <addresses>",
       "proxies trusted to forward client addresses",
@@ -288,6 +290,19 @@ function joinToken(text: string): string {
   throw new InvalidArgumentError("Expected a token printed by walrus join-token.");
 }
 
+/** Parses a comma-separated list of web origins. ⛔ A wildcard would open a node without users to every site. */
+function origins(text: string, earlier: string[] = []): string[] {
+  return earlier.concat(
+    text.split(",").map((item) => {
+      const url = URL.parse(item);
+      if (url !== null && /^https?:\/\/[^/*@]+\/$/.test(url.href)) return url.origin;
+      throw new InvalidArgumentError(
+        "Expected origins such as http://localhost:3000, without a path or a wildcard.",
+      );
+    }),
+  );
+}
+
 /** Parses a comma-separated list of IP addresses and networks. */
 function trustedProxies(text: string): TrustedProxies {
   try {
@@ -374,6 +389,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       ...(!hasEntryLimit && { maxTextSegmentEntries: TEXT_SEGMENT_ENTRIES_DEFAULT }),
       maxSegmentBytes: SEGMENT_BYTES_DEFAULT,
       clusterSettings: clusterSettingsIn(configured),
+      ...flags.allowOrigin && { allowedOrigins: flags.allowOrigin },
       hasPublicMetrics: flags.publicMetrics === true,
       issuers: issuersOf(processValues),
       clientCertificates: clientCertificatesOf(processValues),

@@ -70,7 +70,7 @@ async function stageLibrary(): Promise<{ name: string }> {
     ...JSON.parse(await Deno.readTextFile(`${STAGING}/package.json`)),
     description: "The Walrus client and embedded log, for Node.js and Deno",
     // With `"module": "commonjs"`, TypeScript 5 ignores `exports`.
-    typesVersions: { "*": { client: ["client/mod.d.ts"] } },
+    typesVersions: { "*": { client: ["client/mod.d.ts"], testing: ["client/testing.d.ts"] } },
     optionalDependencies: { koffi: KOFFI_PINNED },
   };
 }

@@ -98,6 +98,8 @@ export interface NodeConfig
   localToken?: string;
   /** Whether metrics can be scraped without authentication. Default: only while there are no users or passwords. */
   hasPublicMetrics?: boolean;
+  /** The origins whose pages may call the HTTP API. Default: none. */
+  allowedOrigins?: readonly string[];
   /** The software version, for status reports and handshakes. */
   version: string;
   /** The commit that the software was built from. Default: unknown. */

@@ -10,6 +10,7 @@ import { fillSections, renderSections } from "../../tools/reference/mod.ts";
 import { allMetrics } from "../helpers/all_metrics.ts";
 import { table } from "../../tools/reference/markdown.ts";
 import { INTENDED } from "../conformance/differential/intended.ts";
+import { apiReference } from "./api_reference.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const DIRECTORY = "docs/reference/";
@@ -21,6 +22,9 @@ export async function stalePages(): Promise<Map<string, string>> {
     .map((command) => ({ path: pathOf(command), help: helpOf(command) }));
   const sections = {
     ...renderSections({ ...await allMetrics(), commands, exitStatuses: EXIT_STATUS }),
+    "client": await apiReference("client/mod.ts", "WalrusClient"),
+    "testing": await apiReference("client/testing.ts", "startWalrus"),
+    "library": await apiReference("mod.ts", "Walrus"),
     "kafka-responses": table(
       ["Case", "Kafka", "Walrus", "Reason"],
       INTENDED.map(({ kafka, reason, request, walrus }) => [request, kafka, walrus, reason]),

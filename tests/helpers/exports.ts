@@ -8,6 +8,7 @@
 export interface Documented {
   name: string;
   accessibility?: string;
+  location?: { filename: string };
   jsDoc?: { doc?: string; tags?: { kind: string }[] };
   def?: Partial<Record<"constructors" | "methods" | "properties", Documented[]>>;
 }

@@ -5,6 +5,7 @@ import { buildShim } from "../../ffi/mod.ts";
 import { buildNpmPackages, LIBRARY_PACKAGE } from "../../packaging/npm/mod.ts";
 import { ROOT } from "../../packaging/tools.ts";
 import { blocksIn, Project } from "./project.ts";
+import { withBrowser } from "../console/browser.ts";
 
 const RUNTIMES = { Node: "node", Deno: `${Deno.execPath()} run -q -A` } as const;
 const TOOLS = "typescript@7.1.2 @types/node@20.19.43";
@@ -139,6 +140,26 @@ for (const [name, runtime] of Object.entries(RUNTIMES)) {
     }
   });
 }
+
+Deno.test("The order example passes its test on both runtimes, and its page is live on Node", async () => {
+  cpSync(`${ROOT}examples/orders`, `${project.folder}/orders`, { recursive: true });
+  await project.run(`${TSC} --rewriteRelativeImportExtensions orders/*.ts`);
+  assert.match(await project.run("node --test orders/orders_test.js"), /pass 1/);
+  assert.match(await project.run(`${Deno.execPath()} test -A orders/orders_test.js`), /1 passed/);
+  const probe = Deno.listen({ port: 0 });
+  probe.close();
+  await using shop = project.start(`env PORT=${probe.addr.port} node orders/main.js`);
+  const address = await shop.waitFor(/Shop: (\S+)\n/);
+  await withBrowser(async (browser) => {
+    const page = await browser.open(address);
+    for (const [item, state] of [["herring", "paid"], ["iceberg", "failed"]] as const) {
+      await page.getByRole("button", { name: item }).click();
+      await page.getByText(`${item}: ${state}`).waitFor();
+    }
+    Deno.kill(-shop.pid, "SIGINT");
+    assert.equal(await shop.ended(), 0);
+  });
+});
 
 Deno.test("A log on Node syncs before each acknowledgement", async () => {
   const trace = await project.run(

@@ -92,7 +92,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
   failover: filePart("kills, pauses, restarts and network partitions of real nodes", [
     ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),
-    ...clusterFiles("accept_loss", "metrics", "client_kills", "groups"),
+    ...clusterFiles("accept_loss", "metrics", "client_kills", "groups", "client_members"),
   ]),
   disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
     ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk", "quorum_lost"),
@@ -245,6 +245,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "kafka-librdkafka": kafkaPart(["librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
   npm: filePart("the npm packages, installed in an empty project", [
+    ...clusterFiles("test_launcher"),
     "tests/npm/library_test.ts",
     "tests/npm/packages_test.ts",
   ]),

@@ -53,6 +53,7 @@ import {
 } from "./common/mod.ts";
 import { rejectionOf } from "./common/request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
+import { allowedOriginOf, preflightResponse, shareWith } from "./common/cors.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
   "Errors use the media type `application/problem+json` and have a stable `code`. " +
@@ -100,7 +101,7 @@ const HEADERS = {
 export function makeApp(deps: HttpDeps): App {
   const app = newApp();
   /** Authenticates a request. Returns the error to reject it with, or `null`. */
-  const admit = async (context: Context<AppEnv>): Promise<unknown> => {
+  const admit = async (context: Context<AppEnv>, isAllowedOrigin: boolean): Promise<unknown> => {
     try {
       const { path, raw: request } = context.req;
       if (HEALTH_PATH.test(path)) return null;
@@ -114,7 +115,12 @@ export function makeApp(deps: HttpDeps): App {
       const mustLogIn = access.mustLogIn && !isPublic;
       const isOpen = access.user === null && !mustLogIn && !isLogin;
       const loginOrigin = isLogin ? request.headers.get("origin") : loginOriginOf(request);
-      const rejection = rejectionOf(request, { isOpen, loginOrigin, ...deps.names() });
+      const rejection = rejectionOf(request, {
+        isAllowedOrigin,
+        isOpen,
+        loginOrigin,
+        ...deps.names(),
+      });
       if (rejection !== null || !mustLogIn || !PROTECTED_PATH.test(path)) return rejection;
       return new UnauthenticatedError(
         access.certificateRefusal ?? "authentication required: use curl -u NAME:PASSWORD",
@@ -137,12 +143,21 @@ export function makeApp(deps: HttpDeps): App {
     const { req } = context;
     // Read the body only on paths that require authentication. Anyone could send large bodies to the other paths.
     const isServed = PROTECTED_PATH.test(req.path);
-    const rejection = await admit(context) ?? unknownParameterOf(req) ?? rejectionOfEncoding(req) ??
+    const origin = isServed ? allowedOriginOf(req.raw, deps.allowedOrigins) : null;
+    if (origin !== null && req.method === "OPTIONS") {
+      context.res = preflightResponse();
+      return shareWith(origin, context.res);
+    }
+    // ⛔ A browser sends the console's cookie from other ports and subdomains too.
+    if (origin !== null) req.raw.headers.delete("cookie");
+    const rejection = await admit(context, origin !== null) ?? unknownParameterOf(req) ??
+      rejectionOfEncoding(req) ??
       rejectionOfLines(req) ??
       (isServed ? await rejectionOfJson(req) : null);
     if (rejection === null && isServed) await admitMemory(context);
     if (rejection === null) await next();
     else context.res = failureResponse(rejection, context);
+    if (origin !== null) shareWith(origin, context.res);
     for (const [name, value] of Object.entries(HEADERS)) {
       // Avoid `context.header`, which creates a new response.
       if (!context.res.headers.has(name)) context.res.headers.set(name, value);

@@ -28,6 +28,7 @@ import type { HttpSession, SessionServer } from "./common/http_session.ts";
 import { LargeValues } from "./large_values.ts";
 import type { HttpDeps } from "./common/http_deps.ts";
 import type { App } from "./common/routes.ts";
+import { shareWith } from "./common/cors.ts";
 
 /** Maximum size of the request line and headers, in bytes. */
 const HEAD_BYTES_MAX = 16 * 1024;
@@ -128,6 +129,8 @@ export class HttpServer implements SessionServer {
     // The handler of a line stream reports a body error itself, because it may have stored some lines.
     const isHandled = body.problem === null || body.isLineStream;
     const response = isHandled ? handled : problemResponse(body.problem);
+    const origin = isHandled ? null : handled.headers.get("access-control-allow-origin");
+    if (origin !== null) shareWith(origin, response);
     if (!incoming.complete) session.stream.mustLinger = true;
     if (!incoming.complete || session.finishing.aborted) outgoing.shouldKeepAlive = false;
     for (const [name, value] of response.headers) {

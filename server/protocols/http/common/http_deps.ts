@@ -25,6 +25,8 @@ export interface HttpDeps {
   readonly reports: () => Pick<Broker, "metrics" | "notReadyReason">;
   /** Whether `/metrics` is served without authentication. */
   readonly hasPublicMetrics: boolean;
+  /** The origins whose pages may call the API. Default: none. */
+  readonly allowedOrigins?: readonly string[] | undefined;
   readonly names: () => NodeNames;
   /** Loads the codec. Absent without a schema registry. */
   readonly schemas?: (() => Promise<SchemaCodec>) | undefined;

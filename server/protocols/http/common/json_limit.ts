@@ -49,7 +49,7 @@ export function hasMoreValues(json: string, valuesMax: number): boolean {
 }
 
 /** Returns the index of the string's closing quote, or the length of the input if there is none. */
-function endOfString(json: string, start: number): number {
+export function endOfString(json: string, start: number): number {
   for (let at = start;;) {
     at = json.indexOf('"', at + 1);
     if (at < 0) return json.length;

@@ -4,7 +4,7 @@
  *
  * - Cross-site request forgery: a page can submit a form to any address, although it cannot read the response. The
  *   browser identifies the page in `Origin` and `Sec-Fetch-Site`. Any other cross-origin request needs a CORS preflight,
- *   which this node never approves.
+ *   which this node approves only for listed origins (cors.ts).
  * - DNS rebinding: a page on `evil.example` can make that name resolve to this node, and is then same-origin. Such
  *   requests have a public name in `Host`. The page has no credentials and the node has no certificate for the name,
  *   so this affects only nodes without authentication that serve plain HTTP.
@@ -47,6 +47,8 @@ export function isNodeName(name: string, { isLocal, ownNames }: NodeNames): bool
 
 /** Inputs of the origin check. */
 export interface GuardOptions extends NodeNames {
+  /** Whether the page is in `--allow-origin`. Default: false. */
+  readonly isAllowedOrigin?: boolean;
   /** Whether the request would be served without authentication. */
   readonly isOpen: boolean;
   /** The origin of the page that this browser logged in from, or is logging in from. `null` if there is none. */
@@ -56,7 +58,7 @@ export interface GuardOptions extends NodeNames {
 /** Returns the error to reject the request with, or `null`. */
 export function rejectionOf(
   request: Pick<Request, "headers" | "method" | "url">,
-  { isOpen, loginOrigin, ...names }: GuardOptions,
+  { isAllowedOrigin, isOpen, loginOrigin, ...names }: GuardOptions,
 ): HttpError | null {
   const { host, hostname } = new URL(request.url);
   const isOwnName = (name: string) => isNodeName(name, names);
@@ -69,7 +71,7 @@ export function rejectionOf(
         `or use the node's IP address. A proxy can send the IP address as Host`,
     );
   }
-  if (SAFE_METHODS.includes(request.method)) return null;
+  if (isAllowedOrigin || SAFE_METHODS.includes(request.method)) return null;
   const origin = request.headers.get("origin");
   const page = URL.parse(origin ?? request.url);
   const site = request.headers.get("sec-fetch-site");
@@ -81,7 +83,8 @@ export function rejectionOf(
   const isFromLogin = !isOpen && origin !== null && origin === loginOrigin;
   if (site === null && isFromLogin && !canBeForm(request)) return null;
   const detail = `cross-origin request from ${origin ?? "another site"} is not allowed`;
-  const hint = "configure the proxy to use HTTPS or to forward the browser's Host " +
+  const hint = "list your own application in --allow-origin. For the console, " +
+    "configure the proxy to use HTTPS or to forward the browser's Host " +
     "(nginx: proxy_set_header Host $http_host), or create a user first (walrus cli users add)";
   return new HttpError(403, "foreignOrigin", isOpen ? `${detail}: ${hint}` : detail);
 }

@@ -12,7 +12,7 @@ import { appendDepsOf, appendLines, appendMessages } from "../common/appends.ts"
 import { liveEvents } from "../common/live.ts";
 import { MergedReader } from "../common/merged_reader.ts";
 import { CONDITION, filterOf, type FilterQuery } from "../common/message_filter.ts";
-import { bytesOf, Message, messageOf, NewMessage } from "../common/message_json.ts";
+import { bytesOf, Message, messageOf } from "../common/message_json.ts";
 import {
   boundsOf,
   formatPageCursor,
@@ -36,6 +36,7 @@ import {
   UnreadableRange,
 } from "../common/schemas.ts";
 import { DECODE_QUERY, decoderOf, ENCODE_QUERY, maybeEncode } from "../common/schema_conversion.ts";
+import { MessageInput, withValueTexts } from "../common/json_values.ts";
 
 /** Maximum size of a page's messages, in bytes. A single large message may exceed it. */
 export const PAGE_BYTES_MAX: number = 4 * READ_BYTES_MAX;
@@ -200,7 +201,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     headers: AppendHeaders,
     body: {
       content: {
-        "application/json": { schema: z.union([NewMessage, listOf(NewMessage)]) },
+        "application/json": { schema: z.union([MessageInput, listOf(MessageInput)]) },
         [LINES_TYPE]: { schema: z.string() },
         "*/*": { schema: z.string().openapi({ format: "binary" }) },
       },
@@ -239,9 +240,11 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       return (await appendMessages(deps, topic, { idempotencyKey, messages }))[0]!;
     }
     // Validated by the JSON schema in `body`.
-    const body = call.json as NewMessage | NewMessage[];
+    const body = call.json as MessageInput | MessageInput[];
     const messages = await maybeEncode(
-      [body].flat().map((message) => messageOf({ key, partition, ...message })),
+      withValueTexts([body].flat(), { body: await req.text() }).map((message) =>
+        messageOf({ key, partition, ...message })
+      ),
       call,
     );
     const places = await appendMessages(deps, topic, { idempotencyKey, messages });

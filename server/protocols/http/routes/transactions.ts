@@ -19,12 +19,13 @@ import {
   validateHeaders,
 } from "../common/appends.ts";
 import { GroupName } from "./groups.ts";
-import { messageOf, NewMessage } from "../common/message_json.ts";
+import { messageOf, type NewMessage } from "../common/message_json.ts";
 import { HttpError } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { count, listOf, only, PARTITION_MAX, TopicName } from "../common/schemas.ts";
 import { type RoutedMessage, tombstoneCopies } from "../common/tombstone_copies.ts";
 import { CommittingMember, memberOf } from "./members.ts";
+import { MessageInput, withValueTexts } from "../common/json_values.ts";
 
 /** Maximum number of partitions per request. Their offsets are stored with the commit, in at most 64 KiB. */
 const PARTITIONS_MAX = 1000;
@@ -43,7 +44,7 @@ const OffsetCommitChange = only({
 
 /** A one-shot transaction. */
 export const NewTransaction = only({
-  messages: listOf(only({ topic: TopicName, ...NewMessage.shape })).default([]),
+  messages: listOf(only({ topic: TopicName, ...MessageInput.shape })).default([]),
   group: only({
     name: GroupName,
     member: CommittingMember,
@@ -106,7 +107,15 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
     }),
     json: NewTransaction,
     response: jsonOf(CommittedTransaction, "The transaction was committed"),
-  }, (call) => commit(appendDepsOf(call), call.json, call.headers["idempotency-key"] ?? null)),
+  }, async (call) => {
+    const { context: { req }, headers, json } = call;
+    const messages = withValueTexts(json.messages, { body: await req.text(), field: "messages" });
+    return await commit(
+      appendDepsOf(call),
+      { ...json, messages },
+      headers["idempotency-key"] ?? null,
+    );
+  }),
 
   route("GET /v1/transactions", {
     summary: "List open transactions",
@@ -151,9 +160,11 @@ type Result = [
   ...[message: number, partition: number, at: number, count: number][],
 ];
 
+type TopicMessage = NewMessage & { topic: string };
+
 async function commit(
   deps: AppendDeps,
-  request: z.output<typeof NewTransaction>,
+  request: Pick<z.output<typeof NewTransaction>, "group"> & { messages: TopicMessage[] },
   key: string | null,
 ): Promise<CommittedTransaction> {
   const { group, messages } = request;
@@ -204,7 +215,7 @@ interface PartitionBatch {
 /** Groups the messages into one batch per partition. */
 async function batchesOf(
   deps: AppendDeps,
-  messages: z.output<typeof NewTransaction>["messages"],
+  messages: readonly TopicMessage[],
 ): Promise<Map<string, PartitionBatch>> {
   const nowMs = Math.round(deps.clock.wallMs());
   const batches = new Map<string, PartitionBatch>();

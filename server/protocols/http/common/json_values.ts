@@ -1,0 +1,76 @@
+/**
+ * Accepts any JSON as the value of a message. The value is cut from the request's text, because parsing would change
+ * numbers such as 9007199254740993 and 1.10.
+ *
+ * @module
+ */
+
+import { z } from "@hono/zod-openapi";
+import { endOfString } from "./json_limit.ts";
+import { Bytes, NewMessage } from "./message_json.ts";
+import { only } from "./schemas.ts";
+
+/** A message to append, whose value may be any JSON. */
+export const MessageInput = only({
+  ...NewMessage.shape,
+  value: z.union([
+    Bytes,
+    z.looseObject({}).refine(isJsonValue, "expected a string in Base64"),
+    z.array(z.unknown()),
+    z.number(),
+    z.boolean(),
+  ]).nullable().describe(
+    "A string or `{base64}` is stored as its bytes, and other JSON exactly as it is written",
+  ),
+}).openapi("MessageInput");
+export type MessageInput = z.infer<typeof MessageInput>;
+
+/**
+ * Replaces JSON values with their text.
+ *
+ * @param options.body Valid JSON: the only message, the array of messages, or an object with that array in `field`.
+ */
+export function withValueTexts<Each extends MessageInput>(
+  messages: readonly Each[],
+  { body, field }: { body: string; field?: string },
+): (Each & NewMessage)[] {
+  let texts: string[] | undefined;
+  const split = () => {
+    const list = field === undefined ? body.trim() : fieldOf(body, field);
+    return list.startsWith("[") ? partsOf(list) : [list];
+  };
+  return messages.map((message, index) => {
+    if (!isJsonValue(message.value)) return message as Each & NewMessage;
+    texts ??= split();
+    return { ...message, value: fieldOf(texts[index]!, "value") };
+  });
+}
+
+function isJsonValue(value: unknown): boolean {
+  if (value === null || typeof value === "string") return false;
+  return !(typeof value === "object" && "base64" in value && Object.keys(value).length === 1);
+}
+
+/** Returns the text of an object's field. As in `JSON.parse()`, the last one with that name counts. */
+function fieldOf(object: string, name: string): string {
+  const parts = partsOf(object);
+  return parts[parts.findLastIndex((part, at) => at % 2 === 0 && JSON.parse(part) === name) + 1]!;
+}
+
+/** Returns the texts of an array's items, or of an object's names and values in turns. */
+function partsOf(json: string): string[] {
+  const parts = [];
+  for (let at = 0, depth = 0, start = 0; at < json.length; at++) {
+    const character = json[at];
+    if (character === '"') at = endOfString(json, at);
+    else if (character === "{" || character === "[") {
+      if (depth++ === 0) start = at + 1;
+    } else {
+      const isEnd = (character === "}" || character === "]") && --depth === 0;
+      if (!isEnd && !(depth === 1 && (character === "," || character === ":"))) continue;
+      parts.push(json.slice(start, at).trim());
+      start = at + 1;
+    }
+  }
+  return parts;
+}
