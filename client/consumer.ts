@@ -55,6 +55,8 @@ export interface PartitionOffsets {
 /** Like {@link PartitionOffsets}, but `lastStableOffset` is `null` if the partition leader is unavailable. */
 export type ListedOffsets = Omit<PartitionOffsets, "lastStableOffset"> & {
   lastStableOffset: number | null;
+  /** Whether a transaction is about to change `committedOffset`. */
+  hasPendingCommit?: boolean;
 };
 
 /** The body of an offset commit request. */
@@ -178,6 +180,7 @@ export class Consumer {
         error.message =
           "Consumer groups need Walrus 0.4 or later: upgrade the nodes before this client.";
       }
+      if (body.epoch === 0) throw error; // Another join would be rejected too.
       return rethrowFenced(error);
     }
   }

@@ -7,16 +7,23 @@
 import { nextTurn, sleep } from "../world/clock.ts";
 import { Semaphore } from "../world/semaphore.ts";
 import type { Consumer, ListedOffsets } from "./consumer.ts";
-import { InvalidRequestError, OffsetMismatchError, PartitionLostError } from "./errors.ts";
+import {
+  ClientError,
+  OffsetMismatchError,
+  PartitionLostError,
+  PartitionRequiredError,
+} from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { Membership, type MembershipOptions } from "./membership.ts";
 import type { Position } from "./topic_poller.ts";
 import type { LoopMessage } from "./transaction.ts";
+import type { Message } from "./message_types.ts";
 
 /** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
 const COMMIT_INTERVAL_MS = 1000;
 /** A loop yields after this time, because timers can't fire between two messages that are already fetched. */
 const BUSY_MS_MAX = 100;
+const PENDING_CHECK_MS = 250;
 /** The time for a commit that the coordinator adds to `maxProcessingMs`. */
 const REVOKE_MS = 30_000;
 /** After this many sessions, the partitions of a crashed member have been reassigned. */
@@ -45,17 +52,25 @@ export class GroupConsumer {
   readonly #options: GroupConsumerOptions;
   /** Serializes commits and transactions, because a transaction names the offset that it replaces. */
   readonly #commits = new Semaphore(1);
-  /** The positions whose transaction failed. They are not committed, and restart at the committed offset. */
-  readonly #discarded: Set<Position> = new Set();
+  /** The positions whose transaction failed, with its message's offset. They restart at the committed offset. */
+  readonly #discarded: Map<Position, number> = new Map();
+  /** Ends the auto-commits. They outlast the signal, because the last handler may hang. */
+  readonly #closed = new AbortController();
   readonly #autoCommits: Promise<void>;
   /** The message that the caller is processing. */
-  readonly #current = { position: null as Position | null, offset: 0, sinceMs: 0 };
+  readonly #current = {
+    position: null as Position | null,
+    message: null as Message | null,
+    sinceMs: 0,
+  };
   #membership: Membership | null = null;
   #leaving: Promise<unknown> = Promise.resolve();
-  #owned: readonly Position[] = [];
+  #owned: ReadonlySet<Position> = new Set();
   #changed = new AbortController();
   #yieldedMs = 0;
   #partitionCount = 0;
+  /** Whether the last commit got no response. It may have taken effect. */
+  #isUnconfirmed = false;
 
   constructor(options: GroupConsumerOptions) {
     this.#options = options;
@@ -68,18 +83,25 @@ export class GroupConsumer {
     await this.#retry(() => this.commit());
     this.#changed = new AbortController();
     const changed = this.#changed.signal;
-    this.#owned = [];
+    this.#owned = new Set();
     const membership = manual === null ? this.#membership ??= this.#join() : null;
     const assigned = membership && new Set(membership.acceptAssignment());
     if (assigned?.size === 0) return { positions: [], changed };
-    const listed = await this.#listOffsets();
+    let listed = await this.#listOffsets();
+    // ⛔ The previous owner's transaction may still commit (KIP-447).
+    while (
+      listed.some((each) => each.hasPendingCommit && (assigned?.has(each.partition) ?? true))
+    ) {
+      await sleep(this.#options.clock, PENDING_CHECK_MS, this.#options.signal);
+      listed = await this.#listOffsets();
+    }
     this.#partitionCount = listed.length;
     const committed = new Map(listed.map((each) => [each.partition, each.committedOffset]));
     const positions = [...assigned ?? committed.keys()].map(positionOf);
     for (const position of positions) {
       this.#resume(position, committed.get(position.partition) ?? null);
     }
-    if (membership === this.#membership) this.#owned = positions;
+    if (membership === this.#membership) this.#owned = new Set(positions);
     // ⛔ Commit the start now. Otherwise a new group that starts at the end would miss messages if it restarts early.
     await this.#retry(() => this.commit());
     return { positions, changed };
@@ -87,21 +109,21 @@ export class GroupConsumer {
 
   /** Keeps the loop's own progress if nobody has committed meanwhile. */
   #resume(position: Position, committedOffset: number | null): void {
-    const isDiscarded = this.#discarded.delete(position);
-    if (
-      committedOffset === null || (committedOffset === position.committedOffset && !isDiscarded)
-    ) return;
-    position.offset = committedOffset;
+    position.offset = this.#discarded.get(position) ?? position.offset;
+    this.#discarded.delete(position);
+    if (committedOffset !== position.committedOffset) {
+      position.offset = committedOffset ?? position.offset;
+    }
     position.committedOffset = committedOffset;
   }
 
   /** Returns whether the caller may receive this message now. Otherwise, call {@link pause} and try again. */
-  tryBegin(position: Position, offset: number): boolean {
+  tryBegin(position: Position, message: Message): boolean {
     const nowMs = this.#options.clock.nowMs();
     if (nowMs - this.#yieldedMs > BUSY_MS_MAX || nowMs > this.#validUntilMs) return false;
     const current = this.#current;
     current.position = position;
-    current.offset = offset;
+    current.message = message;
     current.sinceMs = nowMs;
     return true;
   }
@@ -126,62 +148,79 @@ export class GroupConsumer {
 
   /** Resolves when the other partitions have reached their end offsets, or belong to live members. */
   async awaitOthers(signal: AbortSignal): Promise<void> {
-    const { clock, positionOf } = this.#options;
-    const owned = new Set(this.#owned);
+    const { clock, group, onError, positionOf } = this.#options;
     const isDone = ({ committedOffset, partition }: ListedOffsets) => {
       const position = positionOf(partition);
-      return owned.has(position) || (committedOffset ?? position.offset) >= position.endOffset;
+      return this.#owned.has(position) ||
+        (committedOffset ?? position.offset) >= position.endOffset;
     };
     const sinceMs = clock.nowMs();
     while (clock.nowMs() - sinceMs < SETTLED_SESSIONS * (this.#membership?.sessionMs ?? 0)) {
       if (this.#membership?.assigned && (await this.#listOffsets()).every(isDone)) return;
       await sleep(clock, COMMIT_INTERVAL_MS, signal);
     }
+    if (this.#membership === null) return;
+    onError(
+      new ClientError(`Other members of group ${group} have partitions with unread messages.`),
+    );
   }
 
   /** Commits the processed offsets once. If the member is fenced, it rejoins. */
   commit(): Promise<void> {
     return this.#commits.take(async () => {
       const membership = this.#membership;
-      const due = this.#owned.filter((each) =>
-        each.offset !== each.committedOffset && !this.#discarded.has(each)
+      const due = [...this.#owned].filter((each) =>
+        each.offset !== each.committedOffset && each.offset !== each.invalidOffset &&
+        !this.#discarded.has(each)
       );
-      await this.#send(new Map(due.map((position) => [position, position.offset])))
+      await this.#send(due)
         .catch((error) => this.#rejoinIfLost(membership, error));
     });
   }
 
-  /** Commits an offset for `WalrusClient.commit`. Returns `null` unless the loop owns the partition as a member. */
+  /** Whether the loop joins this group. `topic` and `topicId` must match if they are given. */
+  isMemberOf(other: { group?: string; topic?: string; topicId?: string }): boolean {
+    const { group, manual, topic, topicId } = this.#options;
+    return manual === null && other.group === group && (other.topic ?? topic) === topic &&
+      (other.topicId ?? topicId) === topicId;
+  }
+
+  /** Advances and commits a partition for `WalrusClient.commit`. Returns `null` unless the loop owns it. */
   maybeCommitAt(partition: number | null, offset: number): Promise<void> | null {
-    if (this.#partitionCount === 1) partition ??= 0;
-    const position = this.#owned.find((each) => each.partition === partition);
-    if (position === undefined || this.#membership === null) return null;
+    if (partition === null && this.#partitionCount > 1) {
+      throw new PartitionRequiredError(
+        `partition required: use a name such as ${this.#options.topic}/0`,
+      );
+    }
+    const position = [...this.#owned].find((each) => each.partition === (partition ?? 0));
+    if (position === undefined) return null;
     return this.#commits.take(async () => {
       this.#requireOwned(position);
-      if (offset < position.offset) {
-        throw new InvalidRequestError(
-          `Offset ${offset} is before the position ${position.offset} of the running tail. End the loop to rewind its group.`,
-        );
-      }
-      position.offset = offset;
-      await this.#send(new Map([[position, offset]]));
+      position.offset = Math.max(position.offset, offset);
+      await this.#send([position]);
     });
   }
 
-  async #send(due: ReadonlyMap<Position, number>): Promise<void> {
+  async #send(positions: readonly Position[]): Promise<void> {
     const { consumer, group, topic, topicId } = this.#options;
-    if (due.size === 0) return;
+    if (positions.length === 0) return;
+    for (const position of positions) this.#requireOwned(position);
+    const due = new Map(positions.map((position) => [position, position.offset]));
     const offsets = Array.from(due, ([{ partition }, offset]) => ({ partition, offset }));
+    this.#isUnconfirmed = true;
     await consumer.commit(group, { topic, topicId, offsets, member: this.#membership?.member });
+    this.#isUnconfirmed = false;
     for (const [position, offset] of due) position.committedOffset = offset;
   }
 
-  /** The message that the caller is processing, for a transaction. */
-  get message(): LoopMessage | null {
-    const { offset, position } = this.#current;
-    if (position === null) return null;
-    const { topic, topicId } = this.#options;
+  /** Lets a transaction commit this message. Returns `null` unless the caller is processing it. */
+  maybeBind(message: Message): LoopMessage | null {
+    const { position } = this.#current;
+    if (position === null || message !== this.#current.message) return null;
+    const { offset } = message;
+    const { group, topic, topicId } = this.#options;
     return {
+      group,
       start: {
         topic,
         topicId,
@@ -192,6 +231,7 @@ export class GroupConsumer {
         this.#commits.take(async () => {
           try {
             this.#requireOwned(position);
+            if (this.#isUnconfirmed) await this.#retry(() => this.#send([position]));
             await send({ from: position.committedOffset, member: this.#membership?.member });
             position.offset = Math.max(position.offset, to);
             position.committedOffset = to;
@@ -205,7 +245,7 @@ export class GroupConsumer {
   }
 
   #requireOwned(position: Position): void {
-    if (this.#owned.includes(position) && !this.#discarded.has(position)) return;
+    if (this.#owned.has(position) && !this.#discarded.has(position)) return;
     const { group, topic } = this.#options;
     throw new PartitionLostError(
       `${topic}/${position.partition} no longer belongs to this member of group ${group}.`,
@@ -213,12 +253,13 @@ export class GroupConsumer {
   }
 
   #discard(position: Position): void {
-    this.#discarded.add(position);
+    this.#discarded.set(position, position.offset);
     this.#changed.abort();
   }
 
   /** Commits and leaves, after the signal has aborted. @throws if the commit fails. */
   async close(retry: (send: () => Promise<void>) => Promise<void>): Promise<void> {
+    this.#closed.abort();
     await this.#autoCommits;
     try {
       await retry(() => this.commit());
@@ -229,14 +270,15 @@ export class GroupConsumer {
   }
 
   async #autoCommit(): Promise<void> {
-    const { clock, maxProcessingMs, signal, topic } = this.#options;
+    const { clock, fail, maxProcessingMs, retry, topic } = this.#options;
+    const { signal } = this.#closed;
     while (true) {
       await sleep(clock, COMMIT_INTERVAL_MS, signal);
-      await this.#retry(() => this.commit());
-      const { offset, position, sinceMs } = this.#current;
+      await retry(() => this.commit(), signal).catch(fail);
+      const { message, position, sinceMs } = this.#current;
       if (position === null || clock.nowMs() - sinceMs < maxProcessingMs) continue;
       const text =
-        `the handler of ${topic}/${position.partition}@${offset} has exceeded maxProcessingMs (${maxProcessingMs})`;
+        `the handler of ${topic}/${position.partition}@${message?.offset} has exceeded maxProcessingMs (${maxProcessingMs})`;
       this.#rejoinIfLost(this.#membership, new PartitionLostError(text));
     }
   }
@@ -270,7 +312,7 @@ export class GroupConsumer {
   #leave(): void {
     this.#leaving = Promise.all([this.#leaving, this.#membership?.leave()]);
     this.#membership = null;
-    this.#owned = [];
+    this.#owned = new Set();
     this.#changed.abort();
   }
 

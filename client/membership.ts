@@ -8,8 +8,8 @@ import { type Clock, sleep } from "../world/clock.ts";
 import type { Consumer, Heartbeat, Member } from "./consumer.ts";
 import type { Retry } from "./topic_poller.ts";
 
-/** Timeout of a heartbeat's first attempt on each node. A hung node must not use up the session. */
-const FIRST_TIMEOUT_MS = 2500;
+/** Timeout of a heartbeat on each node, so that a hung one can't use up the session. Afterwards, retries get longer. */
+const SHORT_TIMEOUT_MS = 2500;
 /** The part of the session in which the member consumes. The rest allows for the current message. */
 const USABLE_SESSION = 0.8;
 const LEAVE_EPOCH = -1;
@@ -82,7 +82,7 @@ export class Membership {
     // A join that arrived after the leave would keep its partitions for a whole session.
     await this.#inFlight;
     const leaving = { ...request, epoch: LEAVE_EPOCH, owned: [] };
-    await consumer.heartbeat(group, leaving, { timeoutMs: FIRST_TIMEOUT_MS }).catch(() => {});
+    await consumer.heartbeat(group, leaving, { timeoutMs: SHORT_TIMEOUT_MS }).catch(() => {});
   }
 
   /** Returns the time until the next heartbeat. */
@@ -95,7 +95,7 @@ export class Membership {
       group,
       { ...request, epoch: this.#epoch, owned },
       {
-        ...isFirst && { timeoutMs: FIRST_TIMEOUT_MS },
+        ...(isFirst || sentMs < this.validUntilMs) && { timeoutMs: SHORT_TIMEOUT_MS },
         ...this.#epoch > 0 && { signal: this.#ended.signal },
       },
     );

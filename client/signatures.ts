@@ -157,9 +157,9 @@ export const CLIENT = {
     }),
   }),
   get: new Signature("get(topic)", { topic }),
-  transaction: new Signature("transaction(async (transaction) => { … }, { group })", {
+  transaction: new Signature("transaction(async (transaction) => { … }, { message })", {
     work: is.function,
-    options: optionsOf({ group: is.string }),
+    options: optionsOf({ group: is.string, message: is.object }),
   }),
   queue: new Signature("queue(topic, name, { leaseMs }).each(handle, { concurrency })", {
     topic,

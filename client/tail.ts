@@ -33,7 +33,7 @@ export interface TailOptions {
   group?: string | undefined;
   /** A member that takes longer for one message gives up its partitions, in milliseconds. Default: 300,000. */
   maxProcessingMs?: number;
-  /** Called with a `PartitionLostError` before the member rejoins. Default: logs a warning to the console. */
+  /** Receives a member's non-fatal errors, such as `PartitionLostError`. Default: logs a warning to the console. */
   onError?: (error: Error) => void;
   /** If `false`, stops at the current end of the topic, and fails after the request timeout. Default: `true`. */
   follow?: boolean;
@@ -60,7 +60,7 @@ export interface TailDeps {
   readonly newId: () => string;
   readonly workers: RunningWorkers;
   /** The running loops that have a group. */
-  readonly groups: Map<GroupConsumer, { group: string; topic: string }>;
+  readonly groups: Set<GroupConsumer>;
 }
 
 /** See `WalrusClient.tail`. */
@@ -130,7 +130,7 @@ class Tail implements Worker {
               for (const message of this.#messagesOf(delivery)) {
                 signal.throwIfAborted();
                 if (message.offset < position.offset) continue; // a transaction has read it
-                while (group?.tryBegin(position, message.offset) === false) {
+                while (group?.tryBegin(position, message) === false) {
                   await group.pause(signal);
                 }
                 yield message;
@@ -150,6 +150,7 @@ class Tail implements Worker {
       hasFailed = !ending.signal.aborted && !callerSignal?.aborted;
       if (hasFailed) throw error;
     } finally {
+      if (this.#group !== null) this.#deps.groups.delete(this.#group);
       await this.#finish().catch((error) => {
         if (!hasFailed) throw error; // Otherwise the first error takes precedence.
       });
@@ -193,12 +194,9 @@ class Tail implements Worker {
   /** Commits and leaves the group, once. */
   #finish(): Promise<void> {
     this.stop();
-    const group = this.#group;
-    return this.#finishing ??= Promise.resolve(group?.close((send) => retry(send, this.#deps)))
-      .finally(() => {
-        if (group !== null) this.#deps.groups.delete(group);
-        this.#onDrained();
-      });
+    return this.#finishing ??= Promise.resolve(
+      this.#group?.close((send) => retry(send, this.#deps)),
+    ).finally(this.#onDrained);
   }
 
   async #begin(): Promise<void> {
@@ -209,15 +207,19 @@ class Tail implements Worker {
       // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added between two runs.
       const start = all.some((each) => each.committedOffset !== null) ? "earliest" : from;
       return all.map((listed) => {
-        const { partition } = listed;
-        const offset = listed.committedOffset ?? startOf(start, listed);
-        // Don't commit an out-of-range start offset: mark it as already committed. A committed offset would take
-        // precedence over a corrected `from` on the next run.
+        const { committedOffset, partition } = listed;
+        const offset = committedOffset ?? startOf(start, listed);
         const isInRange = offset >= listed.logStartOffset &&
           offset <= (listed.lastStableOffset ?? listed.logStartOffset);
-        const committedOffset = isInRange ? listed.committedOffset : offset;
         const endOffset = follow ? Infinity : listed.lastStableOffset ?? Infinity;
-        return { partition, endOffset, fetchOffset: offset, offset, committedOffset };
+        return {
+          partition,
+          endOffset,
+          fetchOffset: offset,
+          offset,
+          committedOffset,
+          ...!isInRange && { invalidOffset: offset },
+        };
       });
     });
     for (const position of positions) this.#positions.set(position.partition, position);
@@ -250,7 +252,7 @@ class Tail implements Worker {
       positionOf: this.#positionOf,
       fail: this.#fail,
     });
-    this.#deps.groups.set(consumer, { group, topic });
+    this.#deps.groups.add(consumer);
     return consumer;
   }
 

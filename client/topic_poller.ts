@@ -32,6 +32,8 @@ export interface Position {
   /** The offset after the last message that the caller has processed. */
   offset: number;
   committedOffset: number | null;
+  /** A start that is out of range. It is never committed, because it would override a corrected `from`. */
+  readonly invalidOffset?: number;
 }
 
 /** A set of partitions that share one poll. */

@@ -38,13 +38,12 @@ export async function statusOf(client: WalrusClient, id: string): Promise<Status
 
 /** A consumer group. However many copies run, each order gets exactly one payment job. */
 export async function acceptOrders(client: WalrusClient): Promise<void> {
-  const group = "checkout";
-  for await (const message of client.tail("orders", { group, from: "earliest" })) {
+  for await (const message of client.tail("orders", { group: "checkout", from: "earliest" })) {
     const order = message.json<Order>();
     await client.transaction((transaction) => {
       transaction.put("status", { key: order.id, value: { ...order, state: "accepted" } });
       transaction.put("payments", { value: order, delayMs: PAYMENT_DELAY_MS });
-    }, { group }).catch((error) => {
+    }, { message }).catch((error) => {
       if (!(error instanceof OffsetMismatchError)) throw error; // Otherwise another copy has the order.
     });
   }

@@ -107,6 +107,8 @@ export interface SavedConsumer extends Readonly<MemberInfo>, SavedSubscription {
   readonly partitions: readonly (readonly [id: PartitionId, since: number])[];
   /** Set if the member uses the classic protocol. Since metadata version 3. */
   readonly classic?: ClassicDetails;
+  /** See {@link ConsumerHeartbeat}. 0.3 ignores it. */
+  readonly isHttp?: boolean;
 }
 
 /** Dependencies of a {@link ConsumerGroup}. */
@@ -119,7 +121,6 @@ export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
 interface Member extends MemberInfo {
   /** `null` if the member uses the consumer protocol. */
   classic: ClassicDetails | null;
-  /** False until the member sends a heartbeat to this coordinator. */
   isHttp: boolean;
   /** Members with equal subscriptions share the object. */
   subscription: Subscription;
@@ -188,6 +189,7 @@ export class ConsumerGroup implements Group {
         assignor,
         classic,
         epoch,
+        isHttp: saved.isHttp ?? false,
         subscription: subscriptions[index]!,
         partitions: new Map(partitions),
         target: new Set(partitions.map(([id]) => id)),
@@ -275,6 +277,7 @@ export class ConsumerGroup implements Group {
         assignor: member.assignor,
         epoch: member.epoch,
         partitions: [...member.partitions],
+        ...member.isHttp && { isHttp: true },
         ...member.classic !== null && { classic: member.classic },
       })),
     };
@@ -311,7 +314,8 @@ export class ConsumerGroup implements Group {
       return this.#whenSaved((error) => reply(error ?? response));
     }
     const member = epoch === JOIN_EPOCH ? this.#join(request) : this.#members.mustFind(request);
-    const isCurrent = epoch === JOIN_EPOCH || this.#validateEpoch(member, request);
+    // A forwarded join may arrive again much later. It must not revoke what the member has received since.
+    const isCurrent = epoch === JOIN_EPOCH ? !member.isHttp : this.#validateEpoch(member, request);
     // ⛔ Each JoinGroup is persisted, because the next coordinator accepts only a classic member's exact epoch.
     if (classic !== null || member.classic !== null) {
       member.classic = classic;

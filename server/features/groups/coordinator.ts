@@ -12,6 +12,7 @@ import {
   type CommittedGroupOffset,
   type CommittedOffsets,
   GROUP_STATE,
+  inCurrentEpoch,
   INTERNAL_OFFSETS_TOPIC,
   type OffsetCommit,
   OffsetWriter,
@@ -425,8 +426,12 @@ export class GroupCoordinator implements GroupApi {
   ): Promise<(unknown | null)[]> {
     return this.#serveGroup(groupId, caller, async (nowMs, owner) => {
       const errors = this.#commitErrorsOf({ groupId, member }, commits, nowMs);
-      const isAdvance = ({ offset, partition }: OffsetCommit) =>
-        offset! > (this.#deps.committedOffsets.table.offsetOf(partition, groupId)?.offset ?? -1);
+      const isAdvance = ({ offset, partition }: OffsetCommit) => {
+        const stored = this.#deps.committedOffsets.table.offsetOf(partition, groupId);
+        const info = this.#deps.routes.partitionNow(partition.name);
+        return stored === undefined || info === undefined ||
+          offset! > inCurrentEpoch(info, stored).offset;
+      };
       const allowed = commits.filter((each, i) =>
         errors[i] === null && (!member.isHttp || isAdvance(each))
       );

@@ -67,7 +67,7 @@ Deno.test("A listed origin may call the API, but never with the console's cookie
 
   const login = { name: "ann", password: "a long password" };
   const { users } = node.node.broker;
-  await users.setPassword(login.name, new TextEncoder().encode(login.password));
+  await users.put(login.name, { password: login.password });
   await users.alterAcls(login.name, {
     add: [{ operation: "all", resource: "topic", name: "", isPrefix: true }],
   });

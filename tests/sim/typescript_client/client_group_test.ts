@@ -100,7 +100,7 @@ for (const seed of testSeeds(3)) {
           const more = random.chance(0.5) ? await transaction.read("t", { maxMessages: 3 }) : [];
           for (const each of [message, ...more]) transaction.put("out", each);
           await sleep(clock, random.between(0, 600));
-        }, { group: "g" }).catch((error) => {
+        }, { message }).catch((error) => {
           if (!(error instanceof OffsetMismatchError)) throw error;
         });
       const members = [await member(cluster, copy), await member(cluster, copy)];
@@ -123,13 +123,13 @@ Deno.test("A slow handler keeps its partition, and a hung one loses it and is fe
     const { client, clock } = cluster;
     await client.createTopic("out");
     await client.produce("t", ["quick", "slow", "hung"]);
-    const first = await member(cluster, async ({ offset }, client) => {
+    const first = await member(cluster, async (message, client) => {
+      const { offset } = message;
       await sleep(clock, offset * 20_000);
       if (offset < 2) return;
-      const copy = client.transaction((transaction) => transaction.put("out", "late"), {
-        group: "g",
-      });
+      const copy = client.transaction((transaction) => transaction.put("out", "late"), { message });
       await assert.rejects(copy, PartitionLostError);
+      await assert.rejects(client.commit("t", 3, { group: "g" }), PartitionLostError);
     }, { maxProcessingMs: 25_000 });
     await sleep(clock, 1000);
     const seen: Message[] = [];
@@ -199,4 +199,54 @@ Deno.test("createTopic() never undoes alterTopic()", () =>
     await client.deleteTopic("t");
     await client.deleteTopic("t");
     assert.deepEqual((await client.listTopics()).map(({ name }) => name), ["u"]);
+  }));
+
+Deno.test("A copier that starts before the log start offset skips nothing", () =>
+  clientCluster({}, async (cluster) => {
+    const { client } = cluster;
+    await client.createTopic("out");
+    await client.produce("t", ["a", "b", "c"]);
+    await client.http("DELETE /v1/topics/t/messages?before=1");
+    for await (
+      const message of client.tail("t", { group: "g", from: 0, follow: false, onTrimmed() {} })
+    ) {
+      await client.transaction((transaction) => transaction.put("out", message), { message });
+    }
+    assert.deepEqual(await outputOf(cluster), ["b", "c"]);
+  }));
+
+Deno.test("A handler that hangs after an abort loses its partition", () =>
+  clientCluster({}, async ({ client, clock }) => {
+    await client.produce("t", "a");
+    const stop = new AbortController();
+    for await (
+      const _ of client.tail("t", {
+        ...GROUP,
+        maxProcessingMs: 2000,
+        signal: stop.signal,
+        onError() {},
+      })
+    ) {
+      stop.abort();
+      await sleep(clock, 5000);
+      assert.partialDeepStrictEqual(await client.http("GET /v1/groups/g"), {
+        memberCount: 0,
+        lag: 1,
+      });
+    }
+  }));
+
+Deno.test("A rejected join ends the loop with its reason", () =>
+  clientCluster({}, async ({ client, machines }) => {
+    await client.commit("t", 0, { group: "other" });
+    const join = {
+      memberId: "s",
+      sessionMs: 45_000,
+      clientId: "c",
+      clientHost: "h",
+      epoch: 0,
+      topics: ["t"],
+    };
+    await machines[0]!.node!.broker.groups.shareHeartbeat("g", join);
+    await assert.rejects(client.tail("t", GROUP).next(), { code: "unknownGroup" });
   }));

@@ -38,6 +38,9 @@ export const TopicOffsets = z.object({
     ),
     endOffset: count.nullable().describe("High watermark; null if the leader is unavailable"),
     committedOffset: count.nullable().describe("Committed offset of `group`; null if it has none"),
+    hasPendingCommit: z.boolean().optional().describe(
+      "Present if a transaction is about to change that offset",
+    ),
   })),
 }).openapi("TopicOffsets");
 export type TopicOffsets = z.infer<typeof TopicOffsets>;
@@ -68,6 +71,10 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
   const ranges = await findRanges(broker, names, session.client.budgets.scheduler);
   // ⛔ Read the topic id before the offsets. If the topic is recreated in between, the next fetch or commit fails.
   const topicId = ranges[0]!.topicId ?? (await requireTopic(broker, topic)).topicId;
+  // ⛔ Read these first. A transaction that is no longer pending has then already committed its offsets.
+  const pending = new Set(
+    group === undefined ? [] : await broker.transactionAdmin.pendingOf(group),
+  );
   const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
   const partitions = names.map((name, i) => {
     const { logStartOffset, highWatermark: endOffset, lastStableOffset } = ranges[i]!;
@@ -80,6 +87,7 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
       lastStableOffset,
       endOffset,
       committedOffset,
+      ...pending.has(name) && { hasPendingCommit: true },
     };
   });
   return { topicId, partitions };
