@@ -611,7 +611,7 @@ Deno.test("walrus shows its equivalent of an rpk, nats, kcat or redis-cli comman
     ["stream ls", "topics"],
     ["cli stream add orders", "topics create <topic>"],
     ["cli stream info logs", "topics describe <topic>"],
-    ["cli stream purge logs", "topics trim <topic> <offset>"],
+    ["cli stream purge logs", "topics trim <topic> <before>"],
     ["cli consumer ls logs", "groups"],
     ["cli consumer next logs billing", "tail <topic> --group <group> -n 1"],
     ["server list", "nodes"],

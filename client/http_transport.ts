@@ -86,6 +86,7 @@ export interface SendOptions<T> extends HttpOptions {
 export interface HttpTransportOptions {
   network: Pick<Network, "connect">;
   clock: Clock;
+  clientId?: string | undefined;
   user: string | undefined;
   password: string | undefined;
   tokens: TokenSource | null;
@@ -105,7 +106,7 @@ type Decode = (response: HttpResponse) => unknown;
 export class HttpTransport {
   readonly #nodes: NodeSelector;
   readonly #options: HttpTransportOptions;
-  readonly #authHeaders: Readonly<Record<string, string>>;
+  readonly #headers: Readonly<Record<string, string>>;
   /** Idle connections per node, with the most recently used last. */
   readonly #idle: Map<NodeState, HttpConnection[]> = new Map();
   /** Mutating requests in flight. */
@@ -118,7 +119,11 @@ export class HttpTransport {
   constructor(nodes: NodeSelector, options: HttpTransportOptions) {
     this.#nodes = nodes;
     this.#options = options;
-    this.#authHeaders = authHeadersOf(options);
+    this.#headers = {
+      "user-agent": "walrus-client",
+      ...options.clientId && { "walrus-client-id": options.clientId },
+      ...authHeadersOf(options),
+    };
   }
 
   /**
@@ -196,7 +201,7 @@ export class HttpTransport {
     const { body, headers, signal, timeoutMs = this.#options.timeoutMs } = options;
     const { decode = jsonOf, isIdempotent = isRead(request) } = options;
     signal?.throwIfAborted();
-    const bytes = encodeRequest(request, { body, headers: { ...this.#authHeaders, ...headers } });
+    const bytes = encodeRequest(request, { body, headers: { ...this.#headers, ...headers } });
     const limits = { signal, timeoutMs: timeoutMs + waitMsOf(request) };
     const candidates = this.#nodes.candidates();
     const failures: string[] = [];

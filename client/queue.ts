@@ -210,6 +210,18 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
+   * Discards one dead letter. It stays in the dead-letter topic, but can't be redriven.
+   *
+   * @throws {ServerError} as for {@link redrive}.
+   */
+  async discard(deadLetter: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
+    QUEUE.discard.validate(arguments);
+    await this.#deps.http(
+      `POST ${this.#requests.path}/dead-letters/${deadLetter.deadLetterOffset}/discard`,
+    );
+  }
+
+  /**
    * Redrives as many dead letters as the queue has capacity for.
    *
    * @throws {ServerError} as for {@link purge}.

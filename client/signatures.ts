@@ -54,6 +54,10 @@ const tailStart = rule(
       ? value.every(optional(is.integer).accepts)
       : isPosition(value) || value === -Infinity,
 );
+const deadLetter = rule(
+  "a dead letter",
+  (value) => isRecord(value) && Number.isInteger(value.deadLetterOffset),
+);
 const seekPosition = rule(
   '"earliest", "latest", an offset or a Date',
   (value) => isPosition(value) || value instanceof Date,
@@ -144,6 +148,10 @@ export const CLIENT = {
     topic,
     options: optionsOf({
       from: tailStart,
+      until: rule(
+        "an offset or an array of offsets",
+        (value) => [value].flat().every(Number.isInteger),
+      ),
       group: is.string,
       maxProcessingMs: atLeast(1),
       onError: is.function,
@@ -204,12 +212,8 @@ export const QUEUE = {
   deadLetters: new Signature("deadLetters({ waitMs })", {
     options: optionsOf({ waitMs: atLeast(0) }),
   }),
-  redrive: new Signature("redrive({ deadLetterOffset })", {
-    deadLetter: rule(
-      "a dead letter",
-      (value) => isRecord(value) && Number.isInteger(value.deadLetterOffset),
-    ),
-  }),
+  redrive: new Signature("redrive({ deadLetterOffset })", { deadLetter }),
+  discard: new Signature("discard({ deadLetterOffset })", { deadLetter }),
   redriveAll: new Signature("redriveAll()", {}),
 } as const;
 

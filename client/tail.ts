@@ -37,6 +37,8 @@ export interface TailOptions {
   onError?: (error: Error) => void;
   /** If `false`, stops at the current end of the topic, and fails after the request timeout. Default: `true`. */
   follow?: boolean;
+  /** The offset before which to stop, or one for each partition. It implies `follow: false`. */
+  until?: number | readonly number[] | undefined;
   /** Expected topic id for the offsets in `from`. See `FetchOptions.topicId`. */
   topicId?: string;
   /** Maximum size of one fetch, in bytes. Default and maximum: 1 MiB. */
@@ -69,7 +71,14 @@ export function tail(
   name: string,
   options: TailOptions,
 ): AsyncGenerator<ReceivedMessage, void, undefined> {
-  return untilReturned((ending) => new Tail(deps, { ...options, ending, name }).messages());
+  return untilReturned((ending) =>
+    new Tail(deps, {
+      ...options,
+      ...options.until !== undefined && { follow: false },
+      ending,
+      name,
+    }).messages()
+  );
 }
 
 /** Owns the positions of one `tail()` loop. */
@@ -126,9 +135,11 @@ class Tail implements Worker {
           for (let deliveries = await poller.next(); deliveries; deliveries = await poller.next()) {
             for (const delivery of deliveries) {
               signal.throwIfAborted();
-              const { nextOffset, position } = delivery;
+              const { position } = delivery;
+              const nextOffset = Math.min(delivery.nextOffset, this.#untilOf(position));
               for (const message of this.#messagesOf(delivery)) {
                 signal.throwIfAborted();
+                if (message.offset >= nextOffset) break;
                 if (message.offset < position.offset) continue; // a transaction has read it
                 while (group?.tryBegin(position, message) === false) {
                   await group.pause(signal);
@@ -211,7 +222,9 @@ class Tail implements Worker {
         const offset = committedOffset ?? startOf(start, listed);
         const isInRange = offset >= listed.logStartOffset &&
           offset <= (listed.lastStableOffset ?? listed.logStartOffset);
-        const endOffset = follow ? Infinity : listed.lastStableOffset ?? Infinity;
+        const endOffset = follow || listed.lastStableOffset === null
+          ? Infinity
+          : Math.min(listed.lastStableOffset, this.#untilOf(listed));
         return {
           partition,
           endOffset,
@@ -263,10 +276,18 @@ class Tail implements Worker {
       const listed = await this.#deps.consumer.offsets(this.#options.name, undefined);
       for (const [i, position] of positions.entries()) {
         if (position.endOffset < Infinity || listed[i] === undefined) continue;
-        position.endOffset = requireLastStableOffset(listed[i]).lastStableOffset;
+        position.endOffset = Math.min(
+          requireLastStableOffset(listed[i]).lastStableOffset,
+          this.#untilOf(position),
+        );
         this.#poller?.refresh(position);
       }
     });
+  }
+
+  #untilOf({ partition }: { partition: number }): number {
+    const { until = Infinity } = this.#options;
+    return typeof until === "number" ? until : until[partition] ?? 0;
   }
 
   /** An added partition starts at offset 0, because all its messages are new. */

@@ -28,6 +28,7 @@ import { QueuePage, QueuesPage } from "./queues/mod.ts";
 import { TransactionsPage } from "./transactions/mod.ts";
 import { UserPage, UsersPage } from "./users/mod.ts";
 import { Empty, linkTo, Loading, useRoute } from "./ui/mod.ts";
+import { ClientsPage } from "./clients/mod.ts";
 
 const CLUSTER_REFRESH_MS = 5000;
 /** The session is polled because a superuser may change the user's ACLs or close the session. */
@@ -119,6 +120,8 @@ function Page(
         : <QueuePage key={`${name}/${subpath}`} topic={name} name={subpath} />;
     case "transactions":
       return <TransactionsPage />;
+    case "clients":
+      return <ClientsPage />;
     case "cluster":
       return name === undefined
         ? <ClusterPage cluster={cluster} />

@@ -26,7 +26,7 @@ import type { SchemaCodec } from "./schemas/mod.ts";
 
 /** Dependencies of {@link listenForClients}. */
 export interface ClientPortDeps
-  extends Pick<ClientListenerDeps, "bugs" | "logger" | "memory" | "work"> {
+  extends Pick<ClientListenerDeps, "bugs" | "clients" | "logger" | "memory" | "work"> {
   readonly config: NodeConfig;
   readonly world: NodeWorld;
   readonly access: NodeAccess;
@@ -78,6 +78,7 @@ export async function listenForClients(
     bugs: deps.bugs,
     memory: deps.memory,
     work: deps.work,
+    clients: deps.clients,
     partitionCount: (topic) => {
       const { partitions, topics } = deps.state();
       return topic === null ? partitions.size : topics.get(topic)?.partitions.length ?? 0;

@@ -76,6 +76,7 @@ import { Services } from "./services.ts";
 import { Shutdown } from "./shutdown.ts";
 import type { Node, NodeInspection, NodeWorld } from "./types.ts";
 import { NodeAccess } from "./node_access.ts";
+import { ClientTable } from "./reports/mod.ts";
 
 /** Time that a starting node waits for its registration in the cluster before it serves clients, in milliseconds. */
 const ANNOUNCE_TIMEOUT_MS = 10_000;
@@ -93,6 +94,7 @@ export class RunningNode implements Node {
   readonly #access: NodeAccess;
   readonly #decompression: DecompressionBudget;
   readonly #work = new ClientWork();
+  readonly #clientTable: ClientTable;
   readonly #memory: MemoryBudget;
   readonly #machine = new MetadataMachine();
   readonly #timeouts: FailureTimeouts;
@@ -139,6 +141,7 @@ export class RunningNode implements Node {
     this.nodeId = config.nodeId;
     this.#config = config;
     this.#world = world;
+    this.#clientTable = new ClientTable(world.clock);
     this.#timeouts = failureTimeoutsOf(config.failureTimeoutMs);
     this.#rejections = new RejectionTracker(this.#timeouts.connectionMs);
     this.#logger = world.logger.child({ node: config.nodeId });
@@ -304,6 +307,7 @@ export class RunningNode implements Node {
       bugs: this.#bugs,
       decompression: this.#decompression,
       work: this.#work,
+      clients: this.#clientTable,
       memory: this.#memory,
       events: this.#world.segmentEvents,
     });
@@ -412,6 +416,7 @@ export class RunningNode implements Node {
       memory: this.#memory,
       decompression: this.#decompression,
       work: this.#work,
+      clients: this.#clientTable,
       shareSessions: this.#shareSessions,
       broker: () => this.#broker,
       state: () => this.#machine.state,

@@ -24,7 +24,13 @@ import { type Change, type Metadata, serveMetadata } from "./metadata/mod.ts";
 import { raftMetrics, storageMetrics } from "./metrics/mod.ts";
 import { servePartitions } from "./partitions/mod.ts";
 import { Fences, type Segments, serveReplicas, settleUncertain } from "./replication/mod.ts";
-import { DIAGNOSTICS_RPC, serveStatus, settingConflictLogger } from "./reports/mod.ts";
+import {
+  CLIENTS_RPC,
+  DIAGNOSTICS_RPC,
+  localClients,
+  serveStatus,
+  settingConflictLogger,
+} from "./reports/mod.ts";
 import { type Endpoints, serve } from "./rpc/mod.ts";
 import type { ServicesDeps } from "./wiring/base.ts";
 import { type Components, wireComponents } from "./wiring/mod.ts";
@@ -179,6 +185,7 @@ function endpointsOf(components: Components): Endpoints[] {
     base.storageQuotas.endpoints,
     components.history.endpoints,
     serveStatus(() => components.broker.status()),
+    serve(CLIENTS_RPC, { list: (query) => localClients(base, query) }),
     serve(DIAGNOSTICS_RPC, { report: components.diagnostics }),
     ...Object.values<Feature>(features).flatMap((feature) => feature.endpoints),
   ];

@@ -14,6 +14,7 @@ import { EXIT, type Output } from "../common/mod.ts";
 import { alignedTable } from "./table.ts";
 import { pause } from "./signals.ts";
 import { counted } from "../../world/units.ts";
+import { listOf } from "./lists.ts";
 
 const POLL_MS = 500;
 /** Maximum time to wait for pending results, such as the backup lag after a restart, even without `--within`. */
@@ -67,11 +68,25 @@ export async function checkCluster(
     const builds = buildTexts(nodes);
     // Different builds are listed in a note.
     if (builds.length === 1) output.out(`     Walrus ${printableText(builds[0]!)}\n`);
+    if (nodes.length > 1) output.out(`     ${printableText(await restartText(client, cluster))}\n`);
     const isReplicated = nodes.length > 1 && !cluster.singleReplicaPartitions;
     const verdict = isReplicated ? "all live and fully replicated" : "all live";
     output.out(`${output.paint("green", "OK")}   ${counts}: ${verdict}\n`);
   }
   return exitCode;
+}
+
+/** Tells what a stop of one node of a healthy cluster would interrupt. */
+async function restartText(
+  client: WalrusClient,
+  { nodes, singleReplicaPartitions }: Cluster,
+): Promise<string> {
+  if (nodes.length < 3) return "With two nodes, a restart may interrupt all topics";
+  if (!singleReplicaPartitions) return "Any one node may be restarted";
+  const topics = await listOf(client, "topics").catch(() => []);
+  const names = topics.filter(({ replicaCount }) => replicaCount === 1).map(({ name }) => name);
+  const examples = names.length > 0 ? `, such as ${names.slice(0, 5).join(", ")}` : "";
+  return `A restart makes parts of the topics with one replica unreadable${examples}`;
 }
 
 /** Returns the first healthy result, or the last result at the deadline. */

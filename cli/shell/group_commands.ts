@@ -45,7 +45,7 @@ export function groupsCommand(deps: ShellDeps): Command {
     .option("--json", "print JSON with more details")
     .clientAction(async (client, group: string | undefined, { json }: JsonFlag) => {
       if (group === undefined) {
-        const groups = await listOf(client, "groups");
+        const groups = await listOf(client, "groups", { hasTrend: true });
         return printTable(deps, { groups }, {
           json,
           table: (_, columns) => groupsTable(groups, columns),
@@ -62,13 +62,16 @@ export function groupsCommand(deps: ShellDeps): Command {
 
 /** Returns the table of groups. */
 function groupsTable(groups: readonly Group[], columns?: number): string[] {
-  const counts = ["members", "partitions", "lag"];
-  const rows = groups.map(({ lag, memberCount, name, partitionCount, state, topics }) => [
+  const counts = ["members", "partitions", "lag", "age"];
+  const rows = groups.map((
+    { lag, lagMs, memberCount, name, partitionCount, problem, state, topics },
+  ) => [
     name,
-    state,
+    problem === "stuck" ? "STUCK" : problem ? "FALLING BEHIND" : state,
     grouped(memberCount),
     grouped(partitionCount),
     countText(lag),
+    lagMs ? durationText(lagMs) : NONE,
     topics.join(", "),
   ]);
   return alignedTable(["group", "state", ...counts, "topics"], rows, { columns, right: counts });

@@ -32,9 +32,10 @@ const PAGE_MAX = 1000;
 export async function listOf<Name extends keyof Lists>(
   client: Pick<WalrusClient, "http">,
   name: Name,
-  { search = "" }: { search?: string | undefined } = {},
+  { hasTrend = false, search = "" }: { hasTrend?: boolean; search?: string | undefined } = {},
 ): Promise<Lists[Name][]> {
-  const filter = search && `&search=${encodeURIComponent(search)}`;
+  const filter = (search && `&search=${encodeURIComponent(search)}`) +
+    (hasTrend ? "&trend=true" : "");
   const items: Lists[Name][] = [];
   for (let after: string | null = ""; after !== null;) {
     const path = `/v1/${name}?limit=${PAGE_MAX}&after=${
@@ -52,7 +53,7 @@ export async function listOf<Name extends keyof Lists>(
 /** Prints a list. Warns if the queried node's storage has failed, because the list may then be stale. */
 export function printList<Name extends "nodes" | "topics">(
   deps: ShellDeps,
-  { json }: JsonFlag,
+  { json, order }: JsonFlag & { order?: (a: Lists[Name], b: Lists[Name]) => number },
   name: Name,
   table: (items: Lists[Name][], columns?: number) => string[],
 ): Promise<void> {
@@ -61,6 +62,7 @@ export function printList<Name extends "nodes" | "topics">(
       listOf(client, name),
       ifAuthorized(client.http<LocalNode>("GET /v1/node")),
     ]);
+    if (order) items.sort(order);
     const failure = nodeMetrics && storageFailureOf(nodeMetrics);
     if (failure !== null) deps.warn(problemLine(failure));
     printTable(deps, { [name]: items }, { json, table: (_, columns) => table(items, columns) });

@@ -17,6 +17,7 @@ import type {
   Queue,
   QueueChanges,
   QueueDetails,
+  QueueDiscard,
   QueuePurge,
   RedriveResult,
 } from "../../server/protocols/http/api.ts";
@@ -69,6 +70,7 @@ export function queuesCommand(deps: ShellDeps): Command {
     .addCommand(seekCommand(deps))
     .addCommand(deadLettersCommand(deps))
     .addCommand(redriveCommand(deps))
+    .addCommand(discardCommand(deps))
     .addCommand(deleteCommand(deps));
   for (const subcommand of jobCommands(deps)) command.addCommand(subcommand);
   return command;
@@ -245,6 +247,33 @@ function deadLettersCommand(deps: ShellDeps): Command {
           alignedTable([...counts, "time", "reason"], rows, { columns, right: counts });
         printTable(deps, page, { json, table });
         if (page.next !== null) deps.warn(`For the next page, add --after ${Number(page.next)}`);
+      },
+    );
+}
+
+function discardCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "discard",
+    summary: "Drop dead letters.",
+    note:
+      "They stay in the dead-letter topic, but can't be redriven.\nPrompts for confirmation if standard input is a terminal.",
+    examples: ["queues discard mails senders 17", "queues discard mails senders"],
+  }).argument("<topic>").argument("<queue>")
+    .argument("[id]", "discard only this dead letter (see dead-letters)", deadLetterOffset)
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(
+      async (client, topic: string, queue: string, id: number | undefined, { yes }: YesFlag) => {
+        const path = queuePath(topic, queue);
+        const question = async () => {
+          if (id !== undefined) return `Discard dead letter ${id} of ${queue}?`;
+          const { deadLetters } = await client.http<QueueDetails>(`GET ${path}`);
+          return `Discard ${counted(Number(deadLetters), "dead letter")} of ${queue}?`;
+        };
+        await requireConfirmation(deps, { question, cancelMessage: "Nothing was discarded.", yes });
+        const { discarded } = await client.http<QueueDiscard>(
+          `POST ${path}${id === undefined ? "" : `/dead-letters/${id}`}/discard`,
+        );
+        printOk(deps.output, ` ${counted(Number(discarded), "dead letter")} discarded`);
       },
     );
 }

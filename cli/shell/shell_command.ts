@@ -142,7 +142,11 @@ async function connect(
     addressOrder = [...addressOrder.slice(1), addressOrder[0]!]
   ) {
     try {
-      const client = await WalrusClient.connect(addressOrder, { timeoutMs: timeout, ...access() });
+      const client = await WalrusClient.connect(addressOrder, {
+        clientId: "walrus-cli",
+        timeoutMs: timeout,
+        ...access(),
+      });
       if (wait === 0) return client;
       const isReady = await client.http<LocalNode>("GET /v1/node")
         .then((node) => node.raftLeader !== null && !node.storageFailure)

@@ -15,6 +15,7 @@ import { registerCommand, topicsCommand } from "./topic_commands.ts";
 import { transactionsCommand } from "./transaction_commands.ts";
 import { userCommands } from "./user_commands.ts";
 import { whoamiCommand } from "./whoami.ts";
+import { clientsCommand } from "./clients_command.ts";
 
 /** Creates new command objects on each call, because a command retains the values that it has parsed. */
 export function shellCommands(deps: ShellDeps): Command[] {
@@ -25,6 +26,7 @@ export function shellCommands(deps: ShellDeps): Command[] {
     groupsCommand(deps),
     queuesCommand(deps),
     transactionsCommand(deps),
+    clientsCommand(deps),
     ...clusterCommands(deps),
     mirrorCommand(deps),
     ...userCommands(deps),

@@ -7,7 +7,6 @@
 import type { Command } from "commander";
 import { ForbiddenError, UnknownTopicError } from "../../client/errors.ts";
 import type { TopicOptions, WalrusClient } from "../../client/mod.ts";
-import { splitPartition } from "../../client/wire/mod.ts";
 import { compressionWarningOf } from "../../server/common/compression_warning.ts";
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
 import { messageCountText } from "../../server/common/message_count.ts";
@@ -18,7 +17,6 @@ import { alignedTable } from "./table.ts";
 import { printList } from "./lists.ts";
 import {
   type JsonFlag,
-  partitionOrTopic,
   printOk,
   printTable,
   requireConfirmation,
@@ -29,6 +27,7 @@ import {
   type YesFlag,
 } from "./parts.ts";
 import { replicationCommand } from "./replication_command.ts";
+import { trimCommand } from "./trim_command.ts";
 
 interface CreateFlags extends TopicOptions {
   config?: Record<string, string>;
@@ -52,8 +51,16 @@ export function topicsCommand(deps: ShellDeps): Command {
     examples: ["topics", "topics describe orders"],
   }).option("--json", "print JSON with more details")
     .option("--settings", "list the topic settings, with defaults and descriptions")
-    .action(async (flags: JsonFlag & { settings?: boolean }) => {
-      if (!flags.settings) return await printList(deps, flags, "topics", topicsTable);
+    .option("--by-size", "list the largest topics first")
+    .action(async (flags: JsonFlag & { bySize?: boolean; settings?: boolean }) => {
+      if (!flags.settings) {
+        return await printList<"topics">(
+          deps,
+          { ...flags, ...flags.bySize && { order: (a, b) => b.bytes - a.bytes } },
+          "topics",
+          topicsTable,
+        );
+      }
       const { printSettings } = await import("./settings_table.ts");
       printSettings(deps, flags);
     })
@@ -267,43 +274,5 @@ function deleteCommand(deps: ShellDeps): Command {
       // Pass the topic id, so that a re-created topic with the same name isn't deleted.
       await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
       printOk(deps.output);
-    });
-}
-
-function trimCommand(deps: ShellDeps): Command {
-  return shellCommand(deps, {
-    name: "trim",
-    summary: "Delete the messages before an offset.",
-    note: "Disk space is freed only when a complete segment is deleted (see state).\n" +
-      "Prompts for confirmation if standard input is a terminal.",
-    examples: ["topics trim logs 1000000", "topics trim logs/3 1200"],
-  }).argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
-    .argument(
-      "<offset>",
-      "offset of the first message to retain",
-      integerBetween(0, Number.MAX_SAFE_INTEGER),
-    )
-    .option("-y, --yes", "don't prompt for confirmation")
-    .clientAction(async (client, name: string, offset: number, { yes }: YesFlag) => {
-      const { partition, topic } = splitPartition(name)!;
-      const path = `/v1/topics/${topic}` as const;
-      const startOffsetOf = ({ partitions }: TopicDetails) =>
-        partitions[partition ?? 0]!.logStartOffset;
-      const details = await client.http<TopicDetails>(`GET ${path}`);
-      const before = startOffsetOf(details);
-      // The node rejects a request that names none of several partitions.
-      if (offset > before && (partition !== null || details.partitionCount === 1)) {
-        const end = details.partitions[partition ?? 0]!.endOffset ?? 0;
-        const isUpperBound = details.isCompacted || offset > end;
-        const count = messageCountText({ count: offset - before, isUpperBound });
-        const question = `Delete ${count} of ${name}?`;
-        await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
-      }
-      const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
-      const first = startOffsetOf(await client.http(`DELETE ${path}/messages?${query}`));
-      printOk(
-        deps.output,
-        ` ${first - before} messages deleted: ${name} now starts at offset ${first}`,
-      );
     });
 }

@@ -141,3 +141,25 @@ export function RedriveAllDialog(
     </Dialog>
   );
 }
+
+/** Confirms and discards one dead letter, or all without `deadLetter`. */
+export function DiscardDialog(
+  { deadLetter, onClose, queue }: { queue: Queue; deadLetter?: DeadLetter; onClose: () => void },
+): JSX.Element {
+  const id = deadLetter?.deadLetterOffset;
+  return (
+    <RequestDialog
+      title={`Discard ${
+        id === undefined ? counted(queue.deadLetters, "dead letter") : `dead letter ${id}`
+      } of ${queue.name}?`}
+      action="Discard"
+      isDangerous
+      onClose={onClose}
+      path={id === undefined
+        ? pathOf(queue, "discard")
+        : pathOf(queue, "dead-letters", `${id}`, "discard")}
+    >
+      <p>A discarded message stays in the dead-letter topic, but can't be redriven.</p>
+    </RequestDialog>
+  );
+}

@@ -8,7 +8,7 @@ import "./groups.css";
 import type { JSX } from "preact";
 import { useContext, useMemo } from "preact/hooks";
 import { type Group, type GroupPage, HistoryContext, trendSamples } from "../api/mod.ts";
-import { count, Empty, ListView, NoAccess, Sparkline } from "../ui/mod.ts";
+import { count, durationText, Empty, ListView, NoAccess, Sparkline } from "../ui/mod.ts";
 
 /** Lists the consumer groups with their lag. */
 export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX.Element {
@@ -18,20 +18,16 @@ export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
     query: { trend: "true" },
     itemsOf: ({ groups }: GroupPage) => groups,
     onRead: ({ lag, name }: Group) => history.add(`lag ${name}`, lag),
-    orders: { lag: ({ lag }: Group) => lag ?? -1 },
+    orders: { lag: ({ lag }: Group) => lag ?? -1, age: ({ lagMs }: Group) => lagMs ?? -1 },
   }), []);
   return (
     <ListView
       source={source}
       one="group"
-      badges={({ lag, memberCount, type }) =>
-        memberCount === 0 && type !== "simple" && lag !== 0 && (
-          <span class="badge">
-            no members
-          </span>
-        )}
+      badges={(group) => <GroupBadge {...group} />}
       columns={[
         ["Lag", ({ lag }) => count(lag), "number"],
+        ["Age", ({ lagMs }) => lagMs ? durationText(lagMs) : "–", "number"],
         [
           "Trend",
           ({ name, trend }) => (
@@ -53,4 +49,12 @@ export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
         : <NoAccess what="groups" />}
     />
   );
+}
+
+/** Marks a group that needs attention. */
+export function GroupBadge({ lag, memberCount, problem, type }: Group): JSX.Element | null {
+  if (problem) return <span class="badge">{problem === "stuck" ? "stuck" : "falling behind"}</span>;
+  return memberCount === 0 && type !== "simple" && lag !== 0
+    ? <span class="badge">no members</span>
+    : null;
 }

@@ -29,7 +29,7 @@ import {
   useOffsetReset,
 } from "../ui/mod.ts";
 import { linkToMessage } from "../messages/mod.ts";
-import { pathOf, RedriveAllDialog, RedriveOneDialog } from "../dead_letters/mod.ts";
+import { DiscardDialog, pathOf, RedriveAllDialog, RedriveOneDialog } from "../dead_letters/mod.ts";
 
 const REFRESH_MS = 10_000;
 
@@ -39,9 +39,9 @@ interface Props {
   readonly onChange: () => void;
 }
 
-/** The redrive, seek and purge buttons, with their dialogs. */
+/** The redrive, discard, seek and purge buttons, with their dialogs. */
 export function QueueActions({ onChange, queue }: Props): JSX.Element {
-  const [open, setOpen] = useState<"purge" | "redrive" | "seek" | null>(null);
+  const [open, setOpen] = useState<"discard" | "purge" | "redrive" | "seek" | null>(null);
   const close = () => {
     setOpen(null);
     onChange();
@@ -49,7 +49,10 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
   return (
     <>
       {queue.deadLetters > 0 && (
-        <button type="button" onClick={() => setOpen("redrive")}>Redrive all…</button>
+        <>
+          <button type="button" onClick={() => setOpen("redrive")}>Redrive all…</button>
+          <button type="button" onClick={() => setOpen("discard")}>Discard all…</button>
+        </>
       )}
       <button type="button" onClick={() => setOpen("seek")}>Seek…</button>
       <button type="button" onClick={() => setOpen("purge")}>Purge…</button>
@@ -69,6 +72,7 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
           </p>
         </RequestDialog>
       )}
+      {open === "discard" && <DiscardDialog queue={queue} onClose={close} />}
       {open === "redrive" && <RedriveAllDialog queue={queue} onClose={close} />}
     </>
   );
@@ -111,7 +115,12 @@ const CHANGE_COLUMNS: readonly Column<QueueChanges["changes"][number]>[] = [
   ["New start offset", ({ to }) => count(to), "number"],
 ];
 
-/** Shows one page of dead letters, each with a redrive button. */
+interface Choice {
+  readonly deadLetter: DeadLetter;
+  readonly Dialog: typeof DiscardDialog | typeof RedriveOneDialog;
+}
+
+/** Shows one page of dead letters, each with its buttons. */
 export function DeadLetters({ onChange, queue }: Props): JSX.Element {
   const [after, setAfter] = useState<number>();
   const page = usePolled<DeadLetterPage>(
@@ -121,7 +130,7 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
   useEffect(() => {
     page.refresh();
   }, [queue.deadLetters]);
-  const [selected, choose] = useState<DeadLetter | null>(null);
+  const [selected, choose] = useState<Choice | null>(null);
   const close = () => {
     choose(null);
     page.refresh();
@@ -140,9 +149,9 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
         {next !== null && <button type="button" onClick={() => setAfter(next)}>Newer</button>}
       </div>
       {selected !== null && (
-        <RedriveOneDialog
+        <selected.Dialog
           queue={queue}
-          deadLetter={selected}
+          deadLetter={selected.deadLetter}
           onClose={close}
         />
       )}
@@ -152,7 +161,7 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
 
 function deadLetterColumns(
   topic: string,
-  choose: (deadLetter: DeadLetter) => void,
+  choose: (choice: Choice) => void,
 ): Column<DeadLetter>[] {
   const link = ({ deadLetterOffset: offset }: DeadLetter) => (
     <a href={linkToMessage(topic, { partition: 0, offset })}>{offset}</a>
@@ -165,7 +174,16 @@ function deadLetterColumns(
     ["Time", ({ timestamp }) => ago(timestamp), "quiet"],
     [
       "Action",
-      (deadLetter) => <button type="button" onClick={() => choose(deadLetter)}>Redrive…</button>,
+      (deadLetter) => (
+        <>
+          <button type="button" onClick={() => choose({ deadLetter, Dialog: RedriveOneDialog })}>
+            Redrive…
+          </button>{" "}
+          <button type="button" onClick={() => choose({ deadLetter, Dialog: DiscardDialog })}>
+            Discard…
+          </button>
+        </>
+      ),
     ],
   ];
 }

@@ -20,6 +20,7 @@ const SECTIONS: readonly Section[] = [
   ["groups", "Groups", "groups"],
   ["queues", "Queues", "queues"],
   ["transactions", "Transactions", "transactions", "describe"],
+  ["clients", "Clients", "clients", "alter"],
   ["cluster", "Cluster", "cluster", "describe"],
   ["users", "Users", "users", "alter"],
 ];

@@ -16,6 +16,7 @@ import {
   usePolled,
 } from "../api/mod.ts";
 import { ago, type Column, count, counted, Failure, linkTo, Loading, Table } from "../ui/mod.ts";
+import { GroupBadge } from "../groups/mod.ts";
 
 const REFRESH_MS = 5000;
 const ROWS_MAX = 1000;
@@ -24,7 +25,7 @@ const GROUP_COLUMNS: readonly Column<Group>[] = [
   ["Group", ({ name }) => <a href={linkTo(["groups", name])}>{name}</a>],
   ["Lag in this topic", ({ lag }) => count(lag), "number"],
   ["Members", ({ memberCount }) => count(memberCount), "number"],
-  ["State", ({ state }) => state],
+  ["State", (group) => <>{group.state}{group.problem && <GroupBadge {...group} />}</>],
 ];
 
 const QUEUE_COLUMNS: readonly Column<Queue>[] = [
@@ -38,7 +39,7 @@ const QUEUE_COLUMNS: readonly Column<Queue>[] = [
 /** Lists the groups and queues of a topic that the user may describe, and the shared cursor if it is in use. */
 export function Consumers({ topic }: { topic: TopicDetails }): JSX.Element {
   const query = { topic: topic.name, limit: ROWS_MAX };
-  const groups = usePolled<GroupPage>(apiPath(["groups"], query), REFRESH_MS);
+  const groups = usePolled<GroupPage>(apiPath(["groups"], { ...query, trend: "true" }), REFRESH_MS);
   const queues = usePolled<QueuePage>(apiPath(["queues"], query), REFRESH_MS);
   const { messageCount, sharedCursorLag: cursorLag } = topic;
   return (

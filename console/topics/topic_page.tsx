@@ -22,6 +22,7 @@ import { DeleteTopicDialog, TrimDialog } from "./deletion.tsx";
 import { Keys } from "./keys.tsx";
 import { Settings } from "./settings.tsx";
 import { Summary } from "./summary.tsx";
+import { Writers } from "../clients/mod.ts";
 
 const REFRESH_MS = 5000;
 /** Delay of the second sample, which gives the first rate. */
@@ -30,6 +31,7 @@ const FIRST_RATE_MS = 1000;
 const TABS = {
   "": "Messages",
   keys: "Keys",
+  writers: "Writers",
   consumers: "Consumers",
   partitions: "Partitions",
   settings: "Settings",
@@ -43,7 +45,11 @@ export function TopicPage(
   const may = useMay();
   const mayRead = may("read", "topic", name);
   const tabs = Object.entries(TABS).filter(([tab]) =>
-    tab === "keys" ? mayRead && polled.value?.isCompacted : tab !== "" || mayRead
+    tab === "writers"
+      ? may("alter", "cluster")
+      : tab === "keys"
+      ? mayRead && polled.value?.isCompacted
+      : tab !== "" || mayRead
   );
   const [tab] = tabs.find(([tab]) => tab === requested) ?? tabs[0]!;
   const history = useContext(HistoryContext);
@@ -89,6 +95,8 @@ export function TopicPage(
             ? <Partitions topic={topic} />
             : tab === "keys"
             ? <Keys topic={topic} />
+            : tab === "writers"
+            ? <Writers topic={name} />
             : tab === "consumers"
             ? <Consumers topic={topic} />
             : tab === "settings"

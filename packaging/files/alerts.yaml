@@ -269,6 +269,18 @@ groups:
             down, too slow, or stuck at one offset.
           runbook_url: docs/operating/runbooks/consumer-lag-growing.md
 
+      - alert: WalrusConsumerLagOld
+        # A group without members for six hours is abandoned, or runs on a schedule.
+        expr: >-
+          max by (job, group, topic) (walrus_consumer_group_lag_seconds{group!~"console-consumer-.*"}) > 900
+          and on (job, group) max_over_time(walrus_consumer_group_members[6h]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
+          description: "`walrus cli groups {{ $labels.group }}` shows whether the consumers are down, too slow, or stuck."
+          runbook_url: docs/operating/runbooks/consumer-lag-old.md
+
       - alert: WalrusConsumerMissedMessages
         expr: >-
           sum by (job, group, topic)
@@ -316,7 +328,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize }} messages in {{ $labels.topic }} were dead-lettered by queue {{ $labels.queue }}"
-          description: "The dead letters' headers contain the reason. Fix the cause, then run `walrus cli queues redrive`."
+          description: "The dead letters' headers contain the reason. Fix the cause, then run `walrus cli queues redrive`. `queues discard` drops them."
           runbook_url: docs/operating/runbooks/dead-letters.md
 
       - alert: WalrusQueueLostMessages

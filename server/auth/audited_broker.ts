@@ -178,6 +178,11 @@ function auditedQueues(queues: QueueApi, audit: Audit): QueueApi {
         () => queues.decide(name, offset, action),
         change(`${action} message`, name, { partition: name.partition, offset }),
       ),
+    discard: (name, offset) =>
+      audit(
+        () => queues.discard(name, offset),
+        change("discard dead letters", name, { offset: offset ?? "all" }),
+      ),
     redriveMessages: (name) =>
       audit(() => queues.redriveMessages(name), change("redrive dead letters", name)),
     redriveSingle: (name, options) =>

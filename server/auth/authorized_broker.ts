@@ -217,6 +217,7 @@ function withAcls(check: Authorizer): Broker {
     raftReport: async () => await cluster("describe").raftReport(),
     // Logs and metrics name the topics, groups and users of all tenants.
     diagnostics: async (node) => await cluster("alter").diagnostics(node),
+    clients: async (query) => await cluster("alter").clients(query),
     // Tools read the topic defaults with an application's ACLs.
     nodeSettings: async (node) => await loggedIn().nodeSettings(node),
     restorePoints: async () => await cluster("describe").restorePoints(),

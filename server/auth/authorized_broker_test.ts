@@ -166,6 +166,7 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
       "decide",
       "deadLetters",
       "delete",
+      "discard",
       "purge",
       "rejectionOf",
       "releaseAll",

@@ -146,6 +146,7 @@ export function authorizedQueues(check: Authorizer): QueueApi {
     seek: async (name, target) => await worker(name).seek(owned(name), target),
     unfinished: async (name, partition) => await worker(name).unfinished(owned(name), partition),
     decide: async (name, ...rest) => await worker(name).decide(owned(name), ...rest),
+    discard: async (name, offset) => await worker(name).discard(owned(name), offset),
     redriveMessages: async (name) => await worker(name).redriveMessages(owned(name), redrive(name)),
     redriveSingle: async (name, options) =>
       await worker(name).redriveSingle(owned(name), { ...options, ...redrive(name) }),

@@ -105,7 +105,7 @@ const BROKER_COSTS: Costs<Broker> = {
   ...free("state", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
   ...free("isOffsetVisible", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "raftReport", "status", "allStatuses", "overview", "nodeSettings"),
-  ...free("groupPage", "inspectGroup", "lagHistory", "queueHistory"),
+  ...free("clients", "groupPage", "inspectGroup", "lagHistory", "queueHistory"),
   ...free("groupReports", "describeGroup", "reassignments", "previewSettings", "restorePoints"),
   // The text protocol's GET persists its read position: at most one small record per message, and never twice.
   consume: FREE,

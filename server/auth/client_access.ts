@@ -69,6 +69,11 @@ export class ClientAccess {
     return this.#caller.name === ANONYMOUS || this.mustLogIn ? null : this.#caller.name;
   }
 
+  /** The client's address, also behind a trusted proxy. */
+  get remote(): string {
+    return this.#deps.client.remote;
+  }
+
   /** The client's external identity, or `null` if it has none. It may have expired. */
   get identity(): ExternalIdentity | null {
     return this.#caller instanceof ExternalCaller ? this.#caller.identity : null;

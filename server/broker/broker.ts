@@ -26,6 +26,8 @@ import type {
   ZoneFetch,
 } from "../partitions/mod.ts";
 import type {
+  ClientQuery,
+  ClientsReport,
   ClusterOverview,
   Diagnostics,
   GroupQuery,
@@ -269,6 +271,8 @@ export interface Broker {
   raftReport(): Promise<NodeMetrics>;
   /** Collects a node's part of a bug report. */
   diagnostics(node: number): Promise<Diagnostics>;
+  /** Lists the busiest clients of all nodes. */
+  clients(query: ClientQuery): Promise<ClientsReport>;
   /** Describes the settings of a node. Node 0 selects the cluster-wide settings. */
   nodeSettings(node: number): Promise<readonly DescribedSetting[]>;
   /** Lists the restore points under the current prefix, oldest first. */

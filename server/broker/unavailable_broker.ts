@@ -65,6 +65,7 @@ function rejecting<Calls extends object>(error: Error, served: Partial<Calls> = 
 /** The calls that work after a storage failure. They include the reports, so that the console can show the failure. */
 const LOCAL_READS = [
   "allStatuses",
+  "clients",
   "describeCluster",
   "describeOffsetsTopic",
   "describeTopics",

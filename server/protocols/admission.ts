@@ -284,15 +284,28 @@ export class Admission implements PollMemory {
     this.releaseMessage();
   }
 
-  /** Overrides the broker calls that return messages or wait for them. */
+  /** Overrides the broker calls that return messages or wait for them, and counts the client's messages. */
   #admit(inner: Broker): Broker {
     const { queues, tables } = inner;
+    const { meter } = this.#client.connection;
     return overlay(inner, {
+      openAppends: () => meter.counting(inner.openAppends()),
+      commitTransaction: ({ batches, ...rest }) =>
+        inner.commitTransaction({
+          ...rest,
+          batches: batches.map(({ pack, partition }) => ({
+            partition,
+            pack: (producer) => meter.onBatch(partition, pack(producer)),
+          })),
+        }),
       fetch: (partition, spec) =>
         this.#read({
           read: () => inner.fetch(partition, spec),
           bytesOf: ({ bytes }) => this.#recordsBytes(bytes),
           discard: ({ release }) => release?.(),
+        }).then((fetched) => {
+          meter.onConsumed(partition, fetched.bytes.length);
+          return fetched;
         }),
       waitForData: (...wait) => {
         this.releaseMessage();
@@ -335,7 +348,10 @@ export class Admission implements PollMemory {
       },
       timeoutMs: Math.max(request.waitMs, REQUEST_TIMEOUT_MS),
     });
-    return mayWait ? taking : taking.then((acquired) => {
+    return taking.then((acquired) => {
+      for (const { bytes, topic } of acquired) {
+        this.#client.connection.meter.onConsumed(topic, bytes.length);
+      }
       if (acquired.length > 0) this.#backoffMs = 0;
       return acquired;
     });

@@ -21,6 +21,8 @@ import {
 } from "../../world/mod.ts";
 import { type Claimant, type ClientWork, type Holder, UnavailableError } from "../common/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
+import { ClientMeter } from "./client_meter.ts";
+import type { ClientTable } from "../reports/mod.ts";
 
 /** Maximum size of one socket write, in bytes. A client must complete one write between two stall checks. */
 export const WRITE_CHUNK_BYTES = 1024 * 1024;
@@ -51,11 +53,13 @@ export interface ConnectionQuota {
   /** Called before the connection is closed to free its memory for other clients. */
   onEvicted?: () => void;
   work?: ClientWork | undefined;
+  clients?: ClientTable | undefined;
 }
 
 /** Wraps one client's socket with a write queue, throttling and memory accounting. The client listener creates it. */
 export class ClientConnection implements Connection {
   readonly remote: string;
+  readonly meter: ClientMeter;
   /** Number of completed writes. */
   writes = 0;
   /** Bytes of the session's buffers that reservations cover, across all pools. */
@@ -98,6 +102,7 @@ export class ClientConnection implements Connection {
     this.remote = connection.remote;
     this.#connection = connection;
     this.#quota = quota;
+    this.meter = new ClientMeter(quota?.clients);
   }
 
   /** Whether a write is pending. */

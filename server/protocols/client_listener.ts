@@ -30,7 +30,7 @@ import {
   withLimit,
 } from "../common/mod.ts";
 import { capacityIn, Shares, type UserQuotas } from "../quotas/mod.ts";
-import { SharedReports } from "../reports/mod.ts";
+import { type ClientTable, SharedReports } from "../reports/mod.ts";
 import { defineRowMetrics, gauge, type LimitUse, type Metrics } from "../metrics/mod.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";
@@ -94,6 +94,7 @@ export interface ClientListenerDeps {
   ) => Access;
   quotas: UserQuotas;
   work?: ClientWork | undefined;
+  clients?: ClientTable | undefined;
   /** An additional listener whose clients receive the advertised addresses of the first one. */
   ownerListener?: Listener | undefined;
 }
@@ -264,13 +265,14 @@ export class ClientListener {
       access = openAccess(accepted, onLogIn, forwardedFor);
     access = open();
     const user = () => access.user;
-    const onEvicted = () => this.#onBroken(accepted, new DisconnectError(EVICTED));
-    const connection = new ClientConnection(accepted, {
+    const onEvicted = () => this.#onBroken(connection, new DisconnectError(EVICTED));
+    const connection: ClientConnection = new ClientConnection(accepted, {
       clock,
       quotas,
       user,
       onEvicted,
       work: this.#deps.work,
+      clients: this.#deps.clients,
     });
     if (access.mustLogIn) stopTimer = this.#awaitLogin(connection);
     const onBroken = (error: unknown) => this.#onBroken(connection, error);
@@ -298,6 +300,7 @@ export class ClientListener {
     const ended = session.run().finally(() => {
       keepOpen();
       this.#sessions.delete(session);
+      connection.meter.close();
     });
     // A starting node may learn only later that it has users. The client then still needs time to authenticate.
     const loginEndMs = client.acceptedMs + (this.startGate.isClosed ? LOGIN_TIMEOUT_MS : 0);
@@ -363,12 +366,12 @@ export class ClientListener {
   }
 
   /** Logs why a connection was closed, because the client doesn't receive the reason. */
-  #onBroken(connection: Connection, error: unknown): void {
+  #onBroken(connection: ClientConnection, error: unknown): void {
     const { remote } = connection;
     if (isBug(error)) return this.#deps.bugs.report(error, { remote });
     const host = networkOf(connection);
     if (error instanceof DisconnectError) {
-      const reason = error.message;
+      const reason = connection.meter.onError(error.message);
       return this.#log("warn", "disconnected a client", { remote, reason }, host);
     }
     if (error instanceof NetworkError) {
@@ -423,6 +426,7 @@ export class ClientListener {
     if (this.#checkTimer !== null || this.#sessions.size === 0) return;
     this.#checkTimer = this.#deps.clock.after(CHECK_MS, () => {
       this.#checkTimer = null;
+      this.#deps.clients?.tick();
       this.#forEachSession((_, { endIfLoggedOut }) => endIfLoggedOut());
       this.#limitBuffers();
       this.#armCheck();

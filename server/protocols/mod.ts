@@ -17,3 +17,4 @@ export * from "./large_request.ts";
 export * from "./response_memory.ts";
 export * from "./session.ts";
 export * from "./start_gate.ts";
+export * from "./client_meter.ts";

@@ -28,6 +28,8 @@ const QUEUES_MAX = 1000;
 /** Maximum number of lagging partitions whose progress is tracked, in total and per group. */
 const STALLS_MAX = 20_000;
 const GROUP_STALLS_MAX = 200;
+/** Bounds of the stalls that a node returns for all groups together. */
+const LISTED_STALLS = { groups: 500, perGroup: 4 };
 /** Sampling skips one interval for each such number of committed offsets, which bounds its share of the CPU. */
 const OFFSETS_PER_INTERVAL = 100_000;
 /** Maximum time to wait for another node's records, in milliseconds. */
@@ -60,6 +62,7 @@ export type QueueTrends = QueueCounts<Trend>;
 
 const HISTORY_RPC = defineService("consumerHistory", {
   lags: rpc<{ groups: readonly string[]; fromMs: number }, Samples>({ timeoutMs: TIMEOUT_MS }),
+  stalls: rpc<number, [group: string, Stall[]][]>({ timeoutMs: TIMEOUT_MS }),
   events: rpc<string, GroupEvents>({ timeoutMs: TIMEOUT_MS }),
   queue: rpc<{ queue: string; topic: string; fromMs: number }, QueueCounts<Samples>>({
     timeoutMs: TIMEOUT_MS,
@@ -87,6 +90,11 @@ export class ConsumerHistory {
       const names = new Set(groups);
       return this.#lags.read(fromMs, ({ name }) => names.has(name));
     },
+    stalls: (beforeMs) =>
+      this.#stalls.entries().map(([group, stalls]): [string, Stall[]] => [
+        group,
+        stalls.filter(({ sinceMs }) => sinceMs <= beforeMs).slice(0, LISTED_STALLS.perGroup),
+      ]).filter(([, stalls]) => stalls.length > 0).take(LISTED_STALLS.groups).toArray(),
     events: (group) => (
       { stalls: this.#stalls.get(group) ?? [], rebalances: this.#deps.rebalances.of(group) }
     ),
@@ -131,6 +139,17 @@ export class ConsumerHistory {
       stalls: all.flatMap((each) => each.stalls),
       rebalances: rebalances.slice(0, REBALANCES_MAX),
     };
+  }
+
+  /** Returns some stalls of each group that are older than two samples. They may be outdated. */
+  async stalls(): Promise<Map<string, Stall[]>> {
+    const all = await this.#askAll(
+      this.endpoints.stalls,
+      this.#deps.clock.wallMs() - 2 * SAMPLE_MS,
+    );
+    const byGroup = new Map<string, Stall[]>();
+    for (const [group, stalls] of all.flat()) byGroup.getOrInsert(group, []).push(...stalls);
+    return byGroup;
   }
 
   /** Returns a queue's counts in the last hour. */

@@ -49,6 +49,11 @@ export interface InspectedGroup extends GroupReport {
   nowMs: number;
 }
 
+/** A group's report, of which some positions are inspected. */
+export interface SampledGroup extends GroupReport {
+  positions: readonly (GroupOffset & Partial<InspectedOffset>)[];
+}
+
 interface NextMessage {
   readonly offset: number;
   readonly timestampMs: number;
@@ -71,35 +76,88 @@ export class GroupInspector {
   async inspect(report: GroupReport): Promise<InspectedGroup> {
     const { clock, history } = this.#deps;
     const lagging = report.positions.filter(({ lag }) => lag).sort((a, b) => b.lag! - a.lag!);
-    const found = new Map<GroupOffset, NextMessage | null>();
-    const deadlineMs = clock.nowMs() + WAIT_MS_MAX;
-    const reads = mapConcurrently(lagging.slice(0, INSPECTED_MAX), async (position) => {
-      if (clock.nowMs() < deadlineMs) found.set(position, await this.#findNext(position));
-    }, READ_LIMIT);
-    const [{ rebalances, stalls }] = await Promise.all([
+    const [{ rebalances, stalls }, found] = await Promise.all([
       history.events(report.group),
-      withLimit(clock, WAIT_MS_MAX, reads),
+      this.#findAll(lagging.slice(0, INSPECTED_MAX)),
     ]);
     const nowMs = clock.wallMs();
     const startOf = stallStarts(stalls);
-    const ageOf = (atMs = -1) => atMs < 0 ? null : Math.max(0, Math.round(nowMs - atMs));
-    const positions = report.positions.map((position) => {
-      const next = found.get(position);
-      return {
-        ...position,
-        nextOffset: next?.offset ?? null,
-        lagMs: position.lag === 0 ? 0 : ageOf(next?.timestampMs),
-        stalledMs: position.lag ? ageOf(startOf(position)) : null,
-        blockedMs: next?.blockedMs ?? null,
-      };
-    });
+    const positions = report.positions.map((each) =>
+      inspected(each, { next: found.get(each), nowMs, stalledAtMs: startOf(each) })
+    );
     return { ...report, positions, rebalances, nowMs };
   }
 
-  async #findNext({ endOffset, lag, partition, topic }: GroupOffset): Promise<NextMessage | null> {
+  /** Inspects the stalled positions of many groups, and the one with the largest lag in each of their topics. */
+  async sample(reports: readonly GroupReport[]): Promise<readonly SampledGroup[]> {
+    const { clock, history } = this.#deps;
+    if (reports.every(({ lag }) => lag === 0)) return reports;
+    const stalls = await history.stalls();
+    const stalled = new Map<GroupOffset, number>();
+    const largest: GroupOffset[] = [];
+    await clock.scheduler.forEach(reports, ({ group, positions }) => {
+      const startOf = stallStarts(stalls.get(group) ?? []);
+      const byTopic = new Map<string, GroupOffset>();
+      for (const position of positions) {
+        if (!position.lag || position.committedOffset === null) continue;
+        if (position.lag > (byTopic.get(position.topic)?.lag ?? 0)) {
+          byTopic.set(position.topic, position);
+        }
+        const startMs = stalls.has(group) ? startOf(position) : undefined;
+        if (startMs !== undefined) stalled.set(position, startMs);
+      }
+      for (const position of byTopic.values()) largest.push(position);
+    });
+    const byLag = (a: GroupOffset, b: GroupOffset) => b.lag! - a.lag!;
+    const found = await this.#findAll(
+      [...new Set([...[...stalled.keys()].sort(byLag), ...largest.sort(byLag)])].slice(
+        0,
+        CACHED_MAX / 2,
+      ),
+    );
+    const nowMs = clock.wallMs();
+    return reports.map((report) => ({
+      ...report,
+      positions: report.positions.map((each) =>
+        found.has(each)
+          ? inspected(each, { next: found.get(each), nowMs, stalledAtMs: stalled.get(each) })
+          : each
+      ),
+    }));
+  }
+
+  /** Returns the next messages that are cached, or can be read in time. Earlier positions are read first. */
+  async #findAll(positions: readonly GroupOffset[]): Promise<Map<GroupOffset, NextMessage | null>> {
+    const { clock } = this.#deps;
+    const found = new Map<GroupOffset, NextMessage | null>();
+    for (const position of positions) {
+      const key = this.#keyOf(position);
+      const cached = this.#messages.get(key);
+      if (cached === undefined) continue;
+      this.#messages.renew(key, cached);
+      found.set(position, cached);
+    }
+    const deadlineMs = clock.nowMs() + WAIT_MS_MAX;
+    const reads = mapConcurrently(
+      positions.filter((each) => !found.has(each)).slice(0, INSPECTED_MAX),
+      async (position) => {
+        if (clock.nowMs() < deadlineMs) found.set(position, await this.#findNext(position));
+      },
+      READ_LIMIT,
+    );
+    await withLimit(clock, WAIT_MS_MAX, reads);
+    return found;
+  }
+
+  #keyOf({ endOffset, lag, partition, topic }: GroupOffset): string {
     const name = partitionName(topic, partition);
-    const offset = endOffset! - lag!;
-    const key = `${name} ${this.#deps.routes.partitionNow(name)?.topicEpoch} ${offset}`;
+    return `${name} ${this.#deps.routes.partitionNow(name)?.topicEpoch} ${endOffset! - lag!}`;
+  }
+
+  async #findNext(position: GroupOffset): Promise<NextMessage | null> {
+    const name = partitionName(position.topic, position.partition);
+    const offset = position.endOffset! - position.lag!;
+    const key = this.#keyOf(position);
     const cached = this.#messages.get(key);
     if (cached !== undefined || this.#readCount >= READS_MAX) return cached ?? null;
     this.#readCount++;
@@ -150,4 +208,22 @@ export class GroupInspector {
       fetched.release?.();
     }
   }
+}
+
+function inspected(
+  position: GroupOffset,
+  { next, nowMs, stalledAtMs }: {
+    next: NextMessage | null | undefined;
+    nowMs: number;
+    stalledAtMs: number | undefined;
+  },
+): InspectedOffset {
+  const ageOf = (atMs = -1) => atMs < 0 ? null : Math.max(0, Math.round(nowMs - atMs));
+  return {
+    ...position,
+    nextOffset: next?.offset ?? null,
+    lagMs: position.lag === 0 ? 0 : ageOf(next?.timestampMs),
+    stalledMs: position.lag ? ageOf(stalledAtMs) : null,
+    blockedMs: next?.blockedMs ?? null,
+  };
 }

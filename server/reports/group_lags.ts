@@ -8,6 +8,7 @@
 
 import { type Clock, sleep } from "../../world/mod.ts";
 import type { GroupReport } from "../common/mod.ts";
+import type { SampledGroup } from "./group_inspector.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** Minimum interval between refreshes, in milliseconds. A refresh costs an RPC to every node. */
@@ -32,6 +33,8 @@ export interface GroupLagsDeps {
   readonly clock: Clock;
   readonly isCoordinator: () => boolean;
   readonly reports: () => Promise<readonly GroupReport[]>;
+  /** See `GroupInspector.sample`. */
+  readonly sample: (reports: readonly GroupReport[]) => Promise<readonly SampledGroup[]>;
   /** Returns the number of stored groups, including idle ones that `reports` omits. */
   readonly storedCount: () => number;
   /** Returns the number of deleted records that the group's commits have skipped. */
@@ -42,6 +45,8 @@ export interface GroupLagsDeps {
 export class GroupLags {
   readonly #deps: GroupLagsDeps;
   #cached: { lags: GroupLagList; atMs: number } | null = null;
+  /** The age of the lag in milliseconds, by topic and group. It may be one refresh older than the counts. */
+  #ages: ReadonlyMap<string, number> = new Map();
   #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
     defineRowMetrics({ rows: async () => [await this.now()].filter((list) => list !== null) }, {
@@ -54,6 +59,13 @@ export class GroupLags {
       walrus_consumer_group_lag_records: gauge(
         "High watermark minus committed offset, summed over a topic's partitions. Exported for the 1,000 group/topic pairs with the highest lag.",
         ({ lag }) => lag,
+      ),
+      walrus_consumer_group_lag_seconds: gauge(
+        "Age of the group's oldest unconsumed record, by its timestamp. Sampled in stalled partitions and in the one with the highest lag.",
+        ({ group, lag, topic }) => {
+          const ageMs = lag === 0 ? 0 : this.#ages.get(`${topic} ${group}`);
+          return ageMs === undefined ? null : ageMs / 1000;
+        },
       ),
       walrus_consumer_group_missed_records_total: counter(
         "Records that were deleted before the group had consumed them. Exported for the 1,000 group/topic pairs with the highest lag.",
@@ -105,13 +117,27 @@ export class GroupLags {
   async #refreshLags(): Promise<void> {
     const { clock, reports, skipped } = this.#deps;
     try {
-      const lags = lagsOf(await reports(), skipped);
+      const all = await reports();
+      const lags = lagsOf(all, skipped);
       lags.groups = Math.max(lags.groups, this.#deps.storedCount());
       this.#cached = { lags, atMs: clock.nowMs() };
+      this.#ages = agesOf(await this.#deps.sample(all));
     } catch {
       // No majority is reachable. Keep the stale values.
     }
   }
+}
+
+function agesOf(reports: readonly SampledGroup[]): Map<string, number> {
+  const ages = new Map<string, number>();
+  for (const { group, positions } of reports) {
+    for (const { lagMs = null, topic } of positions) {
+      if (lagMs === null) continue;
+      const key = `${topic} ${group}`;
+      ages.set(key, Math.max(lagMs, ages.get(key) ?? 0));
+    }
+  }
+  return ages;
 }
 
 /** Sums the lag of each group by topic. */

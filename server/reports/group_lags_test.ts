@@ -44,6 +44,7 @@ Deno.test("GroupLags caches its values, and bounds the wait for a refresh", asyn
   let refreshes = 0;
   const lags = new GroupLags({
     storedCount: () => 0,
+    sample: (reports) => Promise.resolve(reports),
     clock,
     isCoordinator: () => isCoordinator,
     skipped: () => 0,

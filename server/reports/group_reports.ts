@@ -15,6 +15,7 @@ import {
   type StoredOffset,
 } from "../features/groups/offsets/mod.ts";
 import { findEndOffsets } from "../partitions/mod.ts";
+import type { SampledGroup } from "./group_inspector.ts";
 import { groupsReport, reportedPartitions } from "./groups_report.ts";
 import { SharedReports } from "./shared_reports.ts";
 import { hasTopicEpoch } from "../metadata/mod.ts";
@@ -25,12 +26,14 @@ export interface GroupQuery {
   readonly after?: string | undefined;
   /** Only the groups that have an offset or an assignment in this topic. */
   readonly topic?: string | undefined;
+  /** Whether to read the age of the lag. See `GroupInspector.sample`. */
+  readonly hasAges?: boolean;
   readonly matches?: (group: string) => boolean;
 }
 
 /** The result of a {@link GroupQuery}. A page of large groups may be shorter than its limit. */
 export interface GroupReportPage {
-  readonly reports: readonly GroupReport[];
+  readonly reports: readonly SampledGroup[];
   /** Number of matching groups, on all pages. */
   readonly total: number;
   /** `after` for the next page, or `null` on the last one. */

@@ -5,7 +5,8 @@
  */
 
 import { counted, durationText } from "../../world/units.ts";
-import type { InspectedGroup, InspectedOffset } from "./group_inspector.ts";
+import type { InspectedGroup, InspectedOffset, SampledGroup } from "./group_inspector.ts";
+import type { Trend } from "./sampled_series.ts";
 import { OLD_TRANSACTION_MS } from "./transactions_report.ts";
 
 /** Time without progress after which a consumer is stuck, in milliseconds. Kafka Connect commits only every 60 s. */
@@ -47,12 +48,31 @@ export function lagCausesOf(group: InspectedGroup): LagCause[] {
   return causes.sort((a, b) => Number(a.severity === "note") - Number(b.severity === "note"));
 }
 
+/** Returns the largest known age of an unconsumed message, in milliseconds. */
+export function lagMsOf(positions: SampledGroup["positions"]): number | null {
+  const ages = positions.flatMap(({ lag, lagMs }) => lag ? lagMs ?? [] : []);
+  return ages.length > 0 || positions.every(({ lag }) => lag === 0) ? Math.max(0, ...ages) : null;
+}
+
+/** Judges a group for a list. It falls behind if its lag is old, and has grown in the last minute. */
+export function lagProblemOf(
+  { lag, members, positions }: SampledGroup,
+  { secondsAgo, values }: Trend,
+): "fallingBehind" | "stuck" | null {
+  if (positions.some(isStuck)) return "stuck";
+  const before = values[secondsAgo.findLastIndex((seconds) => seconds >= 60)] ?? Infinity;
+  const isOld = (lagMsOf(positions) ?? 0) >= STUCK_MS;
+  return members.length > 0 && isOld && (lag ?? 0) > before ? "fallingBehind" : null;
+}
+
+/** The message must be old, too. An idle consumer can lag by a transaction marker for hours before it arrives. */
+function isStuck({ blockedMs, lagMs, nextOffset, stalledMs }: Partial<InspectedOffset>): boolean {
+  return nextOffset !== null && blockedMs === null &&
+    Math.min(stalledMs ?? 0, lagMs ?? Infinity) >= STUCK_MS;
+}
+
 function stuckConsumers({ members, positions }: InspectedGroup): LagCause[] {
-  // The message must be old, too. An idle consumer can lag by a transaction marker for hours before it arrives.
-  const stuck = positions.filter(({ blockedMs, lagMs, nextOffset, stalledMs }) =>
-    nextOffset !== null && blockedMs === null &&
-    Math.min(stalledMs ?? 0, lagMs ?? Infinity) >= STUCK_MS
-  );
+  const stuck = positions.filter(isStuck);
   const textOf = (row: InspectedOffset) => {
     const { clientId, host } = members.find(({ id }) => id === row.member)!;
     const who = `Consumer ${clientId} at ${host}`;

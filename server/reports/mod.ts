@@ -32,3 +32,5 @@ export * from "./topics_report.ts";
 export * from "./transactions_report.ts";
 export { settingConflictLogger } from "./setting_problems.ts";
 export * from "./group_reports.ts";
+export * from "./client_table.ts";
+export * from "./clients_report.ts";

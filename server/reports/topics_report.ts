@@ -79,6 +79,11 @@ export function partitionMetrics(
 ): Metrics {
   const labels = ["topic", "partition"] as const;
   const led = async () => (await all()).filter((row) => row.next_offset !== null);
+  const ledByTopic = async () =>
+    Array.from(
+      Map.groupBy(await led(), ({ topic }) => topic),
+      ([topic, rows]) => ({ topic, rows }),
+    );
   return [
     defineRowMetrics({ rows: led, labels }, {
       walrus_partition_log_start_offset: gauge("Log start offset.", (row) => row.first_offset),
@@ -90,6 +95,12 @@ export function partitionMetrics(
           isInternal(row.topic)
             ? null
             : row.next_offset! - Math.max(row.cursor_offset!, row.first_offset),
+      ),
+    }),
+    defineRowMetrics({ rows: ledByTopic, labels: ["topic"] }, {
+      walrus_topic_size_bytes: gauge(
+        "Size of the topic's partitions that this node leads, without replication. Sum it over the nodes.",
+        ({ rows }) => rows.reduce((sum, row) => sum + row.sealed_bytes + row.open_bytes, 0),
       ),
     }),
     defineRowMetrics({ rows: () => isRaftLeader() ? all() : [], labels }, {

@@ -25,6 +25,7 @@ import type { DecompressionBudget } from "../records/mod.ts";
 import { AppendMeter, FlowControl, type SegmentEvents } from "../replication/mod.ts";
 import type { RpcServer } from "../rpc/mod.ts";
 import type { NodeWorld } from "./node_world.ts";
+import type { ClientTable } from "../reports/mod.ts";
 
 /** The components that the node creates before its services. */
 export interface ServicesDeps extends NodeComponents {
@@ -41,6 +42,7 @@ export interface ServicesDeps extends NodeComponents {
   registry: MetricRegistry;
   decompression: DecompressionBudget;
   work: ClientWork;
+  clients: ClientTable;
   events?: SegmentEvents | undefined;
 }
 

@@ -41,6 +41,7 @@ export const SESSIONS: readonly Session[] = [
     needs: ["openssl"],
   },
   { pages: ["docs/operating/erasure.md"], needs: ["curl"] },
+  { pages: [LOCAL_CLUSTER, "docs/operating/on-call.md"] },
   // Runbooks
   {
     pages: [

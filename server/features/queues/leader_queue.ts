@@ -16,7 +16,7 @@ import {
   wireMessage,
   withLimit,
 } from "../../common/mod.ts";
-import { type QueueInfo, retentionOf } from "../../metadata/mod.ts";
+import { logStartOffsetOf, type QueueInfo, retentionOf } from "../../metadata/mod.ts";
 import { isNotLeading } from "../../partitions/mod.ts";
 import { copyDelayMs, sendDeadLetters } from "./dead_letters.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
@@ -112,6 +112,7 @@ export class LeaderQueue {
   /** Number of messages that are currently charged to `PendingMessageMemory`. */
   #countedMessages = 0;
   #isClosed = false;
+  #recounting: Promise<void> | null = null;
 
   constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
     this.#partition = partition;
@@ -544,6 +545,24 @@ export class LeaderQueue {
     return this.#redrive(mayAppend, (redrive) => redrive.one(topic, offset));
   }
 
+  /** See {@link Redrive.discard}. Resolves when that is committed. */
+  discard(only: { topic: string; offset: number } | null): Promise<number> {
+    return this.#redrive(false, (redrive) => redrive.discard(only));
+  }
+
+  /** Stops counting the dead letters that a trim, retention or a deletion has removed. The next report retries. */
+  #maybeRecount(): Promise<void> | null {
+    const stale = this.#state.stored.deadLetterRanges.find(({ from, topic }) => {
+      const partition = this.#partition.deps.routes.partitionNow(topic);
+      return partition === undefined || from < logStartOffsetOf(partition);
+    });
+    if (stale === undefined) return null;
+    return this.#recounting ??= this.#redrive(false, (redrive) => redrive.recount(stale)).catch(
+      () => {},
+    )
+      .finally(() => this.#recounting = null);
+  }
+
   async #redrive<T>(mayAppend: boolean, run: (redrive: Redrive) => Promise<T>): Promise<T> {
     const source = { queue: this.#info, index: this.#partition.index, quotaOwner: this.quotaOwner };
     const result = await run(
@@ -558,6 +577,8 @@ export class LeaderQueue {
   async report({ mayRead }: { mayRead: boolean }): Promise<PartitionQueueReport> {
     const partition = this.#partition;
     const state = this.#state;
+    const recounting = mayRead && this.#maybeRecount();
+    if (recounting) await withLimit(partition.deps.clock, SCAN_WAIT_MS_MAX, recounting);
     if (mayRead && state.stored.next < this.#update().end) {
       const scan = this.gaps.scan({ isForReport: true });
       await withLimit(partition.deps.clock, SCAN_WAIT_MS_MAX, scan);

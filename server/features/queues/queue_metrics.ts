@@ -75,7 +75,7 @@ export class QueueMeter {
         (row) => row.redeliveries,
       ),
       walrus_queue_dead_letter_messages: gauge(
-        "Dead-lettered messages that were not redriven.",
+        "Dead-lettered messages that were not redriven, discarded or deleted.",
         (row) => row.deadLetters,
       ),
       walrus_queue_oldest_message_age_seconds: gauge(

@@ -176,6 +176,8 @@ export interface QueueApi {
     name: QueueName,
     options: { deadLetterOffset: number; mayAppend?: boolean },
   ): Promise<RedriveOutcome>;
+  /** Discards the dead letter at one offset of that topic, or all if it is `null`. Returns their number. */
+  discard(name: QueueName, deadLetterOffset: number | null): Promise<number>;
   /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
   deadLetters(name: QueueName, options: { from: number }): Promise<PendingDeadLetters>;
   /** Drops all available and delayed messages, and returns their initial count. Acquired messages are not affected. */
@@ -458,6 +460,26 @@ export class Queues implements QueueApi {
     );
     const sum = (key: keyof RedriveResult) => results.reduce((total, some) => total + some[key], 0);
     return { redriven: sum("redriven"), deleted: sum("deleted"), remaining: sum("remaining") };
+  }
+
+  async discard(name: QueueName, offset: number | null): Promise<number> {
+    if (offset === null) {
+      const counts = await mapConcurrently(
+        requireReports(await this.#reportOf(name), null).filter(({ deadLetters }) =>
+          deadLetters > 0
+        ),
+        ({ partition }) => this.#change({ ...name, partition }, this.#rpc.discard, [null]),
+        PARTITION_LIMIT,
+      );
+      return counts.reduce((sum, count) => sum + count, 0);
+    }
+    const search = { ...await this.#deadLetterSearchOf(name), offset };
+    const partition = await partitionOfDeadLetter(this.#deps.routes, search);
+    if (partition === null) return 0;
+    return await this.#change({ ...name, partition }, this.#rpc.discard, [{
+      topic: search.topic,
+      offset,
+    }]);
   }
 
   async redriveSingle(

@@ -1,5 +1,5 @@
 /**
- * Redrive on the partition leader: makes one or all dead-lettered messages available again.
+ * Redrive on the partition leader: makes one or all dead-lettered messages available again, or discards them.
  *
  * The queue's state record tracks the pending dead letters: all from offset `from` on, except those in `redriven`. It
  * is updated atomically with the queue's pending messages, so each dead letter is redriven once.
@@ -89,6 +89,46 @@ export class Redrive {
     return outcome;
   }
 
+  /**
+   * Discards one dead letter, or all if `only` is `null`. Returns their number. They stay in their topic.
+   *
+   * @throws {RejectedError} if {@link REDRIVEN_MAX} is reached.
+   */
+  async discard(only: { topic: string; offset: number } | null): Promise<number> {
+    if (only === null) {
+      const all = this.#state.stored.deadLetterRanges;
+      for (const range of all) this.#replace(range, null);
+      return pendingCountOf(all);
+    }
+    const range = this.#pendingRangeOf(only.topic, only.offset);
+    if (range === undefined) return 0;
+    this.#remove(range, only.offset);
+    await this.#repeat((reads) => this.#skipRedriven(reads, only.topic)).catch(() => {});
+    return 1;
+  }
+
+  /** Counts a range again after its start was deleted. What can't be read within the time limit still counts. */
+  async recount(range: DeadLetterRange): Promise<void> {
+    const found = { count: 0, first: Infinity, end: range.from, next: Infinity };
+    await this.#repeat(async (reads) => {
+      const { deadLetters, end, next, stable } = await this.#readPending(reads, {
+        ...range,
+        from: found.end,
+      });
+      found.count += deadLetters.length;
+      found.first = Math.min(found.first, deadLetters[0]?.deadLetterOffset ?? Infinity);
+      Object.assign(found, { end, next });
+      return end < stable;
+    });
+    if (!this.#state.stored.deadLetterRanges.includes(range)) return;
+    const count = found.count + Math.max(0, found.next - found.end);
+    const from = Math.min(found.first, found.end);
+    this.#replace(
+      range,
+      count === 0 ? null : { ...range, from, count: Math.min(count, range.count) },
+    );
+  }
+
   #step<T>(step: (reads: DeadLetterReads) => Promise<T>): Promise<T> {
     return withDeadLetterMemory(this.#partition.deps.routes, {
       quotaOwner: this.#source.quotaOwner,
@@ -161,6 +201,11 @@ export class Redrive {
           `${this.#partition.name}: retry`,
       );
     }
+    this.#remove(range, deadLetterOffset);
+    return outcome === "deleted" ? outcome : "done";
+  }
+
+  #remove(range: DeadLetterRange, deadLetterOffset: number): void {
     const count = Math.max(0, range.count - 1);
     // O6: record the offset. Otherwise the next redrive would deliver the message again.
     const redriven = [...range.redriven, deadLetterOffset];
@@ -170,7 +215,6 @@ export class Redrive {
       redriven,
       from: range.from + Number(deadLetterOffset === range.from),
     });
-    return outcome === "deleted" ? outcome : "done";
   }
 
   /** Returns the topic's state if this dead letter is pending. @throws {RejectedError} at {@link REDRIVEN_MAX}. */
@@ -179,8 +223,8 @@ export class Redrive {
     if (range === undefined || !isPending(range, deadLetterOffset)) return undefined;
     if (range.redriven.length < REDRIVEN_MAX || deadLetterOffset === range.from) return range;
     throw new RejectedError(
-      `${REDRIVEN_MAX} dead letters of ${this.#partition.name} were redriven out of order, which is ` +
-        `the limit: redrive the oldest one (offset ${range.from}) first, or redrive all`,
+      `${REDRIVEN_MAX} dead letters of ${this.#partition.name} were handled out of order, which is ` +
+        `the limit: redrive or discard the oldest one (offset ${range.from}) first, or redrive all`,
     );
   }
 

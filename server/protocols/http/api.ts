@@ -27,3 +27,4 @@ export type * from "./routes/transactions.ts";
 export type * from "./routes/trim.ts";
 export type * from "./routes/users.ts";
 export type { SchemaText } from "./routes/registry.ts";
+export type * from "./routes/clients.ts";

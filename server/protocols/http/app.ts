@@ -9,6 +9,7 @@ import type { RouterRoute } from "hono/types";
 import { UnauthenticatedError } from "../../common/mod.ts";
 import {
   BATCH_ROUTES,
+  CLIENTS_ROUTE,
   COMMIT_OFFSETS_ROUTE,
   consoleRoutes,
   DAMAGE_ROUTES,
@@ -49,6 +50,7 @@ import {
   newApp,
   parametersOf,
   problemResponse,
+  recordError,
   type Route,
 } from "./common/mod.ts";
 import { rejectionOf } from "./common/request_guard.ts";
@@ -74,7 +76,7 @@ const ROUTES: Readonly<Record<string, readonly Route[]>> = {
   Session: SESSION_ROUTES,
   Transactions: TRANSACTION_ROUTES,
   Queues: [...QUEUE_ROUTES, ...QUEUE_OPERATION_ROUTES],
-  Cluster: [...NODE_ROUTES, RESTORE_POINTS_ROUTE],
+  Cluster: [...NODE_ROUTES, RESTORE_POINTS_ROUTE, CLIENTS_ROUTE],
   Mirrors: MIRROR_ROUTES,
   Users: USER_ROUTES,
 };
@@ -154,6 +156,11 @@ export function makeApp(deps: HttpDeps): App {
       rejectionOfEncoding(req) ??
       rejectionOfLines(req) ??
       (isServed ? await rejectionOfJson(req) : null);
+    const { access, connection: { meter } } = context.env.session.client;
+    if (isServed) {
+      meter.setName("http", req.header("walrus-client-id") ?? "", req.header("user-agent") ?? "");
+      meter.onRequest(context.get("access") ?? access);
+    }
     if (rejection === null && isServed) await admitMemory(context);
     if (rejection === null) await next();
     else context.res = failureResponse(rejection, context);
@@ -207,6 +214,7 @@ export function makeApp(deps: HttpDeps): App {
 /** Maps an error from any route to a response. A bug fails only its own request, with status 500. */
 function failureResponse(error: unknown, context: Context<AppEnv>): Response {
   context.env.session.client.guard.reportIfBug(error);
+  recordError(error, context);
   const response = problemResponse(error);
   if (response.status === 401 && BEARER.test(context.req.header("authorization") ?? "")) {
     response.headers.set("www-authenticate", 'Bearer error="invalid_token"');

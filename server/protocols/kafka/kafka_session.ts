@@ -57,6 +57,7 @@ import { apiOf, estimateOf } from "./request_memory.ts";
 import { ResponseBuffers } from "./response_buffers.ts";
 import { type Respond, ResponseSender } from "./response_sender.ts";
 import { SingleProduce, type SingleProduceDeps, SingleProduceReader } from "./single_produce.ts";
+import { meterResponse, nameClient } from "./metering.ts";
 
 /** Maximum number of in-flight Produce requests per connection. */
 const IN_FLIGHT_MAX = 256;
@@ -413,6 +414,10 @@ export class KafkaSession implements Session {
       if (delay !== undefined) return delay.then(() => this.#serve());
     }
     if (lengthBytes < LARGE_REQUEST_BYTES_MIN && this.#single.read(bytes, start, end)) {
+      if (!connection.meter.isKnown) {
+        connection.meter.setName("kafka", clientIdIn(bytes.subarray(start, end)));
+      }
+      connection.meter.onRequest(this.#client.access);
       this.#produceSingle(lengthBytes);
       return this.#mustWait ? this.#awaitCapacity() : undefined;
     }
@@ -550,7 +555,14 @@ export class KafkaSession implements Session {
     try {
       request.onHandled?.();
       this.#removeInFlight(request.requestBytes);
-      if (request.error !== null && this.#isLoggedOut) return this.finish();
+      if (request.error !== null) {
+        if (this.#isLoggedOut) return this.finish();
+        meterResponse(
+          this.#client.connection.meter,
+          "Produce",
+          errorResult(request.index, request.error),
+        );
+      }
       if (request.expectsResponse) this.#responses.ready(request, true);
       else if (request.error !== null) {
         this.#fail(acksZeroError(errorResult(request.index, request.error)));
@@ -582,8 +594,12 @@ export class KafkaSession implements Session {
     const buffers = new ResponseBuffers();
     // Produce requests run concurrently, so each one owns its state reservation.
     if (isProduce) buffers.reservation = this.#admission.detachState();
+    const { access, connection: { meter } } = this.#client;
+    nameClient(meter, request);
+    meter.onRequest(access);
     try {
       const response = await handle(body, this.#callOf(request, buffers));
+      if (response !== null) meterResponse(meter, api, response);
       if (response === null || respond === null) return buffers.release();
       if (this.#isLoggedOut && !(isProduce && isAllAppended(response as ResponseOf<"Produce">))) {
         buffers.release();
@@ -659,7 +675,10 @@ export class KafkaSession implements Session {
   #orderedAppends(): OrderedAppends {
     const broker = this.#client.access.broker();
     if (this.#appends?.broker !== broker) {
-      this.#appends = { broker, ordered: broker.openAppends() };
+      this.#appends = {
+        broker,
+        ordered: this.#client.connection.meter.counting(broker.openAppends()),
+      };
     }
     return this.#appends.ordered;
   }

@@ -198,6 +198,7 @@ export class ClientSession implements Session {
       if (count === null || this.#isFinishing) return;
       this.#reads++;
       this.#isServing = true;
+      this.#connection.meter.onRequest(this.#access);
       this.#reader.filled(count);
       this.#lastTopic = null;
       let status = this.#reader.next();
@@ -370,7 +371,7 @@ export class ClientSession implements Session {
           unreachable(kind);
       }
     } catch (error) {
-      this.#writer.error(errorText(error));
+      this.#writer.error(this.#connection.meter.onError(errorText(error)));
     }
   }
 
@@ -416,7 +417,9 @@ export class ClientSession implements Session {
 
   /** Handles the current batch of either `PUT`s or `GET`s. Returns `undefined` if it is empty. */
   #flushBatches(): Promise<void> | undefined {
-    if (!this.#values.isEmpty) return this.#values.finish(this.#broker(), this.#writer);
+    if (!this.#values.isEmpty) {
+      return this.#values.finish(this.#broker(), this.#writer, this.#connection.meter);
+    }
     if (this.#gets === null) return undefined;
     const { topic, count } = this.#gets;
     this.#gets = null;
@@ -451,6 +454,7 @@ export class ClientSession implements Session {
     try {
       const consumed = await this.#broker().consume(topic, count);
       this.#responses.countSent(consumed.bytes.length);
+      this.#connection.meter.onConsumed(topic, consumed.bytes.length);
       const writer = this.#writer;
       const entries = new RecordReader(consumed.bytes);
       while (entries.next()) writer.okPayload(entries.bytes, entries.start, entries.end);
@@ -458,7 +462,8 @@ export class ClientSession implements Session {
       for (let empty = left - consumed.count; empty > 0; empty--) writer.empty();
     } catch (error) {
       const writer = this.#writer;
-      for (let failed = left; failed > 0; failed--) writer.error(errorText(error));
+      const text = this.#connection.meter.onError(errorText(error));
+      for (let failed = left; failed > 0; failed--) writer.error(text);
     }
     return left;
   }

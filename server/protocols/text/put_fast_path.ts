@@ -86,7 +86,7 @@ export class PutFastPath implements BatchWaiter {
 
   reject(error: unknown): void {
     try {
-      const message = errorText(error);
+      const message = this.#connection.meter.onError(errorText(error));
       this.#respond(responses(this.#count, (writer) => writer.error(message)));
     } catch (bug) {
       this.#onBroken(bug);
@@ -137,6 +137,8 @@ export class PutFastPath implements BatchWaiter {
     const broker = this.#access.broker();
     const partition = broker.partitions.forConnection(this.#puts.topic, this.#number);
     if (!broker.maybePut(partition, values, this)) return false;
+    this.#connection.meter.onRequest(this.#access);
+    this.#connection.meter.onValues(partition, values);
     this.#isServing = true;
     return true;
   }

@@ -7,6 +7,7 @@
 import type { ResponseWriter } from "../../../client/wire/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { ValueTooLargeError } from "../../partitions/mod.ts";
+import type { ClientMeter } from "../mod.ts";
 import { errorText } from "./error_text.ts";
 
 /** Maximum total size of a batch, in bytes. It must fit into one RPC. */
@@ -55,12 +56,17 @@ export class ValueAppends {
   }
 
   /** Appends all values and writes one response per request. */
-  async finish(broker: Pick<Broker, "put">, writer: ResponseWriter): Promise<void> {
+  async finish(
+    broker: Pick<Broker, "put">,
+    writer: ResponseWriter,
+    meter?: ClientMeter,
+  ): Promise<void> {
     const partitions = this.#partitions;
     const requests = this.#requests;
     this.#partitions = new Map();
     this.#requests = [];
     this.#bytes = 0;
+    for (const [partition, { values }] of partitions) meter?.onValues(partition, values);
     await Promise.all(Array.from(
       partitions,
       ([partition, target]) =>
@@ -72,6 +78,9 @@ export class ValueAppends {
           return others.length === 0 ? null : broker.put(partition, others);
         }).catch((error) => target.failure = { error }),
     ));
+    for (const { failure, tooLarge } of partitions.values()) {
+      if (failure || tooLarge) meter?.onError(errorText(failure?.error ?? tooLarge));
+    }
     for (const target of requests) {
       const { failure, tooLarge, values } = target;
       const value = values[target.answered++]!;

@@ -10,6 +10,7 @@ import { sleep } from "../../../world/mod.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { type ClientCluster, clientCluster, valuesOf } from "./client_cluster.ts";
+import type { GroupPage } from "../../../server/protocols/http/api.ts";
 
 const GROUP = { group: "g", from: "earliest" } as const;
 
@@ -249,4 +250,22 @@ Deno.test("A rejected join ends the loop with its reason", () =>
     };
     await machines[0]!.node!.broker.groups.shareHeartbeat("g", join);
     await assert.rejects(client.tail("t", GROUP).next(), { code: "unknownGroup" });
+  }));
+
+Deno.test("The list of groups marks a stuck and a slow group, but neither a healthy one nor a replay", () =>
+  clientCluster({ nodes: 3 }, async (cluster) => {
+    const { client, clock } = cluster;
+    await client.produce("t", Array(400).fill({ value: "old", timestampMs: 1 }));
+    const delaysMs = { healthy: 0, replay: 400, slow: 3000, stuck: 150_000 };
+    const members = await Array.fromAsync(
+      Object.entries(delaysMs),
+      ([group, ms]) => member(cluster, () => sleep(clock, ms), { group }),
+    );
+    for (let second = 0; second < 130; second++) {
+      await Promise.all([client.produce("t", "new"), sleep(clock, 1000)]);
+    }
+    const { groups } = await client.http<GroupPage>("GET /v1/groups?trend=true");
+    assert.deepEqual(groups.map(({ problem }) => problem), [null, null, "fallingBehind", "stuck"]);
+    assert.deepEqual(groups.map(({ lagMs }) => lagMs! > 5000), [false, true, true, true]);
+    await Promise.all(members.map((each) => each.stop()));
   }));

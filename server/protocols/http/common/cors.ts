@@ -6,7 +6,8 @@
 
 const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, POST, PUT, PATCH, DELETE",
-  "access-control-allow-headers": "authorization, content-type, idempotency-key, last-event-id",
+  "access-control-allow-headers":
+    "authorization, content-type, idempotency-key, last-event-id, walrus-client-id",
   "access-control-max-age": "600",
 };
 

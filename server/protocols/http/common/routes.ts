@@ -12,7 +12,7 @@ import type { Broker } from "../../../broker/mod.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
 import type { HttpDeps } from "./http_deps.ts";
-import { invalidRequest, Problem, PROBLEM_TYPE, problemResponse } from "./problems.ts";
+import { invalidRequest, Problem, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.ts";
 import { BYTES_TYPE } from "./request_body.ts";
 import { UNSTABLE } from "./schemas.ts";
 
@@ -122,12 +122,23 @@ function callOf(
 /** Creates an application without routes. */
 export function newApp(): App {
   return new OpenAPIHono<AppEnv>({
-    defaultHook: (result) => {
+    defaultHook: (result, context) => {
       if (result.success) return;
       const detail = [...new Set(result.error.issues.map(issueText))].join("; ");
-      return problemResponse(invalidRequest(detail));
+      const error = invalidRequest(detail);
+      recordError(error, context);
+      return problemResponse(error);
     },
   });
+}
+
+/** Shows an error in the list of clients. */
+export function recordError(error: unknown, { env }: Context<AppEnv>): void {
+  const { code, detail, status } = problemOf(error);
+  // These are answers, and would hide the client's last real error.
+  if (code !== "unknownKey" && code !== "topicExists") {
+    env.session.client.connection.meter.onError(`${status}: ${detail}`);
+  }
 }
 
 function issueText(issue: z.core.$ZodIssue): string {

@@ -11,6 +11,9 @@ import {
   type InspectedGroup,
   LAG_CAUSES,
   lagCausesOf,
+  lagMsOf,
+  lagProblemOf,
+  type SampledGroup,
   totalLagOf,
   trendsOf,
 } from "../../../reports/mod.ts";
@@ -72,6 +75,12 @@ export const Group = z.object({
   ),
   committedTime: time.nullable().describe(
     "Time of the last stored commit; null if there is none, or if one has no time",
+  ),
+  lagMs: count.nullable().optional().describe(
+    "Age of the oldest unconsumed message, from a sample. Only with `trend=true`",
+  ),
+  problem: z.enum(["stuck", "fallingBehind"]).nullable().optional().describe(
+    "Only in a list with `trend=true`",
   ),
   trend: Trend.optional().describe(
     "The lag in the last ten minutes. Only in a list with `trend=true`",
@@ -156,19 +165,22 @@ export const GROUP_ROUTES: readonly Route[] = [
     summary: "List groups by name",
     query: PageQuery.extend({
       topic: TopicName.optional().describe("Only the groups of this topic, with their lag in it"),
-      trend: z.enum(["true", "false"]).default("false").describe("Include each group's `trend`"),
+      trend: z.enum(["true", "false"]).default("false").describe(
+        "Include each group's `trend`, `lagMs` and `problem`",
+      ),
     }),
     response: jsonOf(GroupPage, "A page"),
   }, async ({ broker, query }) => {
     const { search = "", topic } = query;
     const { reports, ...paging } = await broker.groupPage({
       ...query,
+      hasAges: query.trend === "true",
       matches: (name) => name.includes(search),
     });
-    const groups = (topic === undefined ? reports : restrictedTo(topic, reports)).map(groupOf);
-    if (query.trend === "false") return { ...paging, groups };
+    const listed = topic === undefined ? reports : restrictedTo(topic, reports);
+    if (query.trend === "false") return { ...paging, groups: listed.map(groupOf) };
     const { nowMs, samples } = await broker.lagHistory(
-      groups.map(({ name }) => name),
+      listed.map(({ group }) => group),
       LISTED_TREND_MS,
     );
     const isListed = ({ topic }: { topic: string }) => topic === (query.topic ?? topic);
@@ -176,7 +188,16 @@ export const GROUP_ROUTES: readonly Route[] = [
       samples.map((each) => ({ ...each, series: each.series.filter(isListed) })),
       nowMs,
     );
-    return { ...paging, groups: groups.map((group) => ({ ...group, trend: trendOf(group.name) })) };
+    const groups = listed.map((report) => {
+      const trend = trendOf(report.group);
+      return {
+        ...groupOf(report),
+        trend,
+        lagMs: lagMsOf(report.positions),
+        problem: lagProblemOf(report, trend),
+      };
+    });
+    return { ...paging, groups };
   }),
 
   route("GET /v1/groups/{group}", {
@@ -225,7 +246,7 @@ function notFound(group: string): GroupError {
   return new GroupError("unknownGroup", `group ${group} not found`);
 }
 
-function restrictedTo(topic: string, reports: readonly GroupReport[]): GroupReport[] {
+function restrictedTo(topic: string, reports: readonly SampledGroup[]): SampledGroup[] {
   return reports.flatMap((report) => {
     const positions = report.positions.filter((position) => position.topic === topic);
     const topics = report.topics.filter((each) => each.topic === topic);
@@ -263,7 +284,6 @@ function groupOf(
 }
 
 function detailsOf(report: InspectedGroup): GroupDetails {
-  const ages = report.positions.flatMap(({ lag, lagMs }) => lag ? lagMs ?? [] : []);
   const partitions = new Map<string | null, number>();
   for (const { member } of report.positions) {
     partitions.set(member, (partitions.get(member) ?? 0) + 1);
@@ -278,7 +298,7 @@ function detailsOf(report: InspectedGroup): GroupDetails {
       const committedTime = timeText(position.committed_ms ?? -1);
       return { topic, partition, committedOffset, endOffset, lag, lagMs, member, committedTime };
     }),
-    lagMs: report.lag === 0 || ages.length > 0 ? Math.max(0, ...ages) : null,
+    lagMs: lagMsOf(report.positions),
     causes: lagCausesOf(report),
     rebalances: report.rebalances.map(({ atMs, ...event }) => ({
       time: timeText(atMs)!,

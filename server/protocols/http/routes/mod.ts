@@ -30,3 +30,4 @@ export { TRANSACTION_ROUTES } from "./transactions.ts";
 export { TRIM_ROUTE } from "./trim.ts";
 export { USER_ROUTES } from "./users.ts";
 export { HEARTBEAT_ROUTE } from "./members.ts";
+export { CLIENTS_ROUTE } from "./clients.ts";

@@ -18,6 +18,10 @@ export const QueuePurge = z.object({
 }).openapi("QueuePurge");
 export type QueuePurge = z.infer<typeof QueuePurge>;
 
+/** The number of discarded dead letters. */
+export const QueueDiscard = z.object({ discarded: count }).openapi("QueueDiscard");
+export type QueueDiscard = z.infer<typeof QueueDiscard>;
+
 const seekOptions = {
   partition: count.max(PARTITION_MAX).optional().describe("Default: all"),
   dryRun: z.boolean().optional().describe("Return the changes without applying them"),
@@ -140,11 +144,33 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
         `cannot redrive dead letter ${deadLetterOffset}: the original message was deleted from ${name.topic}`;
       throw new HttpError(410, "offsetOutOfRange", detail);
     }
-    const detail =
-      `no dead letter at offset ${deadLetterOffset} in queue ${name.queue}: check whether it was already redriven`;
-    throw new HttpError(404, "unknownDeadLetter", detail);
+    throw unknownDeadLetter(name.queue, deadLetterOffset);
   }),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/dead-letters/{offset}/discard", {
+    summary: "Discard one dead letter",
+    params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
+    response: jsonOf(QueueDiscard, "The queue no longer lists it"),
+  }, async ({ broker, params: { offset, ...name } }) => {
+    if (await broker.queues.discard(name, offset) === 0) {
+      throw unknownDeadLetter(name.queue, offset);
+    }
+    return { discarded: 1 };
+  }),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/discard", {
+    summary: "Discard all dead letters",
+    description: "They stay in the dead-letter topic, but can't be redriven.",
+    params: QueueParams,
+    response: jsonOf(QueueDiscard, "The queue no longer lists them"),
+  }, async ({ broker, params }) => ({ discarded: await broker.queues.discard(params, null) })),
 ];
+
+function unknownDeadLetter(queue: string, offset: number): HttpError {
+  const detail =
+    `no dead letter at offset ${offset} in queue ${queue}: check whether it was already redriven or discarded`;
+  return new HttpError(404, "unknownDeadLetter", detail);
+}
 
 function targetOf(seek: QueueSeek): SeekTarget {
   if ("offset" in seek) return { offset: seek.offset };
