@@ -27,7 +27,7 @@ function testOnCall(
         text += typeof data === "string" ? data : new TextDecoder().decode(data);
       };
       const commands = shellCommands(fake<ShellDeps>({
-        output: fake<Output>({ out, paint: painterFor(false) }),
+        output: fake<Output>({ out, outBytes: out, paint: painterFor(false) }),
         prefix: "",
         confirm: null,
         interruptible: (run) => run(new AbortController().signal),
@@ -62,7 +62,10 @@ testOnCall(
       })).text();
     }
     const [, first, second] = (await cli("clients")).split("\n");
-    assert.match(first!, /^- +127\.0\.0\.1 +100% .* t +http flood\\.*404: unknown topic missing/);
+    assert.match(
+      first!,
+      /^- +127\.0\.0\.1 +100% .* t, missing +http flood\\.*404: unknown topic missing/,
+    );
     assert.match(second!, /^shop /);
     await client.createTopic("a");
     await client.put("a", "x");

@@ -79,6 +79,7 @@ async function trimWithPreview(
     { from, partition, to },
   ) => [`${topic}/${partition}`, ...[from, to, to - from].map(grouped)]);
   printTable(deps, changes, {
+    json: false,
     table: (_, columns) => alignedTable(["partition", ...counts], rows, { columns, right: counts }),
   });
   if (dryRun) return;

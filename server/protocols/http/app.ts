@@ -50,12 +50,12 @@ import {
   newApp,
   parametersOf,
   problemResponse,
-  recordError,
   type Route,
 } from "./common/mod.ts";
 import { rejectionOf } from "./common/request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
 import { allowedOriginOf, preflightResponse, shareWith } from "./common/cors.ts";
+import { recordError } from "./common/routes.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
   "Errors use the media type `application/problem+json` and have a stable `code`. " +

@@ -26,7 +26,7 @@ const DIRECT_READS_MAX = 16;
 
 /** Dependencies of the fast path. */
 export interface PutFastPathDeps {
-  readonly access: Pick<Access, "broker">;
+  readonly access: Pick<Access, "broker" | "remote" | "user">;
   readonly connection: ClientConnection;
   /** See `PartitionChooser.forConnection`. */
   readonly number: number;

@@ -15,7 +15,7 @@ import { CLIENT_PORT } from "../machine.ts";
 export interface ClientCluster extends DirectedCluster {
   readonly client: WalrusClient;
   /** Connects another client from a host of its own. */
-  readonly connect: (host: string, options?: ClientOptions) => Promise<WalrusClient>;
+  readonly connectClient: (host: string, options?: ClientOptions) => Promise<WalrusClient>;
   /** The HTTP request lines that the client has sent. */
   readonly requests: string[];
   /** Number of connections that the client has opened. */
@@ -65,12 +65,12 @@ export async function clientCluster(
   const client = await clock.settle(
     WalrusClient.connect(addresses, { clock, network, ...options }),
   );
-  const connect: ClientCluster["connect"] = (host, options) =>
+  const connectClient: ClientCluster["connectClient"] = (host, options) =>
     WalrusClient.connect(addresses, { clock, network: cluster.network.host(host), ...options });
   const run = test({
     ...cluster,
     client,
-    connect,
+    connectClient,
     faults,
     requests,
     connections: () => connections,

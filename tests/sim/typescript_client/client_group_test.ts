@@ -20,7 +20,7 @@ type Handler = (message: Message, client: WalrusClient) => unknown;
 async function member(cluster: ClientCluster, handle: Handler, options: TailOptions = {}) {
   const wires = cluster.network.host("member");
   const state = { isCut: false, errors: [] as Error[] };
-  const client = await cluster.connect("member", {
+  const client = await cluster.connectClient("member", {
     network: {
       async connect(...all) {
         const connection = await wires.connect(...all);
