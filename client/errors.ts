@@ -98,7 +98,7 @@ export class OutcomeUnknownError extends ClientError {
 /** Some messages of a `produceMany` call failed. Repeating the whole call would write the others twice. */
 export class PartialProduceError extends OutcomeUnknownError {
   override readonly name: string = "PartialProduceError";
-  /** The position or the error of each message, in call order. */
+  /** The position or the error of each message, in call order. Resending only the failed ones can reorder a key. */
   readonly results: readonly (MessagePosition | Error)[];
 
   constructor(results: readonly (MessagePosition | Error)[]) {

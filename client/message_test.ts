@@ -33,7 +33,7 @@ Deno.test("recordOf() rejects undefined values and unknown fields", () => {
   const mistakes: object[] = [
     { value: undefined },
     { value: undefined, partition: 0, offset: 0 },
-    { headers: { source: "web" } },
+    { headers: { source: undefined } },
     { headers: [{ name: "source" }] },
     { partition: 1 },
     { timestamp: 1 },

@@ -48,7 +48,7 @@ export interface NewMessage {
 
 /** A {@link NewMessage} that may have a JSON value, headers by name, and a delay. */
 export interface MessageInput extends Omit<NewMessage, "headers" | "value"> {
-  /** Bytes and strings are sent as they are, and `null` is a tombstone. Anything else is sent as JSON. */
+  /** Bytes and strings are sent as they are, and `null` is a tombstone. Anything else goes through `JSON.stringify()`. */
   value: Bytes | null | object | number | boolean;
   headers?: Required<NewMessage>["headers"] | Readonly<Record<string, Bytes | null>>;
   /** Queues deliver the message this much later, by this host's clock, in milliseconds. Other consumers don't wait. */

@@ -92,6 +92,7 @@ export class Producer {
     messages: readonly (Bytes | MessageInput)[],
   ): Promise<MessagePosition[]> {
     const records = this.#recordsOf(messages);
+    for (const record of records) this.#measure(name, [record]);
     if (this.#calls + records.length > this.#deps.maxWaiting) {
       if (records.length <= this.#deps.maxWaiting) throw new BufferFullError(this.#deps.maxWaiting);
       throw new InvalidRequestError(
@@ -113,9 +114,9 @@ export class Producer {
     return messages.map((message) => recordOf(message, nowMs));
   }
 
-  async #append(name: string, records: readonly NewRecord[]): Promise<MessagePosition> {
-    const { maxFrameBytes, maxWaiting } = this.#deps;
-    const { partition: explicitPartition, topic } = parseTopicPartition(name);
+  /** Returns the size of a batch. @throws {InvalidRequestError} if it is empty or too large. */
+  #measure(name: string, records: readonly NewRecord[]): number {
+    const { maxFrameBytes } = this.#deps;
     const lengthBytes = recordsBytesMax(records);
     if (records.length === 0) {
       throw new InvalidRequestError(`The batch for ${name} is empty: pass at least one message.`);
@@ -125,6 +126,13 @@ export class Producer {
         `The batch for ${name} has ${lengthBytes} bytes, but the limit is ${maxFrameBytes} bytes.`,
       );
     }
+    return lengthBytes;
+  }
+
+  async #append(name: string, records: readonly NewRecord[]): Promise<MessagePosition> {
+    const { maxWaiting } = this.#deps;
+    const { partition: explicitPartition, topic } = parseTopicPartition(name);
+    const lengthBytes = this.#measure(name, records);
     if (this.#calls >= maxWaiting) throw new BufferFullError(maxWaiting);
     this.#calls++;
     try {

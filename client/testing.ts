@@ -16,19 +16,13 @@ import { fileURLToPath } from "node:url";
 const SUPERVISOR = `TMPDIR=$(mktemp -d) || exit; export TMPDIR
 exec 3<&0
 "$@" & node=$!
-(read -r _ <&3; kill $node) 2>/dev/null &
+(read -r _ <&3; kill $node; sleep 10; kill -9 $node) 2>/dev/null &
 wait $node 2>/dev/null
-rm -rf "$TMPDIR"`;
-const SERVE = [
-  "serve",
-  "--dev",
-  "--client-port",
-  "0",
-  "--log-format",
-  "json",
-  "--log-level",
-  "info",
-];
+rm -rf "$TMPDIR"
+kill -9 -$$`;
+const SERVE = ["serve", "--dev", "--client-port", "0"];
+/** These come last, because the address is read from the log. */
+const LOGGING = ["--log-format", "json", "--log-level", "info"];
 /** Number of log lines in the error of a failed start. */
 const ERROR_LINES = 5;
 
@@ -100,7 +94,7 @@ function findCommand(): string[] {
   const isDeno = process.versions.deno !== undefined;
   const runtime = isDeno ? [process.execPath, "run", "-q", "-A"] : [process.execPath];
   const main = fileURLToPath(new URL("../main.ts", import.meta.url));
-  if (isDeno && existsSync(main)) return [...runtime, main];
+  if (isDeno && existsSync(new URL("../raft/mod.ts", import.meta.url))) return [...runtime, main];
   try {
     return [...runtime, createRequire(import.meta.url).resolve("@walrus/server/launcher.js")];
   } catch {

@@ -70,6 +70,10 @@ testOnCall(
     await client.createTopic("a");
     await client.put("a", "x");
     assert.match(await cli("clients --topic a"), /^client.*\n.* a +text +-\n$/);
+    assert.match(
+      await (await fetch(`http://${client.address}/metrics`)).text(),
+      /walrus_topic_size_bytes{topic="t"} \d{5}\n/,
+    );
     assert.match(await cli("topics --by-size"), /\nt .*\na /);
   },
 );
@@ -111,6 +115,9 @@ testOnCall(
     await cli("topics trim dlq.t.q 2");
     await awaitCount(3);
     assert.match(await cli("queues dead-letters t q"), /^id.*\n 2 .*\n 3 .*\n 5 .*\n$/);
+    await assert.rejects(client.http("POST /v1/topics/t/queues/q/discard?limit=2"), {
+      code: "conflict",
+    });
     assert.equal(await cli("queues discard t q"), "OK 3 dead letters discarded\n");
     assert.deepEqual(await queue.redriveAll(), { redriven: 0, deleted: 0, remaining: 0 });
   },

@@ -264,14 +264,16 @@ function discardCommand(deps: ShellDeps): Command {
     .clientAction(
       async (client, topic: string, queue: string, id: number | undefined, { yes }: YesFlag) => {
         const path = queuePath(topic, queue);
+        let query = "";
         const question = async () => {
           if (id !== undefined) return `Discard dead letter ${id} of ${queue}?`;
           const { deadLetters } = await client.http<QueueDetails>(`GET ${path}`);
+          query = `?limit=${Number(deadLetters)}`;
           return `Discard ${counted(Number(deadLetters), "dead letter")} of ${queue}?`;
         };
         await requireConfirmation(deps, { question, cancelMessage: "Nothing was discarded.", yes });
         const { discarded } = await client.http<QueueDiscard>(
-          `POST ${path}${id === undefined ? "" : `/dead-letters/${id}`}/discard`,
+          `POST ${path}${id === undefined ? "" : `/dead-letters/${id}`}/discard${query}`,
         );
         printOk(deps.output, ` ${counted(Number(discarded), "dead letter")} discarded`);
       },

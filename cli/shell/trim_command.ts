@@ -92,7 +92,12 @@ async function trimWithPreview(
       cancelMessage: CANCELED,
       yes,
     });
-    await send({ offsets: changes.map(({ partition, to }) => ({ partition, offset: to })) });
+    await send({
+      offsets: changes.filter(({ from, to }) => to > from).map(({ partition, to }) => ({
+        partition,
+        offset: to,
+      })),
+    });
   }
   printOk(deps.output, ` ${messages} deleted`);
 }

@@ -147,19 +147,21 @@ export function DiscardDialog(
   { deadLetter, onClose, queue }: { queue: Queue; deadLetter?: DeadLetter; onClose: () => void },
 ): JSX.Element {
   const id = deadLetter?.deadLetterOffset;
+  const [limit] = useState(queue.deadLetters);
+  const path = id === undefined
+    ? apiPath(pathOf(queue, "discard"), { limit })
+    : apiPath(pathOf(queue, "dead-letters", `${id}`, "discard"));
   return (
-    <RequestDialog
+    <Dialog
       title={`Discard ${
-        id === undefined ? counted(queue.deadLetters, "dead letter") : `dead letter ${id}`
+        id === undefined ? counted(limit, "dead letter") : `dead letter ${id}`
       } of ${queue.name}?`}
       action="Discard"
       isDangerous
       onClose={onClose}
-      path={id === undefined
-        ? pathOf(queue, "discard")
-        : pathOf(queue, "dead-letters", `${id}`, "discard")}
+      onSubmit={() => request(path, { method: "POST" }).then(onClose)}
     >
       <p>A discarded message stays in the dead-letter topic, but can't be redriven.</p>
-    </RequestDialog>
+    </Dialog>
   );
 }

@@ -16,6 +16,9 @@ import {
   clipped,
 } from "../reports/mod.ts";
 
+/** A handshake tells the software, and then the user. */
+const HANDSHAKE_RENAMES_MAX = 2;
+
 /** Charges everything to the sender of the last request. Without a table, it does nothing. */
 export class ClientMeter {
   #table: ClientTable | undefined;
@@ -23,6 +26,7 @@ export class ClientMeter {
   #protocol: ClientIdentity["protocol"] = "text";
   #clientId = "";
   #software = "";
+  #renames = 0;
   /** The sender of the last request, or `null` if it has another name now. */
   #remote: string | null = null;
 
@@ -65,7 +69,11 @@ export class ClientMeter {
         address: clipped(hostOf({ remote }), CLIENT_TEXT_CHARS_MAX.name),
         software: this.#software,
       });
-      if (previous !== null) table.close(previous, { isHandshake: this.#protocol !== "http" });
+      if (previous !== null) {
+        table.close(previous, {
+          isHandshake: this.#protocol !== "http" && ++this.#renames <= HANDSHAKE_RENAMES_MAX,
+        });
+      }
     }
     this.#row!.total.at(table.window).requests++;
   }

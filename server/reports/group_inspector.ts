@@ -67,6 +67,7 @@ export class GroupInspector {
   readonly #deps: Deps;
   readonly #messages = new BoundedMap<string, NextMessage>(CACHED_MAX);
   #readCount = 0;
+  #rotation = 0;
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -139,7 +140,7 @@ export class GroupInspector {
     }
     const deadlineMs = clock.nowMs() + WAIT_MS_MAX;
     const reads = mapConcurrently(
-      positions.filter((each) => !found.has(each)).slice(0, INSPECTED_MAX),
+      this.#choose(positions.filter((each) => !found.has(each))),
       async (position) => {
         if (clock.nowMs() < deadlineMs) found.set(position, await this.#findNext(position));
       },
@@ -147,6 +148,16 @@ export class GroupInspector {
     );
     await withLimit(clock, WAIT_MS_MAX, reads);
     return found;
+  }
+
+  /** Half of the reads rotate, because the first positions may never be cached. */
+  #choose(positions: readonly GroupOffset[]): readonly GroupOffset[] {
+    if (positions.length <= INSPECTED_MAX) return positions;
+    const half = INSPECTED_MAX / 2;
+    const rest = positions.slice(half);
+    return positions.slice(0, half).flatMap((
+      first,
+    ) => [first, rest[this.#rotation++ % rest.length]!]);
   }
 
   #keyOf({ endOffset, lag, partition, topic }: GroupOffset): string {

@@ -7,12 +7,14 @@
  */
 
 import { type Clock, sleep } from "../../world/mod.ts";
-import type { GroupReport } from "../common/mod.ts";
+import { BoundedMap, type GroupReport } from "../common/mod.ts";
 import type { SampledGroup } from "./group_inspector.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** Minimum interval between refreshes, in milliseconds. A refresh costs an RPC to every node. */
 const AGE_MS_MAX = 5000;
+/** Time for which the last known age of a lag is reported, in milliseconds. */
+const READING_MS_MAX = 180_000;
 /** Maximum time that a scrape waits for a refresh, in milliseconds. */
 const WAIT_MS_MAX = 200;
 /** Maximum number of (group, topic) pairs to report. Those with the largest lag are chosen. */
@@ -45,8 +47,8 @@ export interface GroupLagsDeps {
 export class GroupLags {
   readonly #deps: GroupLagsDeps;
   #cached: { lags: GroupLagList; atMs: number } | null = null;
-  /** The age of the lag in milliseconds, by topic and group. It may be one refresh older than the counts. */
-  #ages: ReadonlyMap<string, number> = new Map();
+  /** The last readings of the age, by topic and group. One missed reading must not reset an alert. */
+  readonly #ages = new BoundedMap<string, { ageMs: number; atMs: number }>(2 * LAGS_MAX);
   #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
     defineRowMetrics({ rows: async () => [await this.now()].filter((list) => list !== null) }, {
@@ -63,8 +65,10 @@ export class GroupLags {
       walrus_consumer_group_lag_seconds: gauge(
         "Age of the group's oldest unconsumed record, by its timestamp. Sampled in stalled partitions and in the one with the highest lag.",
         ({ group, lag, topic }) => {
-          const ageMs = lag === 0 ? 0 : this.#ages.get(`${topic} ${group}`);
-          return ageMs === undefined ? null : ageMs / 1000;
+          const last = this.#ages.get(`${topic} ${group}`);
+          const isRecent = last !== undefined &&
+            this.#deps.clock.nowMs() - last.atMs < READING_MS_MAX;
+          return lag === 0 ? 0 : isRecent ? last.ageMs / 1000 : null;
         },
       ),
       walrus_consumer_group_missed_records_total: counter(
@@ -121,7 +125,9 @@ export class GroupLags {
       const lags = lagsOf(all, skipped);
       lags.groups = Math.max(lags.groups, this.#deps.storedCount());
       this.#cached = { lags, atMs: clock.nowMs() };
-      this.#ages = agesOf(await this.#deps.sample(all));
+      for (const [key, ageMs] of agesOf(await this.#deps.sample(all))) {
+        this.#ages.renew(key, { ageMs, atMs: clock.nowMs() });
+      }
     } catch {
       // No majority is reachable. Keep the stale values.
     }

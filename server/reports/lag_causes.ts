@@ -11,6 +11,8 @@ import { OLD_TRANSACTION_MS } from "./transactions_report.ts";
 
 /** Time without progress after which a consumer is stuck, in milliseconds. Kafka Connect commits only every 60 s. */
 export const STUCK_MS = 75_000;
+/** The samples in which a lag must grow. Each is compared with the one a minute earlier, which spans a commit. */
+const GROWTH = { seconds: 180, samplesMin: 4 };
 /** A group is unstable if it lost the same client this often within this time. */
 const UNSTABLE = { count: 3, withinMs: 1_200_000 };
 /** Maximum number of partitions to name for each kind of cause. */
@@ -54,15 +56,17 @@ export function lagMsOf(positions: SampledGroup["positions"]): number | null {
   return ages.length > 0 || positions.every(({ lag }) => lag === 0) ? Math.max(0, ...ages) : null;
 }
 
-/** Judges a group for a list. It falls behind if its lag is old, and has grown in the last minute. */
+/** Judges a group for a list. It falls behind if its lag is old, and has grown steadily for two minutes. */
 export function lagProblemOf(
   { lag, members, positions }: SampledGroup,
   { secondsAgo, values }: Trend,
 ): "fallingBehind" | "stuck" | null {
   if (positions.some(isStuck)) return "stuck";
-  const before = values[secondsAgo.findLastIndex((seconds) => seconds >= 60)] ?? Infinity;
+  const recent = values.filter((_, i) => secondsAgo[i]! <= GROWTH.seconds);
+  const isGrowing = recent.length >= GROWTH.samplesMin && (lag ?? 0) > recent[0]! &&
+    recent.every((value, i) => i < 2 || value > recent[i - 2]!);
   const isOld = (lagMsOf(positions) ?? 0) >= STUCK_MS;
-  return members.length > 0 && isOld && (lag ?? 0) > before ? "fallingBehind" : null;
+  return members.length > 0 && isOld && isGrowing ? "fallingBehind" : null;
 }
 
 /** The message must be old, too. An idle consumer can lag by a transaction marker for hours before it arrives. */

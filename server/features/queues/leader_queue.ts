@@ -113,6 +113,8 @@ export class LeaderQueue {
   #countedMessages = 0;
   #isClosed = false;
   #recounting: Promise<void> | null = null;
+  /** The dead-letter topic whose recount must continue. */
+  #uncounted: string | null = null;
 
   constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
     this.#partition = partition;
@@ -554,13 +556,16 @@ export class LeaderQueue {
   #maybeRecount(): Promise<void> | null {
     const stale = this.#state.stored.deadLetterRanges.find(({ from, topic }) => {
       const partition = this.#partition.deps.routes.partitionNow(topic);
-      return partition === undefined || from < logStartOffsetOf(partition);
+      return partition === undefined || topic === this.#uncounted ||
+        from < logStartOffsetOf(partition);
     });
     if (stale === undefined) return null;
-    return this.#recounting ??= this.#redrive(false, (redrive) => redrive.recount(stale)).catch(
-      () => {},
-    )
-      .finally(() => this.#recounting = null);
+    const recount = async (redrive: Redrive) => {
+      this.#uncounted = await redrive.recount(stale) ? null : stale.topic;
+    };
+    return this.#recounting ??= this.#redrive(false, recount).catch(() => {}).finally(() =>
+      this.#recounting = null
+    );
   }
 
   async #redrive<T>(mayAppend: boolean, run: (redrive: Redrive) => Promise<T>): Promise<T> {

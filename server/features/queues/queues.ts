@@ -464,13 +464,18 @@ export class Queues implements QueueApi {
 
   async discard(name: QueueName, offset: number | null): Promise<number> {
     if (offset === null) {
+      const reports = requireReports(await this.#reportOf(name), null).filter(({ deadLetters }) =>
+        deadLetters > 0
+      );
       const counts = await mapConcurrently(
-        requireReports(await this.#reportOf(name), null).filter(({ deadLetters }) =>
-          deadLetters > 0
-        ),
+        reports,
         ({ partition }) => this.#change({ ...name, partition }, this.#rpc.discard, [null]),
         PARTITION_LIMIT,
-      );
+      ).catch((error) => {
+        throw reports.length === 1
+          ? error
+          : new OutcomeUnknownError(`some dead letters may be discarded: ${error.message}`);
+      });
       return counts.reduce((sum, count) => sum + count, 0);
     }
     const search = { ...await this.#deadLetterSearchOf(name), offset };

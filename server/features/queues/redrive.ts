@@ -107,8 +107,11 @@ export class Redrive {
     return 1;
   }
 
-  /** Counts a range again after its start was deleted. What can't be read within the time limit still counts. */
-  async recount(range: DeadLetterRange): Promise<void> {
+  /**
+   * Counts a range again after its start was deleted. What can't be read within the time limit still counts.
+   * Returns false if it is still unknown whether any dead letter is left.
+   */
+  async recount(range: DeadLetterRange): Promise<boolean> {
     const found = { count: 0, first: Infinity, end: range.from, next: Infinity };
     await this.#repeat(async (reads) => {
       const { deadLetters, end, next, stable } = await this.#readPending(reads, {
@@ -120,13 +123,26 @@ export class Redrive {
       Object.assign(found, { end, next });
       return end < stable;
     });
-    if (!this.#state.stored.deadLetterRanges.includes(range)) return;
+    if (!this.#state.stored.deadLetterRanges.includes(range)) return false;
     const count = found.count + Math.max(0, found.next - found.end);
     const from = Math.min(found.first, found.end);
     this.#replace(
       range,
       count === 0 ? null : { ...range, from, count: Math.min(count, range.count) },
     );
+    if (count < range.count) {
+      const fields = {
+        queue: this.#source.queue.name,
+        partition: this.#partition.name,
+        count: range.count - count,
+      };
+      this.#partition.deps.logger.log(
+        "info",
+        "pending dead letters were deleted from their topic",
+        fields,
+      );
+    }
+    return count === 0 || found.count > 0;
   }
 
   #step<T>(step: (reads: DeadLetterReads) => Promise<T>): Promise<T> {

@@ -5,7 +5,7 @@ import {
   ServerError,
   UnknownTopicError,
 } from "../../../client/errors.ts";
-import type { WalrusClient } from "../../../client/mod.ts";
+import { ReceivedMessage, type WalrusClient } from "../../../client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { clientCluster, valuesOf } from "./client_cluster.ts";
 import { sendHttp } from "../clients/http_client.ts";
@@ -36,7 +36,9 @@ Deno.test("produce() preserves keys, headers and timestamps, and partitions keys
     const message = { timestampMs: 7, key: bytes("anna"), headers, value: null };
     const place = await client.produce("t", message);
     assert.deepEqual(place, { partition: 3, offset: 0 });
-    assert.deepEqual((await client.fetch("t/3", 0)).messages, [{ ...place, ...message }]);
+    assert.deepEqual((await client.fetch("t/3", 0)).messages, [
+      new ReceivedMessage({ ...place, ...message }),
+    ]);
     await assert.rejects(
       client.produce("t", [message, { key: "foobar", value: "" }]),
       /separately/,

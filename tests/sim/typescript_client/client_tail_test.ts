@@ -5,7 +5,12 @@ import {
   TopicRecreatedError,
   UnknownTopicError,
 } from "../../../client/errors.ts";
-import type { OffsetRange, TailOptions, WalrusClient } from "../../../client/mod.ts";
+import {
+  type OffsetRange,
+  ReceivedMessage,
+  type TailOptions,
+  type WalrusClient,
+} from "../../../client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { keyedBatch, RECORDED_MESSAGES, recordedBatches } from "../../helpers/records/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
@@ -146,7 +151,8 @@ Deno.test("tail() ends when its client is closed, even if it has more messages",
     const messages = client.tail("t", { from: "earliest" });
     await messages.next();
     await client.close();
-    await assert.rejects(messages.next(), ClientClosedError);
+    assert.equal((await messages.next()).done, true);
+    await assert.rejects(client.tail("t").next(), ClientClosedError);
   }));
 
 Deno.test("Offsets of a deleted topic are not applied to a new topic with the same name", () =>
@@ -233,11 +239,13 @@ Deno.test("HTTP accepts batches in any codec, rejects corrupt ones, and returns 
     for (const { records } of recorded) assert.equal(await produce(records), 200);
     assert.deepEqual(
       await Array.fromAsync(cluster.client.tail("t", { from: "earliest", follow: false })),
-      recorded.flatMap(() => RECORDED_MESSAGES).map((each, offset) => ({
-        ...each,
-        partition: 0,
-        offset,
-      })),
+      recorded.flatMap(() => RECORDED_MESSAGES).map((each, offset) =>
+        new ReceivedMessage({
+          ...each,
+          partition: 0,
+          offset,
+        })
+      ),
     );
   });
 });

@@ -12,7 +12,7 @@ import { JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 
 /** Maximum number of values in a produce request. Each message has two, or three with a key. */
 const MESSAGES_VALUES_MAX = 200_000;
-/** Maximum number of values in an offset commit. It allows three for each of 10,000 partitions. */
+/** Maximum number of values in a request that lists partitions. It allows three for each of 10,000 partitions. */
 const OFFSETS_VALUES_MAX = 40_000;
 /** Maximum number of values in any other request. */
 const VALUES_MAX = 10_000;
@@ -27,7 +27,7 @@ export async function rejectionOfJson(request: HonoRequest): Promise<HttpError |
   if (mediaTypeOf(request.header("content-type")) !== JSON_TYPE) return null;
   const valuesMax = /\/(messages|transactions)$/.test(request.path)
     ? MESSAGES_VALUES_MAX
-    : request.path.endsWith("/offsets")
+    : /\/(heartbeat|offsets|trim)$/.test(request.path)
     ? OFFSETS_VALUES_MAX
     : VALUES_MAX;
   if (!hasMoreValues(await request.text(), valuesMax)) return null;

@@ -162,8 +162,21 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     summary: "Discard all dead letters",
     description: "They stay in the dead-letter topic, but can't be redriven.",
     params: QueueParams,
+    query: z.object({
+      limit: offset.optional().describe("If there are more, discard none and return 409"),
+    }),
     response: jsonOf(QueueDiscard, "The queue no longer lists them"),
-  }, async ({ broker, params }) => ({ discarded: await broker.queues.discard(params, null) })),
+  }, async ({ broker: { queues }, params, query: { limit } }) => {
+    const [report] = limit === undefined ? [] : await queues.reports([params]);
+    if (report !== undefined && report.deadLetters > limit!) {
+      throw new HttpError(
+        409,
+        "conflict",
+        `nothing was discarded, because there are now ${report.deadLetters} dead letters: look at the new ones`,
+      );
+    }
+    return { discarded: await queues.discard(params, null) };
+  }),
 ];
 
 function unknownDeadLetter(queue: string, offset: number): HttpError {
