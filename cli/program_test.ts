@@ -304,9 +304,9 @@ testCli("walrus cli groups shows lag, resets offsets and deletes groups", async 
   await cli("register", "t", "--partitions", "2");
   for (let i = 0; i < 3; i++) await cli("put", "t/1", "x");
   await cli("groups", "reset", "billing", "t/1", "--to", "1");
-  strictEqual(
+  match(
     (await cli("groups")).out,
-    "group    state  members  partitions  lag  topics\nbilling  empty        0           1    2  t\n",
+    /^group +state +members +partitions +lag +age +topics\nbilling +empty +0 +1 +2 +[\d.]+ m?s +t\n$/,
   );
   const { error, out } = await cli("groups", "billing");
   match(out, /lag +age +last commit +member\nt\/0 +- +0 +0 +- .*\nt\/1 +1 +3 +2 +[\d.]+ m?s /);

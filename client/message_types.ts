@@ -52,7 +52,7 @@ export interface MessageInput extends Omit<NewMessage, "headers" | "value"> {
   value: Bytes | null | object | number | boolean;
   headers?: Required<NewMessage>["headers"] | Readonly<Record<string, Bytes | null>>;
   /** Queues deliver the message this much later, by this host's clock, in milliseconds. Other consumers don't wait. */
-  delayMs?: number;
+  delayMs?: number | undefined;
 }
 
 /** The partition and offset of a message. */

@@ -5,7 +5,7 @@
  */
 
 /** A loop over jobs or messages. */
-export interface Worker {
+export interface Loop {
   /** Resolves when the loop has ended, and its results are final. */
   readonly drained: Promise<unknown>;
   /** Ends the loop after its current work. */
@@ -22,11 +22,11 @@ export function warn({ cause, message }: Error): void {
 
 /** The set of running workers. `WalrusClient` owns it, and each loop adds itself. */
 export class RunningWorkers {
-  readonly #workers: Set<Worker> = new Set();
+  readonly #workers: Set<Loop> = new Set();
   #isClosed = false;
 
   /** Adds a worker. After {@link close}, stops the worker immediately instead. */
-  add(worker: Worker): void {
+  add(worker: Loop): void {
     if (this.#isClosed) return worker.stop();
     this.#workers.add(worker);
     worker.drained.then(() => this.#workers.delete(worker));

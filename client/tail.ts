@@ -13,7 +13,7 @@ import type { OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
 import { GroupConsumer } from "./group_consumer.ts";
 import { retry } from "./retry.ts";
-import { type RunningWorkers, warn, type Worker } from "./running_workers.ts";
+import { type Loop, type RunningWorkers, warn } from "./running_workers.ts";
 import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
 import type { ReceivedMessage } from "./received_message.ts";
 
@@ -82,7 +82,7 @@ export function tail(
 }
 
 /** Owns the positions of one `tail()` loop. */
-class Tail implements Worker {
+class Tail implements Loop {
   readonly #deps: TailDeps;
   readonly #options: TailOptions & { name: string; ending: AbortController };
   readonly #topic: string;

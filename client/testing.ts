@@ -23,6 +23,8 @@ kill -9 -$$`;
 const SERVE = ["serve", "--dev", "--client-port", "0"];
 /** These come last, because the address is read from the log. */
 const LOGGING = ["--log-format", "json", "--log-level", "info"];
+/** The first start may download the runtime and the dependencies. */
+const START_MS_MAX = 180_000;
 /** Number of log lines in the error of a failed start. */
 const ERROR_LINES = 5;
 
@@ -63,6 +65,7 @@ export async function startWalrus(
     ...command,
     ...SERVE,
     ...args,
+    ...LOGGING,
   ], {
     detached: true,
     stdio: ["pipe", "ignore", "pipe"],
@@ -72,6 +75,7 @@ export async function startWalrus(
     child.stdin.destroy();
     await closed;
   };
+  const deadline = setTimeout(() => child.stdin.destroy(), START_MS_MAX);
   const address = await new Promise<string>((resolve, reject) => {
     let lastLines: string[] = [];
     createInterface(child.stderr).on("line", (line) => {
@@ -85,7 +89,9 @@ export async function startWalrus(
       () => reject(new Error(`Walrus did not start.${advice}\n${lastLines.join("\n")}`)),
       reject,
     );
-  }).catch((error) => stop().then(() => Promise.reject(error)));
+  }).catch((error) => stop().then(() => Promise.reject(error))).finally(() =>
+    clearTimeout(deadline)
+  );
   return { address, stop, [Symbol.asyncDispose]: stop };
 }
 

@@ -17,6 +17,7 @@ import { print } from "../world/real/mod.ts";
 const TAR_TIMEOUT_MS = 120_000;
 /** Files and directories of the repository that the archive includes: the documentation, and all that it links to. */
 const DOCUMENTS = [
+  "examples",
   ...["LICENSE", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "docs"],
   ...["bench", "bench/peers", "spec", "tests", "tests/conformance", "tests/sim"].map((folder) =>
     `${folder}/README.md`

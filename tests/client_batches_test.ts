@@ -5,6 +5,7 @@ import { crc32cByTables } from "../storage/mod.ts";
 import { encodeBatch as encodeByServer, producedBatch } from "./helpers/records/mod.ts";
 import { recordOf } from "../client/message.ts";
 import { decodeBatches, encodeBatch } from "../client/record_batch.ts";
+import { ReceivedMessage } from "../client/mod.ts";
 
 const START = { offset: 0, partition: 0 };
 
@@ -26,7 +27,10 @@ Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitr
     // Add offset gaps, as compaction does.
     const compacted = expected.map((each) => ({ ...each, offset: 2 * each.offset, partition: 0 }));
     const stored = encodeByServer(compacted, { leaderEpoch: 0, crc32c: crc32cByTables });
-    assert.deepEqual(decodeBatches(stored, START), { messages: compacted, unreadable: [] });
+    assert.deepEqual(decodeBatches(stored, START), {
+      messages: compacted.map((each) => new ReceivedMessage(each)),
+      unreadable: [],
+    });
   }));
 });
 

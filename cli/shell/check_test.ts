@@ -35,7 +35,8 @@ async function check(
   return [await checkCluster(client, { ...options, endMs, output, signal }), said];
 }
 
-const BUILD = "     Walrus 0.1.0 (1a2b) on nodes 1, 2\n";
+const BUILD =
+  "     Walrus 0.1.0 (1a2b) on nodes 1, 2\n     With two nodes, a restart may interrupt all topics\n";
 const HEALTHY = BUILD + "OK   2 nodes, 1 topic, 3 segments: all live and fully replicated\n";
 const NOTE = { severity: "note", text: "t: may have lost messages", advice: "Look" } as const;
 const ERROR = { severity: "error", text: "node 2 is down.", advice: "Start it" } as const;

@@ -20,7 +20,7 @@ import {
   type Order,
   placeOrders,
   statusOf,
-} from "./orders.ts";
+} from "./mod.ts";
 
 const { PORT = "3000", WALRUS_ADDR } = process.env;
 const origin = `http://localhost:${PORT}`;

@@ -9,7 +9,7 @@ import {
   placeOrders,
   type Status,
   statusOf,
-} from "./orders.ts";
+} from "./mod.ts";
 
 test("An order is paid after a retry, and a declined one becomes a dead letter", async () => {
   await using node = await startWalrus();

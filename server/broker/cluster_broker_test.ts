@@ -26,7 +26,7 @@ import { NodeSettings } from "./node_settings.ts";
 import { creation, registration, sealing } from "../../tests/helpers/metadata/mod.ts";
 import { NO_TRANSACTIONS } from "../replication/mod.ts";
 import { MetricRegistry } from "../metrics/mod.ts";
-import { MEMORY_SCRATCH } from "../../world/mod.ts";
+import { MEMORY_SCRATCH, silentLogger } from "../../world/mod.ts";
 
 const IDS: Readonly<TopicIds> = new TopicIds("6ba7b810-9dad-11d1-80b4-00c04fd430c8");
 
@@ -136,7 +136,7 @@ class StaleNode {
       keyLookup: unused,
       mirror: unused,
     });
-    this.broker = new ClusterBroker({ ...deps, features });
+    this.broker = new ClusterBroker({ ...deps, features, logger: silentLogger });
   }
 
   #learn(): void {

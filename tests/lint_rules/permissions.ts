@@ -39,7 +39,7 @@ const GRANTS: readonly Grant[] = [
     reason: "TCP on Deno and Node",
   },
   { target: "client/token_file.ts", may: ["node", "real"], reason: "reads the tokenFile option" },
-  { target: "client/testing.ts", may: ["node"], reason: "starts a node as a process" },
+  { target: "client/testing.ts", may: ["clock", "node"], reason: "starts a node as a process" },
   { target: "examples/", may: EVERYTHING, reason: "applications" },
   { target: "client/scram_keys.ts", may: ["random"], reason: "hashing is pure" },
   { target: "client/client.ts", may: ["real"], reason: "provides the default clock" },

@@ -77,8 +77,11 @@ async function openSocket(
   }
 }
 
-/** A parsed certificate holds native memory until a full collection, and a node redials a lost peer constantly. */
-const usableAuthorities = new WeakMap<readonly string[], string[]>();
+/**
+ * A parsed certificate holds native memory until a full collection, and a node redials a lost peer constantly.
+ * Nodes may share this cache, because it only remembers a pure function.
+ */
+const usableAuthorities: Readonly<WeakMap<readonly string[], string[]>> = new WeakMap();
 
 function authoritiesOf({ authorities, verifiesHost }: TlsOptions): readonly string[] {
   const isDefault = authorities.length === 0;

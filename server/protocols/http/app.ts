@@ -156,8 +156,8 @@ export function makeApp(deps: HttpDeps): App {
       rejectionOfEncoding(req) ??
       rejectionOfLines(req) ??
       (isServed ? await rejectionOfJson(req) : null);
-    const { access, connection: { meter } } = context.env.session.client;
     if (isServed) {
+      const { access, connection: { meter } } = context.env.session.client;
       meter.setName("http", req.header("walrus-client-id") ?? "", req.header("user-agent") ?? "");
       meter.onRequest(context.get("access") ?? access);
     }

@@ -104,7 +104,7 @@ Deno.test("The OpenAPI document marks exactly the unstable routes and fields", (
     Object.entries(parent).filter(([, item]) => item["x-unstable"] === true).map(([name]) => name);
   for (const [path, methods] of Object.entries(paths!)) {
     const isUnstable =
-      /^\/v1\/(imports|session|metrics)|\/(producers|batches|produce|poll|diagnostics|history|restore-points|decode|encode|schemas\/{id})$/
+      /^\/v1\/(imports|session|metrics)|\/(producers|batches|produce|poll|heartbeat|diagnostics|history|restore-points|decode|encode|schemas\/{id})$/
         .test(
           path,
         );

@@ -4,7 +4,11 @@ import process from "node:process";
 
 const [library, address] = process.argv.slice(2);
 const { OffsetMismatchError, WalrusClient } = await import(`${library}/client`);
-const client = await WalrusClient.connect(address, { user: "shop", password: "open sesame", clientId: "typescript" });
+const client = await WalrusClient.connect(address, {
+  user: "shop",
+  password: "open sesame",
+  clientId: "typescript",
+});
 process.once("SIGTERM", () => client.close());
 await client.createTopic("orders");
 await Promise.all([print(), copy()]);
@@ -18,7 +22,9 @@ async function print() {
 async function copy() {
   for await (const message of client.tail("orders", { group: "copier", from: "earliest" })) {
     await client.transaction(async (transaction) => {
-      for (const each of [message, ...await transaction.read("orders")]) transaction.put("copies", each);
+      for (const each of [message, ...await transaction.read("orders")]) {
+        transaction.put("copies", each);
+      }
     }, { message }).catch((error) => {
       if (!(error instanceof OffsetMismatchError)) throw error;
     });

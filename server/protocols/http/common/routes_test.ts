@@ -6,6 +6,7 @@ import type { HttpDeps } from "./http_deps.ts";
 import { newApp, noContent, route } from "./routes.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { AppendQuery } from "../routes/messages.ts";
+import { ClientMeter } from "../../mod.ts";
 
 /** Returns the API's error detail for a request with this query and body. */
 async function detailOf(query: string, body: unknown): Promise<string> {
@@ -26,7 +27,7 @@ async function detailOf(query: string, body: unknown): Promise<string> {
     method: "POST",
     headers,
     body: JSON.stringify(body),
-  }, {});
+  }, { session: { client: { connection: { meter: new ClientMeter(undefined) } } } });
   return response.status === 204 ? "" : (await response.json()).detail;
 }
 
