@@ -4,6 +4,7 @@
  * @module
  */
 
+import { constants, setPriority } from "node:os";
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../../client/mod.ts";
 import { findFreePorts, LocalNode } from "../../../tools/local/mod.ts";
@@ -157,6 +158,7 @@ export class Site implements Endpoint, Disposable {
   async #start(node: LocalNode): Promise<void> {
     const { nodeId } = node.options;
     node.start();
+    if (this.name === "primary") favor(node.pid!);
     this.#stopping.delete(node);
     node.exit.then(({ code }) => {
       if (!this.#stopping.has(node)) {
@@ -228,4 +230,16 @@ async function mustRun(command: readonly string[]): Promise<string> {
   const text = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes)).join("");
   assert.ok(success, text || `${command.join(" ")} failed`);
   return text;
+}
+
+/**
+ * A deployed node doesn't share its core with 24 clients. Here it would get a tenth of one, and miss KafkaJS's
+ * connection timeout of one second. Only root may raise a priority.
+ */
+function favor(pid: number): void {
+  try {
+    setPriority(pid, constants.priority.PRIORITY_ABOVE_NORMAL);
+  } catch {
+    // The host then needs more cores.
+  }
 }

@@ -50,8 +50,10 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
   const { outside, windows } = splitByWindow(timeline);
   const coverage = coverageOf(timeline, windows);
   const verdict: Verdict = { failures: [], withinBudget: [], listed: [], coverage, trends: [] };
-  for (const window of windows) judgeWindow(window, { budget: budgetOf(window, kafka), verdict });
   const disruptions = eventsOf(timeline, "disruption");
+  for (const window of windows) {
+    judgeWindow(window, { budget: budgetOf(window, kafka), disruptions, verdict });
+  }
   for (const finding of [...outside.findings, ...stallsIn(outside)]) {
     verdict[isHarmless(finding, disruptions) ? "listed" : "failures"].push(finding);
   }
@@ -68,7 +70,11 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
 
 function judgeWindow(
   window: Window,
-  { budget, verdict }: { budget: Outcome; verdict: Verdict },
+  { budget, disruptions, verdict }: {
+    budget: Outcome;
+    disruptions: readonly Disruption[];
+    verdict: Verdict;
+  },
 ): void {
   const charge = (
     finding: Finding,
@@ -82,7 +88,17 @@ function judgeWindow(
     else charge(findings[0]!, { used: findings.length, limit: budget[kind as Effect] });
   }
   const [longest] = stallsIn(window).sort((a, b) => b.delayMs - a.delayMs);
-  if (longest) charge(longest, { used: longest.delayMs, limit: budget.delayMs });
+  if (longest === undefined) return;
+  // A new coordinator restarts all sessions, as in Kafka. So a stop restarts the budget of a message that isn't late yet.
+  const { delayMs: eachMs = 0 } = budget;
+  let limit = eachMs;
+  for (const { cause, timeMs } of disruptions) {
+    const afterMs = timeMs - longest.timeMs;
+    if (
+      cause === "stop" && timeMs > window.startMs && afterMs <= Math.min(limit, longest.delayMs)
+    ) limit = afterMs + eachMs;
+  }
+  charge(longest, { used: longest.delayMs, limit });
 }
 
 /**
