@@ -41,6 +41,7 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
 /** Returns access to a broker, which may be partial, for a client that needs no authentication. */
 export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}): Access {
   return {
+    remote: "test:1",
     user: null,
     mustLogIn: false,
     identity: null,
