@@ -62,7 +62,10 @@ Deno.test("client.queue() accepts jobs, and releases failed jobs", async () => {
     await assert.rejects(client.http(`POST ${PATH}/acquire?limit=1001`), /limit.*1,?000/);
     const receipts = Array(1001).fill(receipt);
     await assert.rejects(client.http(`POST ${PATH}/accept`, { receipts }), /at most 1000 receipts/);
-    await assert.rejects(client.queue("nothing", "senders").each(() => {}), /unknown topic/);
+    await assert.rejects(
+      client.queue("nothing", "senders", { onError: assert.ifError }).each(() => {}),
+      /Waiting until topic nothing exists/,
+    );
   }, { nodes: 1 });
 });
 

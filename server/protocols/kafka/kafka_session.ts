@@ -183,7 +183,10 @@ export class KafkaSession implements Session {
       ...deps,
       names: this.#shared.names,
       delayMs,
-      encode: (header, response) => runSync(this.#encode(header, response)),
+      encode: (header, response) => {
+        meterResponse(client.connection.meter, header.api, response);
+        return runSync(this.#encode(header, response));
+      },
       onDone: (request) => this.#onSingleDone(request),
       onBroken: this.#fail,
     };
@@ -555,14 +558,7 @@ export class KafkaSession implements Session {
     try {
       request.onHandled?.();
       this.#removeInFlight(request.requestBytes);
-      if (request.error !== null) {
-        if (this.#isLoggedOut) return this.finish();
-        meterResponse(
-          this.#client.connection.meter,
-          "Produce",
-          errorResult(request.index, request.error),
-        );
-      }
+      if (request.error !== null && this.#isLoggedOut) return this.finish();
       if (request.expectsResponse) this.#responses.ready(request, true);
       else if (request.error !== null) {
         this.#fail(acksZeroError(errorResult(request.index, request.error)));

@@ -41,7 +41,7 @@ Deno.test("produce() preserves keys, headers and timestamps, and partitions keys
     ]);
     await assert.rejects(
       client.produce("t", [message, { key: "foobar", value: "" }]),
-      /separately/,
+      /use produceMany/,
     );
     for (let i = 0; i < 4; i++) await client.produce("t", new Uint8Array(20_000));
     assert.deepEqual((await client.offsets("t")).map(({ lastStableOffset }) => lastStableOffset), [
