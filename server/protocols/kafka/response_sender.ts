@@ -170,7 +170,7 @@ export class ResponseSender {
     const connection = this.#connection;
     const totalBytes = lengthOf(unsent);
     let stepBytes = Infinity;
-    let firstKept = unsent[0]!.buffer;
+    let firstKept = unsent[0]?.buffer;
     for (let newBytes = 0; unsent.length > 0;) {
       if (totalBytes >= BULK_BYTES_MIN && stepBytes >= STEP_BYTES_MAX.write) {
         await this.#clock.scheduler.admit("send", STEP_MS);
