@@ -201,7 +201,7 @@ Deno.test("Log.read() limits the number of concurrent extent scans", async () =>
   await store.close();
 });
 
-Deno.test("Log.readFromOffset() builds the index during a replay, and reads old data once", async () => {
+Deno.test("Log.readFromOffset() builds the index during a replay, and reads the log once", async () => {
   const [count, entryBytes] = [600, 10_000];
   const limits = {
     extentBytesMax: 512 * 1024,

@@ -6,6 +6,7 @@ import {
   type TailOptions,
   type WalrusClient,
 } from "../../../client/mod.ts";
+import { Consumer } from "../../../client/consumer.ts";
 import { sleep } from "../../../world/mod.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
 import { SeededRandom } from "../world/mod.ts";
@@ -268,4 +269,43 @@ Deno.test("The list of groups marks a stuck and a slow group, but neither a heal
     assert.deepEqual(groups.map(({ problem }) => problem), [null, null, "fallingBehind", "stuck"]);
     assert.deepEqual(groups.map(({ lagMs }) => lagMs! > 5000), [false, true, true, true]);
     await Promise.all(members.map((each) => each.stop()));
+  }));
+
+Deno.test("A member that is cut off stops consuming before its partition is reassigned", () =>
+  clientCluster({}, async (cluster) => {
+    const { clock } = cluster;
+    await fill(cluster, 500);
+    const handlers: string[] = [];
+    const start = (name: string) =>
+      member(cluster, () => {
+        if (handlers.at(-1) !== name) handlers.push(name);
+        return sleep(clock, 100);
+      });
+    const first = await start("first");
+    await sleep(clock, 1000);
+    first.isCut = true;
+    const second = await start("second");
+    await sleep(clock, 20_000);
+    first.isCut = false;
+    await Promise.all([first.stop(), second.stop()]);
+    assert.deepEqual(handlers, ["first", "second"]);
+  }));
+
+Deno.test("A new owner waits while the node reports a pending transactional commit", () =>
+  clientCluster({}, async (cluster) => {
+    await fill(cluster, 3);
+    const seen: Message[] = [];
+    const { offsets } = Consumer.prototype;
+    using patch = new DisposableStack();
+    patch.defer(() => Consumer.prototype.offsets = offsets);
+    Consumer.prototype.offsets = async function (...all) {
+      return (await offsets.apply(this, all)).map((each) => ({ ...each, hasPendingCommit: true }));
+    };
+    const running = await member(cluster, (message) => seen.push(message));
+    await sleep(cluster.clock, 5000);
+    const seenWhilePending = seen.length;
+    patch.dispose();
+    await sleep(cluster.clock, 1000);
+    await running.stop();
+    assert.deepEqual([seenWhilePending, seen.length], [0, 3]);
   }));
