@@ -221,6 +221,14 @@ export const PARTS: Readonly<Record<string, Part>> = {
       report: "exit code",
     })],
   },
+  accidents: {
+    summary: "kills, power losses and other ordinary accidents, compared with the last release",
+    phases: () => [oneByOne({
+      name: "ordinary accidents",
+      args: ["run", "-A", "tests/soak/accidents/main.ts"],
+      report: "exit code",
+    })],
+  },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
   "kafka-differential": {
     summary: "generated requests to Kafka and to Walrus, whose responses must be equal",

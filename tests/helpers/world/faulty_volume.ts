@@ -47,22 +47,24 @@ export class FaultyVolume {
     { sizeMiB }: { sizeMiB: number },
     work: (volume: FaultyVolume) => Promise<T>,
   ): Promise<T> {
+    await using volume = await FaultyVolume.open({ sizeMiB });
+    return await work(volume);
+  }
+
+  /** Returns a new, empty volume. Disposal removes it. */
+  static async open({ sizeMiB }: { sizeMiB: number }): Promise<FaultyVolume> {
     const folder = await Deno.makeTempDir({ prefix: "walrus-volume-" });
-    const volume = new FaultyVolume(folder, sizeMiB);
-    const remove = async () => {
-      await volume.#unmount();
-      await unmount(volume.#memory);
-      await Deno.remove(folder, { recursive: true });
-    };
-    try {
-      await volume.#create();
-      const result = await work(volume);
-      await remove();
-      return result;
-    } catch (error) {
-      await remove().catch(() => {}); // the original error is more useful
-      throw error;
-    }
+    await using onFailure = new AsyncDisposableStack();
+    const volume = onFailure.use(new FaultyVolume(folder, sizeMiB));
+    await volume.#create();
+    onFailure.move();
+    return volume;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#unmount();
+    await unmount(this.#memory);
+    await Deno.remove(this.#folder, { recursive: true });
   }
 
   /** Returns why this host can't create a volume, or `null` if it can. */

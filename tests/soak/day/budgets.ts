@@ -37,10 +37,10 @@ export const EARLIER: readonly Row[] = [
   { client: "kcat", cause: "stop", measure: "redelivery", values: [50] },
 ];
 
-/** Returns the budget of one window. */
+/** Returns the budget of one window. A load with a `share` of the recorded rate gets that share of the messages. */
 export function budgetOf(
   { cause, client }: Pick<Window, "cause" | "client">,
-  kafka: readonly Row[],
+  { kafka, share }: { kafka: readonly Row[]; share: number },
 ): Outcome {
   const budget: Outcome = {};
   for (const { measure, values, ...row } of kafka) {
@@ -48,7 +48,8 @@ export function budgetOf(
     // Kafka also loses messages with acks=1. Walrus may lose only those with acks=0.
     if (measure === "loss" && client !== "kafka-go") continue;
     const countsMessages = measure !== "exit" && measure !== "delayMs";
-    const worst = Math.max(...values, countsMessages ? ROUND_MESSAGES : 0);
+    const recorded = Math.max(...values);
+    const worst = countsMessages ? Math.max(share * recorded, ROUND_MESSAGES) : recorded;
     budget[measure] = Math.max(budget[measure] ?? 0, Math.ceil(MARGIN * worst));
   }
   return budget;

@@ -29,12 +29,19 @@ const LIBRARIES = {
   // KafkaJS announces its partitioner before it connects.
   "kafkajs": { driver: "node", warning: /^(?!\{"level":"INFO"|.*switched default partitioner)\S/ },
   "platformatic": { driver: "node", warning: ANY },
+  // It doesn't run on Kafka, so all its budgets are zero.
+  "typescript": { driver: "deno", warning: ANY },
 } as const;
 
 /** The name of a client. */
 export type Client = keyof typeof LIBRARIES;
 /** All clients. */
 export const CLIENTS = Object.keys(LIBRARIES) as Client[];
+
+/** Whether a client uses the Kafka protocol. */
+export function isKafkaClient(client: Client): boolean {
+  return client !== "typescript";
+}
 
 /** Returns the command of a driver that `install.sh` has built. Streams keeps its state in `folder`. */
 export function commandOf(client: Client, folder: string): string[] {
@@ -49,6 +56,7 @@ export function commandOf(client: Client, folder: string): string[] {
       `${INSTALLED}/day/libs/*:${INSTALLED}/day/classes`,
       "Day",
     ],
+    deno: [Deno.execPath(), "run", "-qA", `${import.meta.dirname}/typescript_driver.ts`],
     python: [PYTHON, clientSource("day.py")],
     go: [`${INSTALLED}/go-day/day`],
     node: ["env", "-C", `${INSTALLED}/node`, "node", clientSource("day.mjs")],

@@ -10,9 +10,10 @@ import { pause, PYTHON, until } from "../../cluster/mod.ts";
 import { KafkaCluster } from "../../conformance/mirror/kafka_cluster.ts";
 import { PASSWORD } from "../deployment.ts";
 import { type Endpoint, TOPICS } from "./application.ts";
+import { isKafkaClient } from "./clients.ts";
 import { READER, readerProperties } from "./content.ts";
 import { Load } from "./load.ts";
-import type { Run } from "./walrus_day.ts";
+import type { Run } from "./setup.ts";
 
 const BROKERS = 3;
 const REST_MS = 10_000;
@@ -41,8 +42,8 @@ export async function runOnKafka(run: Run): Promise<void> {
   const properties = [`bootstrap.servers=${kafka.addresses}`, ...readerProperties(endpoint)];
   await untilInSync(endpoint);
   await runProgram(PYTHON, ["-c", CREATE_TOPICS, JSON.stringify(topics), ...properties]);
-  const load = stack.use(new Load(clients, findings));
-  await load.start(endpoint);
+  const load = stack.use(new Load(findings));
+  await load.start(clients.filter(isKafkaClient), endpoint);
   await pause(REST_MS);
   findings.beginPhase("rolling restarts");
   const endMs = Date.now() + durationMs;

@@ -11,46 +11,66 @@ import { readLog } from "./content.ts";
 import type { Findings } from "./findings.ts";
 import type { TopicHistory } from "./topic_history.ts";
 
-/** Each topic gets two messages in this interval. */
+/** At the full rate, each topic gets two messages in this interval. */
 const INTERVAL_MS = 600;
 /** The second message follows after the clients' linger times, so that two requests can be in flight. */
 const GAP_MS = 8;
 const PROGRESS_MS = 30_000;
-const DRAIN_SECONDS_MAX = 90;
+const DRAIN_MS_MAX = 90_000;
 
 /** Owns the applications of a run. */
 export class Load implements Disposable {
-  readonly topics: readonly TopicHistory[];
-  readonly #applications: readonly Application[];
+  readonly #applications: Application[] = [];
   readonly #findings: Findings;
+  readonly #intervalMs: number;
   readonly #timer = setInterval(() => this.#printProgress(), PROGRESS_MS);
   #isSending = true;
 
-  constructor(clients: readonly Client[], findings: Findings) {
+  /** @param share The fraction of the full rate to send. */
+  constructor(findings: Findings, share = 1) {
+    findings.record({ type: "rate", timeMs: Date.now(), share });
+    this.#intervalMs = INTERVAL_MS / share;
     this.#findings = findings;
-    this.#applications = clients.map((client) => new Application(client, findings));
-    this.topics = this.#applications.flatMap(({ topics }) => topics);
   }
 
-  /** Starts the applications one by one, because simultaneous starts would stall the nodes on a small host. */
-  async start(endpoint: Endpoint): Promise<void> {
-    for (const application of this.#applications) {
+  get topics(): TopicHistory[] {
+    return this.#applications.flatMap(({ topics }) => topics);
+  }
+
+  /** Starts more applications, one by one, because simultaneous starts would stall the nodes on a small host. */
+  async start(clients: readonly Client[], endpoint: Endpoint): Promise<void> {
+    const applications = clients.map((client) => new Application(client, this.#findings));
+    this.#applications.push(...applications);
+    for (const application of applications) {
       application.start(endpoint);
       for (const topic of application.topics) application.send(topic);
       // JVMs that start together exceed their connection timeout.
-      if (application.client.startsWith("java")) await this.#drain();
+      if (application.client.startsWith("java")) await this.drain();
       else await pause(INTERVAL_MS);
     }
-    await this.#drain();
-    for (const application of this.#applications) {
+    await this.drain();
+    for (const application of applications) {
       for (const topic of application.topics) this.#feed(application, topic);
     }
+  }
+
+  /**
+   * Waits until the consumers have the messages that were sent so far, and returns whether they do. A timeout is no
+   * error, because the final check reports each missing message.
+   */
+  async drain(timeoutMs = DRAIN_MS_MAX): Promise<boolean> {
+    const startMs = Date.now();
+    while (!this.topics.every((topic) => topic.isDrained(startMs))) {
+      if (Date.now() - startMs > timeoutMs) return false;
+      await pause(1000);
+    }
+    return true;
   }
 
   /** Stops sending, waits for the consumers, and checks each topic for loss. */
   async finish(endpoint: Endpoint): Promise<void> {
     this.#isSending = false;
-    await this.#drain();
+    await this.drain();
     this.#printProgress();
     this[Symbol.dispose]();
     for (const topic of this.topics) {
@@ -68,25 +88,15 @@ export class Load implements Disposable {
   }
 
   async #feed(application: Application, topic: TopicHistory): Promise<void> {
-    await pause(Math.random() * INTERVAL_MS);
+    await pause(Math.random() * this.#intervalMs);
     for (let count = 0; this.#isSending; count++) {
       application.send(topic);
-      await pause(count % 2 === 0 ? GAP_MS : INTERVAL_MS - GAP_MS);
-    }
-  }
-
-  /** A timeout is no error here, because the final check reports each missing message. */
-  async #drain(): Promise<void> {
-    for (
-      let i = 0;
-      i < DRAIN_SECONDS_MAX && !this.topics.every(({ isDrained }) => isDrained);
-      i++
-    ) {
-      await pause(1000);
+      await pause(count % 2 === 0 ? GAP_MS : this.#intervalMs - GAP_MS);
     }
   }
 
   #printProgress(): void {
+    if (this.topics.length === 0) return;
     const counts = this.topics.map(({ consumedCount }) => consumedCount);
     const slowest = this.topics.reduce((a, b) => a.delayMsMax > b.delayMsMax ? a : b);
     this.#findings.progress(

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { constants, setPriority } from "node:os";
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../../client/mod.ts";
 import { findFreePorts, LocalNode } from "../../../tools/local/mod.ts";
@@ -20,6 +19,11 @@ const REMOVAL_MS_MAX = 300_000;
 /** A node logs its leader moves after it has begun them. */
 const MOVE_LOG_DELAY_MS = 2000;
 const MIB = 1024 * 1024;
+
+/** What differs between the hosts of nodes. */
+export type HostOptions = Partial<
+  Pick<LocalNode["options"], "dataDir" | "environment" | "namespace">
+>;
 
 /** Owns the nodes of a cluster, and reports their warnings and errors. They use the default failure timeout. */
 export class Site implements Endpoint, Disposable {
@@ -82,23 +86,25 @@ export class Site implements Endpoint, Disposable {
   }
 
   /** Starts a new node. The first one bootstraps the cluster. */
-  async addNode(executable: string): Promise<void> {
+  async addNode(executable: string, host: HostOptions = {}): Promise<void> {
     const nodeId = (this.nodes.at(-1)?.options.nodeId ?? 0) + 1;
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     const { access, environment, folder } = this.deployment;
+    const member = this.nodes.find(({ isRunning }) => isRunning);
     const node: LocalNode = new LocalNode({
       nodeId,
       raftPort,
       clientPort,
       executable,
       access,
-      environment,
       dataDir: `${folder}/node-${nodeId}`,
-      ...this.nodes[0] && { joinPort: this.nodes[0].options.raftPort },
+      ...host,
+      environment: { ...environment, ...host.environment },
+      ...member && { joinPort: member.options.raftPort },
       onLine: (line) => this.#onLine(node, line),
     });
     this.nodes.push(node);
-    await this.#start(node);
+    await this.start(node);
   }
 
   async removeNode(node: LocalNode): Promise<void> {
@@ -120,7 +126,7 @@ export class Site implements Endpoint, Disposable {
       await this.#disrupt(async () => {
         await this.#stop(node, async () => (await node.stop({ timeoutMs: STOP_TIMEOUT_MS })).code);
         node.options.executable = executable;
-        await this.#start(node);
+        await this.start(node);
       });
       await this.check(node);
     }
@@ -155,10 +161,16 @@ export class Site implements Endpoint, Disposable {
     }
   }
 
-  async #start(node: LocalNode): Promise<void> {
+  /** Kills a node. Its exit is no finding. */
+  kill(node: LocalNode): Promise<void> {
+    this.#stopping.add(node);
+    return node.kill();
+  }
+
+  /** Starts a stopped node, and waits until it is a member with a Raft leader. */
+  async start(node: LocalNode): Promise<void> {
     const { nodeId } = node.options;
     node.start();
-    if (this.name === "primary") favor(node.pid!);
     this.#stopping.delete(node);
     node.exit.then(({ code }) => {
       if (!this.#stopping.has(node)) {
@@ -230,16 +242,4 @@ async function mustRun(command: readonly string[]): Promise<string> {
   const text = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes)).join("");
   assert.ok(success, text || `${command.join(" ")} failed`);
   return text;
-}
-
-/**
- * A deployed node doesn't share its core with 24 clients. Here it would get a tenth of one, and miss KafkaJS's
- * connection timeout of one second. Only root may raise a priority.
- */
-function favor(pid: number): void {
-  try {
-    setPriority(pid, constants.priority.PRIORITY_ABOVE_NORMAL);
-  } catch {
-    // The host then needs more cores.
-  }
 }

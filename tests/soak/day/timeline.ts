@@ -69,8 +69,15 @@ export interface PhaseStart {
   readonly name: string;
 }
 
+/** The rate of the load, as a fraction of its rate on Kafka. */
+export interface Rate {
+  readonly type: "rate";
+  readonly timeMs: number;
+  readonly share: number;
+}
+
 /** Any observation. */
-export type DayEvent = Finding | Disruption | Delivery | Sample | PhaseStart;
+export type DayEvent = Finding | Disruption | Delivery | Sample | PhaseStart | Rate;
 /** All observations of a run. Its duration and the load's fixed rate bound their number. */
 export type Timeline = readonly DayEvent[];
 

@@ -54,10 +54,11 @@ export class TopicHistory {
     this.#report = (kind, text, timeMs) => report(kind, `${name}: ${text}`, timeMs);
   }
 
-  /** Whether each send has a result, and the consumer has all acknowledged messages. */
-  get isDrained(): boolean {
-    return this.#flags.every((flags) => flags & (ACKED | FAILED)) &&
-      this.#unconsumed().length === 0;
+  /** Whether each send until this time has a result, and the consumer has those that were acknowledged. */
+  isDrained(untilMs = Infinity): boolean {
+    const isLater = (number: number) => this.#sentMs[number]! > untilMs;
+    return this.#flags.every((flags, number) => flags & (ACKED | FAILED) || isLater(number)) &&
+      this.#unconsumed().every(isLater);
   }
 
   /** Returns the number of a new message. */

@@ -51,8 +51,9 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
   const coverage = coverageOf(timeline, windows);
   const verdict: Verdict = { failures: [], withinBudget: [], listed: [], coverage, trends: [] };
   const disruptions = eventsOf(timeline, "disruption");
+  const share = eventsOf(timeline, "rate")[0]?.share ?? 1;
   for (const window of windows) {
-    judgeWindow(window, { budget: budgetOf(window, kafka), disruptions, verdict });
+    judgeWindow(window, { budget: budgetOf(window, { kafka, share }), disruptions, verdict });
   }
   for (const finding of [...outside.findings, ...stallsIn(outside)]) {
     verdict[isHarmless(finding, disruptions) ? "listed" : "failures"].push(finding);

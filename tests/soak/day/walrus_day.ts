@@ -6,42 +6,32 @@
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../../client/mod.ts";
-import type { AclBinding, Cluster, GroupDetails } from "../../../server/protocols/http/api.ts";
-import { LOCAL_NODES } from "../../../tools/local/mod.ts";
+import type { Cluster, GroupDetails } from "../../../server/protocols/http/api.ts";
 import { memoryMiB, pause, until } from "../../cluster/mod.ts";
-import { usersBy } from "../../helpers/users.ts";
-import { MEMORY_MIB, PASSWORD, prepareDeployment } from "../deployment.ts";
-import { TOPICS } from "./application.ts";
-import type { Client } from "./clients.ts";
-import { assertSameContent, READER, readerProperties, readLog } from "./content.ts";
+import { MEMORY_MIB } from "../deployment.ts";
+import { bulkLoad, replay } from "./bulk.ts";
+import { type Client, isKafkaClient } from "./clients.ts";
+import { assertSameContent, readerProperties, readLog } from "./content.ts";
 import { buildLastRelease, buildWorkingTree } from "./executables.ts";
-import type { Findings } from "./findings.ts";
 import { Load } from "./load.ts";
-import { Site } from "./site.ts";
+import { BALANCE_SHARE, createTopics, type Run, startSite } from "./setup.ts";
+import type { Site } from "./site.ts";
 
+/** At the full rate, seven nodes and 26 clients saturate two slow cores. The day would then test starved processes. */
+const RATE_SHARE = 1 / 4;
 const SAMPLE_MS = 2000;
 const PROBE_MS = 5000;
 /** Minimum duration of the steady phase, even if the day is behind its schedule. */
 const STEADY_MS_MIN = 120_000;
-/** Each partition has about this many rollovers in a day of any length. */
-const SEGMENTS = 20;
-/** An hour has the default `balance.after.ms`, and a shorter day has proportionally less. */
-const BALANCE_SHARE = 1 / 30;
 /** Minimum time after the work of a phase, even if the day is behind its schedule. */
 const REST_MS_MIN = 5000;
-
-/** The parameters of a run. */
-export interface Run {
-  readonly durationMs: number;
-  readonly clients: readonly Client[];
-  readonly findings: Findings;
-  /** Ends all processes of the run. */
-  readonly stack: AsyncDisposableStack;
-}
+/** The bulk load of an hour has 600 MB, which exceeds the memory of a node. */
+const BULK_MESSAGES_PER_MINUTE = 10_000;
 
 interface Day extends Run {
   readonly primary: Site;
   readonly standby: Site;
+  readonly load: Load;
   readonly executables: { old: string; new: string };
 }
 
@@ -59,10 +49,12 @@ const PHASES: readonly Phase[] = [
   { name: "upgraded", percent: 12 },
   { name: "rollback", percent: 11, work: roll("old") },
   { name: "second upgrade", percent: 0, work: roll("new") },
-  { name: "upgraded again", percent: 12 },
-  { name: "finalize", percent: 5, work: onBoth((site) => site.cli("upgrade finalize --yes")) },
+  { name: "TypeScript group", percent: 12, work: startTypeScriptGroup },
+  { name: "finalize", percent: 2, work: onBoth((site) => site.cli("upgrade finalize --yes")) },
+  { name: "bulk load", percent: 4, work: (day) => bulkLoad(day.primary, bulkCountOf(day)) },
   { name: "rolling restart", percent: 0, work: roll("new") },
-  { name: "balancing", percent: 17, work: untilAllLead },
+  { name: "balancing", percent: 14, work: untilAllLead },
+  { name: "replay", percent: 2, work: (day) => replay(day.primary, bulkCountOf(day)) },
   { name: "new node", percent: 10, work: addNode },
   {
     name: "removed node",
@@ -86,11 +78,11 @@ export async function runOnWalrus(run: Run): Promise<void> {
   };
   const primary = await startSite("primary", { ...run, executable: executables.old });
   const standby = await startSite("standby", { ...run, executable: executables.old });
-  const day = { ...run, executables, primary, standby };
+  const load = stack.use(new Load(findings, RATE_SHARE));
+  const day = { ...run, executables, load, primary, standby };
   await createTopics(day);
   await startMirror(day);
-  const load = stack.use(new Load(clients, findings));
-  await load.start(primary);
+  await load.start(clients.filter(isKafkaClient), primary);
   const peaks = new Map<string, number>();
   stack.adopt(setInterval(() => sampleMemory(day, peaks), SAMPLE_MS), clearInterval);
   let endMs = Date.now();
@@ -104,7 +96,7 @@ export async function runOnWalrus(run: Run): Promise<void> {
   }
   findings.beginPhase("final checks");
   await load.finish(primary);
-  await checkEnd(day, load);
+  await checkEnd(day);
 }
 
 /** The phases that a short day can have. */
@@ -120,8 +112,8 @@ export async function runShortDay(
   const { clients, findings, stack } = run;
   const primary = await startSite("primary", { ...run, executable });
   await createTopics({ ...run, primary });
-  const load = stack.use(new Load(clients, findings));
-  await load.start(primary);
+  const load = stack.use(new Load(findings));
+  await load.start(clients, primary);
   await pause(REST_MS_MIN);
   findings.beginPhase(phase);
   if (phase === "steady") await probeMemory([primary], Date.now());
@@ -129,57 +121,19 @@ export async function runShortDay(
   await pause(REST_MS_MIN);
 }
 
-async function startSite(name: Site["name"], run: Run & { executable: string }): Promise<Site> {
-  const { clients, durationMs, executable, findings, stack } = run;
-  const deployment = await prepareDeployment(`${findings.folder}/${name}`);
-  deployment.environment["WALRUS_BALANCE_AFTER_MS"] = `${Math.round(durationMs * BALANCE_SHARE)}`;
-  const site = stack.use(new Site(name, { deployment, findings }));
-  for (let i = 0; i < LOCAL_NODES; i++) await site.addNode(executable);
-  await using admin = await site.connect();
-  for (const user of [READER, ...clients]) {
-    await usersBy(admin).setPassword(user, PASSWORD);
-    // The standby gets its ACLs from the mirror.
-    if (name === "primary") await usersBy(admin).grant(user, aclsOf(user));
-  }
-  return site;
-}
-
-function aclsOf(user: string): AclBinding[] {
-  if (user === READER) {
-    return [
-      { operation: "read", resource: "topic", name: "*" },
-      { operation: "describe", resource: "topic", name: "*" },
-      { operation: "describe", resource: "group", name: "*" },
-      // Only a superuser can list the ACLs.
-      { operation: "alter", resource: "cluster", name: "" },
-    ];
-  }
-  const topics = { resource: "topic", name: `${user}-*` } as const;
-  return [
-    { operation: "read", resource: "group", name: user },
-    { operation: "read", ...topics },
-    { operation: "write", ...topics },
-    ...user === "java-streams" ? [{ operation: "create", ...topics } as const] : [],
-  ];
-}
-
-async function createTopics(
-  { clients, durationMs, primary }: Run & { primary: Site },
-): Promise<void> {
-  const ageMs = Math.round(durationMs / SEGMENTS);
-  await using admin = await primary.connect();
-  for (const client of clients) {
-    for (const [name, { partitions, policy }] of Object.entries(TOPICS)) {
-      const settings = { "segment.ms": `${ageMs}`, "cleanup.policy": policy };
-      await admin.register(`${client}-${name}`, { partitions, settings });
-    }
-  }
-}
-
 async function startMirror({ primary, standby }: Day): Promise<void> {
   const path = `${standby.deployment.folder}/source.properties`;
   await Deno.writeTextFile(path, readerProperties(primary).join("\n"), { mode: 0o600 });
   await standby.cli(`mirror start --from ${primary.addresses} --config ${path} --acls`);
+}
+
+/** Applications are upgraded last: the members need nodes of this release. */
+function startTypeScriptGroup({ clients, load, primary }: Day): Promise<void> {
+  return load.start(clients.filter((client) => !isKafkaClient(client)), primary);
+}
+
+function bulkCountOf({ durationMs }: Run): number {
+  return Math.ceil(BULK_MESSAGES_PER_MINUTE * durationMs / 60_000);
 }
 
 function onBoth(work: (site: Site, day: Day) => Promise<unknown>): (day: Day) => Promise<void> {
@@ -236,12 +190,13 @@ async function probeMemory(sites: readonly Site[], scheduledEndMs: number): Prom
   }
 }
 
-async function checkEnd(day: Day, { topics }: Load): Promise<void> {
-  const { findings, primary, standby } = day;
+async function checkEnd(day: Day): Promise<void> {
+  const { findings, load: { topics }, primary, standby } = day;
   await findings.attempt("standby groups", () => untilSameOffsets(day));
   for (const topic of topics) {
     await findings.attempt("standby content", () => assertSameContent(topic, [primary, standby]));
   }
+  await findings.attempt("standby replay", () => replay(standby, bulkCountOf(day)));
   await findings.attempt("compaction", async () => {
     const { consumedCount, name } = topics.find(({ isCompacted }) => isCompacted)!;
     assert.ok((await readLog(primary, name)).length < consumedCount, `${name} was never compacted`);

@@ -1,0 +1,74 @@
+/**
+ * The accidents. A fault lasts until the clients have recovered from it. Then its cause is repaired.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { pause } from "../../cluster/mod.ts";
+import { bulkLoad, replay } from "../day/bulk.ts";
+import { cutPower, type Host, type Subject } from "./subject.ts";
+
+const BULK_MESSAGES = 200_000;
+const REPLAYS = 3;
+/** In this time, each partition gets a message. */
+const NOTICE_MS = 4000;
+/** The operator acts if the clients haven't recovered after this time. */
+const PATIENCE_MS = 30_000;
+
+/** What an accident acts on. */
+export interface Scene extends Subject {
+  /** The host with the most leaders. */
+  readonly victim: Host;
+  /** The accident adds each command that the operator had to run. */
+  readonly steps: string[];
+}
+
+/** The accidents, in their order. The replay reads the bulk load. The power loss may cost a node, so it is last. */
+export const ACCIDENTS: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
+  "bulk load": ({ site }) => bulkLoad(site, BULK_MESSAGES),
+  "replay": ({ site }) =>
+    Promise.all(Array.from({ length: REPLAYS }, () => replay(site, BULK_MESSAGES))),
+  "kill": async ({ load, site, victim }) => {
+    await site.kill(victim.node);
+    await untilRecovered(load);
+    await site.start(victim.node);
+  },
+  "reboot": async ({ site, victim }) => {
+    await cutPower(site, victim);
+    await site.start(victim.node);
+  },
+  // The zone's connections stay open and silent, so only timeouts detect the loss.
+  "lost zone": async ({ load, victim: { node } }) => {
+    node.signal("SIGSTOP");
+    await untilRecovered(load).finally(() => node.signal("SIGCONT"));
+  },
+  "full disk": async ({ load, site, victim: { volume } }) => {
+    await volume.fill({ leaveBytes: 0 });
+    // The light clients would need an hour to use up the preallocated files.
+    await bulkLoad(site, BULK_MESSAGES / 4);
+    await untilRecovered(load);
+    await volume.freeCapacity();
+  },
+  "rolling restart": ({ site, victim }) => site.roll(victim.node.options.executable!),
+  "power loss, one node missing": losePower,
+};
+
+/** Waits until all partitions deliver new messages. @throws {Error} if they don't. */
+export async function untilRecovered(load: Subject["load"]): Promise<void> {
+  await pause(NOTICE_MS);
+  assert.ok(await load.drain(), "the clients did not recover");
+}
+
+async function losePower({ hosts, load, site, steps, victim }: Scene): Promise<void> {
+  await Promise.all(hosts.map((host) => cutPower(site, host)));
+  const others = site.nodes.filter((node) => node !== victim.node);
+  await Promise.all(others.map((node) => site.start(node)));
+  if (await load.drain(PATIENCE_MS)) return await site.start(victim.node);
+  const { executable, nodeId } = victim.node.options;
+  await site.cli(`nodes remove ${nodeId} --accept-loss --yes`, others[0]);
+  await untilRecovered(load);
+  await site.addNode(executable!, { environment: victim.node.options.environment! });
+  site.nodes.splice(site.nodes.indexOf(victim.node), 1);
+  steps.push("nodes remove --accept-loss", "add a new node");
+}

@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { type Cost, costSince, regressionsOf } from "./table.ts";
+
+Deno.test("An accident is worse with a longer pause, more warnings or another step", () => {
+  const before: Cost = { pauseMs: 2000, warnings: 4, steps: [] };
+  const worse = (now: Partial<Cost>) =>
+    regressionsOf({ accident: "kill", before, now: { ...before, ...now } });
+  assert.deepEqual(worse({ pauseMs: 6000, warnings: 11 }), []);
+  assert.deepEqual(worse({ pauseMs: 6001 }), ["pauseMs"]);
+  assert.deepEqual(worse({ warnings: 12, steps: ["restart"] }), ["warnings", "steps"]);
+});
+
+Deno.test("An accident's cost omits earlier events, and the logs of clients", () => {
+  const delivery = { type: "delivery", client: "kcat", partition: "t/0" } as const;
+  const finding = { type: "finding", source: "primary 1", text: "" } as const;
+  const cost = costSince([
+    { ...delivery, sentMs: 0, timeMs: 90 },
+    { ...finding, kind: "node warning", timeMs: 90 },
+    { ...delivery, sentMs: 95, timeMs: 130 },
+    { ...finding, kind: "node error", timeMs: 110 },
+    { ...finding, kind: "client log", timeMs: 110 },
+  ], 100);
+  assert.deepEqual(cost, { pauseMs: 35, warnings: 1 });
+});
