@@ -44,6 +44,7 @@ export const SERVERS = [
 ] as const;
 
 const RATE: Metric = { name: VALUES.rate, title: "Messages per second", better: "higher" };
+const P99: Metric = { name: VALUES.overallP99, title: "End-to-end p99, ms", better: "lower" };
 
 /** The published rows. `peers/main.ts` defines their load. */
 export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
@@ -56,7 +57,7 @@ export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
   row: "fixed-rate",
   title: "Fixed rate",
   shape: "5,000 messages per second, 100 partitions, 4 producers, 4 consumers",
-  metric: { name: VALUES.overallP99, title: "End-to-end p99, ms", better: "lower" },
+  metric: P99,
   result: "p99 latency at a fixed rate",
 }, {
   row: "replay",
@@ -64,6 +65,18 @@ export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
   shape: "New consumers read 12 partitions from the start, with warm caches",
   metric: RATE,
   result: "Replay rate",
+}, {
+  row: "three-nodes",
+  title: "Three nodes",
+  shape: "The full rate with three replicas, all on one host",
+  metric: RATE,
+  result: "Throughput of three nodes",
+}, {
+  row: "light-client",
+  title: "Light client",
+  shape: "200 messages per second, while other clients run at the full rate",
+  metric: P99,
+  result: "p99 latency beside a bulk load",
 }];
 
 /** Returns the median and the range of the turns. The overall p99 is one value, with the range of the turns' p99. */

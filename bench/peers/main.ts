@@ -11,7 +11,7 @@ import { publish, workloadsOf, workloadsTable } from "../published.ts";
 import { goalsReport, rowReport } from "./report.ts";
 import type { Row, Timing } from "./row.ts";
 import { get, latency, partitionsOn, put } from "./rows/appends.ts";
-import { everyday, replay, SHAPE, VALUES } from "./rows/everyday.ts";
+import { everyday, replay, SHAPE, VALUES, withLightClient } from "./rows/everyday.ts";
 import { consumer, load, producer } from "./rows/kafka.ts";
 import { sharesBy } from "./rows/queues.ts";
 import { smallTransactions, transactions } from "./rows/transactions.ts";
@@ -53,7 +53,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
   main: {
     everyday: everyday("12:full:2:1", {
       peers: KAFKAS,
-      timing: { rounds: 3, seconds: 10, warmUpSeconds: 8 },
+      timing: { rounds: 3, seconds: 10, warmUpSeconds: 15 },
       goals: {
         [RATE]: ["≥", 0.85],
         [CPU]: ["≤", 0.8],
@@ -64,14 +64,23 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
     "fixed-rate": everyday("100:5000:4:4", {
       peers: KAFKAS,
       isPinned: true,
-      timing: { rounds: 3, seconds: 20, warmUpSeconds: 15 },
+      timing: { rounds: 5, seconds: 20, warmUpSeconds: 20 },
       goals: { [`${VALUES.overallP99} ÷ kafka`]: ["≤", 1.5] },
     }),
     replay: replay(12, {
       peers: KAFKAS,
-      timing: { rounds: 3, seconds: 10, warmUpSeconds: 3 },
+      timing: { rounds: 3, seconds: 10, warmUpSeconds: 10 },
       goals: { [RATE]: ["≥", 0.8] },
     }),
+    "three-nodes": everyday("12:full:2:1", {
+      peers: KAFKAS,
+      nodes: 3,
+      timing: { rounds: 3, seconds: 10, warmUpSeconds: 15 },
+    }),
+    "light-client": withLightClient(everyday("12:full:2:1", {
+      peers: KAFKAS,
+      timing: { rounds: 4, seconds: 20, warmUpSeconds: 15 },
+    })),
   },
   paths: { load, consumer, put, get, transactions, shares: sharesBy(500) },
   more: {
@@ -80,7 +89,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
       goals: { [RATE]: ["≥", 0.85], [CPU]: ["≤", 0.9] },
     }),
     "everyday-100": everyday("100:full:2:2", { goals: { [RATE]: ["≥", 1], [CPU]: ["≤", 0.8] } }),
-    "three-nodes": everyday("100:full:2:2", { nodes: 3 }),
+    "three-nodes-100": everyday("100:full:2:2", { nodes: 3 }),
     openmessaging: everyday("100:full:4:4", {
       nodes: 3,
       isTuned: true,

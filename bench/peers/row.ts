@@ -57,6 +57,8 @@ export interface Row {
   readonly hasTls?: boolean;
   /** Source file of the program in {@link Turn.java}. */
   readonly java?: URL;
+  /** Whether the program runs a second time, in {@link Turn.secondJava}. */
+  readonly hasSecondJava?: boolean;
   /** Whether CPU 0 is reserved for the load generator or the Java clients. */
   readonly isPinned?: boolean;
   /** Replaces the defaults of `--rounds`, `--seconds` and `--warm-up`. */
@@ -92,6 +94,8 @@ export interface Turn {
   untilQuiet(): Promise<void>;
   readonly tools: Tools;
   readonly java: Java;
+  /** For clients that must not share the garbage collections of the first process. */
+  readonly secondJava: Java;
   /** Message counts for this server, which persist across its turns. */
   readonly counts: Counts;
   /** Records a value for this round. */

@@ -156,6 +156,9 @@ async function startAll(
   const java = row.java && started.length > 0
     ? stack.use(startJava(row.java, { ...tools, isPinned }))
     : null;
+  const secondJava = java && row.hasSecondJava
+    ? stack.use(startJava(row.java!, { ...tools, isPinned }))
+    : null;
   const servers = started.map(({ server }) => server);
   return started.map((own) => ({
     ...own,
@@ -166,6 +169,7 @@ async function startAll(
     untilQuiet: () => untilQuiet(servers, dir),
     tools,
     java: java!,
+    secondJava: secondJava!,
     keep() {},
   }));
 }

@@ -32,6 +32,8 @@ const PROGRAM = new URL("./Everyday.java", import.meta.url);
 const VALUE_BYTES = 1000;
 /** Size of the replayed topic, per second of a turn. */
 const REPLAY_MESSAGES_PER_SECOND = 50_000;
+/** The rate of the light client, in messages per second. */
+const LIGHT_RATE = 200;
 const WARM_UP_NICE = -15;
 /** The producers of the OpenMessaging Benchmark. */
 const TUNED = ["no-keys", "linger.ms=1", "batch.size=131072"];
@@ -67,14 +69,53 @@ export function everyday(
       await java.ask(server, "open", ...sizes, ...isTuned ? TUNED : ["keys"], ...tls);
     },
     load: (turn) => produceAndConsume(turn, rate === "full" ? 0 : Number(rate)),
-    // The median of the turns' percentiles would hide a stall that occurs in few turns.
-    async finish({ java, keep, round, server }) {
-      if (rate === "full") return;
-      const [p50Ms, p99Ms] = await java.ask(server, "percentiles", round);
-      keep(VALUES.overallP50, p50Ms!);
-      keep(VALUES.overallP99, p99Ms!);
-    },
+    ...rate !== "full" && { finish: keepOverallLatency },
   };
+}
+
+/** Adds a light producer and consumer, on a topic of their own. The latency is theirs, and the rate is that of `heavy`. */
+export function withLightClient(heavy: Row): Row {
+  return {
+    ...heavy,
+    title: `${LIGHT_RATE} messages/s beside ${heavy.title}`,
+    hasSecondJava: true,
+    compared: [VALUES.overallP99, VALUES.rate, VALUES.cpu],
+    async prepare(turn) {
+      await heavy.prepare!(turn);
+      const { secondJava, server } = turn;
+      await secondJava.ask(
+        server,
+        "open",
+        1,
+        server.ports.length,
+        1,
+        1,
+        VALUE_BYTES,
+        "keys",
+        "group.id=light",
+      );
+    },
+    async load(turn) {
+      const { secondJava, seconds, server } = turn;
+      const keep: Turn["keep"] = (name, value) => {
+        if (name !== VALUES.p50 && name !== VALUES.p99) turn.keep(name, value);
+      };
+      const [[, , p50Ms, p99Ms]] = await Promise.all([
+        secondJava.ask(server, "run", LIGHT_RATE, seconds, Math.ceil(LIGHT_RATE * seconds)),
+        heavy.load({ ...turn, keep }),
+      ]);
+      turn.keep(VALUES.p50, p50Ms!);
+      turn.keep(VALUES.p99, p99Ms!);
+    },
+    finish: (turn) => keepOverallLatency({ ...turn, java: turn.secondJava }),
+  };
+}
+
+/** The median of the turns' percentiles would hide a stall that occurs in few turns. */
+async function keepOverallLatency({ java, keep, round, server }: Turn): Promise<void> {
+  const [p50Ms, p99Ms] = await java.ask(server, "percentiles", round);
+  keep(VALUES.overallP50, p50Ms!);
+  keep(VALUES.overallP99, p99Ms!);
 }
 
 /** Returns a row in which new consumers read a topic from its start. Two producers fill the topic once. */

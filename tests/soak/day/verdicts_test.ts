@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { budgetOf } from "./budgets.ts";
 import { DAY_BUGS, detectionsOf } from "./bugs.ts";
-import { CLIENTS } from "./clients.ts";
+import { CLIENTS, isKafkaClient } from "./clients.ts";
 import { readRecording, type Row } from "./record.ts";
 import type { DayEvent, Finding, Kind } from "./timeline.ts";
 import { judge } from "./verdicts.ts";
@@ -37,22 +37,30 @@ function run(events: DayEvent[], [from, to] = [0, 0]) {
 }
 
 Deno.test("budgetOf() doubles the client's worst outcome on Kafka", () => {
-  assert.deepEqual(budgetOf({ client: "a", cause: "stop" }, KAFKA), {
+  assert.deepEqual(budgetOf({ client: "a", cause: "stop" }, { kafka: KAFKA, share: 1 }), {
     redelivery: 20,
     delayMs: 40_000,
     exit: 2,
     reorder: 12,
   });
-  assert.deepEqual(budgetOf({ client: "a", cause: "move" }, KAFKA), { reorder: 12 });
-  assert.deepEqual(budgetOf({ client: "b", cause: "stop" }, KAFKA), {});
+  assert.deepEqual(budgetOf({ client: "a", cause: "move" }, { kafka: KAFKA, share: 1 }), {
+    reorder: 12,
+  });
+  assert.deepEqual(budgetOf({ client: "b", cause: "stop" }, { kafka: KAFKA, share: 1 }), {});
 });
 
 Deno.test("The recording has all clients, and allows a loss only with acks=0", () => {
   const rows = readRecording();
-  assert.deepEqual(new Set(rows.map(({ client }) => client)), new Set(CLIENTS));
-  assert.deepEqual(CLIENTS.filter((client) => budgetOf({ client, cause: "stop" }, rows).loss), [
-    "kafka-go",
-  ]);
+  assert.deepEqual(
+    new Set(rows.map(({ client }) => client)),
+    new Set(CLIENTS.filter(isKafkaClient)),
+  );
+  assert.deepEqual(
+    CLIENTS.filter((client) => budgetOf({ client, cause: "stop" }, { kafka: rows, share: 1 }).loss),
+    [
+      "kafka-go",
+    ],
+  );
 });
 
 Deno.test("judge() limits each effect at each stop", () => {
@@ -65,6 +73,13 @@ Deno.test("judge() limits each effect at each stop", () => {
   ) {
     assert.deepEqual(run([finding(kind, 101)]).kinds, [kind]);
   }
+});
+
+Deno.test("judge() allows fewer repeats at a lower rate", () => {
+  const rate = { type: "rate", timeMs: 0, share: 0.75 } as const;
+  const kindsOf = (count: number) =>
+    run([rate, ...Array(count).fill(finding("redelivery", 101))]).kinds;
+  assert.deepEqual([kindsOf(15), kindsOf(16)], [[], ["redelivery"]]);
 });
 
 Deno.test("judge() ends a window when all partitions have recovered, or at its bound", () => {
