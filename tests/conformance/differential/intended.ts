@@ -623,7 +623,7 @@ export const INTENDED: readonly Intended[] = [
     request: "An ACL that denies, or names a host",
     kafka: "Stores it",
     walrus: "`INVALID_REQUEST`",
-    reason: "See [authentication](../guides/kafka-authentication.md#differences-from-kafka).",
+    reason: "See [authentication](../guides/authentication.md#differences-from-kafka).",
     matches: like(
       /CreateAcls (error: NONE, INVALID_REQUEST|results: .*)/,
       sends(/"permissionType":[12]|"host":"1|"operation":1,|Type":[12],"pr|resourceType":1/),
