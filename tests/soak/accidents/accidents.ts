@@ -64,7 +64,7 @@ async function losePower({ hosts, load, site, steps, victim }: Scene): Promise<v
   await Promise.all(hosts.map((host) => cutPower(site, host)));
   const others = site.nodes.filter((node) => node !== victim.node);
   await Promise.all(others.map((node) => site.start(node)));
-  if (await load.drain(PATIENCE_MS)) return await site.start(victim.node);
+  if (await load.drain({ timeoutMs: PATIENCE_MS })) return await site.start(victim.node);
   const { executable, nodeId } = victim.node.options;
   await site.cli(`nodes remove ${nodeId} --accept-loss --yes`, others[0]);
   await untilRecovered(load);

@@ -41,14 +41,15 @@ export class Load implements Disposable {
   async start(clients: readonly Client[], endpoint: Endpoint): Promise<void> {
     const applications = clients.map((client) => new Application(client, this.#findings));
     this.#applications.push(...applications);
+    const topics = applications.flatMap(({ topics }) => topics);
     for (const application of applications) {
       application.start(endpoint);
       for (const topic of application.topics) application.send(topic);
       // JVMs that start together exceed their connection timeout.
-      if (application.client.startsWith("java")) await this.drain();
+      if (application.client.startsWith("java")) await this.drain({ topics });
       else await pause(INTERVAL_MS);
     }
-    await this.drain();
+    await this.drain({ topics });
     for (const application of applications) {
       for (const topic of application.topics) this.#feed(application, topic);
     }
@@ -58,9 +59,9 @@ export class Load implements Disposable {
    * Waits until the consumers have the messages that were sent so far, and returns whether they do. A timeout is no
    * error, because the final check reports each missing message.
    */
-  async drain(timeoutMs = DRAIN_MS_MAX): Promise<boolean> {
+  async drain({ timeoutMs = DRAIN_MS_MAX, topics = this.topics } = {}): Promise<boolean> {
     const startMs = Date.now();
-    while (!this.topics.every((topic) => topic.isDrained(startMs))) {
+    while (!topics.every((topic) => topic.isDrained(startMs))) {
       if (Date.now() - startMs > timeoutMs) return false;
       await pause(1000);
     }
