@@ -9,6 +9,7 @@
  * | producer's input  | `TOPIC KEY NUMBER`                                 |
  * | producer's output | `acked TOPIC NUMBER`, `failed TOPIC NUMBER REASON` |
  * | consumer's output | `consumed TOPIC NUMBER PARTITION OFFSET`           |
+ * |                   | `uncommitted TOPIC NUMBER`, if it can't commit     |
  *
  * Any other output is the client's log.
  *
@@ -110,6 +111,7 @@ export class Application {
       const [code, signal] = await once(driver, "close");
       if (this.#isStopped) return;
       this.#report("exit", `${role}: status ${signal ?? code}`);
+      if (role === "consume") this.topics.forEach((topic) => topic.onConsumerExit());
       await pause(this.client === "platformatic" ? PLATFORMATIC_RESTART_MS : RESTART_MS);
     }
   }
@@ -120,6 +122,7 @@ export class Application {
     const topic = this.topics.find((topic) => topic.name === name);
     const number = Number(value);
     if (topic && event === "acked") return topic.onAcked(number);
+    if (topic && event === "uncommitted") return topic.onUncommitted(number);
     if (topic && event === "failed") return topic.onFailed(number, rest.join(" "));
     if (topic && event === "consumed") {
       return topic.onConsumed({ number, partition: Number(rest[0]), offset: Number(rest[1]) });

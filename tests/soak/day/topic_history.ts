@@ -46,6 +46,9 @@ export class TopicHistory {
   readonly #flags: number[] = [];
   /** The highest offset and number that were consumed in each partition. */
   readonly #ends: { offset: number; number: number }[] = [];
+  /** The messages that a consumer could not commit, and those of them that its successor may repeat once. */
+  readonly #uncommitted: Set<number> = new Set();
+  #repeatable: Set<number> = new Set();
 
   constructor(name: string, { isCompacted, onDelivery, report }: HistoryOptions) {
     this.#onDelivery = onDelivery;
@@ -76,6 +79,15 @@ export class TopicHistory {
     this.#report("failed send", reason);
   }
 
+  onUncommitted(number: number): void {
+    this.#uncommitted.add(number);
+  }
+
+  onConsumerExit(): void {
+    this.#repeatable = this.#repeatable.union(this.#uncommitted);
+    this.#uncommitted.clear();
+  }
+
   onConsumed({ number, offset, partition }: Stored): void {
     const text = `message ${number} at ${partition}/${offset}`;
     const sentMs = this.#sentMs[number];
@@ -86,6 +98,7 @@ export class TopicHistory {
       number: Math.max(end.number, number),
     };
     if (this.#flags[number]! & CONSUMED) {
+      if (offset <= end.offset && this.#repeatable.delete(number)) return;
       return this.#report(offset > end.offset ? "duplicate" : "redelivery", text);
     }
     this.#flags[number]! |= CONSUMED;

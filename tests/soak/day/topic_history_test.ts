@@ -39,3 +39,18 @@ Deno.test("TopicHistory lets compaction remove only a message that a later one r
     assert.deepEqual(kindsOf(without(number), { count, isCompacted: true }), ["loss"]);
   }
 });
+
+Deno.test("Only the next consumer may repeat an uncommitted message, and only once", () => {
+  const kinds: string[] = [];
+  const topic = new TopicHistory("t", { isCompacted: false, report: (kind) => kinds.push(kind) });
+  const message = { number: topic.send(), partition: 0, offset: 0 };
+  const consume = () => {
+    topic.onConsumed(message);
+    return kinds.splice(0);
+  };
+  consume();
+  topic.onUncommitted(0);
+  assert.deepEqual(consume(), ["redelivery"]);
+  topic.onConsumerExit();
+  assert.deepEqual([consume(), consume()], [[], ["redelivery"]]);
+});

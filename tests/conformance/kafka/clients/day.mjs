@@ -65,7 +65,19 @@ async function platformatic() {
     async consume() {
       const consumer = new Consumer({ ...options, groupId: name });
       const start = { mode: "committed", fallbackMode: "earliest" };
-      for await (const message of await consumer.consume({ topics, ...start })) deliver(message);
+      const stream = await consumer.consume({ topics, ...start });
+      // Version 1.35 never looks for a new coordinator. It keeps consuming, and commits nothing, also on Kafka.
+      let hasLostCoordinator = false;
+      stream.on("autocommit", (error) => {
+        if (!error) hasLostCoordinator = false;
+        else if (describe(error).includes("NOT_COORDINATOR")) hasLostCoordinator = true;
+      });
+      for await (const message of stream) {
+        deliver(message);
+        if (hasLostCoordinator) {
+          console.log(`uncommitted ${message.topic} ${Number(message.value)}`);
+        }
+      }
     },
   };
 }
