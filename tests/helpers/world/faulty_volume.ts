@@ -97,7 +97,8 @@ export class FaultyVolume {
       const { bavail, bsize } = await statfs(this.path);
       const bytes = Math.floor(bavail * bsize - leaveBytes);
       if (bytes <= 0) return;
-      const filled = run("fallocate", "--length", `${bytes}`, this.#ballast);
+      const { size } = await Deno.stat(this.#ballast).catch(() => ({ size: 0 }));
+      const filled = run("fallocate", "--length", `${size + bytes}`, this.#ballast);
       isTooMuch = await filled.then(() => false, async (error) => {
         if (!/No space left/.test(String(error))) throw error;
         await this.freeCapacity();

@@ -5,12 +5,15 @@
  */
 
 import assert from "node:assert/strict";
-import { pause } from "../../cluster/mod.ts";
+import { pause, until } from "../../cluster/mod.ts";
 import { bulkLoad, replay } from "../day/bulk.ts";
+import { eventsOf, readTimeline } from "../day/timeline.ts";
 import { cutPower, type Host, type Subject } from "./subject.ts";
 
 const BULK_MESSAGES = 200_000;
 const REPLAYS = 3;
+/** The file system needs blocks of its own to allocate the rest. */
+const FREE_BYTES = 64 * 1024;
 /** In this time, each partition gets a message. */
 const NOTICE_MS = 4000;
 /** The operator acts if the clients haven't recovered after this time. */
@@ -43,13 +46,7 @@ export const ACCIDENTS: Readonly<Record<string, (scene: Scene) => Promise<unknow
     node.signal("SIGSTOP");
     await untilRecovered(load).finally(() => node.signal("SIGCONT"));
   },
-  "full disk": async ({ load, site, victim: { volume } }) => {
-    await volume.fill({ leaveBytes: 0 });
-    // The light clients would need an hour to use up the preallocated files.
-    await bulkLoad(site, BULK_MESSAGES / 4);
-    await untilRecovered(load);
-    await volume.freeCapacity();
-  },
+  "full disk": fillDisk,
   "rolling restart": ({ site, victim }) => site.roll(victim.node.options.executable!),
   "power loss, one node missing": losePower,
 };
@@ -58,6 +55,19 @@ export const ACCIDENTS: Readonly<Record<string, (scene: Scene) => Promise<unknow
 export async function untilRecovered(load: Subject["load"]): Promise<void> {
   await pause(NOTICE_MS);
   assert.ok(await load.drain(), "the clients did not recover");
+}
+
+/** A node has preallocated files, and frees space by itself. So the disk is filled until an append fails. */
+async function fillDisk({ findings, load, site, victim: { volume } }: Scene): Promise<void> {
+  await until("the node rejects appends", async () => {
+    await volume.fill({ leaveBytes: FREE_BYTES });
+    await bulkLoad(site, BULK_MESSAGES / 10);
+    return eventsOf(readTimeline(findings.folder), "finding").some(({ text }) =>
+      text.includes("the disk is full;")
+    );
+  });
+  await untilRecovered(load);
+  await volume.freeCapacity();
 }
 
 async function losePower({ hosts, load, site, steps, victim }: Scene): Promise<void> {
