@@ -173,6 +173,10 @@ const PROBES = {
   },
   /** The range of offsets whose loss was accepted. */
   lost: (site, topic) => site.metadata.partitions.get(topic)!.lost,
+  isPresumed: (site, topic) => site.metadata.partitions.get(topic)!.segments[0]!.isPresumed,
+  /** The topics that removed mirrors have made writable. */
+  formerlyMirrored: (site) =>
+    [...site.metadata.formerSources.values()].flatMap(({ promoted }) => promoted),
   mirror: async (site, name) =>
     (await call(site, ({ mirrors }) => mirrors.list())).find((each) => each.name === name),
   promotedAcls: (site, user) => {

@@ -56,6 +56,7 @@ const ENCODER = new TextEncoder();
 /** Restarts and long waits come first, because they would end the sessions and transactions of other features. */
 const FEATURES = [
   acceptedLoss,
+  presumedSeal,
   mirror,
   shareGroup,
   externalLogins,
@@ -493,7 +494,25 @@ async function acceptedLoss(site: Site): Promise<FeatureContents> {
   };
 }
 
-/** A paused mirror with three topics: one lags, one has stopped at deleted records, and one is promoted. */
+/** All nodes lose power, and two of them seal a segment without the third. */
+async function presumedSeal(site: Site): Promise<FeatureContents> {
+  const { machines } = site;
+  const topic = "presumed";
+  await createTopic(site, topic);
+  const message = await append(site, { topic, value: "v0" });
+  for (const machine of machines) machine.crash("lost");
+  for (const machine of machines.slice(0, 2)) machine.start();
+  await site.until(
+    "the segment is sealed",
+    () =>
+      machines[0]!.node !== null && !!site.metadata.partitions.get(topic)?.segments[0]?.isPresumed,
+  );
+  machines[2]!.start();
+  await awaitLeaders(site);
+  return { always: [["messages", topic, [message]]], opened: [["isPresumed", topic, true]] };
+}
+
+/** A paused mirror with three topics: one lags, one has stopped at deleted records, and one is promoted. Another mirror is removed. */
 async function mirror(site: Site): Promise<FeatureContents> {
   const source = await startMirrorSource(site);
   const { administer } = source;
@@ -544,6 +563,12 @@ async function mirror(site: Site): Promise<FeatureContents> {
   await call(site, ({ mirrors }) => mirrors.pause(MIRROR));
   await produce("copied", "v2");
   await administer(({ users }) => users.alterAcls("team", { remove: acls }));
+  await administer((broker) => broker.createTopic("kept", { partitions: 1, settings: {} }));
+  await produce("kept", "v0");
+  const removed = { ...spec, name: "removed", include: "kept", copiesAcls: false };
+  await call(site, ({ mirrors }) => mirrors.start(removed));
+  await awaitOffset(site, { topic: "kept", offset: 0 });
+  await call(site, ({ mirrors }) => mirrors.remove(removed.name, "keep"));
   source.finish();
   return {
     mirrorSource: filesOf(source.machines[0]!.drive),
@@ -565,6 +590,7 @@ async function mirror(site: Site): Promise<FeatureContents> {
       ...recopied,
       ["user", "team", { acls }],
       ["promotedAcls", "team", acls],
+      ["formerlyMirrored", "", ["kept"]],
       ["isWritable", "copied", false],
       ["isWritable", "promoted", true],
     ],
