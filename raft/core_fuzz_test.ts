@@ -104,9 +104,9 @@ function win(core: RaftCore): void {
   }
 }
 
-Deno.test("RaftCore survives any sequence of well-formed messages", () => {
+Deno.test("RaftCore survives any sequence of well-formed messages", async () => {
   let leaders = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 80, size: "max" }),
       fc.boolean(),

@@ -104,7 +104,7 @@ async function reopen(store: MemoryLogStore): Promise<RestoredState | null> {
 
 Deno.test("DurableRaftLog restores the same state as the model, after any writes", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
       const store = new MemoryLogStore();
       let { log } = await DurableRaftLog.open(store.asLogStore(), world);
       const writer = new Writer();
@@ -123,7 +123,7 @@ Deno.test("DurableRaftLog restores the same state as the model, after any writes
 
 Deno.test("DurableRaftLog restores a prefix of the writes after a power loss", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(step, { minLength: 2, maxLength: 15 }),
       fc.nat(14),
       async (steps, synced) => {
@@ -269,7 +269,7 @@ Deno.test("DurableRaftLog on the real store preserves acknowledged writes across
     const random = new SeededRandom(`durable ${seed}`);
     const clock = new SimClock();
     const drive = new SimDrive({ clock, random, latencyMs: { min: 0.1, max: 2 } });
-    const steps = fc.sample(step, { numRuns: 60, seed });
+    const steps = await fc.sample(step, { numRuns: 60, seed });
     const writer = new Writer();
     const history: RestoredState[] = [EMPTY_STATE];
     let acknowledged = 0;

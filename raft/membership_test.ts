@@ -53,10 +53,10 @@ Deno.test("enterChange() rejects invalid changes", () => {
   assert.match(change(seven, { promote: [50] }), /at most 7 voters/);
 });
 
-Deno.test("decodeConfiguration() round-trips, and rejects malformed bytes", () => {
+Deno.test("decodeConfiguration() round-trips, and rejects malformed bytes", async () => {
   const ids = fc.uniqueArray(fc.integer({ min: 1, max: 0xffff_ffff }), { maxLength: 5 })
     .map((list) => list.sort((a, b) => a - b));
-  fc.assert(fc.property(ids, ids, (voters, votersOutgoing) => {
+  await fc.assert(fc.property(ids, ids, (voters, votersOutgoing) => {
     const config = { voters, votersOutgoing, learners: [] };
     assert.deepEqual(decodeConfiguration(encodeConfiguration(config)), config);
   }));

@@ -72,8 +72,8 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   of("ReadReply", { requestId: number, index: number }),
 );
 
-Deno.test("decodeMessage() returns what encodeMessage() encoded", () => {
-  fc.assert(
+Deno.test("decodeMessage() returns what encodeMessage() encoded", async () => {
+  await fc.assert(
     fc.property(message, (message) => {
       assert.deepEqual(decodeMessage(encodeMessage(message)), { ...message });
     }),
@@ -81,8 +81,8 @@ Deno.test("decodeMessage() returns what encodeMessage() encoded", () => {
   );
 });
 
-Deno.test("decodeMessage() rejects a truncated message and trailing bytes", () => {
-  fc.assert(
+Deno.test("decodeMessage() rejects a truncated message and trailing bytes", async () => {
+  await fc.assert(
     fc.property(message, fc.nat(200), (message, cut) => {
       const whole = encodeMessage(message);
       const short = whole.subarray(0, Math.min(cut, whole.length - 1));
@@ -93,7 +93,7 @@ Deno.test("decodeMessage() rejects a truncated message and trailing bytes", () =
   );
 });
 
-Deno.test("decodeMessage() either decodes random bytes or throws MalformedError", () => {
+Deno.test("decodeMessage() either decodes random bytes or throws MalformedError", async () => {
   const attempt = (bytes: Uint8Array) => {
     try {
       // If it accepts the bytes, encoding the message gives the same bytes.
@@ -102,8 +102,8 @@ Deno.test("decodeMessage() either decodes random bytes or throws MalformedError"
       if (!(error instanceof MalformedError)) throw error;
     }
   };
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), attempt), { numRuns: 2000 });
-  fc.assert(
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), attempt), { numRuns: 2000 });
+  await fc.assert(
     fc.property(
       message,
       fc.array(fc.tuple(fc.nat(300), fc.nat(255)), { maxLength: 4 }),

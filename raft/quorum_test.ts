@@ -21,8 +21,8 @@ Deno.test("majorityOf() is more than half", () => {
   assert.deepEqual([1, 2, 3, 4, 5].map(majorityOf), [1, 2, 2, 3, 3]);
 });
 
-Deno.test("majorityValue() is the largest value that more than half have reached", () => {
-  fc.assert(fc.property(half, values, (voters, values) => {
+Deno.test("majorityValue() is the largest value that more than half have reached", async () => {
+  await fc.assert(fc.property(half, values, (voters, values) => {
     const value = majorityValue(voters.map((id) => values[id]!));
     for (let candidate = 0; candidate <= 7; candidate++) {
       const isReached = naiveMajority(voters, (id) => values[id]! >= candidate);
@@ -31,8 +31,8 @@ Deno.test("majorityValue() is the largest value that more than half have reached
   }));
 });
 
-Deno.test("quorumValue() is the largest value that majorities of both halves have reached", () => {
-  fc.assert(fc.property(half, half, values, (voters, outgoing, values) => {
+Deno.test("quorumValue() is the largest value that majorities of both halves have reached", async () => {
+  await fc.assert(fc.property(half, half, values, (voters, outgoing, values) => {
     const value = quorumValue(configOf(voters, outgoing), (id) => values[id]!);
     for (let candidate = 0; candidate <= 7; candidate++) {
       const reached = (id: number) => values[id]! >= candidate;
@@ -44,8 +44,8 @@ Deno.test("quorumValue() is the largest value that majorities of both halves hav
   }));
 });
 
-Deno.test("voteResult() is pending only while missing votes can change the result", () => {
-  fc.assert(fc.property(half, half, answers, (voters, outgoing, answers) => {
+Deno.test("voteResult() is pending only while missing votes can change the result", async () => {
+  await fc.assert(fc.property(half, half, answers, (voters, outgoing, answers) => {
     const votes = new Map<number, boolean>();
     answers.forEach((answer, id) => {
       if (answer !== null) votes.set(id, answer);
@@ -57,9 +57,9 @@ Deno.test("voteResult() is pending only while missing votes can change the resul
   }));
 });
 
-Deno.test("Quorums of a joint configuration overlap with each other and with quorums of the old one", () => {
+Deno.test("Quorums of a joint configuration overlap with each other and with quorums of the old one", async () => {
   // Try all 2^9 sets of acknowledgements.
-  fc.assert(
+  await fc.assert(
     fc.property(half, half, (voters, outgoing) => {
       const joint = configOf(voters, outgoing);
       const old = configOf(outgoing, []);

@@ -18,10 +18,10 @@ function logOf(terms: readonly number[], committed = 0): RaftLog {
   });
 }
 
-Deno.test("RaftLog.findConflictByTerm() skips whole terms, for any two logs", () => {
+Deno.test("RaftLog.findConflictByTerm() skips whole terms, for any two logs", async () => {
   const terms = fc.array(fc.integer({ min: 1, max: 6 }), { minLength: 1, maxLength: 12 })
     .map((list) => list.sort());
-  fc.assert(fc.property(terms, terms, (leaderTerms, followerTerms) => {
+  await fc.assert(fc.property(terms, terms, (leaderTerms, followerTerms) => {
     const leader = logOf(leaderTerms);
     const follower = logOf(followerTerms);
     // Repeat the steps of replication.ts until the logs match.

@@ -9,7 +9,7 @@ import { ReceivedMessage } from "../client/mod.ts";
 
 const START = { offset: 0, partition: 0 };
 
-Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitrary messages", () => {
+Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitrary messages", async () => {
   const bytes = fc.option(fc.uint8Array({ maxLength: 200 }));
   const plain = { noNullPrototype: true };
   const message = fc.record({
@@ -18,7 +18,7 @@ Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitr
     value: bytes,
     headers: fc.array(fc.record({ name: fc.string({ unit: "grapheme" }), value: bytes }, plain)),
   }, plain);
-  fc.assert(fc.property(fc.array(message, { minLength: 1 }), (messages) => {
+  await fc.assert(fc.property(fc.array(message, { minLength: 1 }), (messages) => {
     const producer = { producerId: 1n, epoch: 2, sequence: 3 };
     const batch = encodeBatch(messages.map((each) => recordOf(each, 0)), producer);
     checkProducedBatch(batch, crc32cByTables);
@@ -34,12 +34,12 @@ Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitr
   }));
 });
 
-Deno.test("decodeBatches() reports the remainder of a corrupt batch, and tolerates arbitrary bytes", () => {
+Deno.test("decodeBatches() reports the remainder of a corrupt batch, and tolerates arbitrary bytes", async () => {
   const batch = producedBatch({ values: ["a", "b", "c"] });
   batch[69] = 100; // the length of the second record
   const { messages, unreadable } = decodeBatches(batch, START);
   assert.deepEqual([messages.length, unreadable], [1, [{ partition: 0, offset: 1, count: 2 }]]);
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 50 }), (records) => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 50 }), (records) => {
     const random = Uint8Array.of(...batch.subarray(0, 61), ...records);
     const { messages, unreadable } = decodeBatches(random, START);
     assert.equal(messages.length + (unreadable[0]?.count ?? 0), 3);

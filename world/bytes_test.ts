@@ -14,8 +14,8 @@ const fieldArbitrary = fc.oneof(
   fc.record({ type: fc.constant("bytes" as const), value: fc.uint8Array({ maxLength: 300 }) }),
 );
 
-Deno.test("ByteReader reads what ByteWriter wrote, with any types in any order", () => {
-  fc.assert(fc.property(fc.array(fieldArbitrary), (fields) => {
+Deno.test("ByteReader reads what ByteWriter wrote, with any types in any order", async () => {
+  await fc.assert(fc.property(fc.array(fieldArbitrary), (fields) => {
     const writer = new ByteWriter(1);
     for (const { type, value } of fields) (writer[type] as (value: unknown) => void)(value);
     const reader = new ByteReader(writer.copy());
@@ -24,11 +24,11 @@ Deno.test("ByteReader reads what ByteWriter wrote, with any types in any order",
   }));
 });
 
-Deno.test("ByteReader throws only MalformedError on random bytes, and never reads past their end", () => {
+Deno.test("ByteReader throws only MalformedError on random bytes, and never reads past their end", async () => {
   const types = fc.constantFrom(
     ...["u8", "u16", "u32", "u64", "bool", "uuid", "string", "bytes", "rest", "end"] as const,
   );
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), fc.array(types), (bytes, calls) => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), fc.array(types), (bytes, calls) => {
     const reader = new ByteReader(bytes);
     try {
       for (const call of calls) reader[call]();

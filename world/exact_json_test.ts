@@ -31,13 +31,13 @@ Deno.test("parseExactJson() preserves the notation of each number", () => {
   assert.throws(() => parseExactJson("{1234567890123456789"), SyntaxError);
 });
 
-Deno.test("parseExactJson() matches JSON.parse(), except for numbers that would not round-trip", () => {
-  fc.assert(fc.property(fc.json(), (text) => {
+Deno.test("parseExactJson() matches JSON.parse(), except for numbers that would not round-trip", async () => {
+  await fc.assert(fc.property(fc.json(), (text) => {
     assert.deepEqual(JSON.parse(JSON.stringify(parseExactJson(text))), JSON.parse(text));
   }));
 });
 
-Deno.test("compareDecimals() agrees with arbitrary-precision integers", () => {
+Deno.test("compareDecimals() agrees with arbitrary-precision integers", async () => {
   const part = fc.bigInt({ min: -(10n ** 25n), max: 10n ** 25n });
   const zeros = fc.nat(30);
   /** The number times 10^−shift, written in one of the ways that JSON allows. */
@@ -47,7 +47,7 @@ Deno.test("compareDecimals() agrees with arbitrary-precision integers", () => {
     const whole = digits.slice(0, digits.length - shift);
     return `${number < 0n ? "-" : ""}${whole}${shift > 0 ? `.${digits.slice(-shift)}` : ""}`;
   };
-  fc.assert(fc.property(part, part, zeros, fc.boolean(), (a, b, shift, hasExponent) => {
+  await fc.assert(fc.property(part, part, zeros, fc.boolean(), (a, b, shift, hasExponent) => {
     const more = 10n ** 5n;
     const [x, y] = [write(a, shift, hasExponent), write(b * more, shift + 5, !hasExponent)];
     const found = Math.sign(compareDecimals(decimalFrom(x)!, decimalFrom(y)!));

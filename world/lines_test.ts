@@ -24,7 +24,7 @@ Deno.test("readLines() preserves CRs, empty lines and an unterminated last line"
 });
 
 Deno.test("readLines() returns the same lines, however the stream is split", async () => {
-  await fc.assert(fc.asyncProperty(
+  await fc.assert(fc.property(
     fc.string({ unit: fc.constantFrom("a", "\n", "\r"), maxLength: 60 }),
     fc.array(fc.integer({ min: 1, max: 7 }), { minLength: 1, maxLength: 9 }),
     async (text, sizes) => {

@@ -12,9 +12,9 @@ Deno.test("printableText() escapes only characters that affect a terminal", () =
   );
 });
 
-Deno.test("printableJson() is printable, and parses to the same value as JSON.stringify()", () => {
+Deno.test("printableJson() is printable, and parses to the same value as JSON.stringify()", async () => {
   const characters = fc.array(fc.integer({ min: 0, max: 0x20ff }));
-  fc.assert(fc.property(characters, (codes) => {
+  await fc.assert(fc.property(characters, (codes) => {
     const value = String.fromCharCode(...codes);
     const text = printableJson([value]);
     assert.equal(JSON.parse(text)[0], value);

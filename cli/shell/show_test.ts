@@ -13,17 +13,17 @@ Deno.test("printable() keeps text, and escapes other bytes", () => {
   strictEqual(printable(new Uint8Array(0)), "");
 });
 
-Deno.test("printable() escapes all control characters", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
+Deno.test("printable() escapes all control characters", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
     ok(!/\p{Cc}/u.test(printable(bytes)));
   }));
 });
 
-Deno.test("printable() escapes invalid UTF-8 bytes, even in a large message", () => {
+Deno.test("printable() escapes invalid UTF-8 bytes, even in a large message", async () => {
   // Boundary values of valid first and second bytes.
   const limits = "41 7f 80 8f 90 9f a0 bf c0 c1 c2 df e0 ed ee ef f0 f1 f4 f5 f7 f8 ff".split(" ");
   const byte = fc.constantFrom(...limits.map((hex) => Number.parseInt(hex, 16)));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(byte, { maxLength: 8 }), (bytes) => {
       const decoder = new TextDecoder("utf-8", { fatal: true });
       const isText = !/\\x[89a-f]/.test(printable(Uint8Array.from(bytes)));

@@ -19,8 +19,8 @@ Deno.test("splitWords() reports an unterminated quote", () => {
   throws(() => splitWords(`put "x`), { message: "Unterminated quote at column 5." });
 });
 
-Deno.test("splitWords() returns quoted words unchanged", () => {
-  fc.assert(fc.property(fc.array(fc.string()), (wished) => {
+Deno.test("splitWords() returns quoted words unchanged", async () => {
+  await fc.assert(fc.property(fc.array(fc.string()), (wished) => {
     const line = wished.map((word) => `"${word.replace(/["\\]/g, "\\$&")}"`).join(" ");
     deepStrictEqual(splitWords(line), wished);
   }));

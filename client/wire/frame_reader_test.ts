@@ -33,8 +33,8 @@ function feed(
   }
 }
 
-Deno.test("FrameReader returns all frames, however the stream is split", () => {
-  fc.assert(fc.property(
+Deno.test("FrameReader returns all frames, however the stream is split", async () => {
+  await fc.assert(fc.property(
     fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 20 }),
     fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1, maxLength: 50 }),
     (contents, cuts) => {

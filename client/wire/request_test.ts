@@ -122,22 +122,24 @@ Deno.test("parseRequest() quotes only the start of an invalid request, and escap
   ok(!/\p{Cc}/u.test(got.error), got.error);
 });
 
-Deno.test("parseRequest() accepts any bytes, and stays within its range", () => {
+Deno.test("parseRequest() accepts any bytes, and stays within its range", async () => {
   const commandThenBytes = fc.tuple(
     fc.constantFrom(...COMMAND_NAMES, "PUT t", "PU", "get"),
     fc.uint8Array({ maxLength: 300 }),
   ).map(([word, rest]) => Uint8Array.from([...encoder.encode(word), ...rest]));
-  fc.assert(fc.property(fc.oneof(fc.uint8Array({ maxLength: 300 }), commandThenBytes), (bytes) => {
-    const got = parse(bytes);
-    if (got.kind === "error") ok(got.error.length > 0);
-    else if (!KINDS_WITHOUT_TOPIC.includes(got.kind)) {
-      ok(splitPartition(got.topic) !== null, got.topic);
-    }
-  }));
+  await fc.assert(
+    fc.property(fc.oneof(fc.uint8Array({ maxLength: 300 }), commandThenBytes), (bytes) => {
+      const got = parse(bytes);
+      if (got.kind === "error") ok(got.error.length > 0);
+      else if (!KINDS_WITHOUT_TOPIC.includes(got.kind)) {
+        ok(splitPartition(got.topic) !== null, got.topic);
+      }
+    }),
+  );
 });
 
-Deno.test("RequestWriter and parseRequest() agree on any topic and payload", () => {
-  fc.assert(fc.property(topicNames, fc.uint8Array({ maxLength: 2000 }), (topic, payload) => {
+Deno.test("RequestWriter and parseRequest() agree on any topic and payload", async () => {
+  await fc.assert(fc.property(topicNames, fc.uint8Array({ maxLength: 2000 }), (topic, payload) => {
     const writer = new RequestWriter();
     writer.addTextFrame(`REGISTER ${topic}`);
     writer.addPut(topic, payload);

@@ -12,22 +12,24 @@ function read(bytes: Uint8Array): Response[] {
   return got;
 }
 
-Deno.test("ResponseWriter and parseResponse() agree", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 2000 }), fc.string(), (payload, message) => {
-    const writer = new ResponseWriter();
-    writer.ok();
-    writer.okPayload(payload);
-    writer.empty();
-    writer.error(message);
-    writer.json(`{"topic":${JSON.stringify(message)}}`);
-    const got = read(writer.bytes);
-    deepStrictEqual(got[0], { kind: "ok" });
-    strictEqual(got[1]!.kind, "payload");
-    deepStrictEqual(got[1]!.kind === "payload" && got[1]!.payload.slice(), payload);
-    deepStrictEqual(got[2], { kind: "empty" });
-    deepStrictEqual(got[3], { kind: "error", message });
-    deepStrictEqual(got[4]!.kind === "json" && JSON.parse(got[4]!.text), { topic: message });
-  }));
+Deno.test("ResponseWriter and parseResponse() agree", async () => {
+  await fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 2000 }), fc.string(), (payload, message) => {
+      const writer = new ResponseWriter();
+      writer.ok();
+      writer.okPayload(payload);
+      writer.empty();
+      writer.error(message);
+      writer.json(`{"topic":${JSON.stringify(message)}}`);
+      const got = read(writer.bytes);
+      deepStrictEqual(got[0], { kind: "ok" });
+      strictEqual(got[1]!.kind, "payload");
+      deepStrictEqual(got[1]!.kind === "payload" && got[1]!.payload.slice(), payload);
+      deepStrictEqual(got[2], { kind: "empty" });
+      deepStrictEqual(got[3], { kind: "error", message });
+      deepStrictEqual(got[4]!.kind === "json" && JSON.parse(got[4]!.text), { topic: message });
+    }),
+  );
 });
 
 Deno.test("ResponseWriter writes a payload from the middle of a buffer", () => {
@@ -47,11 +49,11 @@ Deno.test("parseResponse() distinguishes an empty payload from a plain OK", () =
   strictEqual(parseResponse(encode("OK ")).kind, "payload");
 });
 
-Deno.test("parseResponse() returns garbage for all other bytes", () => {
+Deno.test("parseResponse() returns garbage for all other bytes", async () => {
   for (const text of ["", "O", "OKAY", "EMPTY ", "ERR", "HTTP/1.1 400 Bad Request"]) {
     strictEqual(parseResponse(new TextEncoder().encode(text)).kind, "garbage", text);
   }
-  fc.assert(fc.property(fc.uint8Array(), (bytes) => {
+  await fc.assert(fc.property(fc.uint8Array(), (bytes) => {
     parseResponse(bytes);
   }));
 });

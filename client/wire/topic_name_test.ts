@@ -15,9 +15,9 @@ Deno.test("isTopicName() bounds the length", () => {
   strictEqual(isTopicName("a\n"), false);
 });
 
-Deno.test("TopicNames.intern() returns the right name for any sequence of names", () => {
+Deno.test("TopicNames.intern() returns the right name for any sequence of names", async () => {
   const names = fc.string({ unit: fc.constantFrom(..."ab."), minLength: 1, maxLength: 4 });
-  fc.assert(fc.property(fc.array(names, { maxLength: 200 }), (sequence) => {
+  await fc.assert(fc.property(fc.array(names, { maxLength: 200 }), (sequence) => {
     const interner = new TopicNames();
     for (const name of sequence) {
       const bytes = new TextEncoder().encode(`  ${name} `);

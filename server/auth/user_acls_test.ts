@@ -42,8 +42,8 @@ function naive(acls: readonly AclBinding[], requested: Omit<AclBinding, "isPrefi
   });
 }
 
-Deno.test("UserAcls.may() matches a linear scan of all ACLs, including for cached results", () => {
-  fc.assert(
+Deno.test("UserAcls.may() matches a linear scan of all ACLs, including for cached results", async () => {
+  await fc.assert(
     fc.property(
       fc.array(acl, { maxLength: 6 }),
       fc.array(name, { maxLength: 5 }),

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { selectNames } from "./topic_selection.ts";
 
-Deno.test("selectNames() returns the same page as a full sort", () => {
+Deno.test("selectNames() returns the same page as a full sort", async () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "c"), minLength: 1, maxLength: 4 });
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.uniqueArray(name, { maxLength: 60 }),
     fc.record({
       search: fc.constantFrom("", "a", "bc"),

@@ -4,9 +4,9 @@ import { LinearSearch } from "./linear_search.ts";
 
 const text = (maxLength: number) => fc.string({ unit: fc.constantFrom("a", "a", "b"), maxLength });
 
-Deno.test("LinearSearch agrees with String.includes(), even across chunks", () => {
+Deno.test("LinearSearch agrees with String.includes(), even across chunks", async () => {
   const chunks = fc.array(text(20), { maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(text(8), chunks, (pattern, chunks) => {
       const whole = chunks.join("");
       const expected = whole.includes(pattern);

@@ -112,7 +112,7 @@ Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity by at 
     startMs: fc.nat(20),
     holdMs: fc.nat(20),
   });
-  await fc.assert(fc.asyncProperty(fc.array(call, { maxLength: 20 }), async (calls) => {
+  await fc.assert(fc.property(fc.array(call, { maxLength: 20 }), async (calls) => {
     const clock = new SimClock();
     const pool = new MemoryPool(100, clock);
     await clock.settle(Promise.all(calls.map(async ({ bytes, holdMs, owner, startMs }) => {
@@ -180,7 +180,7 @@ Deno.test("MemoryPool completes any mix of growing reservations within its bound
     stepMs: fc.nat(5),
     startMs: fc.nat(20),
   });
-  await fc.assert(fc.asyncProperty(fc.array(call, { minLength: 8 }), async (calls) => {
+  await fc.assert(fc.property(fc.array(call, { minLength: 8 }), async (calls) => {
     const clock = new SimClock();
     const pool = new MemoryPool(100, clock);
     const largestOf = (some: typeof calls) => Math.max(0, ...some.map((call) => call.claimBytes));

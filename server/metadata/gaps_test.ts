@@ -94,7 +94,7 @@ Deno.test("MetadataState.apply() advances the log start offset even if the comma
   assert.equal(logStartOffsetOf(partition), 5);
 });
 
-Deno.test("A partition with gaps locates each message like a list of all sealed segments", () => {
+Deno.test("A partition with gaps locates each message like a list of all sealed segments", async () => {
   const step = fc.record({
     what: fc.constantFrom("seal", "seal", "seal", "trim", "hide"),
     count: fc.constantFrom(0, 0, 1, 3),
@@ -103,7 +103,7 @@ Deno.test("A partition with gaps locates each message like a list of all sealed 
     segment: fc.nat(),
     offset: fc.nat(),
   });
-  fc.assert(fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
     const state = topicAfter();
     const partition = state.partitions.get("t")!;
     const sealed: { base: number; count: number }[] = [];

@@ -212,8 +212,8 @@ Deno.test("MetadataState.apply() rejects a known node id with a different disk",
   assert.equal(state.nodes.get(4)!.raftPort, 9);
 });
 
-Deno.test("segmentAt() finds the same segment as a linear search", () => {
-  fc.assert(fc.property(
+Deno.test("segmentAt() finds the same segment as a linear search", async () => {
+  await fc.assert(fc.property(
     fc.array(fc.nat(4), { minLength: 1, maxLength: 20 }),
     fc.nat(90),
     (counts, offset) => {
@@ -336,15 +336,15 @@ function canonical(value: Command): string {
   return JSON.stringify(Object.entries(value).sort(([a], [b]) => a < b ? -1 : 1));
 }
 
-Deno.test("decodeCommand() returns what encodeCommand() wrote", () => {
-  fc.assert(fc.property(command, (value) => {
+Deno.test("decodeCommand() returns what encodeCommand() wrote", async () => {
+  await fc.assert(fc.property(command, (value) => {
     // JSON, since fast-check's records have no prototype, which a deep comparison would notice.
     assert.equal(canonical(decodeCommand(encodeCommand(value))), canonical(value));
   }));
 });
 
-Deno.test("decodeCommand() throws only MalformedError, for any input", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
+Deno.test("decodeCommand() throws only MalformedError, for any input", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
     try {
       decodeCommand(bytes);
     } catch (error) {
@@ -353,7 +353,7 @@ Deno.test("decodeCommand() throws only MalformedError, for any input", () => {
   }));
 });
 
-Deno.test("decodeSnapshot() returns an equal state, which applies later commands identically", () => {
+Deno.test("decodeSnapshot() returns an equal state, which applies later commands identically", async () => {
   const names = ["a", "b"];
   const step = fc.record({
     partition: fc.constantFrom(...names),
@@ -362,7 +362,7 @@ Deno.test("decodeSnapshot() returns an equal state, which applies later commands
     leader: fc.integer({ min: 1, max: 3 }),
     what: fc.constantFrom("seal", "seal", "seal", "trim", "delete", "create", "keep"),
   });
-  fc.assert(fc.property(fc.array(step), fc.array(step), (first, second) => {
+  await fc.assert(fc.property(fc.array(step), fc.array(step), (first, second) => {
     const original = new MetadataState();
     applyAll(original, nodes);
     for (const partition of names) {

@@ -43,8 +43,8 @@ Deno.test("protocolOf() detects every protocol within six bytes, which may arriv
   }
 });
 
-Deno.test("protocolOf() detects text clients regardless of the length of their first frame", () => {
-  fc.assert(fc.property(fc.integer({ min: 0, max: 200_000 }), (payloadBytes) => {
+Deno.test("protocolOf() detects text clients regardless of the length of their first frame", async () => {
+  await fc.assert(fc.property(fc.integer({ min: 0, max: 200_000 }), (payloadBytes) => {
     const writer = new RequestWriter();
     writer.addPut("t", new Uint8Array(payloadBytes));
     const first = writer.bytes.slice(0, ENOUGH_BYTES);

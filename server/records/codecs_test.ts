@@ -67,7 +67,7 @@ for (const [codec, packed] of Object.entries(BOMBS) as [Codec, Uint8Array][]) {
     });
   });
 
-  Deno.test(`decompressRecords() handles arbitrary input for ${codec}`, () => {
+  Deno.test(`decompressRecords() handles arbitrary input for ${codec}`, async () => {
     const samples = [
       packed,
       ...recorded.filter((each) => each.codec === codec)
@@ -83,7 +83,7 @@ for (const [codec, packed] of Object.entries(BOMBS) as [Codec, Uint8Array][]) {
       for (const [at, value] of changes) bytes[at % Math.min(bytes.length, 40)] = value;
       return bytes;
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(damaged, fc.uint8Array({ maxLength: 100 })), (bytes) => {
         try {
           assert.ok(decompressRecords(codec, bytes, 100_000).length <= 100_000);

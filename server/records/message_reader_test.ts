@@ -79,8 +79,8 @@ function store(
   return { bytes: records.copy().bytes, expected, corrupt, end: offset };
 }
 
-Deno.test("messagesOf() reads all kinds of messages from any offset, and counts corrupt ones", () => {
-  fc.assert(fc.property(anyStored, fc.nat(20), (stored, skip) => {
+Deno.test("messagesOf() reads all kinds of messages from any offset, and counts corrupt ones", async () => {
+  await fc.assert(fc.property(anyStored, fc.nat(20), (stored, skip) => {
     const { bytes, corrupt, expected } = store(stored);
     const offset = FIRST_OFFSET + skip;
     const wanted = expected.filter((each) => each.offset >= offset);
@@ -94,13 +94,13 @@ Deno.test("messagesOf() reads all kinds of messages from any offset, and counts 
   }));
 });
 
-Deno.test("encodeValues() encodes all readable values in consecutive ranges, within its limits", () => {
+Deno.test("encodeValues() encodes all readable values in consecutive ranges, within its limits", async () => {
   const limits = fc.record({
     count: fc.integer({ min: 1, max: 9 }),
     maxBytes: fc.nat(200),
     skip: fc.nat(20),
   });
-  fc.assert(fc.property(anyStored, limits, (stored, { count, maxBytes, skip }) => {
+  await fc.assert(fc.property(anyStored, limits, (stored, { count, maxBytes, skip }) => {
     const { bytes, end, expected } = store(stored);
     const found: [offset: number, value: Uint8Array][] = [];
     let offset = FIRST_OFFSET + skip;
@@ -138,8 +138,8 @@ Deno.test("encodeValues() doesn't allocate for messages from text clients", () =
   assert.equal(encodeValues({ bytes, firstOffset: 0 }, limits).bytes.buffer, bytes.buffer);
 });
 
-Deno.test("kafkaRecordsOf() returns the same messages to Kafka consumers", () => {
-  fc.assert(fc.property(anyStored, (stored) => {
+Deno.test("kafkaRecordsOf() returns the same messages to Kafka consumers", async () => {
+  await fc.assert(fc.property(anyStored, (stored) => {
     const { bytes, expected } = store(
       stored.filter(({ kind }) => kind !== "corrupt" && kind !== "entry"),
     );

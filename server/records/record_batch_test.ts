@@ -55,8 +55,8 @@ function changed(change: (view: DataView) => void, batch = threeMessages()): Uin
   return batch;
 }
 
-Deno.test("readMessages() returns the messages that encodeBatch() encoded", () => {
-  fc.assert(fc.property(anyMessages, (messages) => {
+Deno.test("readMessages() returns the messages that encodeBatch() encoded", async () => {
+  await fc.assert(fc.property(anyMessages, (messages) => {
     const batch = encodeBatch(messages, { leaderEpoch: 3, crc32c });
     const header = decodeBatchHeader(batch);
     assert.equal(header.leaderEpoch, 3);
@@ -153,14 +153,14 @@ for (const [what, code, make] of REFUSED) {
   });
 }
 
-Deno.test("Arbitrary bytes decode to messages or throw a RecordBatchError", () => {
+Deno.test("Arbitrary bytes decode to messages or throw a RecordBatchError", async () => {
   const damaged = fc.tuple(anyMessages, fc.array(fc.tuple(fc.nat(), fc.nat(255))))
     .map(([messages, changes]) => {
       const batch = encodeBatch(messages, { leaderEpoch: 0, crc32c });
       for (const [at, value] of changes) batch[at % batch.length] = value;
       return batch;
     });
-  fc.assert(
+  await fc.assert(
     fc.property(damaged, (batch) => {
       try {
         for (const _ of readMessages(batch));

@@ -6,10 +6,10 @@ import { checkProducedBatch, readMessages, ValueBatches } from "./mod.ts";
 
 const clock = { wallMs: () => 0 };
 
-Deno.test("ValueBatches encodes values of any size into valid Kafka batches", () => {
+Deno.test("ValueBatches encodes values of any size into valid Kafka batches", async () => {
   const batches = new ValueBatches({ clock, crc32c: crc32cByTables });
   const lengths = fc.oneof(fc.nat(200), fc.integer({ min: 8180, max: 8200 }), fc.nat(40_000));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(lengths, { minLength: 1, maxLength: 300 }), fc.nat(), (lengths, time) => {
       const values = lengths.map((length) => new Uint8Array(length).fill(length));
       const records = batches.pack(values, time);

@@ -58,7 +58,7 @@ const lengths = fc.oneof(
 
 Deno.test("AuthenticatedConnection delivers the peer's data regardless of fragmentation", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(lengths, { maxLength: 5 }),
       fc.integer({ min: 1000, max: 300_000 }),
       fc.integer({ min: 1000, max: 300_000 }),

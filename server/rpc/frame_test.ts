@@ -32,7 +32,7 @@ function readAll(bytes: Uint8Array, pieces: number[], reader = new FrameReader(s
   return frames;
 }
 
-Deno.test("FrameReader returns the written frames, however the bytes are split", () => {
+Deno.test("FrameReader returns the written frames, however the bytes are split", async () => {
   const frame = fc.record({
     kind: fc.integer({ min: 1, max: 9 }) as fc.Arbitrary<FrameKind>,
     method: fc.nat(2 ** 24 - 1),
@@ -40,13 +40,13 @@ Deno.test("FrameReader returns the written frames, however the bytes are split",
     body: fc.uint8Array({ maxLength: small.maxBodyBytes }),
   }, { noNullPrototype: true });
   const pieces = fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1 });
-  fc.assert(fc.property(fc.array(frame), pieces, (frames, sizes) => {
+  await fc.assert(fc.property(fc.array(frame), pieces, (frames, sizes) => {
     const bytes = concatBytes(frames.map(({ body, ...header }) => encodeFrame(header, body)));
     assert.deepEqual(readAll(bytes, sizes), frames);
   }));
 });
 
-Deno.test("FrameReader throws only MalformedError and stays within its memory bound, for any bytes", () => {
+Deno.test("FrameReader throws only MalformedError and stays within its memory bound, for any bytes", async () => {
   const pieces = fc.array(fc.integer({ min: 1, max: 64 }), { minLength: 1 });
   const anyBytes = fc.oneof(
     fc.uint8Array({ maxLength: 2000 }),
@@ -61,7 +61,7 @@ Deno.test("FrameReader throws only MalformedError and stays within its memory bo
       }))
     ),
   );
-  fc.assert(fc.property(anyBytes, pieces, (bytes, sizes) => {
+  await fc.assert(fc.property(anyBytes, pieces, (bytes, sizes) => {
     const reader = new FrameReader(small);
     try {
       readAll(bytes, sizes, reader);
@@ -118,14 +118,14 @@ function readOne(reader: FrameReader, bytes: Uint8Array): void {
   reader.filled(bytes.length);
 }
 
-Deno.test("FrameReader reads large bodies into the supplied buffers", () => {
+Deno.test("FrameReader reads large bodies into the supplied buffers", async () => {
   const frame = fc.record({
     callId: fc.nat(3),
     kind: fc.constantFrom(FrameKind.request, FrameKind.response),
     lengthBytes: fc.oneof(fc.nat(300), fc.integer({ min: 60_000, max: 200_000 })),
   });
   const pieces = fc.array(fc.integer({ min: 1, max: 300_000 }), { minLength: 1, maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(frame, { maxLength: 6 }), pieces, (specs, sizes) => {
       const expected = specs.map(({ lengthBytes, ...header }, i) => ({
         ...header,

@@ -67,7 +67,7 @@ Deno.test("decodeHello() ignores fields of later versions", () => {
   assert.deepEqual(decodeHello(longer), decoded(opening));
 });
 
-Deno.test("decodeHello() throws only MalformedError for random or corrupt bytes", () => {
+Deno.test("decodeHello() throws only MalformedError for random or corrupt bytes", async () => {
   const good = encodeHello(identity, opening);
   const damaged = fc.array(fc.tuple(fc.nat(good.length - 1), fc.nat(255))).map((edits) => {
     const bytes = good.slice();
@@ -75,7 +75,7 @@ Deno.test("decodeHello() throws only MalformedError for random or corrupt bytes"
     return bytes;
   });
   const cut = fc.nat(good.length).map((length) => good.subarray(0, length));
-  fc.assert(fc.property(fc.oneof(fc.uint8Array(), damaged, cut), (bytes) => {
+  await fc.assert(fc.property(fc.oneof(fc.uint8Array(), damaged, cut), (bytes) => {
     for (const decode of [decodeHello, decodeRejection]) {
       try {
         decode(bytes);
@@ -93,16 +93,18 @@ Deno.test("versionRejection() accepts adjacent versions, and advises an upgrade 
     return versionRejection(body);
   };
   for (const more of [0, 1, -1]) assert.equal(rejectionOf(PROTOCOL_VERSION + more), undefined);
-  for (const more of [2, -2]) {
-    assert.match(
-      rejectionOf(PROTOCOL_VERSION + more)!,
-      /versions \d+ and \d+: .* (Upgrade the older node|Run Walrus 0.3 .* finalize)/,
-    );
-  }
+  assert.match(
+    rejectionOf(PROTOCOL_VERSION + 2)!,
+    /versions \d+ and \d+: .* Upgrade the older node/,
+  );
+  assert.match(
+    rejectionOf(PROTOCOL_VERSION - 2)!,
+    /versions \d+ and \d+: .* Run Walrus 0.3 .* finalize/,
+  );
 });
 
-Deno.test("encodeRejection() truncates the reason to fit in a handshake frame", () => {
-  fc.assert(fc.property(fc.string({ unit: "grapheme", maxLength: 5000 }), (reason) => {
+Deno.test("encodeRejection() truncates the reason to fit in a handshake frame", async () => {
+  await fc.assert(fc.property(fc.string({ unit: "grapheme", maxLength: 5000 }), (reason) => {
     const body = encodeRejection({ reason, code: RejectionCode.removed });
     assert.ok(body.length <= MAX_HANDSHAKE_BODY_BYTES - 32);
     assert.equal(decodeRejection(body).code, RejectionCode.removed);

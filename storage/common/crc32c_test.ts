@@ -44,11 +44,11 @@ const LONG = fc.tuple(fc.integer({ min: 0, max: 20_000 }), fc.integer()).map(([l
   return bytes;
 });
 
-function checkAll(crc32c: Crc32c): void {
+async function checkAll(crc32c: Crc32c): Promise<void> {
   for (const [name, bytes, expected] of VECTORS) {
     assert.equal(crc32c(bytes, 0, bytes.length, 0), expected, name);
   }
-  fc.assert(fc.property(fc.oneof(BYTES, LONG), fc.nat(), fc.nat(), (bytes, a, b) => {
+  await fc.assert(fc.property(fc.oneof(BYTES, LONG), fc.nat(), fc.nat(), (bytes, a, b) => {
     const [start, end] = [a % (bytes.length + 1), b % (bytes.length + 1)].sort((x, y) => x - y) as [
       number,
       number,
@@ -64,8 +64,8 @@ function checkBounds(crc32c: Crc32c): void {
   assert.throws(() => crc32c(new Uint8Array(4), 0, 5, 0), /Invariant broken/);
 }
 
-Deno.test("crc32cByTables() matches RFC 3720 and the reference implementation", () => {
-  checkAll(crc32cByTables);
+Deno.test("crc32cByTables() matches RFC 3720 and the reference implementation", async () => {
+  await checkAll(crc32cByTables);
   checkBounds(crc32cByTables);
 });
 
@@ -78,15 +78,15 @@ Deno.test({
   fn: async () => {
     const built = await buildShim();
     assert(opened.ok && built.ok);
-    checkAll(opened.shim.crc32c);
+    await checkAll(opened.shim.crc32c);
     checkBounds(opened.shim.crc32c);
     const variant = { parameters: ["buffer", "u32", "u32", "u32"], result: "u32" } as const;
     const library = Deno.dlopen(built.path, {
       walrus_crc32c_software: variant,
       walrus_crc32c_unfolded: variant,
     });
-    checkAll(library.symbols.walrus_crc32c_software as Crc32c);
-    checkAll(library.symbols.walrus_crc32c_unfolded as Crc32c);
+    await checkAll(library.symbols.walrus_crc32c_software as Crc32c);
+    await checkAll(library.symbols.walrus_crc32c_unfolded as Crc32c);
     library.close();
   },
 });

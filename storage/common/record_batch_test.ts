@@ -50,8 +50,8 @@ function offsetsOf(record: Described): number {
   return record.kind === "control" ? 0 : positionsOf(record);
 }
 
-Deno.test("RecordReader decodes what RecordBatchBuilder encoded, and all counts agree", () => {
-  fc.assert(fc.property(RECORDS, (records) => {
+Deno.test("RecordReader decodes what RecordBatchBuilder encoded, and all counts agree", async () => {
+  await fc.assert(fc.property(RECORDS, (records) => {
     const batch = build(records);
     const count = sumOf(records, positionsOf);
     const entryCount = sumOf(records, offsetsOf);
@@ -84,8 +84,8 @@ Deno.test("RecordBatchBuilder preserves the encoding of entries and control reco
   assert.deepEqual([...builder.bytes], [2, 0, 0, 0, 7, 8, 1, 0, 0, 128, 9]);
 });
 
-Deno.test("splitRecords() splits between any two records and never inside a batch", () => {
-  fc.assert(fc.property(RECORDS, fc.nat(12), (records, seed) => {
+Deno.test("splitRecords() splits between any two records and never inside a batch", async () => {
+  await fc.assert(fc.property(RECORDS, fc.nat(12), (records, seed) => {
     const batch = build(records).copy();
     const index = Math.min(seed, records.length);
     const first = records.slice(0, index);
@@ -105,8 +105,8 @@ Deno.test("splitRecords() splits between any two records and never inside a batc
   }));
 });
 
-Deno.test("countRecords() rejects incomplete records", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
+Deno.test("countRecords() rejects incomplete records", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
     const counts = countRecords(bytes);
     if (counts === null) return;
     const reader = new RecordReader(bytes); // Throws on incomplete records.

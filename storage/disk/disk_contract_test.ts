@@ -341,7 +341,7 @@ testDisks("behaves like a plain array of bytes in random commits", async (disk) 
     bytes: fc.uint8Array({ minLength: 1, maxLength: 10_000 }),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(write, { maxLength: 6 }), async (writes) => {
+    fc.property(fc.array(write, { maxLength: 6 }), async (writes) => {
       // The writes of one commit are unordered, so they must not overlap.
       let end = 0;
       const apart = writes.sort((x, y) => x.fileOffset - y.fileOffset).filter((write) => {
@@ -372,7 +372,7 @@ testDisks("mixes direct and buffered writes in one file", async (disk) => {
     move: fc.boolean(),
   });
   await fc.assert(
-    fc.asyncProperty(blocks, async ({ block, skip, count, cut, fill, move }) => {
+    fc.property(blocks, async ({ block, skip, count, cut, fill, move }) => {
       const fileOffset = block * DIRECT_BLOCK_BYTES + skip;
       const length = count * DIRECT_BLOCK_BYTES - cut;
       const bufferOffset = move ? Math.min(buffer.length - length, 1) : 0;

@@ -48,8 +48,8 @@ Deno.test("Catalog records survive an encode/decode round trip", () => {
   }
 });
 
-Deno.test("decodeCatalogRecord() rejects malformed records with a MalformedError", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 120 }), fc.nat(8), (bytes, kind) => {
+Deno.test("decodeCatalogRecord() rejects malformed records with a MalformedError", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 120 }), fc.nat(8), (bytes, kind) => {
     if (bytes.length > 0) bytes[0] = kind;
     try {
       decodeCatalogRecord(bytes);

@@ -65,9 +65,9 @@ Deno.test("decodeCheckpoint() rejects an unknown format", () => {
   assert.throws(() => decodeCheckpoint(bytes, { name: NAME, crc }), ForeignDirectoryError);
 });
 
-Deno.test("decodeCheckpoint() survives arbitrary bytes after a valid checksum", () => {
+Deno.test("decodeCheckpoint() survives arbitrary bytes after a valid checksum", async () => {
   const head = encodeCheckpoint(image(), crc).subarray(0, 16);
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (body) => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (body) => {
     const bytes = new Uint8Array([...head, ...body]);
     new DataView(bytes.buffer).setUint32(8, crc(bytes, 12, bytes.length, 0), true);
     decodeCheckpoint(bytes, { name: NAME, crc });

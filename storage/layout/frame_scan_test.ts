@@ -29,16 +29,18 @@ function frameOf(payload: Uint8Array, position: number, unsyncedPositions = 0): 
   return bytes;
 }
 
-Deno.test("FrameScanner reads back what sealFrame wrote", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(2 ** 40), (payload, position) => {
-    const bytes = frameOf(payload, position);
-    const scanner = new FrameScanner(bytes, OWNER, KEY);
-    assert.equal(scanner.validate(0, bytes.length), "frame");
-    assert.equal(scanner.header.firstPosition, position);
-    assert.equal(scanner.header.bodyBytes, payload.length + 4);
-    assert(scanner.isBodyComplete(0));
-    assert.equal(scanner.endOf(0), bytes.length);
-  }));
+Deno.test("FrameScanner reads back what sealFrame wrote", async () => {
+  await fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(2 ** 40), (payload, position) => {
+      const bytes = frameOf(payload, position);
+      const scanner = new FrameScanner(bytes, OWNER, KEY);
+      assert.equal(scanner.validate(0, bytes.length), "frame");
+      assert.equal(scanner.header.firstPosition, position);
+      assert.equal(scanner.header.bodyBytes, payload.length + 4);
+      assert(scanner.isBodyComplete(0));
+      assert.equal(scanner.endOf(0), bytes.length);
+    }),
+  );
 });
 
 Deno.test("FrameScanner decodes the header fields for batches, and other frames keep their encoding", () => {
@@ -68,8 +70,8 @@ Deno.test("FrameScanner detects every flipped bit", () => {
   }
 });
 
-Deno.test("FrameScanner survives arbitrary bytes", () => {
-  fc.assert(
+Deno.test("FrameScanner survives arbitrary bytes", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 400 }), fc.nat(500), fc.nat(100), (bytes, rest, at) => {
       const scanner = new FrameScanner(bytes, OWNER, KEY);
       assert.notEqual(scanner.validate(Math.min(at, bytes.length), rest), "frame");
@@ -79,9 +81,9 @@ Deno.test("FrameScanner survives arbitrary bytes", () => {
   );
 });
 
-Deno.test("FrameScanner survives arbitrary headers of its own extent", () => {
+Deno.test("FrameScanner survives arbitrary headers of its own extent", async () => {
   const words = fc.array(fc.nat(0xffffffff), { minLength: 12, maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(words, fc.uint8Array({ maxLength: 100 }), (fields, behind) => {
       const bytes = concatBytes([new Uint8Array(48), behind]);
       const view = new DataView(bytes.buffer);

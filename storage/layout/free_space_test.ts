@@ -5,14 +5,14 @@ import { FreeSpace } from "./free_space.ts";
 const SIZE = 64;
 const LONG = 5;
 
-Deno.test("FreeSpace matches a naive bitmap, and never allocates a byte twice", () => {
+Deno.test("FreeSpace matches a naive bitmap, and never allocates a byte twice", async () => {
   const operations = fc.array(
     fc.tuple(fc.nat(3), fc.nat(SIZE - 1), fc.integer({ min: 1, max: 20 })),
     {
       maxLength: 60,
     },
   );
-  fc.assert(fc.property(operations, (list) => {
+  await fc.assert(fc.property(operations, (list) => {
     const space = new FreeSpace(SIZE, LONG);
     const isFree = new Array<boolean>(SIZE).fill(true);
     const owned: [number, number][] = [];

@@ -5,12 +5,12 @@ import { Walrus } from "./walrus.ts";
 
 const PARTS = [".", "..", "/", "\\", "\0", " ", "a", "A", "%", "%41", "\u00e9", "e\u0301"];
 
-Deno.test("directoryNameOf() returns one reversible path component in lowercase ASCII", () => {
+Deno.test("directoryNameOf() returns one reversible path component in lowercase ASCII", async () => {
   const unit = fc.oneof(
     fc.constantFrom(...PARTS),
     fc.string({ unit: "binary", minLength: 1, maxLength: 1 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit, minLength: 1, maxLength: 20, size: "max" }), (key) => {
       const name = directoryNameOf(key);
       assert.match(name, /^ns-[a-z0-9_%-]{1,252}$/);

@@ -72,12 +72,12 @@ Deno.test("checkTopic() detects reordered messages of one connection", () => {
   assert.deepEqual(kindsOf(pipelined, ["a", "b"]), []);
 });
 
-Deno.test("checkTopic() accepts every history of a correct log, and none with an injected fault", () => {
+Deno.test("checkTopic() accepts every history of a correct log, and none with an injected fault", async () => {
   const run = fc.array(
     fc.record({ outcome: fc.constantFrom<Outcome>("ok", "failed", "unknown"), kept: fc.boolean() }),
     { minLength: 2, maxLength: 30 },
   );
-  fc.assert(fc.property(run, fc.nat(), (steps, at) => {
+  await fc.assert(fc.property(run, fc.nat(), (steps, at) => {
     let nowMs = 0;
     const history = new History(() => nowMs++);
     const read: string[] = [];

@@ -5,7 +5,7 @@
  * @module
  */
 
-import fc from "fast-check-library";
+import * as fc from "fast-check-library";
 import { firstTestSeed } from "./world/test_effort.ts";
 
 fc.configureGlobal({ seed: firstTestSeed() });

@@ -156,7 +156,7 @@ const HEADS: [head: Uint8Array, remote: string][] = [
 Deno.test("ProxiedListener reads the client's address from the header, regardless of fragmentation", async () => {
   const pieces = fc.array(fc.integer({ min: 1, max: 20 }));
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...HEADS), pieces, async ([head, remote], pieces) => {
+    fc.property(fc.constantFrom(...HEADS), pieces, async ([head, remote], pieces) => {
       const bytes = Uint8Array.of(...head, ...bytesOf("GET / and more"));
       assert.deepEqual(await seen(connectionFrom("10.0.0.1:5", bytes, pieces)), [
         remote,

@@ -53,8 +53,8 @@ function subsetsOf<T>(all: readonly T[], size: number): T[][] {
   );
 }
 
-Deno.test("Topology finds the same best replica sets as an exhaustive search", () => {
-  fc.assert(
+Deno.test("Topology finds the same best replica sets as an exhaustive search", async () => {
+  await fc.assert(
     fc.property(clusters, ({ ids, nodes, replicas, topology }) => {
       const faults = (set: readonly number[]) => faultsOf(set.map((id) => nodes[id - 1]!));
       const least = Math.min(...subsetsOf(ids, replicas.length).map(faults));
@@ -73,10 +73,10 @@ Deno.test("Topology finds the same best replica sets as an exhaustive search", (
   );
 });
 
-Deno.test("Topology.surplus() never returns the only replica of a zone while another zone has two", () => {
+Deno.test("Topology.surplus() never returns the only replica of a zone while another zone has two", async () => {
   assert.notEqual(topologyOf("a1 a2 b1 c1", { 4: 1 }).surplus(KEY, [1, 2, 3, 4]), 4);
   assert.equal(topologyOf("a1 a2 b1 c1", { 2: 40, 4: 1 }).surplus(KEY, [1, 2, 3, 4]), 2);
-  fc.assert(fc.property(clusters, ({ replicas, topology }) => {
+  await fc.assert(fc.property(clusters, ({ replicas, topology }) => {
     const left = replicas.filter((id) => id !== topology.surplus(KEY, replicas));
     assert.equal(zoneCount(topology, left), Math.min(left.length, zoneCount(topology, replicas)));
   }));

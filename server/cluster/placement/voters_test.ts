@@ -21,12 +21,12 @@ Deno.test("chooseVoters() leaves a majority outside each zone, with as many vote
   }
 });
 
-Deno.test("chooseVoters() keeps its choice regardless of which voter is the leader", () => {
+Deno.test("chooseVoters() keeps its choice regardless of which voter is the leader", async () => {
   const place = fc.record({
     zone: fc.constantFrom(..."abcd", undefined),
     machine: fc.constantFrom(..."123"),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(place, { minLength: 1, maxLength: 14 }), (places) => {
       const nodes = places.map((each, i) => ({ ...each, id: i + 1 }));
       const topology = new Topology(nodes);

@@ -70,14 +70,14 @@ Deno.test("MovePlan ignores load differences below 10%", () => {
   assert.equal(rebalance(stateWith("aa", [...Array(100).fill([1]), ...Array(91).fill([2])])), 0);
 });
 
-Deno.test("MovePlan never reduces the number of zones, reaches the maximum, and terminates", () => {
+Deno.test("MovePlan never reduces the number of zones, reaches the maximum, and terminates", async () => {
   const sets = fc.array(fc.shuffledSubarray([1, 2, 3, 4, 5, 6], { minLength: 3, maxLength: 3 }), {
     minLength: 1,
     maxLength: 40,
     size: "max",
   });
   const zones = fc.constantFrom("abcccc", "aabbcc", "aaaaab", "abcdef");
-  fc.assert(fc.property(zones, sets, (zones, sets) => {
+  await fc.assert(fc.property(zones, sets, (zones, sets) => {
     const state = stateWith(zones, sets);
     const topology = new Topology(state.nodes.values());
     rebalance(state);

@@ -141,10 +141,10 @@ Deno.test("stepFor() drops the replica of a removed node", () => {
   ]);
 });
 
-Deno.test("stepFor() converges to a state that needs no further step", () => {
+Deno.test("stepFor() converges to a state that needs no further step", async () => {
   const ids = [1, 2, 3, 4, 5];
   const subset = fc.subarray(ids, { minLength: 1, maxLength: 4 });
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     subset,
     fc.subarray(ids, { maxLength: 2 }),
     fc.integer({ min: 1, max: 4 }),

@@ -9,8 +9,8 @@ function positionsOf(from: number, to: number): number[] {
   return Array.from({ length: to - from }, (_, at) => from + at);
 }
 
-Deno.test("TailCoverage.gapsIn() returns exactly the positions that no chunk contains", () => {
-  fc.assert(fc.property(fc.array(RANGE), RANGE, (chunks, range) => {
+Deno.test("TailCoverage.gapsIn() returns exactly the positions that no chunk contains", async () => {
+  await fc.assert(fc.property(fc.array(RANGE), RANGE, (chunks, range) => {
     const coverage = new TailCoverage();
     for (const chunk of chunks) coverage.add(chunk);
     const isUncovered = (at: number) =>

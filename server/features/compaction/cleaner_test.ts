@@ -102,7 +102,7 @@ Deno.test("Cleaner retains the producer epoch of a redriven copy, and of no othe
   assert.deepEqual(producers, [[-1n, SERVER_EPOCH], [-1n, -1]]);
 });
 
-Deno.test("Cleaner keeps exactly the latest message of each key, in non-transactional batches of the same codec", () => {
+Deno.test("Cleaner keeps exactly the latest message of each key, in non-transactional batches of the same codec", async () => {
   const row = fc.record({
     key: fc.option(fc.constantFrom("", "a", "b", "c", "d", "e"), { freq: 8 }),
     value: fc.option(fc.nat(400).map((length) => "ab".repeat(length)), { freq: 3 }),
@@ -115,7 +115,7 @@ Deno.test("Cleaner keeps exactly the latest message of each key, in non-transact
   const log = fc.array(
     fc.oneof({ arbitrary: batch, weight: 4 }, { arbitrary: fc.nat(300), weight: 1 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(log, fc.nat(60), (batches, purged) => {
       const old = logOf(batches);
       const all = messagesIn(old);

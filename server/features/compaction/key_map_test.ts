@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { KeyMap } from "./key_map.ts";
 
-Deno.test("KeyMap behaves like a Map, including for keys that are prefixes of others", () => {
+Deno.test("KeyMap behaves like a Map, including for keys that are prefixes of others", async () => {
   const key = fc.uint8Array({ maxLength: 5, max: 3 });
   const writes = fc.array(fc.tuple(key, fc.maxSafeNat()), { size: "max", maxLength: 400 });
-  fc.assert(
+  await fc.assert(
     fc.property(writes, key, fc.nat(), (writes, other, seed) => {
       const keys = new KeyMap(seed);
       const naive = new Map<string, number>();

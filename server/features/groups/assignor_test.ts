@@ -49,7 +49,7 @@ Deno.test("assignPartitions() moves only the partitions that a new member needs"
   assert.deepEqual(textOf(after), { a: "x/3 x/4 x/8", b: "x/0 x/1 x/2", c: "x/5 x/6 x/7" });
 });
 
-Deno.test("assignPartitions() assigns each partition once, and is balanced and sticky", () => {
+Deno.test("assignPartitions() assigns each partition once, and is balanced and sticky", async () => {
   const topics = ["p", "q", "r", "s"].map((name, i) => topic(name, 3 * i + 1));
   const subscriptions = fc.array(fc.subarray(topics, { minLength: 1 }), {
     minLength: 1,
@@ -96,17 +96,17 @@ Deno.test("assignPartitions() assigns each partition once, and is balanced and s
       }
     },
   );
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
-Deno.test("assignPartitions() with range gives partition N of all topics to one member, after any history", () => {
+Deno.test("assignPartitions() with range gives partition N of all topics to one member, after any history", async () => {
   const step = fc.record({
     ids: fc.shuffledSubarray([..."abcdef"], { minLength: 1 }),
     names: fc.shuffledSubarray([..."xyz"], { minLength: 1 }),
     partitions: fc.integer({ min: 1, max: 13 }),
     assignor: fc.constantFrom<Assignor>("uniform", "range"),
   });
-  fc.assert(fc.property(fc.array(step), (steps) => {
+  await fc.assert(fc.property(fc.array(step), (steps) => {
     let assignment = new Map<string, Set<string>>();
     for (const { assignor, ids, names, partitions } of steps) {
       const members = ids.flatMap((id) =>

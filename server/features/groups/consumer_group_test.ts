@@ -368,7 +368,7 @@ Deno.test("ConsumerGroup rejects invalid heartbeats", () => {
   assert.equal(scene.group.isNew, true);
 });
 
-Deno.test("ConsumerGroup never has two owners for a partition under random operations", () => {
+Deno.test("ConsumerGroup never has two owners for a partition under random operations", async () => {
   const event = fc.oneof(
     { weight: 8, arbitrary: fc.record({ kind: fc.constant("beat" as const), who: fc.nat(3) }) },
     { weight: 2, arbitrary: fc.record({ kind: fc.constant("lost" as const), who: fc.nat(3) }) },
@@ -423,7 +423,7 @@ Deno.test("ConsumerGroup never has two owners for a partition under random opera
     const owned = [...scene.clients.values()].flatMap(({ owned }) => owned);
     assert.equal(owned.length, scene.topics.get("logs")!.partitions);
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
 });
 
 Deno.test("ConsumerGroup rejects subscriptions above the record size limit, also on an update", () => {

@@ -86,7 +86,7 @@ Deno.test("CopiedRecords keeps exactly the committed messages of a Kafka log, at
     kept: fc.array(fc.boolean(), { maxLength: 4 }),
     outcome: fc.constantFrom(null, true, false),
   });
-  await fc.assert(fc.asyncProperty(fc.array(part), fc.nat(3), async (parts, skipped) => {
+  await fc.assert(fc.property(fc.array(part), fc.nat(3), async (parts, skipped) => {
     const batches = [];
     const aborted = [];
     const expected = [];

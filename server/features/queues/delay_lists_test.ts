@@ -95,7 +95,7 @@ const STEP = fc.oneof(
 );
 
 Deno.test("DelayLists delivers each message once and never early, across merges, failovers and clock skew", () =>
-  fc.assert(fc.asyncProperty(fc.array(STEP, { minLength: 80, maxLength: 160 }), async (steps) => {
+  fc.assert(fc.property(fc.array(STEP, { minLength: 80, maxLength: 160 }), async (steps) => {
     const both = new Both();
     for (const step of steps) {
       await step(both);

@@ -29,10 +29,10 @@ function messagesIn(records: StoredRecords, { end, first }: Span) {
   return [...messagesOf(records)].filter(({ offset }) => offset >= first && offset < end);
 }
 
-Deno.test("messagesWith() returns the span's messages unchanged", () => {
+Deno.test("messagesWith() returns the span's messages unchanged", async () => {
   const stored = longBatches();
   const starts = fc.integer({ min: FIRST_OFFSET, max: FIRST_OFFSET + 3 * BATCH_MESSAGES - 1 });
-  fc.assert(fc.property(starts, fc.integer({ min: 1, max: 120 }), (first, count) => {
+  await fc.assert(fc.property(starts, fc.integer({ min: 1, max: 120 }), (first, count) => {
     const span = { first, end: Math.min(first + count, FIRST_OFFSET + 3 * BATCH_MESSAGES) };
     assert.deepEqual(
       messagesIn(messagesWith(stored, span, crc32c), span),

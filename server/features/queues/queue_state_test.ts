@@ -187,8 +187,8 @@ const STEP = fc.oneof(
   fc.constant((both: Both) => both.changeLeader()),
 );
 
-Deno.test("QueueState matches the reference model, also after encoding and decoding", () => {
-  fc.assert(fc.property(fc.array(STEP, { minLength: 40, maxLength: 120 }), (steps) => {
+Deno.test("QueueState matches the reference model, also after encoding and decoding", async () => {
+  await fc.assert(fc.property(fc.array(STEP, { minLength: 40, maxLength: 120 }), (steps) => {
     const both = new Both();
     for (const step of steps) {
       step(both);

@@ -89,8 +89,8 @@ const STEP = fc.oneof(
   }),
 );
 
-Deno.test("RecordChain's snapshot and deltas decode to the same state as a full snapshot", () => {
-  fc.assert(fc.property(fc.array(STEP, { minLength: 50, maxLength: 200 }), (steps) => {
+Deno.test("RecordChain's snapshot and deltas decode to the same state as a full snapshot", async () => {
+  await fc.assert(fc.property(fc.array(STEP, { minLength: 50, maxLength: 200 }), (steps) => {
     const log = new Log();
     // A large snapshot allows long chains.
     for (let first = 0; first < 40; first++) log.put(9, first, leased(first));

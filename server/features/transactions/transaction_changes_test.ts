@@ -77,8 +77,8 @@ const steps = fc.array(
   { maxLength: 80, size: "max" },
 );
 
-Deno.test("TransactionalId.decode() restores the id, wherever a reader resumes in a compacted log", () => {
-  fc.assert(fc.property(steps, fc.nat(100), (steps, read) => {
+Deno.test("TransactionalId.decode() restores the id, wherever a reader resumes in a compacted log", async () => {
+  await fc.assert(fc.property(steps, fc.nat(100), (steps, read) => {
     const written = new Written();
     for (const step of steps) {
       const { producer, state } = written.id.saved;

@@ -102,7 +102,7 @@ Deno.test("readFromDisk() returns complete records without control records, from
   );
   const memory = newReadMemory();
   await fc.assert(
-    fc.asyncProperty(runs, async ([appends, reads]) => {
+    fc.property(runs, async ([appends, reads]) => {
       const store = await open(newDrive());
       const log = store.create("t");
       /** Records with messages, and the offset of each record's first message. */

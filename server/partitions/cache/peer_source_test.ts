@@ -81,7 +81,7 @@ Deno.test("readFromPeer() returns the same as a replica, regardless of concurren
     fc.array(anyRecord, { minLength: 1, maxLength: 60 }),
     fc.array(anyRead, { minLength: 1, maxLength: 40 }),
   );
-  await fc.assert(fc.asyncProperty(plan, async ([records, reads]) => {
+  await fc.assert(fc.property(plan, async ([records, reads]) => {
     const segment = new Segment();
     for (const [messages, lengthBytes] of records) segment.add(messages, lengthBytes);
     const memory = newReadMemory(undefined, 64 * 1024 * 1024);

@@ -98,7 +98,7 @@ Deno.test("RangeCache frees each value once, never one that is pinned or taken, 
   const actions = ["put", "load", "arrive", "take", "pin", "consume", "wait"] as const;
   const step = fc.tuple(fc.constantFrom(...actions), fc.nat(99));
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 80, size: "max" }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 80, size: "max" }), async (steps) => {
       const { cache, clock, freed, load, newKind, put } = setUp();
       const kinds = [false, false, true].map((isRemote) => newKind({ isRemote, expiryMs: 1000 }));
       const ranges: CachedRange<string>[] = [];

@@ -109,8 +109,8 @@ function decodeAny(frame: Uint8Array): Request | null {
   }
 }
 
-Deno.test("decodeRequest() round-trips every version of every API", () => {
-  fc.assert(
+Deno.test("decodeRequest() round-trips every version of every API", async () => {
+  await fc.assert(
     fc.property(anyRequest, ({ header, body, frame }) => {
       const { body: decoded, apiKey, ...rest } = decodeRequest(frame);
       assert.deepEqual(rest, { ...header });
@@ -121,7 +121,7 @@ Deno.test("decodeRequest() round-trips every version of every API", () => {
   );
 });
 
-Deno.test("encodeResponse() round-trips every version of every API", () => {
+Deno.test("encodeResponse() round-trips every version of every API", async () => {
   for (const { api, schema, version, isFlexible } of API_VERSIONS) {
     const property = fc.property(anyFields(schema.response, version), fc.integer(), (body, id) => {
       const header = { api, version, correlationId: id };
@@ -136,17 +136,17 @@ Deno.test("encodeResponse() round-trips every version of every API", () => {
       assertSame(decoded, body, schema.response, version);
       assert.equal(reader.remainingBytes, 0);
     });
-    fc.assert(property, { numRuns: 10 });
+    await fc.assert(property, { numRuns: 10 });
   }
 });
 
-Deno.test("decodeRequest() rejects a request that is truncated at any position", () => {
-  fc.assert(fc.property(anyRequest, fc.nat(), ({ frame }, at) => {
+Deno.test("decodeRequest() rejects a request that is truncated at any position", async () => {
+  await fc.assert(fc.property(anyRequest, fc.nat(), ({ frame }, at) => {
     assert.throws(() => decodeRequest(frame.subarray(0, at % frame.length)), MalformedError);
   }));
 });
 
-Deno.test("decodeRequest() throws only the expected errors for arbitrary bytes", () => {
+Deno.test("decodeRequest() throws only the expected errors for arbitrary bytes", async () => {
   const anyEnd = fc.tuple(fc.constantFrom(...API_VERSIONS), fc.uint8Array({ maxLength: 300 }))
     .map(([{ schema, version }, rest]) =>
       concatBytes([Uint8Array.of(0, schema.key, 0, version, 0, 0, 0, 0, 0, 0), rest])
@@ -158,7 +158,7 @@ Deno.test("decodeRequest() throws only the expected errors for arbitrary bytes",
       return bytes;
     });
   const anything = fc.oneof(fc.uint8Array({ maxLength: 100 }), anyEnd, corrupt);
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (frame) => {
       decodeAny(frame);
     }),

@@ -74,7 +74,7 @@ Deno.test("ResponseSender sends a response that becomes ready while the previous
 Deno.test("ResponseSender writes exactly the remainder after a partial send", async () => {
   const anyLength = fc.constantFrom(0, 1, 4, 5000, 40_000, 100_000);
   const anyLengths = fc.array(anyLength, { minLength: 1 });
-  await fc.assert(fc.asyncProperty(anyLengths, anyLengths, async (lengths, taken) => {
+  await fc.assert(fc.property(anyLengths, anyLengths, async (lengths, taken) => {
     const texts = lengths.map((length, index) => `${index}abcdef`.repeat(length).slice(0, length));
     const { connection, written } = fakeConnection();
     connection.sendParts = (parts) => {

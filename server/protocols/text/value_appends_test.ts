@@ -13,7 +13,7 @@ Deno.test("ValueAppends makes one append per partition and responds to each requ
   });
   const reads = fc.array(fc.array(sent, { minLength: 1, maxLength: 12 }), { maxLength: 4 });
   await fc.assert(
-    fc.asyncProperty(reads, fc.constantFrom("", "a"), async (reads, full) => {
+    fc.property(reads, fc.constantFrom("", "a"), async (reads, full) => {
       const appends = new ValueAppends();
       for (const requests of reads) {
         const expected = new ResponseWriter();

@@ -216,7 +216,7 @@ Deno.test("BatchAppender's state matches the log, also after a restart", async (
       }
     }
   };
-  await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 40 }), run), { numRuns: 50 });
+  await fc.assert(fc.property(fc.array(step, { maxLength: 40 }), run), { numRuns: 50 });
 });
 
 /** A transactional batch of producer 7, unless `batch` overrides the producer. */
@@ -356,7 +356,7 @@ Deno.test("BatchAppender persists open and aborted transactions in the log, acro
   const kind = fc.constantFrom("write", "write", "commit", "abort", "abort", "cursor", "resume");
   const steps = fc.array(fc.tuple(kind, fc.bigInt(0n, 2n)), { maxLength: 60, size: "max" });
   await fc.assert(
-    fc.asyncProperty(steps, fc.constantFrom(300, 1e6), async (steps, tableEveryBytes) => {
+    fc.property(steps, fc.constantFrom(300, 1e6), async (steps, tableEveryBytes) => {
       const { clock, appenderOf, resume, ...opened } = await setUp({ tableEveryBytes });
       let { batches, writer } = opened;
       const open = new Map<bigint, { transaction: bigint; first: number }>();

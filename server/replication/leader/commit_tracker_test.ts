@@ -35,10 +35,10 @@ Deno.test("CommitTracker.finish() prevents further commits", () => {
   assert.equal(tracker.committed.position, 0);
 });
 
-Deno.test("CommitTracker matches a count over all replicas, and returns each completed append once", () => {
+Deno.test("CommitTracker matches a count over all replicas, and returns each completed append once", async () => {
   const replicas = fc.integer({ min: 1, max: 5 });
   const step = fc.record({ replica: fc.nat(4), position: fc.integer({ min: 0, max: 20 }) });
-  fc.assert(fc.property(replicas, fc.array(step), (size, steps) => {
+  await fc.assert(fc.property(replicas, fc.array(step), (size, steps) => {
     const ids = Array.from({ length: size }, (_, i) => i);
     const tracker = new CommitTracker(ids, at(0));
     const appends = Array.from({ length: 20 }, (_, i) => at(i + 1));

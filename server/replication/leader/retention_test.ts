@@ -65,10 +65,10 @@ Deno.test("firstRetained() needs only one exceeded limit", () => {
   assert.equal(firstRetained(partitionWith(counts, { ms: 1e9, bytes: 150 }), view), 3);
 });
 
-Deno.test("firstRetained() drops as many segments as the strictest limit demands", () => {
+Deno.test("firstRetained() drops as many segments as the strictest limit demands", async () => {
   const promise = (max: number) => fc.option(fc.integer({ min: 0, max }), { nil: null });
   const retention = fc.record({ bytes: promise(400), ms: promise(12_000), entries: promise(40) });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.integer({ min: 1, max: 9 }), { maxLength: 6 }),
       retention,

@@ -27,9 +27,9 @@ Deno.test("TailBuffer.from() returns complete batches, starting at a batch bound
   assert.equal(tail.from(10, 1000), null);
 });
 
-Deno.test("TailBuffer retains the newest batches, for any batch sizes", () => {
+Deno.test("TailBuffer retains the newest batches, for any batch sizes", async () => {
   const sizes = fc.array(fc.array(fc.nat(40), { minLength: 1, maxLength: 4 }), { minLength: 1 });
-  fc.assert(fc.property(sizes, (batches) => {
+  await fc.assert(fc.property(sizes, (batches) => {
     const tail = new TailBuffer(0, { capacityBytes: 100 });
     const all: string[] = [];
     const starts = new Set<number>();

@@ -81,11 +81,11 @@ Deno.test("decideSeal() waits for every node that was not declared lost", () => 
   assert.deepEqual([verdict.longest.node, verdict.mayHaveLost], [2, true]);
 });
 
-Deno.test("decideSeal() never seals below what a majority acknowledged", () => {
+Deno.test("decideSeal() never seals below what a majority acknowledged", async () => {
   const replicas = fc.integer({ min: 1, max: 5 });
   const lengths = fc.array(fc.nat(9), { minLength: 5, maxLength: 5 });
   const answering = fc.array(fc.boolean(), { minLength: 5, maxLength: 5 });
-  fc.assert(fc.property(replicas, lengths, answering, (size, all, isAnswering) => {
+  await fc.assert(fc.property(replicas, lengths, answering, (size, all, isAnswering) => {
     const held = all.slice(0, size);
     const acknowledged = [...held].sort((a, b) => b - a)[majorityOf(size) - 1]!;
     const responses = held.flatMap((length, i) => isAnswering[i] ? [response(i, length)] : []);

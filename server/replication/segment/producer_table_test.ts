@@ -156,8 +156,8 @@ const step = fc.record({
   isReread: fc.boolean(),
 });
 
-Deno.test("ProducerTable makes the same decisions as a scan of the complete log", () => {
-  fc.assert(fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+Deno.test("ProducerTable makes the same decisions as a scan of the complete log", async () => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
     const log: (ReturnType<typeof batchOf> & { offset: number })[] = [];
     let table = new ProducerTable();
     let end = 0;

@@ -90,8 +90,8 @@ async function search(pair: Pair, { name, seed }: { name: string; seed: number }
   let endMs = Infinity;
   const isWanted = (each: Difference) =>
     smallest ? kindOf(each) === kindOf(smallest.difference) : !reported.has(kindOf(each));
-  const property = fc.asyncProperty(
-    fc.array(step, { maxLength: STEPS_MAX, size: "max" }),
+  const property = fc.property(
+    fc.noBias(fc.array(step, { maxLength: STEPS_MAX, size: "max" })),
     async (steps) => {
       if (performance.now() >= endMs) return true;
       const difference = (await play(pair, { area, steps })).find(isWanted);
@@ -101,9 +101,10 @@ async function search(pair: Pair, { name, seed }: { name: string; seed: number }
       return false;
     },
   );
-  const { errorInstance, failed } = await fc.check(property, { seed, numRuns: 1, unbiased: true });
-  if (!failed) return;
-  if (smallest === undefined) throw errorInstance;
+  await fc.assert(property, { seed, numRuns: 1 }).catch((error) => {
+    if (smallest === undefined) throw error;
+  });
+  if (smallest === undefined) return;
   const { difference, difference: { api, field, item, kafka, walrus }, steps } = smallest;
   reported.add(kindOf(difference));
   console.log(`\nWALRUS_TEST_SEED=${seed} deno task test:differential ${name} --seconds 0`);

@@ -194,7 +194,7 @@ class Comparison {
 
 async function main(): Promise<void> {
   const comparison = new Comparison();
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.integer({ min: 1, max: FILES_MAX }),
     fc.array(fc.oneof(shortCommit, anyRequest), { minLength: 1, maxLength: 6 }),
     (fileCount, requests) => comparison.run(fileCount, requests),

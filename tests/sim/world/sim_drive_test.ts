@@ -365,7 +365,7 @@ Deno.test("SimDrive behaves the same for the same seed", async () => {
     return transcript.join("\n");
   };
   await fc.assert(
-    fc.asyncProperty(fc.nat(), async (seed) => {
+    fc.property(fc.nat(), async (seed) => {
       assert.equal(await run(seed), await run(seed));
     }),
     { numRuns: 10 },

@@ -62,8 +62,8 @@ function contentsOf(table: OffsetTable): Map<string, unknown> {
   return found;
 }
 
-Deno.test("OffsetTable has the latest record of each key, wherever it resumes in a compacted log", () => {
-  fc.assert(
+Deno.test("OffsetTable has the latest record of each key, wherever it resumes in a compacted log", async () => {
+  await fc.assert(
     fc.property(steps, fc.nat(40), (steps, read) => {
       const { expected, log } = written(steps);
       const last = new Map(log.map((message) => [`${message.key}`, message]));
@@ -82,8 +82,8 @@ Deno.test("OffsetTable has the latest record of each key, wherever it resumes in
   );
 });
 
-Deno.test("OffsetTable tracks each owner's memory usage for any sequence of records", () => {
-  fc.assert(fc.property(steps, (steps) => {
+Deno.test("OffsetTable tracks each owner's memory usage for any sequence of records", async () => {
+  await fc.assert(fc.property(steps, (steps) => {
     const table = new OffsetTable({ cacheBytes: 0, chunkBytes: 4096 });
     for (const message of written(steps).log) {
       table.apply(decodeOffsetRecord(message), message.offset);
@@ -102,7 +102,7 @@ Deno.test("OffsetTable tracks each owner's memory usage for any sequence of reco
   }));
 });
 
-Deno.test("OffsetAppend compresses long group ids, and prepays tombstones", () => {
+Deno.test("OffsetAppend compresses long group ids, and prepays tombstones", async () => {
   let charged = 0;
   const charge = (_user: string, _account: string, bytes: number) => {
     charged += bytes;
@@ -110,7 +110,8 @@ Deno.test("OffsetAppend compresses long group ids, and prepays tombstones", () =
   const storageQuotas = { isLimited: () => true, charge };
   const deps = { storedBefore: () => -1, isNew: () => true, storageQuotas };
   const append = new OffsetAppend(0, { deps, quotaOwner: "ann" });
-  const groupId = fc.sample(fc.string({ minLength: 1000, maxLength: 1000 }), { seed: 1 })[0]!;
+  const groupId =
+    (await fc.sample(fc.string({ minLength: 1000, maxLength: 1000 }), { seed: 1 }))[0]!;
   for (let index = 0; index < 1000; index++) {
     append.commit({
       partition: { name: `t/${index}`, topicEpoch: 1 },

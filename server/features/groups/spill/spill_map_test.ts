@@ -31,14 +31,14 @@ function scratchWith(override: (file: ScratchFile) => Partial<ScratchFile>): Scr
   return { hashSeed: 1, newFile: () => ({ ...file, ...override(file) }) };
 }
 
-Deno.test("SpillMap equals a Map, and a scan yields each lasting name once while the map changes", () => {
+Deno.test("SpillMap equals a Map, and a scan yields each lasting name once while the map changes", async () => {
   const step = fc.record({
     action: fc.constantFrom("spill", "spill", "spill", "add", "take", "scan"),
     name: fc.nat(40).map((i) => `é${i}`),
     text: fc.string({ maxLength: 80, size: "max" }),
   });
   const steps = fc.array(step, { maxLength: 200, size: "max" });
-  fc.assert(fc.property(steps, steps, (before, during) => {
+  await fc.assert(fc.property(steps, steps, (before, during) => {
     const { map } = newMap();
     const model = new Map<string, Entry>();
     const seen = new Set<string>();

@@ -9,12 +9,12 @@ function countOf(value: unknown): number {
   return 1 + Math.max(0, inside.length - 1) + inside.reduce((sum, each) => sum + countOf(each), 0);
 }
 
-Deno.test("hasMoreValues() ignores the content of strings", () => {
+Deno.test("hasMoreValues() ignores the content of strings", async () => {
   const text = fc.stringMatching(/^[\\",[{}\] a]*$/);
   const { json } = fc.letrec((tie) => ({
     json: fc.oneof(text, fc.integer(), fc.array(tie("json")), fc.dictionary(text, tie("json"))),
   }));
-  fc.assert(fc.property(json, fc.boolean(), (value, isIndented) => {
+  await fc.assert(fc.property(json, fc.boolean(), (value, isIndented) => {
     const written = JSON.stringify(value, null, isIndented ? 2 : 0);
     const count = countOf(value);
     assert.equal(hasMoreValues(written, count), false);

@@ -101,7 +101,7 @@ Deno.test("MergedReader returns control to its caller during a long run of abort
 });
 
 Deno.test("MergedReader preserves partition order and returns the earliest message first", async () => {
-  await fc.assert(fc.asyncProperty(TIMES, async (times) => {
+  await fc.assert(fc.property(TIMES, async (times) => {
     const topic = await topicOf(times);
     const values = await readAll(topic, { places: new Map(times.map((_, index) => [index, 0])) });
     // A naive reference merge.
@@ -119,7 +119,7 @@ Deno.test("MergedReader preserves partition order and returns the earliest messa
 });
 
 Deno.test("MergedReader returns the same messages when reading backward", async () => {
-  await fc.assert(fc.asyncProperty(TIMES, async (times) => {
+  await fc.assert(fc.property(TIMES, async (times) => {
     const topic = await topicOf(times);
     const starts: ReadOffsets = new Map(times.map((_, index) => [index, 0]));
     const ends: ReadOffsets = new Map(
@@ -256,7 +256,7 @@ Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messa
 
 Deno.test("MergedReader returns exactly the messages within its bounds, in both directions", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       TIMES,
       fc.nat(8),
       fc.nat(16),
