@@ -53,7 +53,7 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
   const disruptions = eventsOf(timeline, "disruption");
   const share = eventsOf(timeline, "rate")[0]?.share ?? 1;
   for (const window of windows) {
-    judgeWindow(window, { budget: budgetOf(window, { kafka, share }), disruptions, verdict });
+    judgeWindow(window, { budget: budgetOf(window, { kafka, share }), verdict });
   }
   for (const finding of [...outside.findings, ...stallsIn(outside)]) {
     verdict[isHarmless(finding, disruptions) ? "listed" : "failures"].push(finding);
@@ -71,11 +71,7 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
 
 function judgeWindow(
   window: Window,
-  { budget, disruptions, verdict }: {
-    budget: Outcome;
-    disruptions: readonly Disruption[];
-    verdict: Verdict;
-  },
+  { budget, verdict }: { budget: Outcome; verdict: Verdict },
 ): void {
   const charge = (
     finding: Finding,
@@ -89,17 +85,7 @@ function judgeWindow(
     else charge(findings[0]!, { used: findings.length, limit: budget[kind as Effect] });
   }
   const [longest] = stallsIn(window).sort((a, b) => b.delayMs - a.delayMs);
-  if (longest === undefined) return;
-  // A new coordinator restarts all sessions, as in Kafka. So a stop restarts the budget of a message that isn't late yet.
-  const { delayMs: eachMs = 0 } = budget;
-  let limit = eachMs;
-  for (const { cause, timeMs } of disruptions) {
-    const afterMs = timeMs - longest.timeMs;
-    if (
-      cause === "stop" && timeMs > window.startMs && afterMs <= Math.min(limit, longest.delayMs)
-    ) limit = afterMs + eachMs;
-  }
-  charge(longest, { used: longest.delayMs, limit });
+  if (longest) charge(longest, { used: longest.delayMs, limit: budget.delayMs });
 }
 
 /**
