@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Clock } from "../world/clock.ts";
+import type { Clock } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
 import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
 import { OffsetOutOfRangeError } from "./errors.ts";

@@ -562,13 +562,13 @@ async function mirror(site: Site): Promise<FeatureContents> {
   );
   await call(site, ({ mirrors }) => mirrors.pause(MIRROR));
   await produce("copied", "v2");
-  await administer(({ users }) => users.alterAcls("team", { remove: acls }));
   await administer((broker) => broker.createTopic("kept", { partitions: 1, settings: {} }));
   await produce("kept", "v0");
   const removed = { ...spec, name: "removed", include: "kept", copiesAcls: false };
   await call(site, ({ mirrors }) => mirrors.start(removed));
   await awaitOffset(site, { topic: "kept", offset: 0 });
   await call(site, ({ mirrors }) => mirrors.remove(removed.name, "keep"));
+  await administer(({ users }) => users.alterAcls("team", { remove: acls }));
   source.finish();
   return {
     mirrorSource: filesOf(source.machines[0]!.drive),

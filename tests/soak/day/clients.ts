@@ -56,7 +56,7 @@ export function commandOf(client: Client, folder: string): string[] {
       `${INSTALLED}/day/libs/*:${INSTALLED}/day/classes`,
       "Day",
     ],
-    deno: [Deno.execPath(), "run", "-qA", `${import.meta.dirname}/typescript_driver.ts`],
+    deno: [Deno.execPath(), "run", "-qA", new URL("./typescript_driver.ts", import.meta.url).href],
     python: [PYTHON, clientSource("day.py")],
     go: [`${INSTALLED}/go-day/day`],
     node: ["env", "-C", `${INSTALLED}/node`, "node", clientSource("day.mjs")],

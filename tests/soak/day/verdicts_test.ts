@@ -97,7 +97,7 @@ Deno.test("judge() ends a window when all partitions have recovered, or at its b
 Deno.test("judge() allows a stall only at a disruption, and within its budget", () => {
   assert.deepEqual(run([], [100, 140]).kinds, []);
   assert.deepEqual(run([], [100, 141]).kinds, ["stall"]);
-  assert.deepEqual(run([stop(120)], [100, 160]).kinds, []);
+  assert.deepEqual(run([stop(120)], [100, 155]).kinds, ["stall"]);
   assert.ok(run([stop(145)], [100, 160]).kinds.includes("stall"));
   assert.deepEqual(run([], [200, 221]).kinds, ["stall"]);
   assert.deepEqual(run([], [80, 101]).kinds, ["stall"]);
