@@ -124,12 +124,19 @@ Deno.test("Searches in large messages and batches yield to the event loop, and f
   turns = 0;
   await clock.settle(tables.page("u", selection));
   assert.ok(turns >= 1, "400 keys of 5,000 bytes need more than one turn");
-  turns = 0;
   const search = (text: string) =>
     sendHttp(cluster, { line: `GET /v1/topics/t/messages?offset=400&search=${text}` });
   const found = await clock.settle(Promise.all(["aNeedle", "other", "needle"].map(search)));
   assert.deepEqual(found.map(({ json }) => json.messages.length), [1, 0, 1]);
-  assert.ok(turns >= 3, `${turns} turns`);
+  // The read itself also takes turns, so compare with a search that ends at the first byte.
+  const turnsOf = async (text: string) => {
+    turns = 0;
+    await clock.settle(search(text));
+    return turns;
+  };
+  const early = await turnsOf("a");
+  const late = await turnsOf("needle");
+  assert.ok(late > early, `${late} turns for the last bytes, ${early} for the first`);
   finish();
 });
 
