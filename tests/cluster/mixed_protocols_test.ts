@@ -37,7 +37,10 @@ Deno.test("Text clients read compressed batches from Kafka clients, and Kafka cl
       offset = nextOffset;
     }
     const text = fetched.pop()!;
-    assert.deepEqual(fetched, expected.slice(1).map((message) => ({ partition: 0, ...message })));
+    assert.deepEqual(
+      fetched.map((message) => ({ ...message })),
+      expected.slice(1).map((message) => ({ partition: 0, ...message })),
+    );
     for (const { value } of expected) {
       assert.deepEqual(await client.get("logs"), value ?? new Uint8Array(0));
     }
