@@ -18,7 +18,7 @@ export const WORKING_TREE: string = resolve(import.meta.dirname!, "../..");
 const BUILDS = `${WORKING_TREE}/.cache/builds`;
 
 /** Names a source tree of the last release, for a copy of the repository without its history. */
-const PATH_VARIABLE = "WALRUS_TEST_LAST_RELEASE";
+export const PATH_VARIABLE = "WALRUS_TEST_LAST_RELEASE";
 const EXPORTED = `${BUILDS}/${LAST_RELEASE.commit}`;
 /** In a CI container, another user owns the checkout. */
 const GIT = ["git", "-c", `safe.directory=${WORKING_TREE}`];

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { exportLastRelease, PATH_VARIABLE } from "../../compatibility/builds.ts";
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
 import { breakageIn } from "./breakage.ts";
 import { PLANTED_BUGS, type PlantedBug, SEEDS_MAX } from "./bugs.ts";
@@ -208,7 +209,10 @@ async function findByTest(
   { file, filter }: { file: string; filter: string },
 ): Promise<SearchResult> {
   const args = ["test", "-A", "--no-check", file, "--filter", filter];
-  const command = new Deno.Command(Deno.execPath(), { args, cwd: copy, env: { NO_COLOR: "1" } });
+  const env: Record<string, string> = { NO_COLOR: "1" };
+  // The copy has no git history.
+  if (PLANTED_BUGS[name]!.scenario === "lastRelease") env[PATH_VARIABLE] = exportLastRelease();
+  const command = new Deno.Command(Deno.execPath(), { args, cwd: copy, env });
   const { stdout, stderr } = await command.output();
   const report = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
   // The assertion error is wrapped in a SuppressedError if the cleanup also fails.

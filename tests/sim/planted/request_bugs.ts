@@ -26,7 +26,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
   ], {
     file: "server/features/compaction/key_lookup/table_watch.ts",
     from: "if (this.#waiters.size === 0) this.#growth?.cancel();",
-    to: "if (this.#waiters.size === 0) this.#growth?.cancel.call(waiter);",
+    to: 'if (this.#waiters.size === 0 && this.#growth) throw new RangeError("planted");',
   }),
   abortListenerUnguarded: tested("X1: an exception after an abort fails only its request", [
     BUGS_TEST,

@@ -10,8 +10,9 @@ import { startedCluster } from "../directed_cluster.ts";
 import { connectTo, encodeHttpRequest, sendHttp } from "../clients/http_client.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
 
+/** Not a `TypeError`, which the search for planted bugs takes for a stale edit. */
 function bug(): never {
-  throw new TypeError("planted");
+  throw new RangeError("planted");
 }
 
 /** Starts a cluster with the topic `t`. `leader` is its leader, and `other` is another node. */
