@@ -115,6 +115,11 @@ export class RunningNode implements Node {
   /** Aborts a start in progress. */
   readonly #startAbort = new AbortController();
   #isServing = false;
+  /**
+   * Whether local metadata includes everything that was committed before this start. ⛔ It stays true after this node's
+   * removal. Otherwise requests in progress would lose their rights, and clients treat that error as fatal.
+   */
+  #isUpToDate = false;
 
   // `start` creates these in this order. They are closed in reverse order.
   #store: LogStore | null = null;
@@ -200,11 +205,6 @@ export class RunningNode implements Node {
     const { hadUsers, peers } = this.#identity;
     if (hadUsers === true) return true;
     return this.#isServing && peers.length > 0 ? null : false;
-  }
-
-  /** Whether local metadata includes everything that was committed before this start. */
-  get #isUpToDate(): boolean {
-    return this.#machine.state.nodes.get(this.nodeId)?.nodeEpoch === this.#epochs.current;
   }
 
   get broker(): Broker {
@@ -703,6 +703,7 @@ export class RunningNode implements Node {
       return;
     }
     const own = nodes.get(this.nodeId);
+    if (own?.nodeEpoch === this.#epochs.current) this.#isUpToDate = true;
     // While this node replays the metadata log, it encounters earlier incarnations with the same id.
     const isOwn = own?.incarnation === this.#identity.incarnation;
     if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, this.#store?.get(RAFT_LOG_NAME))) {

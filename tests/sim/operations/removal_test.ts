@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { sleep } from "../../../world/mod.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
 import {
   directedCluster,
   ENTRIES_PER_SEGMENT,
@@ -128,4 +130,24 @@ Deno.test("A node that learns of a removal from a snapshot drops the removed nod
   const { peers } = JSON.parse(new TextDecoder().decode(away.drive.copyFile("node.json")));
   assert.deepEqual(peers.map(({ id }: { id: number }) => id).sort(), [1, 2]);
   for (const machine of machines) machine.kill();
+});
+
+Deno.test("A request in progress keeps its rights when its node is removed", async () => {
+  const cluster = await startedCluster("rights", { nodes: 4 });
+  const { ask, clock, finish, machines, removeNode } = cluster;
+  assert.equal(await ask("REGISTER t"), "OK");
+  const node = machines[3]!.node!;
+  const { metadata } = node.inspect();
+  // The authorizer checks the topics of the result, which arrives after the removal.
+  node.broker.groups.fetchOffsets = async () => {
+    while (metadata.nodes.has(4)) await sleep(clock, 1);
+    return new Map([["t", { offset: 7, commitMetadata: null }]]);
+  };
+  const client = await clock.settle(SimKafkaClient.connect(cluster, "client", "n4"));
+  const topics = [{ name: "t", partitionIndexes: [0] }];
+  const response = client.ask("OffsetFetch", 5, { groupId: "g", topics });
+  await removeNode(4);
+  const { committedOffset, errorCode } = (await clock.settle(response)).topics![0]!.partitions[0]!;
+  assert.deepEqual({ committedOffset, errorCode }, { committedOffset: 7, errorCode: 0 });
+  finish();
 });
