@@ -14,6 +14,7 @@ import {
 } from "../../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
+import type { Machine } from "../machine.ts";
 import type { SimObject } from "../world/mod.ts";
 import { checkOutputs, checkSame, type ObservedCluster } from "./checks.ts";
 import { BILLING, Clients, DAY_MS, DELAY_MS, JOBS, ORDERS, PRODUCER_ID } from "./clients.ts";
@@ -48,6 +49,11 @@ export class RestoredSite extends Site {
     this.bucket.onChange = ({ kind, name }) => {
       if (name.startsWith(`${remains.prefix}/`)) this.fail(`${kind} ${name}: under the old prefix`);
     };
+  }
+
+  /** Omits the nodes that have yet to join. Retries would delay the first read until retention has run. */
+  protected override get targets(): readonly Machine[] {
+    return this.machines.filter(({ state }, at) => at === 0 || state !== "off");
   }
 
   /** Equivalent to `walrus restore --dry-run --at`. */

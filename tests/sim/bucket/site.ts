@@ -191,9 +191,14 @@ export class Site {
     for (const machine of this.machines) machine.kill();
   }
 
+  /** The machines that clients call. */
+  protected get targets(): readonly Machine[] {
+    return this.machines;
+  }
+
   /** Calls the broker of a random node, as an HTTP handler does. Rejects if the node is down or the call times out. */
   async call<T>(random: SeededRandom, call: (broker: ClusterBroker) => Promise<T>): Promise<T> {
-    const machine = random.pick(this.machines);
+    const machine = random.pick(this.targets);
     const { host, isPaused, node } = machine;
     if (node === null || isPaused) throw new Error(`${host} doesn't run`);
     const made = Promise.try(call, node.broker as ClusterBroker);
