@@ -141,7 +141,8 @@ export class Planner {
       this.#isRestorePointDue = true;
       this.#log.renew();
     };
-    this.#verifier = new Verifier(context, { uploads, signal, nowMs, renew });
+    const changedIndex = () => this.#changedIndex;
+    this.#verifier = new Verifier(context, { uploads, signal, nowMs, renew, changedIndex });
     this.#sweeper = new Sweeper(context, {
       uploads,
       claims,

@@ -39,6 +39,8 @@ export interface VerifierDeps {
   readonly nowMs: () => Promise<number>;
   /** Requests a new restore point, with a new snapshot. */
   readonly renew: () => void;
+  /** Returns the Raft index of the last command that requires a new restore point. */
+  readonly changedIndex: () => number;
 }
 
 /** Schedules one planner's verifications and repairs. The first verification follows its first restore point. */
@@ -53,6 +55,8 @@ export class Verifier {
   #point: VerificationTarget | null = null;
   /** Minimum Raft index of a verifiable restore point. Earlier ones predate the last corruption or repair. */
   #indexMin = 0;
+  /** A successful verification that waits for a restore point with the metadata up to this Raft index. */
+  #pending: { startMs: number; index: number } | null = null;
   #repairs = 0;
   #dueMs = -Infinity;
 
@@ -73,6 +77,17 @@ export class Verifier {
   /** Called when the planner has written a restore point. */
   onRestorePoint(point: VerificationTarget): void {
     this.#point = point;
+    this.#maybeMarkVerified();
+  }
+
+  /**
+   * ⛔ An inspection checks the segments of the current metadata. An earlier restore point may also need a segment that
+   * compaction or retention has removed since, and its object may be missing.
+   */
+  #maybeMarkVerified(): void {
+    if (this.#pending === null || this.#point!.indexBefore < this.#pending.index) return;
+    this.verifiedMs = this.#pending.startMs;
+    this.#pending = null;
   }
 
   /** Runs the per-cycle check, which costs two requests. It detects a bucket that was emptied or rolled back. */
@@ -130,9 +145,11 @@ export class Verifier {
     // Discard the result if the per-cycle check has found corruption meanwhile.
     if (point.indexBefore < this.#indexMin) return;
     this.#repairs = 0;
+    const index = this.#deps.changedIndex();
     await this.#record(null, missing);
     if (previous.damage !== null) logger.log("info", "repaired the backup");
-    if (missing.length === 0) this.verifiedMs = startMs;
+    if (missing.length === 0) this.#pending ??= { startMs, index };
+    this.#maybeMarkVerified();
   }
 
   async #reportCorruptObjects(

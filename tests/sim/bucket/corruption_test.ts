@@ -190,7 +190,10 @@ class CorruptedSite extends BackedUpSite {
   }
 }
 
-for (const seed of testSeeds(6)) {
+/** A compaction replaces a segment during the verification that finds its object missing. */
+const COMPACTION_SEED = 53031518;
+
+for (const seed of new Set([...testSeeds(6), COMPACTION_SEED])) {
   Deno.test(`Random bucket corruption, seed ${seed}: a restore is complete whenever check passes`, async () => {
     const site = new CorruptedSite(seed);
     try {
