@@ -171,12 +171,16 @@ export class Eraser {
 
   /** Advances both checkpoints past the last deletion. On a busy store, this has usually happened already. */
   async #advanceCheckpoints(): Promise<void> {
-    const { checkpoints } = this.#options;
+    const { checkpoints, commit } = this.#options;
     const serial = this.#deletedAtSerial;
     while (checkpoints.olderSerial <= serial) {
       this.#stop.signal.throwIfAborted();
       await checkpoints.writeNow();
     }
+    // ⛔ A new journal epoch can write both checkpoints before the deletion's cycle has marked its space as stale.
+    if (!commit.hasPendingReleases) return;
+    await commit.sync();
+    await commit.inFlightDone();
   }
 
   /** Erases the currently stale ranges. Ranges freed later wait for the next pass, so a pass finishes under load. */

@@ -226,6 +226,11 @@ export class GroupCommit {
     return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
+  /** Whether a deletion has released space that is not free yet. */
+  get hasPendingReleases(): boolean {
+    return this.#filling.releases.length > 0 || (this.#inFlight?.releases.length ?? 0) > 0;
+  }
+
   /** Resolves when the in-flight cycle completes, or immediately if there is none. */
   async inFlightDone(): Promise<void> {
     const cycle = this.#inFlight;

@@ -3,6 +3,7 @@ import { testSeeds } from "../../helpers/world/mod.ts";
 import { runSeeds, type SimulationOptions, StoreSimulation } from "./mod.ts";
 
 const SEALS: SimulationOptions = { withErasure: true, withSeals: true };
+const FULL_DISK = { withFullDisk: true, withRefusedChanges: true, withRefusedWrites: true };
 
 async function tryStores(count: number, faults: SimulationOptions): Promise<void> {
   await runSeeds(testSeeds(count), { ...SEALS, ...faults });
@@ -14,7 +15,11 @@ Deno.test("LogStore upholds its guarantees with cold logs, power losses and corr
 
 Deno.test("LogStore upholds its guarantees with cold logs on a failing or full disk", async () => {
   await tryStores(30, { withFailingDisk: true });
-  await tryStores(30, { withFullDisk: true, withRefusedChanges: true, withRefusedWrites: true });
+  await tryStores(30, FULL_DISK);
+});
+
+Deno.test("LogStore erases a log that is deleted while a new journal epoch starts", async () => {
+  await runSeeds([53031564], { ...SEALS, ...FULL_DISK });
 });
 
 Deno.test("StoreSimulation restarts stores that have cold logs", async () => {
