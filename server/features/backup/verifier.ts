@@ -149,6 +149,7 @@ export class Verifier {
     await this.#record(null, missing);
     if (previous.damage !== null) logger.log("info", "repaired the backup");
     if (missing.length === 0) this.#pending ??= { startMs, index };
+    else this.#pending = null;
     this.#maybeMarkVerified();
   }
 
@@ -159,6 +160,7 @@ export class Verifier {
     const { logger, machine } = this.#context;
     const recorded = historyOf(this.#context).damage;
     this.#indexMin = machine.index;
+    this.#pending = null;
     if (recorded === null) {
       logger.log("warn", "the latest restore point is not restorable", { damage });
     }
