@@ -177,6 +177,7 @@ export class RunningNode implements Node {
       clusterSecret: () => this.#secret.secret,
       broker: () => this.#broker,
       areUsersKnown: () => this.#isUpToDate,
+      isRemoved: () => this.#isUpToDate && !this.#isRegistered,
       mayHaveUsers: () => this.#mayHaveUsers,
     });
     this.#shutdown = new Shutdown({
@@ -205,6 +206,11 @@ export class RunningNode implements Node {
     const { hadUsers, peers } = this.#identity;
     if (hadUsers === true) return true;
     return this.#isServing && peers.length > 0 ? null : false;
+  }
+
+  /** Whether local metadata lists this process as a node of the cluster. */
+  get #isRegistered(): boolean {
+    return this.#machine.state.nodes.get(this.nodeId)?.nodeEpoch === this.#epochs.current;
   }
 
   get broker(): Broker {
@@ -703,7 +709,7 @@ export class RunningNode implements Node {
       return;
     }
     const own = nodes.get(this.nodeId);
-    if (own?.nodeEpoch === this.#epochs.current) this.#isUpToDate = true;
+    this.#isUpToDate ||= this.#isRegistered;
     // While this node replays the metadata log, it encounters earlier incarnations with the same id.
     const isOwn = own?.incarnation === this.#identity.incarnation;
     if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, this.#store?.get(RAFT_LOG_NAME))) {

@@ -33,7 +33,7 @@ const ENABLE_MS = 1000;
 
 /** Dependencies of {@link NodeAccess}. */
 export interface NodeAccessDeps
-  extends Pick<AccessControlDeps, "areUsersKnown" | "broker" | "mayHaveUsers"> {
+  extends Pick<AccessControlDeps, "areUsersKnown" | "broker" | "isRemoved" | "mayHaveUsers"> {
   readonly config: NodeConfig;
   readonly world: NodeWorld;
   readonly logger: Logger;

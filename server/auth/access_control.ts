@@ -74,6 +74,8 @@ export interface AccessControlDeps {
    * would make a secured cluster look open.
    */
   readonly areUsersKnown: () => boolean;
+  /** Whether the node has left the cluster. It misses changes of users, so it refuses logins and anonymous requests. */
+  readonly isRemoved?: () => boolean;
   /** Whether the cluster may have users, while {@link areUsersKnown} is false. `null` if unknown. */
   readonly mayHaveUsers: () => boolean | null;
   /** The accepted cluster passwords. */
@@ -259,7 +261,7 @@ export class AccessControl {
 
   /** @throws {UnavailableError} if the user table may be stale. */
   #knownUsers(): UserTable {
-    if (this.#deps.areUsersKnown()) return this.#deps.users();
+    if (this.#deps.areUsersKnown() && !this.#deps.isRemoved?.()) return this.#deps.users();
     throw new UnavailableError(
       `user metadata is not loaded yet, because this node has not reached a quorum: retry on another node. ${LOST_QUORUM_ADVICE}`,
     );

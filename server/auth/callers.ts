@@ -162,6 +162,7 @@ export function grantedAclsOf(
 export interface AnonymousCallerDeps {
   readonly publicAcls: () => readonly AclBinding[];
   readonly areUsersKnown: () => boolean;
+  readonly isRemoved?: () => boolean;
   /** Whether authentication is disabled because the cluster has no users and no password. */
   readonly isOpen: () => boolean;
   /** Whether this node cannot determine {@link isOpen} yet. */
@@ -195,6 +196,7 @@ export class AnonymousCaller extends BrokerCaller {
 
   /** ⛔ Fail with a retriable error until the users are loaded. Kafka clients treat an authorization error as fatal. */
   override view(broker: Broker): Broker {
+    if (this.#deps.isRemoved?.()) return this.#unavailableBroker;
     return this.#deps.isOpen() || this.#deps.areUsersKnown()
       ? super.view(broker)
       : this.#unavailableBroker;

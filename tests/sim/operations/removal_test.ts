@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../world/mod.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
+import { SimClient } from "../clients/client.ts";
 import {
   directedCluster,
   ENTRIES_PER_SEGMENT,
@@ -132,7 +133,7 @@ Deno.test("A node that learns of a removal from a snapshot drops the removed nod
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("A request in progress keeps its rights when its node is removed", async () => {
+Deno.test("A removed node finishes a request in progress, and refuses new anonymous ones", async () => {
   const cluster = await startedCluster("rights", { nodes: 4 });
   const { ask, clock, finish, machines, removeNode } = cluster;
   assert.equal(await ask("REGISTER t"), "OK");
@@ -144,10 +145,18 @@ Deno.test("A request in progress keeps its rights when its node is removed", asy
     return new Map([["t", { offset: 7, commitMetadata: null }]]);
   };
   const client = await clock.settle(SimKafkaClient.connect(cluster, "client", "n4"));
+  const text = await clock.settle(SimClient.connect(cluster, "text", "n4"));
+  // An idle Kafka client delays the stop.
+  const idle = await clock.settle(SimKafkaClient.connect(cluster, "idle", "n4"));
+  await clock.settle(idle.ask("Metadata", 4, { topics: [], allowAutoTopicCreation: false }));
   const topics = [{ name: "t", partitionIndexes: [0] }];
   const response = client.ask("OffsetFetch", 5, { groupId: "g", topics });
   await removeNode(4);
   const { committedOffset, errorCode } = (await clock.settle(response)).topics![0]!.partitions[0]!;
   assert.deepEqual({ committedOffset, errorCode }, { committedOffset: 7, errorCode: 0 });
+  assert.match(
+    await clock.settle(text.ask((out) => out.addTextFrame("PUT t late"))),
+    /^ERR unavailable/,
+  );
   finish();
 });
