@@ -234,8 +234,8 @@ export class GroupCoordinator implements GroupApi {
     caller: string,
   ): Promise<HeartbeatResult> {
     const { clientId, epoch, instanceId, memberId, pattern } = request;
-    validateHeartbeat(request);
     validateNames(groupId, [memberId, clientId, instanceId ?? "", ...request.topics ?? []]);
+    validateHeartbeat(request);
     const loaded = this.#groups.get(groupId)?.group;
     const patterns = loaded?.kind === "consumer" ? loaded.patterns : [];
     await this.#topics.prepare(pattern ? [...patterns, pattern] : patterns, caller);
