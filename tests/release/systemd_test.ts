@@ -191,12 +191,6 @@ const SCENARIOS: Record<string, (hosts: Hosts) => Promise<void>> = {
   },
 
   async "a lost quorum without a backup, and a shared directory as the new bucket"(hosts) {
-    // The last restore left segments in the bucket, which this scenario gives up.
-    await untilSucceeds(
-      hosts,
-      1,
-      "walrus cli check >report; ! grep -E 'only in the bucket|keep the prefix' report",
-    );
     await hosts.exec(1, "systemctl stop walrus");
     for (const id of IDS.slice(1)) await hosts.run(id, "move aside");
     await hosts.exec(1, `walrus restore --from-dir ${DATA} --yes`);

@@ -510,3 +510,19 @@ for (const seed of testSeeds(8)) {
     cluster.finish();
   });
 }
+
+Deno.test("A restored cluster doesn't need the old bucket for an empty segment", async () => {
+  const cluster = await damagedCluster("empty", "", { bucket: BUCKET });
+  const machine = cluster.machines[0]!;
+  await cluster.write(2);
+  // Each restore seals the open segment, which is empty after the first one.
+  for (let count = 0; count < 3; count++) {
+    machine.kill();
+    const { inBucket } = await restore(cluster);
+    assert.equal(inBucket.size, 0);
+    await cluster.wait(5000);
+  }
+  assert.deepEqual([...(await cluster.consume()).messages.values()], [valueOf(0), valueOf(1)]);
+  assert.equal(await cluster.check(), "");
+  cluster.finish();
+});

@@ -138,7 +138,8 @@ export class DirectoryPartition {
     if (isOffloaded(segment)) return true;
     const { stores } = this.#source;
     const isLocal = stores.length === 1 && stores[0]!.logs.has(logNameOf(targetOf(name, segment)));
-    if (hasState || isLocal) return false;
+    // An empty segment may have no log on any node.
+    if (hasState || isLocal || segment.length === 0) return false;
     // ⛔ The partial copy of a stale directory must not replace the complete one in the bucket.
     return logs.length === 0 || !(await this.#scan(found, () => {})).log.isComplete;
   }
