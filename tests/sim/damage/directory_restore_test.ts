@@ -519,7 +519,7 @@ Deno.test("A restored cluster doesn't need the old bucket for an empty segment",
   for (let count = 0; count < 3; count++) {
     machine.kill();
     const { inBucket } = await restore(cluster);
-    assert.equal(inBucket.size, 0);
+    assert.equal(inBucket?.size, 0);
     await cluster.wait(5000);
   }
   assert.deepEqual([...(await cluster.consume()).messages.values()], [valueOf(0), valueOf(1)]);
