@@ -526,3 +526,18 @@ Deno.test("A restored cluster doesn't need the old bucket for an empty segment",
   assert.equal(await cluster.check(), "");
   cluster.finish();
 });
+
+Deno.test("A restored cluster doesn't need the old bucket for an offloaded, empty segment", async () => {
+  const cluster = await damagedCluster("idle", "local.retention.ms=1000", { bucket: BUCKET });
+  const machine = cluster.machines[0]!;
+  for (let count = 0; count < 2; count++) {
+    machine.kill();
+    const { inBucket } = await restore(cluster);
+    assert.equal(inBucket?.size, 0);
+    await cluster.wait(15_000);
+  }
+  await cluster.write(1);
+  assert.deepEqual([...(await cluster.consume()).messages.values()], [valueOf(0)]);
+  assert.equal(await cluster.check(), "");
+  cluster.finish();
+});

@@ -7,6 +7,7 @@
 
 import { type RecordBatch, RecordReader } from "../../../../storage/mod.ts";
 import {
+  isFolded,
   isInternal,
   isOffloaded,
   openSegmentOf,
@@ -133,13 +134,14 @@ export class DirectoryPartition {
     const { hasSeal, logs, segment } = found;
     const { name, producersSegment, queuesSegment } = this.#original;
     if (!hasSeal || segment.stored === null || isInternal(name)) return false;
+    // An empty segment may have no log on any node.
+    if (segment.length === 0 && !isFolded(segment)) return false;
     // The closing segment is built from local state.
     const hasState = segment.number === producersSegment || segment.number === queuesSegment;
     if (isOffloaded(segment)) return true;
     const { stores } = this.#source;
     const isLocal = stores.length === 1 && stores[0]!.logs.has(logNameOf(targetOf(name, segment)));
-    // An empty segment may have no log on any node.
-    if (hasState || isLocal || segment.length === 0) return false;
+    if (hasState || isLocal) return false;
     // ⛔ The partial copy of a stale directory must not replace the complete one in the bucket.
     return logs.length === 0 || !(await this.#scan(found, () => {})).log.isComplete;
   }
