@@ -33,6 +33,12 @@ const OWN_WARNINGS: Readonly<Record<string, RegExp>> = {
 /** Each removal must cause this warning, which asks the operator to rotate the cluster password. */
 const ROTATION_REMINDER = /job=password-rotation .* exposed to a removed node/;
 
+/**
+ * kafka-go forgets its member id if the coordinator moves during its join. It then waits until that member's session
+ * ends. To see it on Kafka, reassign the group's offsets partition just before a JoinGroup request.
+ */
+const FORGOTTEN_MEMBER = { line: /Failed to join group kafka-go: \[16\]/, sessionMs: 30_000 };
+
 /** The result of a run. It has passed if it has no failures. */
 export interface Verdict {
   readonly failures: Finding[];
@@ -52,8 +58,15 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
   const verdict: Verdict = { failures: [], withinBudget: [], listed: [], coverage, trends: [] };
   const disruptions = eventsOf(timeline, "disruption");
   const share = eventsOf(timeline, "rate")[0]?.share ?? 1;
+  const failedJoins = eventsOf(timeline, "finding").filter(({ text }) =>
+    FORGOTTEN_MEMBER.line.test(text)
+  );
   for (const window of windows) {
-    judgeWindow(window, { budget: budgetOf(window, { kafka, share }), verdict });
+    const budget = budgetOf(window, { kafka, share });
+    if (failedJoins.some((join) => isDuring(join, window))) {
+      budget.delayMs = (budget.delayMs ?? 0) + FORGOTTEN_MEMBER.sessionMs;
+    }
+    judgeWindow(window, { budget, verdict });
   }
   for (const finding of [...outside.findings, ...stallsIn(outside)]) {
     verdict[isHarmless(finding, disruptions) ? "listed" : "failures"].push(finding);
@@ -67,6 +80,10 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
     }
   }
   return verdict;
+}
+
+function isDuring({ source, timeMs }: Finding, { client, endMs, startMs }: Window): boolean {
+  return source === client && startMs <= timeMs && timeMs <= endMs;
 }
 
 function judgeWindow(

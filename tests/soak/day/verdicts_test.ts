@@ -103,6 +103,17 @@ Deno.test("judge() allows a stall only at a disruption, and within its budget", 
   assert.deepEqual(run([], [80, 101]).kinds, ["stall"]);
 });
 
+Deno.test("judge() adds one session timeout for a client that has forgotten its member id", () => {
+  const join = (second: number) => ({
+    ...finding("client log", second),
+    text: "Failed to join group kafka-go: [16] Not Coordinator",
+  });
+  assert.deepEqual(run([join(110)], [100, 170]).kinds, []);
+  assert.deepEqual(run([join(110)], [100, 171]).kinds, ["stall"]);
+  assert.deepEqual(run([stop(300), join(301)], [100, 141]).kinds, ["stall"]);
+  assert.ok(run([{ ...join(110), source: "b" }], [100, 141]).kinds.includes("stall"));
+});
+
 Deno.test("judge() fails a node's warning, even during a stop", () => {
   assert.deepEqual(run([{ ...finding("node warning", 101), source: "primary 1" }]).kinds, [
     "node warning",
