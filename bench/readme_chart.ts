@@ -11,8 +11,8 @@ import { type Metric, SERVERS, spreadOf, type Workload } from "./workloads.ts";
 const CPU: Metric = { name: VALUES.cpu, title: "CPU per message, µs", better: "lower" };
 const MEMORY: Metric = { name: VALUES.memory, title: "Memory, MiB", better: "lower" };
 const LEGEND = [
-  "Walrus acknowledges after an fsync, and Kafka by default does not. One node, Java clients, messages of 1,000 bytes.",
-  "Bars show the median turn, or the p99 of all messages. Lines show the range of the turns.",
+  "Walrus acknowledges after an fsync, and Kafka by default does not. Java clients, messages of 1,000 bytes.",
+  "Bars show the median turn, or the p99 of all messages. Lines show the range of the turns. One node, unless stated.",
 ];
 /** The chart has its own background, because the page's theme can differ from the browser's. */
 const STYLE = `<style>
