@@ -5,7 +5,7 @@
  * @module
  */
 
-import { bisect, type Clock } from "../../../world/mod.ts";
+import { bisect, type Clock, Link, LinkedList } from "../../../world/mod.ts";
 import { DelayLimit, type DelayLimitDeps, type Flight } from "./delay_limit.ts";
 
 /** The token bucket within which a flow is light. */
@@ -77,6 +77,8 @@ export interface Ticket {
   readonly isLight: boolean;
   /** `null` until it is admitted. */
   flight: Flight | null;
+  /** Its place among the heavy appends in flight. */
+  link: Link<Ticket> | null;
   /** Called in a microtask, if it is admitted after a wait. */
   onAdmitted: (() => void) | null;
   /** Called after {@link ADMISSION_WAIT_MS_MAX}. It must release the ticket. */
@@ -105,7 +107,7 @@ export class AppendWindow {
   readonly #finishes: WeakMap<Flow, number> = new WeakMap();
   #virtualTime = 0;
   /** The appends that `#heavyBytes` counts. */
-  readonly #heavy: Set<Ticket> = new Set();
+  readonly #heavy: LinkedList<Ticket> = new LinkedList();
   /** The number of overdue appends, by key. They wait for a quorum or a coordinator, and hold up only their own key. */
   readonly #overdue: Map<string, number> = new Map();
   #lastDelayMs = 0;
@@ -133,6 +135,7 @@ export class AppendWindow {
       requestedMs,
       isLight,
       flight: null,
+      link: null,
       onAdmitted: null,
       onExpired: null,
     };
@@ -160,13 +163,19 @@ export class AppendWindow {
       return ticket.flow.addWaiting(-1);
     }
     if (ticket.isLight) this.#lightBytes -= ticket.lengthBytes;
-    else if (this.#heavy.delete(ticket)) this.#heavyBytes -= ticket.lengthBytes;
+    else if (ticket.link !== null) this.#removeHeavy(ticket);
     else this.#addOverdue(ticket.key, -1);
     if (this.#queue.length > 0) this.#limit.onBlocked();
     const delayMs = this.#limit.end(ticket.flight, hasSucceeded);
     if (hasSucceeded) this.#lastDelayMs = delayMs;
     this.#deps.onEnded(delayMs);
     this.#admitWaiting();
+  }
+
+  #removeHeavy(ticket: Ticket): void {
+    ticket.link!.remove();
+    ticket.link = null;
+    this.#heavyBytes -= ticket.lengthBytes;
   }
 
   #addOverdue(key: string, change: 1 | -1): void {
@@ -188,10 +197,9 @@ export class AppendWindow {
   #sweep(): void {
     const nowMs = this.#deps.clock.nowMs();
     const overdueMs = Math.max(OVERDUE.minMs, OVERDUE.factor * this.#lastDelayMs);
-    for (const ticket of this.#heavy) {
+    for (const ticket of this.#heavy.toArray()) {
       if (nowMs - ticket.flight!.startMs < overdueMs) break;
-      this.#heavy.delete(ticket);
-      this.#heavyBytes -= ticket.lengthBytes;
+      this.#removeHeavy(ticket);
       this.#addOverdue(ticket.key, 1);
     }
     for (const { ticket } of [...this.#queue]) {
@@ -243,7 +251,8 @@ export class AppendWindow {
     if (ticket.isLight) this.#lightBytes += ticket.lengthBytes;
     else {
       this.#heavyBytes += ticket.lengthBytes;
-      this.#heavy.add(ticket);
+      ticket.link = new Link(ticket);
+      this.#heavy.append(ticket.link);
     }
     ticket.flight = this.#limit.begin(ticket.lengthBytes, nowMs);
   }
