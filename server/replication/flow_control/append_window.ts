@@ -10,6 +10,8 @@ import { DelayLimit, type DelayLimitDeps, type Flight } from "./delay_limit.ts";
 
 /** The token bucket within which a flow is light. */
 const LIGHT = { burstBytes: 64 * 1024, bytesPerMs: 256 } as const;
+/** The bucket shrinks to this part of a waiting flow's share. Otherwise many slowed producers would all be light. */
+const LIGHT_SHARE_MAX = 1 / 2;
 /** Time after a light append for which the strict target applies, in milliseconds. */
 const STRICT_FOR_MS = 2000;
 /** Interval between the checks for overdue and expired appends, while any waits, in milliseconds. */
@@ -104,7 +106,9 @@ export class AppendWindow {
   #heavyBytes = 0;
   /** The waiting appends by their virtual finish time, in bytes. The next one is last. */
   readonly #queue: { ticket: Ticket; finish: number }[] = [];
-  readonly #finishes: WeakMap<Flow, number> = new WeakMap();
+  /** The last finish time of each flow, and the number of its appends in the queue. */
+  readonly #backlogs: WeakMap<Flow, { finish: number; count: number }> = new WeakMap();
+  #waitingFlows = 0;
   #virtualTime = 0;
   /** The appends that `#heavyBytes` counts. */
   readonly #heavy: LinkedList<Ticket> = new LinkedList();
@@ -122,7 +126,9 @@ export class AppendWindow {
   request(flow: Flow, { key, lengthBytes }: Pick<Ticket, "key" | "lengthBytes">): Ticket {
     const { clock, light } = this.#deps;
     const requestedMs = clock.nowMs();
-    const isLightFlow = flow.charge(lengthBytes, requestedMs);
+    const shareBytesPerMs = this.#limit.bytesPerMs / this.#waitingFlows;
+    const weight = Math.max(1, LIGHT.bytesPerMs / (LIGHT_SHARE_MAX * shareBytesPerMs));
+    const isLightFlow = flow.charge(weight * lengthBytes, requestedMs);
     if (isLightFlow) light.lastMs = requestedMs;
     this.#limit.isStrict = requestedMs - light.lastMs < STRICT_FOR_MS;
     const { limitBytes } = this.#limit;
@@ -160,7 +166,7 @@ export class AppendWindow {
     ticket.onExpired = null;
     if (ticket.flight === null) {
       this.#queue.splice(this.#queue.findIndex((each) => each.ticket === ticket), 1);
-      return ticket.flow.addWaiting(-1);
+      return this.#endWait(ticket.flow);
     }
     if (ticket.isLight) this.#lightBytes -= ticket.lengthBytes;
     else if (ticket.link !== null) this.#removeHeavy(ticket);
@@ -224,8 +230,10 @@ export class AppendWindow {
 
   #enqueue(ticket: Ticket): void {
     const { flow, lengthBytes } = ticket;
-    const finish = Math.max(this.#virtualTime, this.#finishes.get(flow) ?? 0) + lengthBytes;
-    this.#finishes.set(flow, finish);
+    const backlog = this.#backlogs.get(flow) ?? { finish: 0, count: 0 };
+    const finish = Math.max(this.#virtualTime, backlog.finish) + lengthBytes;
+    this.#backlogs.set(flow, { finish, count: backlog.count + 1 });
+    if (backlog.count === 0) this.#waitingFlows++;
     const index = bisect(this.#queue.length, (at) => this.#queue[at]!.finish > finish);
     this.#queue.splice(index, 0, { ticket, finish });
     flow.addWaiting(1);
@@ -244,7 +252,12 @@ export class AppendWindow {
     this.#admit(ticket, nowMs);
     this.#deps.onWaited(nowMs - ticket.requestedMs);
     queueMicrotask(() => ticket.onAdmitted?.());
-    ticket.flow.addWaiting(-1);
+    this.#endWait(ticket.flow);
+  }
+
+  #endWait(flow: Flow): void {
+    if (--this.#backlogs.get(flow)!.count === 0) this.#waitingFlows--;
+    flow.addWaiting(-1);
   }
 
   #admit(ticket: Ticket, nowMs: number): void {

@@ -68,6 +68,19 @@ Deno.test("AppendWindow admits a light append while it is full, and forgets a ca
   assert.deepEqual(admitted(), [true, false, true, true]);
 });
 
+Deno.test("AppendWindow counts a producer as heavy only while many others wait", () => {
+  const window = testFlowControl().windowOf(1);
+  const request = (lengthBytes: number, flow = new Flow()) =>
+    window.request(flow, { key: "t", lengthBytes });
+  const bulk = new Flow();
+  for (let i = 0; i < 100; i++) request(1e6, bulk);
+  assert.ok(request(16_000).isLight, "the appends of one flow count once");
+  const crowd = Array.from({ length: 100 }, () => request(1e6));
+  assert.deepEqual([request(16_000).isLight, request(100).isLight], [false, true]);
+  for (const ticket of crowd) window.release(ticket, false);
+  assert.ok(request(16_000).isLight);
+});
+
 Deno.test("DelayLimit reaches the strict target after a slow first flight", () => {
   let nowMs = 0;
   const limit = new DelayLimit({ clock: { nowMs: () => nowMs }, store: { appendedBytes: 0 } });

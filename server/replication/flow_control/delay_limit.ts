@@ -57,6 +57,11 @@ export class DelayLimit {
     this.#deps = deps;
   }
 
+  /** The estimated rate of the path. It is always positive. */
+  get bytesPerMs(): number {
+    return this.#bytesPerMs;
+  }
+
   get limitBytes(): number {
     return Math.max(LIMIT_BYTES_MIN, this.#bytesPerMs * this.#targetMs);
   }
