@@ -689,11 +689,23 @@ export class SegmentWriter {
     if (!(error instanceof DiskFullError)) return;
     const { clock, diskSpace } = this.#context;
     const nowMs = clock.nowMs();
-    this.#fullSinceMs ??= nowMs;
-    const isSoleReplica = this.#isSoleReplica;
-    if (!isSoleReplica && nowMs - this.#fullSinceMs < DISK_FULL_GRACE_MS) return;
-    diskSpace.rejectedLocally(lengthBytes);
-    if (!isSoleReplica && !this.isClusterDiskFull) this.abandon("the local disk is full");
+    if (this.#isSoleReplica) diskSpace.rejectedLocally(lengthBytes);
+    else if (this.#fullSinceMs === null) {
+      this.#fullSinceMs = nowMs;
+      // A client may retry only after seconds. The segment then already has its next leader.
+      clock.after(DISK_FULL_GRACE_MS, () => {
+        if (this.#fullSinceMs === nowMs && diskSpace.isFull && !this.#isClosed) {
+          this.#leaveFullDisk();
+        }
+      });
+    } else if (nowMs - this.#fullSinceMs >= DISK_FULL_GRACE_MS) {
+      diskSpace.rejectedLocally(lengthBytes);
+      this.#leaveFullDisk();
+    }
+  }
+
+  #leaveFullDisk(): void {
+    if (!this.isClusterDiskFull) this.abandon("the local disk is full");
   }
 
   #closeNow(): void {

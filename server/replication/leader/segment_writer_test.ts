@@ -166,6 +166,15 @@ Deno.test("SegmentWriter abandons a segment when its disk has been full for a wh
   assert.equal(abandoned.length, 1);
 });
 
+Deno.test("SegmentWriter leaves a full disk before the client retries", async () => {
+  const { clock, writer, abandoned } = await openWriter([1, 2, 3], 100, { isDiskFull: true });
+  writer.log.appendFor = (waiter) => queueMicrotask(() => waiter.reject(new DiskFullError("full")));
+  await clock.settle(assert.rejects(appendTo(writer, entry), DiskFullError));
+  assert.equal(abandoned.length, 0);
+  await clock.runFor(DISK_FULL_GRACE_MS);
+  assert.equal(abandoned.length, 1);
+});
+
 Deno.test("SegmentWriter.expire() abandons a segment if the local disk stalls, even if followers commit", async () => {
   const { clock, writer, abandoned } = await openWriter([1, 2, 3]);
   const append = writer.log.appendFor.bind(writer.log);

@@ -41,7 +41,8 @@ export interface TestWriter {
 export async function openWriter(
   replicas: readonly number[],
   entriesMax = 100_000,
-  { mayFit = () => false, textEntries }: {
+  { isDiskFull = false, mayFit = () => false, textEntries }: {
+    isDiskFull?: boolean;
     textEntries?: number;
     mayFit?: (lengthBytes: number) => boolean;
   } = {},
@@ -61,7 +62,7 @@ export async function openWriter(
     timeouts: DEFAULT_TIMEOUTS,
     meter: fake<AppendMeter>({ add: () => {}, work: { addDelay: () => {} } }),
     diskSpace: {
-      isFull: false,
+      isFull: isDiskFull,
       mayFit,
       committed: () => {},
       rejectedLocally: (lengthBytes: number) => {

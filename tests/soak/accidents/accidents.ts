@@ -59,11 +59,12 @@ export async function untilRecovered(load: Subject["load"]): Promise<void> {
 
 /** A node has preallocated files, and frees space by itself. So the disk is filled until an append fails. */
 async function fillDisk({ findings, load, site, victim: { volume } }: Scene): Promise<void> {
+  const startMs = Date.now();
   await until("the node rejects appends", async () => {
     await volume.fill({ leaveBytes: FREE_BYTES });
     await bulkLoad(site, BULK_MESSAGES / 10);
-    return eventsOf(readTimeline(findings.folder), "finding").some(({ text }) =>
-      text.includes("the disk is full;")
+    return eventsOf(readTimeline(findings.folder), "finding").some(({ text, timeMs }) =>
+      timeMs >= startMs && text.includes("the disk is full;")
     );
   });
   await untilRecovered(load);
