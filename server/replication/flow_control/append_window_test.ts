@@ -81,6 +81,19 @@ Deno.test("AppendWindow counts a producer as heavy only while many others wait",
   assert.ok(request(16_000).isLight);
 });
 
+Deno.test("AppendWindow keeps a flow light after slow commits of a quiet node", async () => {
+  const clock = new SimClock();
+  const window = testFlowControl(clock).windowOf(1);
+  const request = (lengthBytes: number) => window.request(new Flow(), { key: "t", lengthBytes });
+  for (let i = 1; i <= 400; i++) {
+    const ticket = request(100);
+    await clock.runFor(i % 20 === 0 ? 150 : 1);
+    window.release(ticket, true);
+  }
+  for (let i = 0; i < 4; i++) request(1e6);
+  assert.ok(request(16_000).isLight);
+});
+
 Deno.test("DelayLimit reaches the strict target after a slow first flight", () => {
   let nowMs = 0;
   const limit = new DelayLimit({ clock: { nowMs: () => nowMs }, store: { appendedBytes: 0 } });

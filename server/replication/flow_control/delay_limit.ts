@@ -57,9 +57,9 @@ export class DelayLimit {
     this.#deps = deps;
   }
 
-  /** The estimated rate of the path. It is always positive. */
+  /** The estimated rate of the path. It has a floor, because each slow commit of a quiet node lowers the estimate. */
   get bytesPerMs(): number {
-    return this.#bytesPerMs;
+    return Math.max(this.#bytesPerMs, LIMIT_BYTES_MIN / RELAXED_MS);
   }
 
   get limitBytes(): number {
