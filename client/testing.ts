@@ -13,7 +13,8 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
 /** Runs a node until stdin closes, and then deletes its files. The kernel also closes it if the test is killed. */
-const SUPERVISOR = `TMPDIR=$(mktemp -d) || exit; export TMPDIR
+const SUPERVISOR = `PATH=$PATH:/usr/bin:/bin
+TMPDIR=$(mktemp -d) || exit; export TMPDIR
 exec 3<&0
 "$@" & node=$!
 (read -r _ <&3; kill $node; sleep 10; kill -9 $node) 2>/dev/null &
@@ -58,7 +59,7 @@ export async function startWalrus(
     `unset ${name}\n`
   );
   // In a process group of its own, the supervisor survives a signal to the test's group.
-  const child = spawn("sh", [
+  const child = spawn("/bin/sh", [
     "-c",
     unset.join("") + SUPERVISOR,
     "sh",
