@@ -341,6 +341,16 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/ConsumerGroupHeartbeat error: UNRELEASED_INSTANCE_ID, NONE/),
   },
   {
+    request: "A static KIP-848 member stops before it has revoked a partition",
+    kafka: "May keep it for that member",
+    walrus: "Assigns it to its next owner",
+    reason: "The member no longer consumes it.",
+    matches: like(
+      /ConsumerGroupHeartbeat assignment: null, \{error:NONE,assigned:1\}/,
+      after(/"instanceId":"static","memberEpoch":-2/),
+    ),
+  },
+  {
     request: "A classic member's assignment in a KIP-848 group",
     kafka: "Has the version of its subscription",
     walrus: "Has version 0",
