@@ -77,6 +77,7 @@ export interface Ticket {
   readonly requestedMs: number;
   /** Whether it has passed the queue. */
   readonly isLight: boolean;
+  wasQueued: boolean;
   /** `null` until it is admitted. */
   flight: Flight | null;
   /** Its place among the heavy appends in flight. */
@@ -106,9 +107,10 @@ export class AppendWindow {
   #heavyBytes = 0;
   /** The waiting appends by their virtual finish time, in bytes. The next one is last. */
   readonly #queue: { ticket: Ticket; finish: number }[] = [];
-  /** The last finish time of each flow, and the number of its appends in the queue. */
+  /** The last finish time of each flow, and the number of its queued appends that haven't ended. */
   readonly #backlogs: WeakMap<Flow, { finish: number; count: number }> = new WeakMap();
-  #waitingFlows = 0;
+  /** The flows with such appends. One commit can empty the queue, although the overload lasts. */
+  #backloggedFlows = 0;
   #virtualTime = 0;
   /** The appends that `#heavyBytes` counts. */
   readonly #heavy: LinkedList<Ticket> = new LinkedList();
@@ -126,7 +128,7 @@ export class AppendWindow {
   request(flow: Flow, { key, lengthBytes }: Pick<Ticket, "key" | "lengthBytes">): Ticket {
     const { clock, light } = this.#deps;
     const requestedMs = clock.nowMs();
-    const shareBytesPerMs = this.#limit.bytesPerMs / this.#waitingFlows;
+    const shareBytesPerMs = this.#limit.bytesPerMs / this.#backloggedFlows;
     const weight = Math.max(1, LIGHT.bytesPerMs / (LIGHT_SHARE_MAX * shareBytesPerMs));
     const isLightFlow = flow.charge(weight * lengthBytes, requestedMs);
     if (isLightFlow) light.lastMs = requestedMs;
@@ -140,6 +142,7 @@ export class AppendWindow {
       lengthBytes,
       requestedMs,
       isLight,
+      wasQueued: false,
       flight: null,
       link: null,
       onAdmitted: null,
@@ -164,9 +167,10 @@ export class AppendWindow {
   release(ticket: Ticket, hasSucceeded: boolean): void {
     ticket.onAdmitted = null;
     ticket.onExpired = null;
+    if (ticket.wasQueued && --this.#backlogs.get(ticket.flow)!.count === 0) this.#backloggedFlows--;
     if (ticket.flight === null) {
       this.#queue.splice(this.#queue.findIndex((each) => each.ticket === ticket), 1);
-      return this.#endWait(ticket.flow);
+      return ticket.flow.addWaiting(-1);
     }
     if (ticket.isLight) this.#lightBytes -= ticket.lengthBytes;
     else if (ticket.link !== null) this.#removeHeavy(ticket);
@@ -233,9 +237,10 @@ export class AppendWindow {
     const backlog = this.#backlogs.get(flow) ?? { finish: 0, count: 0 };
     const finish = Math.max(this.#virtualTime, backlog.finish) + lengthBytes;
     this.#backlogs.set(flow, { finish, count: backlog.count + 1 });
-    if (backlog.count === 0) this.#waitingFlows++;
+    if (backlog.count === 0) this.#backloggedFlows++;
     const index = bisect(this.#queue.length, (at) => this.#queue[at]!.finish > finish);
     this.#queue.splice(index, 0, { ticket, finish });
+    ticket.wasQueued = true;
     flow.addWaiting(1);
     this.#maybeScheduleSweep();
   }
@@ -252,12 +257,7 @@ export class AppendWindow {
     this.#admit(ticket, nowMs);
     this.#deps.onWaited(nowMs - ticket.requestedMs);
     queueMicrotask(() => ticket.onAdmitted?.());
-    this.#endWait(ticket.flow);
-  }
-
-  #endWait(flow: Flow): void {
-    if (--this.#backlogs.get(flow)!.count === 0) this.#waitingFlows--;
-    flow.addWaiting(-1);
+    ticket.flow.addWaiting(-1);
   }
 
   #admit(ticket: Ticket, nowMs: number): void {

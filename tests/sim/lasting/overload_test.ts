@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { testSeeds } from "../../helpers/world/test_effort.ts";
 import { drawOverloadCase, runOverloadCase } from "./overload.ts";
 
-// In seed 5, a saturated disk was called impaired. In 99447406, 35 slowed producers counted as light.
-for (const seed of new Set([5, 99447406, ...testSeeds(3)])) {
+// In seed 5, a saturated disk was called impaired. In 99447448, 22 slowed producers counted as light.
+for (const seed of new Set([5, 99447448, ...testSeeds(3)])) {
   Deno.test(`Overload costs neither the rate nor a leader, seed ${seed}`, async () => {
     const spec = drawOverloadCase(seed);
     const { bytesPerSecond, lightMs, problems } = await runOverloadCase(spec);
