@@ -75,8 +75,9 @@ export interface Ticket {
   /** Appends with the same key get stuck together: those of one partition, or of one transaction. */
   readonly key: string;
   readonly requestedMs: number;
-  /** Whether it has passed the queue. */
+  /** Whether it has bypassed the queue as a light append. */
   readonly isLight: boolean;
+  /** Whether it had to wait. Its flow then counts as backlogged until the release. */
   wasQueued: boolean;
   /** `null` until it is admitted. */
   flight: Flight | null;
