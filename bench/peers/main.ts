@@ -64,7 +64,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
     "fixed-rate": everyday("100:5000:4:4", {
       peers: KAFKAS,
       isPinned: true,
-      timing: { rounds: 5, seconds: 20, warmUpSeconds: 20 },
+      timing: { rounds: 12, seconds: 20, warmUpSeconds: 20 },
       goals: { [`${VALUES.overallP99} ÷ kafka`]: ["≤", 1.5] },
     }),
     replay: replay(12, {
