@@ -243,6 +243,15 @@ Deno.test("JSON Schema finds a reference by its name or its $id", () => {
   }
 });
 
+Deno.test("JSON Schema applies a reference of a newer draft", () => {
+  const $schema = "https://json-schema.org/draft/2020-12/schema";
+  const { encode } = codecOf("JSON", { $ref: "tuple" }, {
+    tuple: { $schema, prefixItems: [{ type: "number" }] },
+  });
+  assert.equal(encode("[1]"), "5b315d");
+  assert.throws(() => encode("[true]"), /Expected "number"/);
+});
+
 Deno.test("Protobuf knows all of google.type, and shows a time that is out of range", () => {
   const files =
     "calendar_period color date datetime dayofweek decimal expr fraction interval latlng localized_text money month phone_number postal_address quaternion timeofday";
