@@ -67,7 +67,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     const partition = partitionNow(stored.partition.name);
     if (!partition || !hasTopicEpoch(partition, stored.partition.topicEpoch)) continue;
     const { commitMetadata, offset } = inCurrentEpoch(partition, stored);
-    const committed_ms = commitMetadata?.committedMs ?? null;
+    const committed_ms = commitMetadata?.committedMs ?? (stored.writtenMs || null);
     put(stored.groupId, partition.name, { committedOffset: offset, committed_ms, member: null });
   }
   const summaries = new Map<string, Omit<GroupReport, "positions" | "topics" | "lag">>();

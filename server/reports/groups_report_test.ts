@@ -21,7 +21,14 @@ function view({ ends = {} as Record<string, number> } = {}) {
 
 function position(groupId: string, name: string, offset: number): StoredOffset {
   const { topicEpoch } = view().partitionNow(name) ?? { topicEpoch: 1 };
-  return { groupId, partition: { name, topicEpoch }, offset, commitMetadata: null, storedAt: 0 };
+  return {
+    groupId,
+    partition: { name, topicEpoch },
+    offset,
+    commitMetadata: null,
+    storedAt: 0,
+    writtenMs: 0,
+  };
 }
 
 const MEMBER = { id: "m", clientId: "app", host: "::1" };

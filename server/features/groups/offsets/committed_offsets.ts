@@ -302,7 +302,10 @@ export class CommittedOffsets {
       const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, {
         offset: table.end,
       });
-      while (reader.next()) table.apply(decodeOffsetRecord(reader.message()), reader.offset);
+      while (reader.next()) {
+        const message = reader.message();
+        table.apply(decodeOffsetRecord(message), reader.offset, message.timestampMs ?? 0);
+      }
       table.end = Math.max(table.end, reader.endOffset);
     }
     return isCompacted;

@@ -72,8 +72,8 @@ export class OffsetTable {
   }
 
   /** Applies the next record, which is at `offset` in the offsets topic. */
-  apply(record: OffsetRecord, offset: number): void {
-    if (record.kind === "offset") this.groups.apply(record, offset);
+  apply(record: OffsetRecord, offset: number, timestampMs: number = 0): void {
+    if (record.kind === "offset") this.groups.apply(record, { at: offset, timestampMs });
     else this.transactionalIds.apply(record, offset);
     this.end = offset + 1;
   }

@@ -12,6 +12,7 @@
  * @module
  */
 
+import type { Clock } from "../../../../world/mod.ts";
 import { isRejection, type SegmentOwner } from "../coordination/mod.ts";
 import { KeyedMessages } from "../../../records/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../../../quotas/mod.ts";
@@ -64,6 +65,7 @@ interface AppendDeps {
 export class OffsetWriter {
   readonly #log: SegmentOwner;
   readonly #table: OffsetTable;
+  readonly #clock: Pick<Clock, "wallMs">;
   readonly #lagProbe: Pick<LagProbe, "hasLag">;
   readonly #appendDeps: AppendDeps;
   readonly #retentionMs: () => number;
@@ -76,7 +78,8 @@ export class OffsetWriter {
 
   constructor(
     log: SegmentOwner,
-    { lagProbe, retentionMs, storageQuotas, table }: Pick<AppendDeps, "storageQuotas"> & {
+    { clock, lagProbe, retentionMs, storageQuotas, table }: Pick<AppendDeps, "storageQuotas"> & {
+      clock: Pick<Clock, "wallMs">;
       table: OffsetTable;
       lagProbe: Pick<LagProbe, "hasLag">;
       retentionMs: () => number;
@@ -89,6 +92,7 @@ export class OffsetWriter {
       storageQuotas,
     };
     this.#lagProbe = lagProbe;
+    this.#clock = clock;
     this.#log = log;
     this.#table = table;
     log.addState({
@@ -150,7 +154,9 @@ export class OffsetWriter {
       unapplied.length > 0 && unapplied[0]!.end <= append.end && unapplied[0]!.start <= table.end
     ) {
       const { end, records, start } = unapplied.shift()!;
-      while (table.end < end) table.apply(records[table.end - start]!, table.end);
+      while (table.end < end) {
+        table.apply(records[table.end - start]!, table.end, this.#clock.wallMs());
+      }
       table.checkedSegment = Math.max(table.checkedSegment, segment);
     }
   }

@@ -6,7 +6,7 @@
  * | 4, n | owner |
  * | 4 | size of its records on disk |
  * | 4, 4n | the partitions, as their numbers in this process |
- * | 8, 8 | for each partition: the offset and `storedAt` … |
+ * | 8, 8, 8 | for each partition: the offset, `storedAt` and `writtenMs` … |
  * | 1, 4, 8, 4, n | … and, if it has commit metadata, the leader epoch plus 1, the commit time and the string |
  *
  * @module
@@ -33,6 +33,8 @@ export interface StoredOffset extends OffsetRecordKey {
   readonly commitMetadata: CommitMetadata | null;
   /** See {@link OffsetCommit.storedAt}. */
   readonly storedAt: number;
+  /** Without commit metadata: the timestamp of the record, which is its commit time. 0 if unknown. */
+  readonly writtenMs: number;
 }
 
 /** A partition with records. All groups share one such object. */
@@ -100,8 +102,8 @@ export class StoredGroup implements GroupSize {
   encode(writer: ByteWriter): void {
     writer.string(this.owner).u32(this.diskBytes).u32(this.count);
     for (const { number } of this.records.keys()) writer.u32(number);
-    for (const { commitMetadata, offset, storedAt } of this.records.values()) {
-      writer.u64(offset).u64(storedAt).bool(commitMetadata !== null);
+    for (const { commitMetadata, offset, storedAt, writtenMs } of this.records.values()) {
+      writer.u64(offset).u64(storedAt).u64(writtenMs).bool(commitMetadata !== null);
       if (commitMetadata === null) continue;
       const { committedMs, leaderEpoch, metadata } = commitMetadata;
       writer.u32(leaderEpoch + 1).u64(committedMs).string(metadata).bool(
@@ -139,13 +141,21 @@ export class StoredGroup implements GroupSize {
     for (const partition of partitions) {
       const offset = reader.u64();
       const storedAt = reader.u64();
+      const writtenMs = reader.u64();
       const commitMetadata = !reader.bool() ? null : {
         leaderEpoch: reader.u32() - 1,
         committedMs: reader.u64(),
         metadata: reader.string(SPILLED_BYTES_MAX),
         ...reader.bool() && { isMirrored: true as const },
       };
-      records.set(partition, { partition, groupId: this.id, offset, commitMetadata, storedAt });
+      records.set(partition, {
+        partition,
+        groupId: this.id,
+        offset,
+        commitMetadata,
+        storedAt,
+        writtenMs,
+      });
     }
     return records;
   }

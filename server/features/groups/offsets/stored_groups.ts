@@ -128,7 +128,10 @@ export class StoredGroups {
   }
 
   /** Applies the record at the log offset `at`. */
-  apply(commit: OffsetCommit & { owner: string }, at: number): void {
+  apply(
+    commit: OffsetCommit & { owner: string },
+    { at, timestampMs }: { at: number; timestampMs: number },
+  ): void {
     const { commitMetadata, offset, owner, storedAt = at } = commit;
     this.#nowMs = commitMetadata?.committedMs ?? this.#nowMs;
     const group = this.get(commit.groupId) ?? this.#addResident(new StoredGroup(commit.groupId));
@@ -137,8 +140,16 @@ export class StoredGroups {
     const before = { owner: group.owner, charge: this.#chargeOf(group) };
     this.#cachedBytes -= cachedBytesOf(group);
     group.diskBytes += diskBytesOf(commit) - diskBytesOf(records.get(partition));
+    const writtenMs = commitMetadata === null ? Math.max(0, Math.round(timestampMs)) : 0;
     if (offset === null) records.delete(partition);
-    else records.set(partition, { partition, groupId, offset, commitMetadata, storedAt });
+    else {records.set(partition, {
+        partition,
+        groupId,
+        offset,
+        commitMetadata,
+        storedAt,
+        writtenMs,
+      });}
     partition.groupCount += records.size - group.count;
     group.count = records.size;
     this.#cachedBytes += cachedBytesOf(group);
