@@ -1,23 +1,31 @@
 /**
- * The group of a tail: its commits, and the partitions that it owns. Partitions change only between two messages.
+ * The group of a loop: its membership, and when it commits. `GroupOffsets` decides what it commits.
+ *
+ * | State        | The loop                                       | Next                             |
+ * | ------------ | ---------------------------------------------- | -------------------------------- |
+ * | `fetching`   | waits for messages; partitions change only now | `processing`, `flushing`, `left` |
+ * | `processing` | has yielded a message or a batch               | `fetching`, `left`               |
+ * | `flushing`   | has ended, and awaits the caller's last commit | `left`                           |
+ * | `left`       | has committed and left the group               |                                  |
  *
  * @module
  */
 
 import { nextTurn, sleep } from "../world/clock.ts";
-import { Semaphore } from "../world/semaphore.ts";
-import type { Consumer, ListedOffsets } from "./consumer.ts";
+import { type Consumer, type ListedOffsets, rethrowFenced } from "./consumer.ts";
 import {
+  ClientClosedError,
   ClientError,
   OffsetMismatchError,
   PartitionLostError,
   PartitionRequiredError,
 } from "./errors.ts";
+import { advance, GroupOffsets, type GroupOffsetsOptions } from "./group_offsets.ts";
 import { isRetriable } from "./http_transport.ts";
 import { Membership, type MembershipOptions } from "./membership.ts";
 import type { Position } from "./topic_poller.ts";
 import type { LoopMessage } from "./transaction.ts";
-import type { Message } from "./message_types.ts";
+import type { Message, MessagePosition } from "./message_types.ts";
 
 /** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
 const COMMIT_INTERVAL_MS = 1000;
@@ -28,109 +36,113 @@ const PENDING_CHECK_MS = 250;
 const REVOKE_MS = 30_000;
 /** After this many sessions, the partitions of a crashed member have been reassigned. */
 const SETTLED_SESSIONS = 1.5;
+/** Maximum time for which a member outlasts its loop, so that the caller can commit its buffer. */
+const FLUSH_MS = 5000;
+
+type State =
+  | { readonly name: "fetching" }
+  | { readonly name: "processing"; readonly messages: readonly Message[]; readonly sinceMs: number }
+  | { readonly name: "flushing"; readonly ended: AbortController }
+  | { readonly name: "left"; readonly lastOwned: ReadonlyMap<number, Position> };
+
+const FETCHING: State = { name: "fetching" };
 
 /** Options of a {@link GroupConsumer}. */
-export interface GroupConsumerOptions extends Pick<MembershipOptions, "clock" | "group" | "retry"> {
+export interface GroupConsumerOptions
+  extends Pick<MembershipOptions, "clock" | "retry">, Omit<GroupOffsetsOptions, "member"> {
   readonly consumer: Pick<Consumer, "commit" | "heartbeat" | "offsets">;
   readonly newId: () => string;
   readonly clientId: string;
-  readonly topic: string;
-  readonly topicId: string;
-  /** The name of a partition that the loop consumes without joining the group, as with Kafka's `assign()`. */
-  readonly manual: string | null;
+  /** A partition that the loop consumes without joining the group, as with Kafka's `assign()`. */
+  readonly fixedPartition: string | null;
+  /** Whether the loop yields batches. A transaction can't commit those. */
+  readonly hasBatches: boolean;
   readonly maxProcessingMs: number;
   /** Aborts when the loop is to end. */
   readonly signal: AbortSignal;
+  /** Retries a commit as long as the loop runs, and for the request timeout afterwards. */
+  readonly retryCommit: <T>(send: () => Promise<T>) => Promise<T>;
   readonly positionOf: (partition: number) => Position;
-  readonly onError: (error: Error) => void;
   /** Ends the loop with an error. */
   readonly fail: (error: unknown) => void;
 }
 
-/** Owns the membership and the commits of one `tail()` loop. */
+/** Owns the membership and the state of one loop. */
 export class GroupConsumer {
   readonly #options: GroupConsumerOptions;
-  /** Serializes commits and transactions, because a transaction names the offset that it replaces. */
-  readonly #commits = new Semaphore(1);
-  /** The positions whose transaction failed, with its message's offset. They restart at the committed offset. */
-  readonly #discarded: Map<Position, number> = new Map();
-  /** Ends the auto-commits. They outlast the signal, because the last handler may hang. */
+  readonly #offsets: GroupOffsets;
+  /** Ends the ticks. They outlast the signal, because the last handler may hang. */
   readonly #closed = new AbortController();
-  readonly #autoCommits: Promise<void>;
-  /** The message that the caller is processing. */
-  readonly #current = {
-    position: null as Position | null,
-    message: null as Message | null,
-    sinceMs: 0,
-  };
+  readonly #ticks: Promise<void>;
+  /** Without automatic commits: the offset of the last yielded message, by partition. */
+  readonly #lastYielded: Map<number, number> = new Map();
+  #state: State = FETCHING;
+  /** `null` until the first rebalance, after a loss, and for a fixed partition. */
   #membership: Membership | null = null;
   #leaving: Promise<unknown> = Promise.resolve();
-  #owned: ReadonlySet<Position> = new Set();
   #changed = new AbortController();
-  #yieldedMs = 0;
+  #pausedMs = 0;
   #partitionCount = 0;
-  /** Whether the last commit got no response. It may have taken effect. */
-  #isUnconfirmed = false;
 
   constructor(options: GroupConsumerOptions) {
     this.#options = options;
-    this.#autoCommits = this.#autoCommit().catch(options.fail);
+    this.#offsets = new GroupOffsets({ ...options, member: () => this.#membership?.member });
+    this.#ticks = this.#runTicks().catch(options.fail);
   }
 
   /** Commits, and then adopts the current assignment. Call it again when `changed` aborts. */
   async rebalance(): Promise<{ positions: readonly Position[]; changed: AbortSignal }> {
-    const { manual, positionOf } = this.#options;
-    await this.#retry(() => this.commit());
-    this.#changed = new AbortController();
+    const { clock, positionOf, signal } = this.#options;
+    const { lock, owned } = this.#offsets;
+    await this.#retry(() => this.#commit());
+    const assigned = await lock.take(() => Promise.resolve(this.#acceptAssignment()));
     const changed = this.#changed.signal;
-    this.#owned = new Set();
-    const membership = manual === null ? this.#membership ??= this.#join() : null;
-    const assigned = membership && new Set(membership.acceptAssignment());
     if (assigned?.size === 0) return { positions: [], changed };
+    const isAdded = (partition: number) =>
+      !owned.has(partition) && (assigned?.has(partition) ?? true);
     let listed = await this.#listOffsets();
     // ⛔ The previous owner's transaction may still commit (KIP-447).
-    while (
-      listed.some((each) => each.hasPendingCommit && (assigned?.has(each.partition) ?? true))
-    ) {
-      await sleep(this.#options.clock, PENDING_CHECK_MS, this.#options.signal);
+    while (listed.some((each) => each.hasPendingCommit && isAdded(each.partition))) {
+      await sleep(clock, PENDING_CHECK_MS, signal);
       listed = await this.#listOffsets();
     }
+    if (changed.aborted) return { positions: [], changed };
     this.#partitionCount = listed.length;
     const committed = new Map(listed.map((each) => [each.partition, each.committedOffset]));
-    const positions = [...assigned ?? committed.keys()].map(positionOf);
-    for (const position of positions) {
-      this.#resume(position, committed.get(position.partition) ?? null);
+    for (const partition of [...assigned ?? committed.keys()].filter(isAdded)) {
+      this.#offsets.adopt(positionOf(partition), committed.get(partition) ?? null);
     }
-    if (membership === this.#membership) this.#owned = new Set(positions);
     // ⛔ Commit the start now. Otherwise a new group that starts at the end would miss messages if it restarts early.
-    await this.#retry(() => this.commit());
-    return { positions, changed };
+    await this.#retry(() => this.#commit());
+    return { positions: [...owned.values()], changed };
   }
 
-  /** Keeps the loop's own progress if nobody has committed meanwhile. */
-  #resume(position: Position, committedOffset: number | null): void {
-    position.offset = this.#discarded.get(position) ?? position.offset;
-    this.#discarded.delete(position);
-    if (committedOffset !== position.committedOffset) {
-      position.offset = committedOffset ?? position.offset;
-    }
-    position.committedOffset = committedOffset;
+  /** Gives up the revoked partitions. Returns the assigned ones, or `null` for a fixed partition. */
+  #acceptAssignment(): ReadonlySet<number> | null {
+    const { owned } = this.#offsets;
+    this.#changed = new AbortController();
+    if (this.#options.fixedPartition !== null) return null;
+    this.#membership ??= this.#join();
+    const assigned = new Set(this.#membership.acceptAssignment());
+    for (const partition of owned.keys()) if (!assigned.has(partition)) owned.delete(partition);
+    return assigned;
   }
 
-  /** Returns whether the caller may receive this message now. Otherwise, call {@link pause} and try again. */
-  tryBegin(position: Position, message: Message): boolean {
-    const nowMs = this.#options.clock.nowMs();
-    if (nowMs - this.#yieldedMs > BUSY_MS_MAX || nowMs > this.#validUntilMs) return false;
-    const current = this.#current;
-    current.position = position;
-    current.message = message;
-    current.sinceMs = nowMs;
-    return true;
+  /** Whether the loop must call {@link pause} before it yields again. */
+  needsPause(nowMs: number): boolean {
+    return nowMs - this.#pausedMs > BUSY_MS_MAX || nowMs > this.#validUntilMs;
   }
 
-  /** Records that the caller has processed its message. */
-  end(): void {
-    this.#current.position = null;
+  /** Records that the caller receives these messages. It must not get this array. */
+  becomeProcessing(messages: readonly Message[], nowMs: number): void {
+    this.#state = { name: "processing", messages, sinceMs: nowMs };
+    if (this.#offsets.isAutomatic) return;
+    for (const { offset, partition } of messages) this.#lastYielded.set(partition, offset);
+  }
+
+  /** Records that the caller asks for more. */
+  becomeFetching(): void {
+    if (this.#state.name === "processing") this.#state = FETCHING;
   }
 
   /** Lets heartbeats and commits run. */
@@ -139,7 +151,7 @@ export class GroupConsumer {
     if (clock.nowMs() > this.#validUntilMs) await sleep(clock, BUSY_MS_MAX, signal);
     else await nextTurn(clock);
     signal.throwIfAborted();
-    this.#yieldedMs = clock.nowMs();
+    this.#pausedMs = clock.nowMs();
   }
 
   get #validUntilMs(): number {
@@ -151,7 +163,7 @@ export class GroupConsumer {
     const { clock, group, onError, positionOf } = this.#options;
     const isDone = ({ committedOffset, partition }: ListedOffsets) => {
       const position = positionOf(partition);
-      return this.#owned.has(position) ||
+      return this.#offsets.owned.has(partition) ||
         (committedOffset ?? position.offset) >= position.endOffset;
     };
     const sinceMs = clock.nowMs();
@@ -166,119 +178,170 @@ export class GroupConsumer {
   }
 
   /** Commits the processed offsets once. If the member is fenced, it rejoins. */
-  commit(): Promise<void> {
-    return this.#commits.take(async () => {
+  #commit(): Promise<void> {
+    return this.#offsets.lock.take(async () => {
       const membership = this.#membership;
-      const due = [...this.#owned].filter((each) =>
-        each.offset !== each.committedOffset && each.offset !== each.invalidOffset &&
-        !this.#discarded.has(each)
-      );
-      await this.#send(due)
-        .catch((error) => this.#rejoinIfLost(membership, error));
+      this.#offsets.markProcessed(this.#state.name === "processing" ? this.#state.messages : []);
+      await this.#offsets.send().catch((error) => this.#rejoinIfLost(membership, error));
     });
   }
 
-  /** Whether the loop joins this group. `topic` and `topicId` must match if they are given. */
-  isMemberOf(other: { group?: string; topic?: string; topicId?: string }): boolean {
-    const { group, manual, topic, topicId } = this.#options;
-    return manual === null && other.group === group && (other.topic ?? topic) === topic &&
+  /** Whether the loop joins its group. */
+  get isMember(): boolean {
+    return this.#options.fixedPartition === null;
+  }
+
+  /** Whether the loop commits for this group. `topic` and `topicId` must match if they are given. */
+  commitsFor(other: { group?: string; topic?: string; topicId?: string }): boolean {
+    const { group, topic, topicId } = this.#options;
+    return other.group === group && (other.topic ?? topic) === topic &&
       (other.topicId ?? topicId) === topicId;
   }
 
-  /** Advances and commits a partition for `WalrusClient.commit`. Returns `null` unless the loop owns it. */
+  /** Commits a partition for `WalrusClient.commit`. Returns `null` unless the loop owns it. */
   maybeCommitAt(partition: number | null, offset: number): Promise<void> | null {
     if (partition === null && this.#partitionCount > 1) {
       throw new PartitionRequiredError(
         `partition required: use a name such as ${this.#options.topic}/0`,
       );
     }
-    const position = [...this.#owned].find((each) => each.partition === (partition ?? 0));
+    const offsets = this.#offsets;
+    const position = offsets.owned.get(partition ?? 0);
     if (position === undefined) return null;
-    return this.#commits.take(async () => {
-      this.#requireOwned(position);
-      position.offset = Math.max(position.offset, offset);
-      await this.#send([position]);
+    // A commit beyond the loop's position only skips messages.
+    if (offset <= position.offset) offsets.onCallerCommit();
+    return offsets.lock.take(async () => {
+      offsets.requireOwned(position);
+      if (this.isMember) advance(position, offset);
+      else position.processedOffset = offset;
+      await offsets.send([position]);
+      this.#maybeEndFlush();
     });
   }
 
-  async #send(positions: readonly Position[]): Promise<void> {
-    const { consumer, group, topic, topicId } = this.#options;
-    if (positions.length === 0) return;
-    for (const position of positions) this.#requireOwned(position);
-    const due = new Map(positions.map((position) => [position, position.offset]));
-    const offsets = Array.from(due, ([{ partition }, offset]) => ({ partition, offset }));
-    this.#isUnconfirmed = true;
-    await consumer.commit(group, { topic, topicId, offsets, member: this.#membership?.member });
-    this.#isUnconfirmed = false;
-    for (const [position, offset] of due) position.committedOffset = offset;
+  /** See `ConsumerLoop.commit`. */
+  async commitMessages(messages: readonly MessagePosition[]): Promise<boolean> {
+    const { group, onError, positionOf, retryCommit, topic } = this.#options;
+    this.#offsets.onCallerCommit();
+    await retryCommit(() => this.#offsets.lock.take(() => this.#sendMessages(messages)));
+    this.#maybeEndFlush();
+    const missed = messages.filter(({ offset, partition }) =>
+      offset >= (positionOf(partition).committedOffset ?? 0)
+    );
+    if (missed.length === 0) return true;
+    const names = new Set(missed.map(({ partition }) => `${topic}/${partition}`));
+    onError(
+      new PartitionLostError(
+        `This member of group ${group} lost ${[...names].join(", ")} before a commit. ` +
+          "The uncommitted messages are delivered again.",
+      ),
+    );
+    return false;
+  }
+
+  /** After the loop has left, the coordinator accepts its commit only if the group has no members. */
+  async #sendMessages(messages: readonly MessagePosition[]): Promise<void> {
+    const membership = this.#membership;
+    const owned = this.#state.name === "left" ? this.#state.lastOwned : this.#offsets.owned;
+    for (const { offset, partition } of messages) {
+      const position = owned.get(partition);
+      // ⛔ A message beyond the position is from an earlier assignment. It could undo a reset.
+      if (position !== undefined && offset < position.offset) advance(position, offset + 1);
+    }
+    await this.#offsets.send(owned.values()).catch(rethrowFenced).catch((error) => {
+      if (!(error instanceof ClientClosedError)) this.#rejoinIfLost(membership, error);
+    });
   }
 
   /** Lets a transaction commit this message. Returns `null` unless the caller is processing it. */
   maybeBind(message: Message): LoopMessage | null {
-    const { position } = this.#current;
-    if (position === null || message !== this.#current.message) return null;
-    const { offset } = message;
-    const { group, topic, topicId } = this.#options;
+    const { group, hasBatches, positionOf, topic, topicId } = this.#options;
+    const state = this.#state;
+    if (hasBatches || state.name !== "processing" || state.messages[0] !== message) return null;
+    const offsets = this.#offsets;
+    const position = positionOf(message.partition);
+    const confirmEarlierCommit = () => {
+      offsets.requireOwned(position);
+      return offsets.send([position]);
+    };
     return {
       group,
-      start: {
-        topic,
-        topicId,
-        partition: position.partition,
-        to: Math.max(offset + 1, position.offset),
-      },
+      start: { topic, topicId, partition: position.partition, to: position.offset },
       commit: (to, send) =>
-        this.#commits.take(async () => {
+        offsets.lock.take(async () => {
           try {
-            this.#requireOwned(position);
-            if (this.#isUnconfirmed) await this.#retry(() => this.#send([position]));
+            await this.#retry(confirmEarlierCommit);
+            offsets.requireOwned(position);
             await send({ from: position.committedOffset, member: this.#membership?.member });
-            position.offset = Math.max(position.offset, to);
+            advance(position, to);
             position.committedOffset = to;
           } catch (error) {
             // ⛔ If the caller catches the error, the loop must not commit the message without its output.
-            if (error instanceof OffsetMismatchError || isRetriable(error)) this.#discard(position);
+            if (error instanceof OffsetMismatchError || isRetriable(error)) this.#rewindTo(message);
             throw error;
           }
         }),
     };
   }
 
-  #requireOwned(position: Position): void {
-    if (this.#owned.has(position) && !this.#discarded.has(position)) return;
-    const { group, topic } = this.#options;
-    throw new PartitionLostError(
-      `${topic}/${position.partition} no longer belongs to this member of group ${group}.`,
-    );
-  }
-
-  #discard(position: Position): void {
-    this.#discarded.set(position, position.offset);
+  /** Restarts a partition at this message, or at the group's offset if that has changed. */
+  #rewindTo({ offset, partition }: Message): void {
+    const position = this.#options.positionOf(partition);
+    position.offset = Math.max(position.processedOffset, Math.min(position.offset, offset));
+    this.#offsets.owned.delete(partition);
     this.#changed.abort();
   }
 
+  /** Waits for the commit of the caller's buffer, after the loop's end. `null` if there is none. */
+  maybeAwaitFlush(): Promise<void> | null {
+    if (this.#state.name !== "fetching" || this.#isFlushed) return null;
+    const ended = new AbortController();
+    this.#state = { name: "flushing", ended };
+    return sleep(this.#options.clock, FLUSH_MS, ended.signal).catch(() => {});
+  }
+
+  /** Ends the wait of {@link maybeAwaitFlush}. */
+  endFlush(): void {
+    if (this.#state.name === "flushing") this.#state.ended.abort();
+  }
+
+  #maybeEndFlush(): void {
+    if (this.#isFlushed) this.endFlush();
+  }
+
+  get #isFlushed(): boolean {
+    return [...this.#offsets.owned.values()].every(({ partition, processedOffset }) =>
+      processedOffset > (this.#lastYielded.get(partition) ?? -1)
+    );
+  }
+
   /** Commits and leaves, after the signal has aborted. @throws if the commit fails. */
-  async close(retry: (send: () => Promise<void>) => Promise<void>): Promise<void> {
+  async close(): Promise<void> {
     this.#closed.abort();
-    await this.#autoCommits;
+    await this.#ticks;
     try {
-      await retry(() => this.commit());
+      await this.#options.retryCommit(() => this.#commit());
     } finally {
-      this.#leave();
-      await this.#leaving;
+      await this.#offsets.lock.take(() => {
+        this.#state = { name: "left", lastOwned: new Map(this.#offsets.owned) };
+        this.#leave();
+        return this.#leaving;
+      });
     }
   }
 
-  async #autoCommit(): Promise<void> {
+  /** Commits periodically, and gives up the partitions of a hung handler. */
+  async #runTicks(): Promise<void> {
     const { clock, fail, maxProcessingMs, retry, topic } = this.#options;
     const { signal } = this.#closed;
     while (true) {
       await sleep(clock, COMMIT_INTERVAL_MS, signal);
-      await retry(() => this.commit(), signal).catch(fail);
-      const { message, position, sinceMs } = this.#current;
-      if (position === null || clock.nowMs() - sinceMs < maxProcessingMs) continue;
+      await retry(() => this.#commit(), signal).catch(fail);
+      const state = this.#state;
+      if (state.name !== "processing" || clock.nowMs() - state.sinceMs < maxProcessingMs) continue;
+      const { offset, partition } = state.messages[0]!;
       const text =
-        `the handler of ${topic}/${position.partition}@${message?.offset} has exceeded maxProcessingMs (${maxProcessingMs})`;
+        `the handler of ${topic}/${partition}@${offset} has exceeded maxProcessingMs (${maxProcessingMs})`;
       this.#rejoinIfLost(this.#membership, new PartitionLostError(text));
     }
   }
@@ -312,13 +375,13 @@ export class GroupConsumer {
   #leave(): void {
     this.#leaving = Promise.all([this.#leaving, this.#membership?.leave()]);
     this.#membership = null;
-    this.#owned = new Set();
+    this.#offsets.owned.clear();
     this.#changed.abort();
   }
 
   #listOffsets(): Promise<ListedOffsets[]> {
-    const { consumer, group, manual, topic } = this.#options;
-    return this.#retry(() => consumer.offsets(manual ?? topic, group));
+    const { consumer, fixedPartition, group, topic } = this.#options;
+    return this.#retry(() => consumer.offsets(fixedPartition ?? topic, group));
   }
 
   #retry<T>(send: () => Promise<T>): Promise<T> {

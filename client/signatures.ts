@@ -54,6 +54,24 @@ const tailStart = rule(
       ? value.every(optional(is.integer).accepts)
       : isPosition(value) || value === -Infinity,
 );
+const tailOptions = {
+  from: tailStart,
+  until: rule(
+    "an offset or an array of offsets",
+    (value) => [value].flat().every(Number.isInteger),
+  ),
+  group: is.string,
+  autoCommit: is.boolean,
+  maxProcessingMs: atLeast(1),
+  onError: is.function,
+  follow: is.boolean,
+  topicId: is.string,
+  maxBytes: is.integer,
+  signal: is.signal,
+  onRetry: is.function,
+  onTrimmed: is.function,
+  onUnreadable: is.function,
+} as const;
 const deadLetter = rule(
   "a dead letter",
   (value) => isRecord(value) && Number.isInteger(value.deadLetterOffset),
@@ -146,23 +164,11 @@ export const CLIENT = {
   }),
   tail: new Signature('for await (const message of client.tail(topic, { from: "earliest" }))', {
     topic,
-    options: optionsOf({
-      from: tailStart,
-      until: rule(
-        "an offset or an array of offsets",
-        (value) => [value].flat().every(Number.isInteger),
-      ),
-      group: is.string,
-      maxProcessingMs: atLeast(1),
-      onError: is.function,
-      follow: is.boolean,
-      topicId: is.string,
-      maxBytes: is.integer,
-      signal: is.signal,
-      onRetry: is.function,
-      onTrimmed: is.function,
-      onUnreadable: is.function,
-    }),
+    options: optionsOf(tailOptions),
+  }),
+  batches: new Signature("for await (const messages of client.batches(topic, { maxMessages }))", {
+    topic,
+    options: optionsOf({ ...tailOptions, maxMessages: atLeast(1), maxWaitMs: atLeast(0) }),
   }),
   get: new Signature("get(topic)", { topic }),
   transaction: new Signature("transaction(async (transaction) => { … }, { message })", {
@@ -194,6 +200,13 @@ export const CLIENT = {
       signal: is.signal,
       timeoutMs: atLeast(0),
     }),
+  }),
+} as const;
+
+/** The signatures of `ConsumerLoop`, by method name. */
+export const LOOP = {
+  commit: new Signature("commit(message), or commit([first, second])", {
+    messages: rule("a message or an array of messages", (value) => [value].flat().every(isMessage)),
   }),
 } as const;
 
@@ -253,6 +266,10 @@ export const PARTITION_OF_KEY: Readonly<Signature> = new Signature(
 
 function isAddress(value: unknown): boolean {
   return isRecord(value) && typeof value.host === "string" && Number.isInteger(value.port);
+}
+
+function isMessage(value: unknown): boolean {
+  return isRecord(value) && Number.isInteger(value.partition) && Number.isInteger(value.offset);
 }
 
 function isSettingValue(value: unknown): boolean {

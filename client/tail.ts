@@ -7,18 +7,22 @@
 import type { Clock } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
 import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
-import { OffsetOutOfRangeError } from "./errors.ts";
+import { InvalidRequestError, OffsetOutOfRangeError } from "./errors.ts";
+import { FetchBuffer } from "./fetch_buffer.ts";
 import { parseTopicPartition } from "./message.ts";
-import type { OffsetRange } from "./message_types.ts";
+import type { MessagePosition, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
 import { GroupConsumer } from "./group_consumer.ts";
 import { retry } from "./retry.ts";
 import { type Loop, type RunningWorkers, warn } from "./running_workers.ts";
+import { LOOP } from "./signatures.ts";
 import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
 import type { ReceivedMessage } from "./received_message.ts";
 
 /** The default of Kafka's `max.poll.interval.ms`. */
 const PROCESSING_MS_DEFAULT = 300_000;
+/** The default of Kafka's `max.poll.records`. */
+const BATCH_MESSAGES_DEFAULT = 500;
 /** Maximum time that `WalrusClient.close` waits for the current message of a group's loop. */
 const DRAIN_MS = 30_000;
 
@@ -31,7 +35,12 @@ export interface TailOptions {
   from?: TailStart;
   /** The consumer group to join. Its members share the partitions, and resume at its offsets. Default: none. */
   group?: string | undefined;
-  /** A member that takes longer for one message gives up its partitions, in milliseconds. Default: 300,000. */
+  /**
+   * If `false`, only {@link ConsumerLoop.commit} marks messages as processed. Streams and buffers need
+   * that. Default: `true`, until the program commits by itself.
+   */
+  autoCommit?: boolean;
+  /** A member that takes longer for one message or batch gives up its partitions, in milliseconds. Default: 300,000. */
   maxProcessingMs?: number;
   /** Receives a member's non-fatal errors, such as `PartitionLostError`. Default: logs a warning to the console. */
   onError?: (error: Error) => void;
@@ -53,6 +62,27 @@ export interface TailOptions {
   onUnreadable?: (range: OffsetRange) => void;
 }
 
+/** Options of `WalrusClient.batches`. */
+export interface BatchOptions extends TailOptions {
+  /** Maximum number of messages in a batch. A batch also ends at 64 MiB. Default: 500. */
+  maxMessages?: number;
+  /** Maximum time that a message waits for its batch to fill, in milliseconds. Default: 0. */
+  maxWaitMs?: number;
+}
+
+/** The result of `WalrusClient.tail` and `WalrusClient.batches`. */
+export interface ConsumerLoop<T> extends AsyncGenerator<T, void, undefined> {
+  /**
+   * Commits messages of this loop, **and all earlier ones of their partitions**. Use it with
+   * `autoCommit: false`. It retries during an outage, and also works just after the loop has ended.
+   *
+   * @returns `false` if a partition has moved. Its new owner receives the uncommitted messages, and
+   * `onError` is called. The other partitions are committed.
+   * @throws {InvalidRequestError} if the loop has no group, or has not started.
+   */
+  commit(messages: MessagePosition | readonly MessagePosition[]): Promise<boolean>;
+}
+
 /** Dependencies of a tail. */
 export interface TailDeps {
   readonly consumer: Pick<Consumer, keyof Consumer>;
@@ -70,21 +100,29 @@ export function tail(
   deps: TailDeps,
   name: string,
   options: TailOptions,
-): AsyncGenerator<ReceivedMessage, void, undefined> {
-  return untilReturned((ending) =>
-    new Tail(deps, {
-      ...options,
-      ...options.until !== undefined && { follow: false },
-      ending,
-      name,
-    }).messages()
-  );
+): ConsumerLoop<ReceivedMessage> {
+  const single = { ...options, name, hasBatches: false, maxMessages: 1 };
+  return new Tail(deps, single).loop((messages) => messages[0]!);
 }
 
-/** Owns the positions of one `tail()` loop. */
+/** See `WalrusClient.batches`. */
+export function batches(
+  deps: TailDeps,
+  name: string,
+  options: BatchOptions,
+): ConsumerLoop<ReceivedMessage[]> {
+  // ⛔ Yield a copy. The caller may empty its array, but the original holds back the commits.
+  return new Tail(deps, { ...options, name, hasBatches: true }).loop((messages) => [...messages]);
+}
+
+type LoopOptions = BatchOptions & { name: string; hasBatches: boolean };
+
+/** Owns the positions of one loop. */
 class Tail implements Loop {
   readonly #deps: TailDeps;
-  readonly #options: TailOptions & { name: string; ending: AbortController };
+  readonly #options: LoopOptions;
+  /** Aborts when the loop is to end without an error. */
+  readonly #ending = new AbortController();
   readonly #topic: string;
   /** Aborts with the error of a background task. */
   readonly #failed = new AbortController();
@@ -99,30 +137,41 @@ class Tail implements Loop {
   #onDrained = (): void => {};
   readonly drained: Promise<void> = new Promise((resolve) => this.#onDrained = resolve);
 
-  constructor(deps: TailDeps, options: TailOptions & { name: string; ending: AbortController }) {
+  constructor(deps: TailDeps, options: LoopOptions) {
     this.#deps = deps;
-    this.#options = options;
+    this.#options = { ...options, ...options.until !== undefined && { follow: false } };
     this.#topic = parseTopicPartition(options.name).topic;
     this.#signal = AbortSignal.any(
-      [options.ending.signal, this.#failed.signal, options.signal ?? []].flat(),
+      [this.#ending.signal, this.#failed.signal, options.signal ?? []].flat(),
     );
   }
 
+  /** Returns the loop. It yields `valueOf` each batch. */
+  loop<T>(valueOf: (messages: ReceivedMessage[]) => T): ConsumerLoop<T> {
+    const commit: ConsumerLoop<T>["commit"] = async (...args) => {
+      LOOP.commit.validate(args);
+      if (this.#group !== null) return await this.#group.commitMessages(args.flat());
+      throw new InvalidRequestError("commit() requires a loop that has a group, and has started.");
+    };
+    return Object.assign(untilReturned(() => this.#run(valueOf), this.#ending), { commit });
+  }
+
   stop(): void {
-    this.#options.ending.abort();
+    this.#ending.abort();
   }
 
   async close(): Promise<void> {
     this.stop();
     if (this.#group === null) return;
+    this.#group.endFlush(); // A program that closes after its loop has nothing more to commit.
     // If the handler ever returns, the loop throws the error of this commit.
     const timer = this.#deps.clock.after(DRAIN_MS, () => this.#finish().catch(() => {}));
     await this.drained;
     timer.cancel();
   }
 
-  async *messages(): AsyncGenerator<ReceivedMessage, void, undefined> {
-    const { ending, signal: callerSignal } = this.#options;
+  async *#run<T>(valueOf: (messages: ReceivedMessage[]) => T): AsyncGenerator<T, void, undefined> {
+    const { maxMessages = BATCH_MESSAGES_DEFAULT, onError = warn } = this.#options;
     this.#deps.consumer.closed.throwIfAborted();
     this.#deps.workers.add(this);
     let hasFailed = false;
@@ -131,25 +180,20 @@ class Tail implements Loop {
       const group = this.#group;
       while (true) {
         const { poller, signal } = await this.#assign();
+        const buffer = new FetchBuffer(maxMessages);
         try {
-          for (let deliveries = await poller.next(); deliveries; deliveries = await poller.next()) {
-            for (const delivery of deliveries) {
-              signal.throwIfAborted();
-              const { position } = delivery;
-              const nextOffset = Math.min(delivery.nextOffset, this.#untilOf(position));
-              for (const message of this.#messagesOf(delivery)) {
-                signal.throwIfAborted();
-                if (message.offset >= nextOffset) break;
-                if (message.offset < position.offset) continue; // a transaction has read it
-                while (group?.tryBegin(position, message) === false) {
-                  await group.pause(signal);
-                }
-                yield message;
-                group?.end();
-                position.offset = Math.max(position.offset, message.offset + 1);
-              }
-              position.offset = Math.max(position.offset, nextOffset);
+          while (buffer.isFull || await this.#fill(buffer, poller)) {
+            signal.throwIfAborted();
+            const nowMs = group === null ? 0 : this.#deps.clock.nowMs();
+            if (group?.needsPause(nowMs)) {
+              await group.pause(signal);
+              continue;
             }
+            const messages = buffer.take();
+            if (messages.length === 0) continue;
+            group?.becomeProcessing(messages, nowMs);
+            yield valueOf(messages);
+            group?.becomeFetching();
           }
           return await this.#awaitEnd(signal);
         } catch (error) {
@@ -158,14 +202,42 @@ class Tail implements Loop {
         }
       }
     } catch (error) {
-      hasFailed = !ending.signal.aborted && !callerSignal?.aborted;
+      hasFailed = !this.#ending.signal.aborted && !this.#options.signal?.aborted;
       if (hasFailed) throw error;
     } finally {
-      if (this.#group !== null) this.#deps.groups.delete(this.#group);
-      await this.#finish().catch((error) => {
-        if (!hasFailed) throw error; // Otherwise the first error takes precedence.
-      });
+      this.stop();
+      const flushed = hasFailed ? null : this.#group?.maybeAwaitFlush();
+      // The caller flushes its buffer only after the loop, so the loop can't wait for that.
+      if (flushed) flushed.then(() => this.#finish()).catch(onError).catch(warn);
+      else {
+        await this.#finish().catch((error) => {
+          if (!hasFailed) throw error; // Otherwise the first error takes precedence.
+        });
+      }
     }
+  }
+
+  /** Polls until a batch is due. Returns `false` if no message is left. */
+  async #fill(buffer: FetchBuffer, poller: TopicPoller): Promise<boolean> {
+    const { maxWaitMs = 0 } = this.#options;
+    const { clock } = this.#deps;
+    while (!buffer.isFull) {
+      const waitMs = buffer.oldestMs + maxWaitMs - clock.nowMs();
+      if (waitMs <= 0 && !poller.hasResult) break;
+      const deliveries = await poller.next(waitMs);
+      if (deliveries === null) break;
+      for (const delivery of deliveries) {
+        const { bytes, nextOffset, position } = delivery;
+        buffer.add({
+          position,
+          messages: this.#messagesOf(delivery),
+          nextOffset: Math.min(nextOffset, this.#untilOf(position)),
+          sizeBytes: bytes?.length ?? 0,
+          receivedMs: clock.nowMs(),
+        });
+      }
+    }
+    return !buffer.isEmpty;
   }
 
   /** Starts to poll the loop's partitions. `signal` aborts when they change, or the loop ends. */
@@ -204,10 +276,10 @@ class Tail implements Loop {
 
   /** Commits and leaves the group, once. */
   #finish(): Promise<void> {
-    this.stop();
-    return this.#finishing ??= Promise.resolve(
-      this.#group?.close((send) => retry(send, this.#deps)),
-    ).finally(this.#onDrained);
+    return this.#finishing ??= Promise.resolve(this.#group?.close()).finally(() => {
+      if (this.#group !== null) this.#deps.groups.delete(this.#group);
+      this.#onDrained();
+    });
   }
 
   async #begin(): Promise<void> {
@@ -230,6 +302,7 @@ class Tail implements Loop {
           endOffset,
           fetchOffset: offset,
           offset,
+          processedOffset: offset,
           committedOffset,
           ...!isInRange && { invalidOffset: offset },
         };
@@ -257,11 +330,18 @@ class Tail implements Loop {
       group,
       topic,
       topicId: this.#topicId,
-      manual: name === topic ? null : name,
+      fixedPartition: name === topic ? null : name,
+      autoCommit: this.#options.autoCommit,
+      hasBatches: this.#options.hasBatches,
       maxProcessingMs,
       onError,
       signal: this.#signal,
       retry: this.#retry,
+      retryCommit: (send) =>
+        this.#retry(send).catch((error) => {
+          if (error !== this.#signal.reason) throw error;
+          return retry(send, this.#deps);
+        }),
       positionOf: this.#positionOf,
       fail: this.#fail,
     });
@@ -294,7 +374,14 @@ class Tail implements Loop {
   readonly #positionOf = (partition: number): Position => {
     const endOffset = this.#options.follow === false ? 0 : Infinity;
     const position = this.#positions.get(partition) ??
-      { partition, endOffset, fetchOffset: 0, offset: 0, committedOffset: null };
+      {
+        partition,
+        endOffset,
+        fetchOffset: 0,
+        offset: 0,
+        processedOffset: 0,
+        committedOffset: null,
+      };
     this.#positions.set(partition, position);
     return position;
   };
@@ -302,7 +389,9 @@ class Tail implements Loop {
   readonly #fail = (error: unknown): void => this.#failed.abort(error);
 
   /** Decodes a delivery, and reports the messages that it skips. */
-  #messagesOf({ bytes, nextOffset, position: { offset, partition } }: Delivery): ReceivedMessage[] {
+  #messagesOf({ bytes, fetchOffset, nextOffset, position }: Delivery): ReceivedMessage[] {
+    const { partition } = position;
+    const offset = Math.max(fetchOffset, position.offset);
     const { onTrimmed, onUnreadable } = this.#options;
     if (nextOffset <= offset) return [];
     if (bytes !== undefined) {

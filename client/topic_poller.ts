@@ -29,8 +29,10 @@ export interface Position {
   /** Offset at which the tail stops. Infinite with `follow`, and while it is unknown. */
   endOffset: number;
   fetchOffset: number;
-  /** The offset after the last message that the caller has processed. */
+  /** The caller has received all messages before this offset. */
   offset: number;
+  /** The offset that a commit may send. See `GroupOffsets`. */
+  processedOffset: number;
   committedOffset: number | null;
   /** A start that is out of range. It is never committed, because it would override a corrected `from`. */
   readonly invalidOffset?: number;
@@ -53,6 +55,8 @@ interface CompletedPoll {
 /** The batches of one partition, or a range of trimmed messages if there are no `bytes`. */
 export type Delivery = Pick<PolledBatches, "nextOffset"> & {
   position: Position;
+  /** The offset that the poll asked for. */
+  fetchOffset: number;
   bytes?: Uint8Array;
 };
 
@@ -93,7 +97,7 @@ export class TopicPoller {
     this.#signal = options.signal;
   }
 
-  /** Starts to poll a partition after its last processed message. */
+  /** Starts to poll a partition after its last yielded message. */
   add(position: Position): void {
     position.fetchOffset = position.offset;
     this.#assign(position);
@@ -115,12 +119,25 @@ export class TopicPoller {
     return this.#fetchers[partition % FETCHERS]!;
   }
 
-  /** Returns the results of the next completed poll, or `null` if all partitions have reached their end. */
-  async next(): Promise<Delivery[] | null> {
+  /** Whether {@link next} would return without waiting. */
+  get hasResult(): boolean {
+    return this.#completedPolls.length > 0;
+  }
+
+  /**
+   * Returns the results of the next completed poll, or none after at most `waitMs`. Returns `null` if
+   * all partitions have reached their end.
+   */
+  async next(waitMs: number): Promise<Delivery[] | null> {
     if (!this.#beginPolls()) return null;
-    if (this.#completedPolls.length === 0) {
+    if (!this.hasResult) {
+      const timer = waitMs === Infinity
+        ? null
+        : this.#options.clock.after(Math.min(waitMs, WAIT_MS), () => this.#wake());
       await new Promise<void>((resolve) => this.#wake = resolve);
+      timer?.cancel();
     }
+    if (!this.hasResult) return [];
     const { fetcher, response } = await this.#completedPolls.shift()!;
     this.#signal.throwIfAborted();
     fetcher.poll = null;
@@ -143,9 +160,10 @@ export class TopicPoller {
     const deliveries = [...partitions, ...skips].map((result) => {
       const { nextOffset, partition } = result;
       const position = positions.get(partition)!;
+      const { fetchOffset } = position;
       position.fetchOffset = nextOffset;
       moveToBack(fetcher, partition);
-      return { ...result, position };
+      return { ...result, fetchOffset, position };
     });
     for (const partition of unavailable) moveToBack(fetcher, partition);
     if (slow !== null) this.#isolate(fetcher, positions.get(slow)!);

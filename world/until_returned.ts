@@ -10,8 +10,8 @@
  */
 export function untilReturned<T>(
   create: (ending: AbortController) => AsyncGenerator<T, void, undefined>,
+  ending: AbortController = new AbortController(),
 ): AsyncGenerator<T, void, undefined> {
-  const ending = new AbortController();
   const values = create(ending);
   const originalReturn = values.return.bind(values);
   values.return = (value) => {
