@@ -16,7 +16,13 @@
  * @module
  */
 
-export { type TopicEntry, Walrus, type WalrusOptions } from "./storage/library/mod.ts";
+export {
+  type Payload,
+  type StoredEntry,
+  type TopicEntry,
+  Walrus,
+  type WalrusOptions,
+} from "./storage/library/mod.ts";
 export type { FsyncPolicy } from "./storage/common/types.ts";
 export {
   CorruptionError,

@@ -27,7 +27,7 @@ Deno.test("Walrus.readNext() works on a full disk, and frees space", async () =>
     await walrus.readNext("topic").then(() => read++, () => refused++);
   }
   assert.equal(read, appended);
-  assert(refused <= 1, "the first refused read frees the reserve");
+  assert.equal(refused, 0);
   assert(await fill(walrus) > 0);
   await walrus.close();
 });

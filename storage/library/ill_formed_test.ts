@@ -52,10 +52,13 @@ Deno.test("Walrus.open() rejects a directory name with an unpaired surrogate", a
   await Deno.remove(dataDir);
 });
 
-Deno.test("Walrus rejects a payload that is neither a string nor bytes", async () => {
+Deno.test("Walrus rejects a payload that is not a string, bytes or JSON", async () => {
   const drive = newDrive();
   const walrus = await openWalrusOn(drive, { limits: TINY_LIMITS });
-  for (const misfit of [{ order: 1 }, Uint16Array.of(258), undefined] as unknown[] as string[]) {
+  const objects = [new Map(), Promise.resolve(), new ArrayBuffer(1), Uint16Array.of(258)];
+  for (
+    const misfit of [...objects, { toJSON() {} }, NaN, null, undefined] as unknown[] as string[]
+  ) {
     const append = walrus.appendForTopic("topic", misfit);
     await assert.rejects(append, /^TypeError: A payload must be a string or a Uint8Array, not /);
     await assert.rejects(walrus.batchAppendForTopic("topic", ["good", misfit]), TypeError);

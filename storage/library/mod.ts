@@ -4,5 +4,6 @@
  * @module
  */
 
-export { logNameOf, type TopicEntry } from "./topic.ts";
+export type { Payload, StoredEntry, TopicEntry } from "./entry.ts";
+export { logNameOf } from "./topic.ts";
 export { Walrus, type WalrusOptions } from "./walrus.ts";

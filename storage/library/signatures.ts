@@ -42,6 +42,11 @@ export const SIGNATURES = {
     topic,
     options: optionsOf({ from: is.number, signal: is.signal }),
   }),
+  batches: new Signature("batches(topic, { maxMessages: 500, from: 0, signal })", {
+    topic,
+    options: optionsOf({ maxMessages: is.number, from: is.number, signal: is.signal }),
+  }),
+  commit: new Signature("commit(topic, entry.nextOffset)", { topic, offset: is.number }),
   topicEntryCount: new Signature("topicEntryCount(topic)", { topic }),
   topicSize: new Signature("topicSize(topic)", { topic }),
   topicReadOffset: new Signature("topicReadOffset(topic)", { topic }),

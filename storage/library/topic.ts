@@ -11,7 +11,7 @@
  * @module
  */
 
-import { ByteReader, ByteWriter, type Logger } from "../../world/mod.ts";
+import { assert, ByteReader, ByteWriter, type Logger } from "../../world/mod.ts";
 import {
   type AppendWaiter,
   batchOf,
@@ -21,23 +21,21 @@ import {
   type RecordBatch,
   RecordReader,
 } from "../common/mod.ts";
-
-/** One entry and its offset. */
-export interface TopicEntry {
-  /** Zero-based offset of the entry in its topic. */
-  offset: number;
-  payload: Uint8Array;
-}
+import { StoredEntry } from "./entry.ts";
 
 /** State and settings shared by all topics of a `Walrus`. */
 export interface TopicHost {
+  /** Frees the consumed space of all topics. Never rejects. */
+  readonly trimAll: () => Promise<unknown>;
   readonly logger: Logger;
+  /** Whether the store reserves space for read position updates. */
+  readonly hasReserve: boolean;
   /** See `WalrusOptions`. */
   readonly persistEvery: number;
   /** Number of bytes consumed from a topic between trims. */
   readonly trimEveryBytes: number;
   /** Read-ahead cache for `readNext`, least recently used topic first. */
-  readonly ahead: Map<Topic, TopicEntry[]>;
+  readonly ahead: Map<Topic, StoredEntry[]>;
 }
 
 /** Read-ahead size for `readNext`, and the maximum number of cached topics: 64 MiB in total. */
@@ -101,6 +99,11 @@ export class Topic {
     return (this.#nextAppend ??= Promise.withResolvers()).promise;
   }
 
+  /** One past the last acknowledged entry. */
+  get readableEndOffset(): number {
+    return this.#readableEndOffset;
+  }
+
   /** Resolves with the offset of the next entry to read. */
   async next(): Promise<number> {
     await this.#loadReadPosition();
@@ -124,9 +127,9 @@ export class Topic {
    * Reads acknowledged entries from `offset`, up to `maxBytes`. Returns at least one if any exists, but maybe not all.
    * Each has its own buffer.
    */
-  async readFrom(offset: number, maxBytes: number): Promise<TopicEntry[]> {
+  async readFrom(offset: number, maxBytes: number): Promise<StoredEntry[]> {
     const views = await this.#readViews(offset, maxBytes);
-    return views.map((view, index) => ({ offset: offset + index, payload: view.slice() }));
+    return views.map((view, index) => new StoredEntry(offset + index, view.slice()));
   }
 
   /** Like {@link readFrom}, but returns views of one buffer, which the caller owns. */
@@ -144,19 +147,27 @@ export class Topic {
 
   /** Reads one entry, or up to `maxBytes`, at the read position. Advances the position if `checkpoint` is set. */
   async read(options: { maxBytes: number | null; checkpoint: boolean }): Promise<Uint8Array[]> {
-    const reading = this.#readQueue.then(() => this.#consume(options));
-    this.#readQueue = reading.catch(() => {});
-    const { entries, moved } = await reading;
-    // Wait outside the queue, so that the next read can start before this update is durable.
-    await moved;
+    const { entries } = await this.#enqueue(() => this.#consume(options));
     if (this.#readBytes >= this.#host.trimEveryBytes) void this.trim();
     return entries;
   }
 
+  /** Advances the read position to at least `offset`, and persists it. */
+  async commit(offset: number): Promise<void> {
+    assert(offset <= this.#readableEndOffset, "only acknowledged entries are committed");
+    await this.#enqueue(async () => {
+      await this.#loadReadPosition();
+      return { moved: this.#advanceTo(offset) };
+    });
+    if (this.#estimateConsumedBytes() >= this.#host.trimEveryBytes) void this.trim();
+  }
+
   /** Persists the read position, and frees the space before it. */
   async settle(): Promise<void> {
-    await this.#readQueue;
-    if (this.#readOffset > this.#durableOffset) await this.#persistPosition(this.#durableOffset);
+    await this.#enqueue(() => {
+      this.#undoRejected();
+      return { moved: this.#advanceTo(this.#readOffset) };
+    });
     await this.trim();
   }
 
@@ -172,6 +183,42 @@ export class Topic {
    */
   trim(): Promise<void> {
     return this.#trimming ??= this.#trim().catch(() => {}).finally(() => this.#trimming = null);
+  }
+
+  /** Runs a step that may move the read position, and waits until the position is persisted. */
+  async #enqueue<T extends { moved: Promise<void> | null }>(
+    step: () => T | Promise<T>,
+  ): Promise<T> {
+    for (let mayRetry = this.#host.hasReserve;; mayRetry = false) {
+      const running = this.#readQueue.then(step);
+      this.#readQueue = running.catch(() => {});
+      const result = await running;
+      try {
+        // Wait outside the queue, so that the next read can start before this update is durable.
+        await result.moved;
+        return result;
+      } catch (error) {
+        if (!(error instanceof DiskFullError) || !mayRetry) throw error;
+        // The rejection has released the reserve.
+        await this.#host.trimAll();
+      }
+    }
+  }
+
+  /** Returns `null` if the durable position has already reached `offset`. */
+  #advanceTo(offset: number): Promise<void> | null {
+    if (offset <= this.#durableOffset) return null;
+    this.#undoRejected();
+    const previousOffset = this.#readOffset;
+    this.#readOffset = Math.max(previousOffset, offset);
+    return this.#persistPosition(previousOffset);
+  }
+
+  /** Uses the mean entry size, because a commit doesn't read its entries, which may be corrupt. */
+  #estimateConsumedBytes(): number {
+    const { endOffset, payloadBytes, startOffset } = this.log;
+    const entryBytes = payloadBytes / Math.max(1, endOffset - startOffset) + ENTRY_OVERHEAD_BYTES;
+    return (this.#durableOffset - startOffset) * entryBytes;
   }
 
   async #consume(

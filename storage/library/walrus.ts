@@ -12,18 +12,22 @@ import {
   LogClosedError,
   type LogStore,
   OutOfRangeError,
-  payloadBytes,
   RecordBatchBuilder,
 } from "../common/mod.ts";
 import { openDisk } from "../disk/mod.ts";
 import { type LogStoreOptions, type LogStoreWorld, openLogStore } from "../open_log_store.ts";
+import { encodePayload, type Payload, type StoredEntry } from "./entry.ts";
 import { directoryNameOf } from "./namespace.ts";
 import { PendingAppends } from "./pending_appends.ts";
 import { SIGNATURES } from "./signatures.ts";
-import { logNameOf, Topic, type TopicEntry, type TopicHost, topicNameOf } from "./topic.ts";
+import { logNameOf, Topic, type TopicHost, topicNameOf } from "./topic.ts";
 
 /** The default `maxBytes` of `batchReadForTopic` and `readFrom`. */
 const READ_BYTES = 1 << 20;
+/** The default `maxMessages` of `batches`. */
+const BATCH_ENTRIES = 500;
+/** Period of the timer that keeps the process alive while a loop waits, in milliseconds. */
+const KEEP_ALIVE_MS = 3_600_000;
 /** Maximum size of the append buffer that is retained, in bytes. */
 const REUSED_BATCH_BYTES_MAX = 4 * 1024 * 1024;
 /** Minimum size of a load that is pipelined. Each half must reach the store's `cycleBytesMin`. */
@@ -61,9 +65,9 @@ export interface WalrusOptions {
 /**
  * A write-ahead log with many topics in one directory. Only one process can use the directory at a time.
  *
- * Concurrent appends share one fsync. Each topic has one durable read position, which `readNext` and
- * `batchReadForTopic` advance. The space before that position is freed. Reads by offset (`readFrom`, `entries`) do not
- * advance it.
+ * Concurrent appends share one fsync. Each topic has one durable read position, which `commit`,
+ * `readNext` and `batchReadForTopic` advance. The space before that position is freed. Reads by
+ * offset (`readFrom`, `entries`, `batches`) do not advance it.
  *
  * An argument of the wrong type, an unknown option or a surplus argument causes a `TypeError`.
  *
@@ -84,6 +88,7 @@ export interface WalrusOptions {
  * ```
  */
 export class Walrus implements AsyncDisposable {
+  readonly #clock: Clock;
   readonly #disk: Disk;
   readonly #store: LogStore;
   readonly #host: TopicHost;
@@ -98,7 +103,7 @@ export class Walrus implements AsyncDisposable {
     deps: {
       clock: Clock;
       disk: Disk;
-      host: TopicHost;
+      host: Omit<TopicHost, "trimAll">;
       durability: FsyncPolicy;
     },
   ) {
@@ -111,10 +116,11 @@ export class Walrus implements AsyncDisposable {
       pipelinedBytesMin,
       onFailed: this.#onAppendFailed,
     });
+    this.#clock = clock;
     this.#disk = disk;
     this.#store = store;
-    this.#host = host;
-    for (const log of store.list()) this.#topics.set(topicNameOf(log), new Topic(log, host));
+    this.#host = { ...host, trimAll: () => this.#trimAll() };
+    for (const log of store.list()) this.#topics.set(topicNameOf(log), new Topic(log, this.#host));
   }
 
   /**
@@ -182,10 +188,13 @@ export class Walrus implements AsyncDisposable {
         bootId,
         // Custom limits are used for tiny test stores, which are too small for reserved space.
         ...(limits === undefined
-          ? { reserve: { bytes: RESERVE_BYTES, mayUseReserve } }
+          ? {
+            reserve: { bytes: RESERVE_BYTES, mayUseReserve },
+          }
           : { limits }),
       });
-      const host = { logger, persistEvery, trimEveryBytes, ahead: new Map() };
+      const hasReserve = limits === undefined;
+      const host = { hasReserve, logger, persistEvery, trimEveryBytes, ahead: new Map() };
       return new Walrus(store, { clock, disk, host, durability });
     } catch (error) {
       await disk.close();
@@ -202,7 +211,7 @@ export class Walrus implements AsyncDisposable {
    * Appends one entry. The first append creates the topic. The bytes are copied before the call returns.
    *
    * @param topic Up to 598 bytes of UTF-8.
-   * @param payload The entry. A string is stored as UTF-8.
+   * @param payload The entry. A string is stored as UTF-8, and an object as JSON.
    * @returns The entry's offset, once the entry meets the `fsync` setting.
    * @throws {IllFormedTextError} The topic or payload contains an unpaired surrogate.
    * @throws {DiskFullError} No data was lost. Retry when there is free space.
@@ -218,7 +227,7 @@ export class Walrus implements AsyncDisposable {
    * assert.deepEqual(offsets, [0, 1]);
    * ```
    */
-  appendForTopic(topic: string, payload: Uint8Array | string): Promise<number> {
+  appendForTopic(topic: string, payload: Payload): Promise<number> {
     // The generic validation would slow down a small append by about 7%.
     const isValid = arguments.length === 2 && typeof topic === "string";
     const typeError = isValid ? null : SIGNATURES.appendForTopic.errorOf(arguments);
@@ -249,17 +258,17 @@ export class Walrus implements AsyncDisposable {
    */
   batchAppendForTopic(
     topic: string,
-    payloads: readonly (Uint8Array | string)[],
+    payloads: readonly Payload[],
   ): Promise<number> {
     const typeError = SIGNATURES.batchAppendForTopic.errorOf(arguments);
     if (typeError !== null) return Promise.reject(typeError);
     return this.#append(topic, payloads);
   }
 
-  #append(topic: string, payloads: readonly (Uint8Array | string)[]): Promise<number> {
+  #append(topic: string, payloads: readonly Payload[]): Promise<number> {
     const batch = this.#batch;
     try {
-      for (const payload of payloads) batch.add(payloadBytes(payload));
+      for (const payload of payloads) batch.add(encodePayload(payload));
       // Look up the topic only after validation, so that an invalid append does not create it.
       return this.#appends.append(this.#topic(topic), batch);
     } catch (error) {
@@ -271,12 +280,14 @@ export class Walrus implements AsyncDisposable {
   }
 
   readonly #onAppendFailed = async (error: unknown): Promise<never> => {
-    // Trim all topics. Otherwise consumed data below each topic's trim threshold could keep the disk full.
-    if (error instanceof DiskFullError) {
-      await Promise.all([...this.#topics.values()].map((other) => other.trim()));
-    }
+    if (error instanceof DiskFullError) await this.#trimAll();
     throw error;
   };
+
+  /** Without this, consumed data below each topic's trim threshold could keep the disk full. */
+  #trimAll(): Promise<unknown> {
+    return Promise.all([...this.#topics.values()].map((topic) => topic.trim()));
+  }
 
   /**
    * Returns the next entry of the topic, or `null` if there is none yet.
@@ -363,19 +374,18 @@ export class Walrus implements AsyncDisposable {
     topic: string,
     offset: number,
     options: { maxBytes?: number } = {},
-  ): Promise<TopicEntry[]> {
+  ): Promise<StoredEntry[]> {
     SIGNATURES.readFrom.validate(arguments);
     const { maxBytes = READ_BYTES } = options;
     this.#assertOpen();
-    if (!Number.isSafeInteger(offset) || offset < 0) {
-      throw new OutOfRangeError(`Invalid offset ${offset}: expected a non-negative integer.`);
-    }
+    validateOffset(offset);
     return await this.#topics.get(topic)?.readFrom(offset, maxBytes) ?? [];
   }
 
   /**
-   * Iterates over the entries from an offset, then follows new entries until the loop exits or the signal aborts. Does
-   * not advance the read position.
+   * Iterates over the entries from an offset, then follows new entries until the loop exits, the
+   * signal aborts or the log closes. A waiting loop keeps the process alive. Does not advance the
+   * read position: see {@link commit}.
    *
    * @param topic The topic name. The topic is created if it does not exist.
    * @param options `from`: the first offset (default: the read position). `signal`: stops the iteration.
@@ -400,38 +410,125 @@ export class Walrus implements AsyncDisposable {
   entries(
     topic: string,
     options: { from?: number; signal?: AbortSignal } = {},
-  ): AsyncGenerator<TopicEntry, void, undefined> {
+  ): AsyncGenerator<StoredEntry, void, undefined> {
     SIGNATURES.entries.validate(arguments);
     const { from, signal } = options;
-    return untilReturned((ending) => {
-      const signals = [ending.signal, ...signal ? [signal] : []];
-      return this.#follow(topic, { from, signal: AbortSignal.any(signals) });
-    });
+    const split = (entries: StoredEntry[]) => entries;
+    return untilReturned((ending) => this.#follow(topic, { ending, from, signal, split }));
   }
 
-  async *#follow(
-    name: string,
-    { from, signal }: { from: number | undefined; signal: AbortSignal },
-  ): AsyncGenerator<TopicEntry, void, undefined> {
+  /**
+   * Like {@link entries}, but yields arrays. A batch has at least one entry, and doesn't wait for
+   * more. It has up to about 1 MiB, unless one entry is larger. Does not advance the read position.
+   *
+   * @param topic The topic name. The topic is created if it does not exist.
+   * @param options `maxMessages`: the maximum length of a batch (default: 500). `from` and
+   * `signal`: see `entries`.
+   * @throws {CorruptionError} after all entries before the corrupt one were yielded.
+   *
+   * @example
+   * ```ts
+   * import { Walrus } from "@walrus/walrus";
+   * import assert from "node:assert/strict";
+   *
+   * await using walrus = await Walrus.open({ dataDir: await Deno.makeTempDir() });
+   * await walrus.batchAppendForTopic("log", [{ id: 1 }, { id: 2 }, { id: 3 }]);
+   * for await (const batch of walrus.batches("log", { maxMessages: 2 })) {
+   *   assert.deepEqual(batch.map((entry) => entry.json()), [{ id: 1 }, { id: 2 }]);
+   *   break;
+   * }
+   * ```
+   */
+  batches(
+    topic: string,
+    options: { maxMessages?: number; from?: number; signal?: AbortSignal } = {},
+  ): AsyncGenerator<StoredEntry[], void, undefined> {
+    SIGNATURES.batches.validate(arguments);
+    const { from, maxMessages = BATCH_ENTRIES, signal } = options;
+    if (!isPositiveInteger(maxMessages, Number.MAX_SAFE_INTEGER)) {
+      throw new RangeError(`Invalid maxMessages ${maxMessages}: expected a positive integer.`);
+    }
+    const split = (entries: StoredEntry[]) => batchesOf(entries, maxMessages);
+    return untilReturned((ending) => this.#follow(topic, { ending, from, signal, split }));
+  }
+
+  /** Follows a topic. `split` turns the entries of each read into the values to yield. */
+  async *#follow<T>(name: string, options: {
+    ending: AbortController;
+    from: number | undefined;
+    signal: AbortSignal | undefined;
+    split: (entries: StoredEntry[]) => Iterable<T>;
+  }): AsyncGenerator<T, void, undefined> {
+    const { ending, from, signal, split } = options;
     const topic = this.#topic(name);
+    const stop = AbortSignal.any([ending.signal, ...signal ? [signal] : []]);
+    const isStopped = () => stop.aborted || this.#closing !== null;
     const wake = () => topic.wake();
-    signal.addEventListener("abort", wake);
+    stop.addEventListener("abort", wake);
     try {
       let offset = from ?? await topic.next();
-      while (!signal.aborted && this.#closing === null) {
+      while (!isStopped()) {
         // Get the promise before reading, so that an entry appended during the read is not missed.
         const { grown } = topic;
         const entries = await this.readFrom(name, offset);
-        for (const entry of entries) {
-          if (signal.aborted) return;
-          yield entry;
-          offset = entry.offset + 1;
+        offset += entries.length;
+        for (const value of split(entries)) {
+          if (isStopped()) return;
+          yield value;
         }
-        if (entries.length === 0) await grown;
+        if (entries.length > 0) continue;
+        // Node.js exits if only promises are pending.
+        const keepAlive = this.#clock.after(KEEP_ALIVE_MS, wake);
+        await grown;
+        keepAlive.cancel();
       }
     } finally {
-      signal.removeEventListener("abort", wake);
+      stop.removeEventListener("abort", wake);
     }
+  }
+
+  /**
+   * Marks all entries before `offset` as processed. The read position advances to it, and their
+   * space is freed later. The entries are not read, so a commit can skip corrupt ones.
+   *
+   * Resolves when the position meets the `fsync` setting, regardless of `persistEvery`. The
+   * position never moves back.
+   *
+   * @param topic The topic name. An unknown topic is treated as empty.
+   * @param offset The offset of the next entry to read: `nextOffset` of the last processed entry.
+   * @throws {OutOfRangeError} The offset is past the topic's end, or not a non-negative integer.
+   * @throws {LogClosedError} The log is closed. The entries are read again after the next open.
+   * @throws {DiskFullError} The reserved space is used up too. The position is unchanged.
+   *
+   * @example
+   * ```ts
+   * import { Walrus } from "@walrus/walrus";
+   * import assert from "node:assert/strict";
+   *
+   * await using walrus = await Walrus.open({ dataDir: await Deno.makeTempDir() });
+   * await walrus.batchAppendForTopic("log", ["one", "two"]);
+   * for await (const entry of walrus.entries("log")) {
+   *   assert.equal(entry.text(), "one");
+   *   await walrus.commit("log", entry.nextOffset);
+   *   break;
+   * }
+   * assert.equal(await walrus.topicReadOffset("log"), 1);
+   * ```
+   */
+  async commit(topic: string, offset: number): Promise<void> {
+    SIGNATURES.commit.validate(arguments);
+    this.#assertOpen();
+    validateOffset(offset);
+    const found = this.#topics.get(topic);
+    const endOffset = found?.readableEndOffset ?? 0;
+    // ⛔ A position past the end would skip the entries that are appended next.
+    if (offset > endOffset) {
+      throw new OutOfRangeError(
+        `Invalid offset ${offset}: topic ${JSON.stringify(topic)} ends at ${endOffset}. ` +
+          "Commit the nextOffset of the last processed entry.",
+      );
+    }
+    await found?.commit(offset);
   }
 
   /**
@@ -582,6 +679,17 @@ function checkOptions({ dataDir, fsync = "each", persistEvery = 1 }: WalrusOptio
         `expected "each", "none" or { ms } with an integer from 1 to ${FSYNC_MS_MAX}.`,
     );
   }
+}
+
+function validateOffset(offset: number): void {
+  if (!Number.isSafeInteger(offset) || offset < 0) {
+    throw new OutOfRangeError(`Invalid offset ${offset}: expected a non-negative integer.`);
+  }
+}
+
+/** Splits the entries into batches of at most `lengthMax`. */
+function* batchesOf(entries: StoredEntry[], lengthMax: number): Iterable<StoredEntry[]> {
+  for (let at = 0; at < entries.length; at += lengthMax) yield entries.slice(at, at + lengthMax);
 }
 
 function isPositiveInteger(value: number, max: number): boolean {
