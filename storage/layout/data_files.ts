@@ -377,7 +377,7 @@ export class DataFiles {
   async #fillHolesWithSpare(length: number): Promise<boolean> {
     const disk = this.#writableDisk;
     const spareRanges: ByteRange[] = [];
-    let bytesMax = this.#limits.fileSpareBytes;
+    let bytesMax = this.#spareBytes;
     try {
       for (const file of this.withSpace()) {
         while (bytesMax > 0) {
@@ -440,13 +440,13 @@ export class DataFiles {
     { lengthMin = length, mayFillDisk = false, wantedBytes = 0 } = {},
   ): Promise<void> {
     if (this.holeBytes > 0 && await this.#fillHolesWithSpare(length)) return;
-    const { fileBytesMin, fileBytesMax, fileSizeDivisor } = this.#limits;
+    const { fileBytesMax, fileSizeDivisor } = this.#limits;
     const bytes = Math.max(
       this.#totalBytes / fileSizeDivisor,
       Math.min(wantedBytes, this.#totalBytes / 2),
     );
     const scaledBytes = 2 ** Math.floor(Math.log2(Math.max(1, bytes)));
-    const preferredBytes = Math.min(fileBytesMax, Math.max(fileBytesMin, scaledBytes));
+    const preferredBytes = Math.min(fileBytesMax, Math.max(this.#fileBytesMin, scaledBytes));
     const { number, disk } = await this.#create();
     try {
       await this.#allocateFile(number, {
@@ -454,7 +454,7 @@ export class DataFiles {
         length,
         lengthMin,
         disk,
-        spareBytesMin: mayFillDisk ? 0 : this.#limits.fileSpareBytes,
+        spareBytesMin: mayFillDisk ? 0 : this.#spareBytes,
       });
     } catch (error) {
       await this.#writableDisk.closeFile(disk).catch(() => {});
@@ -493,6 +493,21 @@ export class DataFiles {
     for (const file of files) if (file.disk !== null) await this.#disk.closeFile(file.disk);
   }
 
+  /** See `StorageLimits.smallStartBytes`. */
+  get #fileBytesMin(): number {
+    const { fileBytesMin, smallStartBytes } = this.#limits;
+    if (smallStartBytes === 0) return fileBytesMin;
+    return Math.min(fileBytesMin, alignExtent(Math.max(smallStartBytes, this.#totalBytes)));
+  }
+
+  /** A small store has a small reserve. Once that is released, a new file must fit into it. */
+  get #spareBytes(): number {
+    const { fileBytesMin, fileSpareBytes } = this.#limits;
+    const scale = this.#fileBytesMin / fileBytesMin;
+    // Half, because the reserve may have failed to follow the store's last doubling.
+    return scale === 1 ? fileSpareBytes : alignExtent(scale * fileSpareBytes / 2);
+  }
+
   get #writableDisk(): Disk {
     assert(this.#writable !== null, "data files must not change before recovery completes");
     return this.#writable;
@@ -522,7 +537,7 @@ export class DataFiles {
     const smallestBytes = alignExtent(preferredBytes > alignExtent(length) ? length : lengthMin);
     const tail = encodeFileFooter({ number, storeId: this.#storeId });
     const sizeBytes = preferredBytes + FILE_FOOTER_BYTES;
-    const spareBytes = preferredBytes > smallestBytes ? this.#limits.fileSpareBytes : spareBytesMin;
+    const spareBytes = preferredBytes > smallestBytes ? this.#spareBytes : spareBytesMin;
     try {
       await this.#writableDisk.allocate(disk, sizeBytes + spareBytes, tail);
       if (spareBytes > 0) await this.#writableDisk.allocate(disk, sizeBytes, tail);

@@ -12,6 +12,11 @@ export interface StorageLimits {
   /** Size of the first data file. Files grow with the store, up to `fileBytesMax`. */
   fileBytesMin: number;
   fileBytesMax: number;
+  /**
+   * If not 0, the store starts small. Its first data file has this size, and the store doubles
+   * until its files reach `fileBytesMin`. Meanwhile, `fileSpareBytes` is scaled down too.
+   */
+  smallStartBytes: number;
   /** A new file is about the store's size divided by this, which keeps the unused fraction small. */
   fileSizeDivisor: number;
   /**
@@ -107,6 +112,7 @@ const MIB = 1024 * KIB;
 export const DEFAULT_LIMITS: StorageLimits = {
   fileBytesMin: 16 * MIB,
   fileBytesMax: 1024 * MIB,
+  smallStartBytes: 0,
   fileSizeDivisor: 32,
   fileSpareBytes: 4 * MIB,
   freeBytesRetained: 40 * MIB,

@@ -36,6 +36,8 @@ const PIPELINED_BYTES_MIN = 2 << 20;
 const TRIM_EVERY_BYTES = 4 << 20;
 /** Space reserved for read position updates, so that reads can still free space on a full disk. */
 const RESERVE_BYTES = 4 << 20;
+/** Size of the first data file. */
+const FIRST_FILE_BYTES = 1 << 20;
 
 /** Options of `Walrus.open`. */
 export interface WalrusOptions {
@@ -189,7 +191,8 @@ export class Walrus implements AsyncDisposable {
         // Custom limits are used for tiny test stores, which are too small for reserved space.
         ...(limits === undefined
           ? {
-            reserve: { bytes: RESERVE_BYTES, mayUseReserve },
+            limits: { smallStartBytes: FIRST_FILE_BYTES },
+            reserve: { bytes: RESERVE_BYTES, growsWithStore: true, mayUseReserve },
           }
           : { limits }),
       });

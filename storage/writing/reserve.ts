@@ -29,6 +29,9 @@ const RETRY_MS = 500;
 /** Bounds of the space for journaled records. The value is `min` times a power of two. */
 const AHEAD_BYTES = { min: 4 * 1024 * 1024, max: 256 * 1024 * 1024 };
 
+/** Minimum scale of a file that grows with the store. */
+const SCALE_MIN = 1 / 8;
+
 /** Space to reserve for a checkpoint and a snapshot, as a multiple of their current size. */
 const STARTUP_BYTES_FACTOR = 1.25;
 
@@ -38,6 +41,8 @@ export interface ReserveOptions {
   bytes: number;
   /** Bounds of the space for journaled records. Default: {@link AHEAD_BYTES}. */
   aheadBytes?: { min: number; max: number };
+  /** Scales `bytes` and `aheadBytes.min` down while their sum exceeds half of the data files. */
+  growsWithStore?: boolean;
   /** Returns whether a log, or only its control records, is critical and may use all of the reserved space. */
   mayUseReserve: (logName: string, isControl: boolean) => boolean;
   /** Additional reserved `bytes`, and the names of the logs that may currently use them. */
@@ -89,8 +94,7 @@ export class Reserve {
   growForCheckpoint(lengthBytes: number): Promise<void> | undefined {
     this.#checkpointBytes = lengthBytes;
     if (this.#reservedBytes === 0 || this.#targetBytes() <= this.#reservedBytes) return undefined;
-    // The backoff applies only after a failure.
-    if (!this.#isUndersized && this.#lastError === null) this.#nextTryMs = -Infinity;
+    this.#maybeResetBackoff();
     this.#maybeReserve();
     return this.#work ?? undefined;
   }
@@ -115,7 +119,15 @@ export class Reserve {
   /** Updates the size of the records that are only in the journal, and grows the file if necessary. */
   setJournaledBytes(journaledOnlyBytes: number): void {
     this.#journaledOnlyBytes = journaledOnlyBytes;
-    if (this.#reservedBytes > 0 && this.#targetBytes() > this.#reservedBytes) this.#maybeReserve();
+    if (this.#reservedBytes === 0 || this.#targetBytes() <= this.#reservedBytes) return;
+    // A small store can double several times within one backoff.
+    if (this.#options?.growsWithStore) this.#maybeResetBackoff();
+    this.#maybeReserve();
+  }
+
+  /** Lets the next attempt start at once, unless the last one failed. */
+  #maybeResetBackoff(): void {
+    if (!this.#isUndersized && this.#lastError === null) this.#nextTryMs = -Infinity;
   }
 
   #targetBytes(): number {
@@ -126,9 +138,20 @@ export class Reserve {
   #criticalBytes(): number {
     if (this.#options === null) return 0;
     const { min, max } = this.#options.aheadBytes ?? AHEAD_BYTES;
-    let aheadBytes = min;
+    const scale = this.#scale();
+    let aheadBytes = scale * min;
     while (aheadBytes < 2 * this.#journaledOnlyBytes && aheadBytes < max) aheadBytes *= 2;
-    return this.#options.bytes + aheadBytes + this.#startupBytes();
+    return scale * this.#options.bytes + aheadBytes + this.#startupBytes();
+  }
+
+  /** Returns a power of two, up to 1. See `ReserveOptions.growsWithStore`. */
+  #scale(): number {
+    const { aheadBytes = AHEAD_BYTES, bytes, growsWithStore } = this.#options!;
+    if (!growsWithStore) return 1;
+    const share = this.#world.files.totalBytes / 2 / (bytes + aheadBytes.min);
+    let scale = SCALE_MIN;
+    while (2 * scale <= share && scale < 1) scale *= 2;
+    return scale;
   }
 
   /** Returns the space for a checkpoint and a snapshot beyond the base size, rounded up to a whole step. */
@@ -136,7 +159,7 @@ export class Reserve {
     const { aheadBytes: { min: stepBytes } = AHEAD_BYTES, bytes } = this.#options!;
     let stateBytes = this.#checkpointBytes;
     for (const log of this.criticalLogs) stateBytes += log.payloadBytes;
-    const excessBytes = STARTUP_BYTES_FACTOR * stateBytes - bytes / 2;
+    const excessBytes = STARTUP_BYTES_FACTOR * stateBytes - this.#scale() * bytes / 2;
     return excessBytes <= 0 ? 0 : Math.ceil(excessBytes / stepBytes) * stepBytes;
   }
 
@@ -146,10 +169,7 @@ export class Reserve {
     // Allow control records, which are small and which consumers depend on: a read advances the shared cursor, and
     // `read_committed` consumers wait for transaction markers.
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
-    const { bytes, urgent } = this.#options;
-    // Ignore small gaps. A large store always has many, but large appends cannot use them and would use the reserve.
-    const neededBytes = bytes + (urgent?.bytes ?? 0) + this.#startupBytes();
-    if (this.#world.files.hasCapacityFor(neededBytes)) return null;
+    if (this.#hasSpaceInFiles()) return null;
     this.#maybeReserve();
     if (this.#lastError !== null) {
       return new DiskFullError(
@@ -160,6 +180,21 @@ export class Reserve {
     return new DiskFullError(
       "The disk is full. Nothing was appended; free disk space and retry.",
     );
+  }
+
+  /** Returns whether free space in the data files can stand in for the reserve file. */
+  #hasSpaceInFiles(): boolean {
+    const { bytes, growsWithStore, urgent } = this.#options!;
+    const { files } = this.#world;
+    const scale = this.#scale();
+    let neededBytes = scale * bytes + (urgent?.bytes ?? 0) + this.#startupBytes();
+    // The file may have stopped growing early, so the next epoch's copy must fit here too.
+    if (growsWithStore) neededBytes += this.#journaledOnlyBytes;
+    // All gaps of a small store are small.
+    if (scale < 1) return files.freeBytes >= neededBytes;
+    // Ignore small gaps. A large store always has many, but large appends cannot use them and would
+    // use the reserve.
+    return files.hasCapacityFor(neededBytes);
   }
 
   /** Awaits `work`. On a disk-full error, releases the given part of the reserve so that a retry can succeed. */

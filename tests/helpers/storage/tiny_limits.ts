@@ -13,6 +13,7 @@ const KIB = 1024;
 export const TINY_LIMITS: StorageLimits = {
   fileBytesMin: 32 * KIB,
   fileBytesMax: 64 * KIB,
+  smallStartBytes: 0,
   fileSizeDivisor: 4,
   fileSpareBytes: 0,
   freeBytesRetained: 8 * KIB,
