@@ -102,6 +102,7 @@ export const SUITES = {
       filteredStep(CRASH_FILE, /restart of one node|The shared cursor/),
       // Not in `test:cluster`, because it needs the git history and a Kafka client.
       ...clusterFiles("rolling_upgrade").map(fileStep),
+      fileStep("tests/npm/outbox_test.ts"),
       taskStep("test:kafka clients kcat confluent-kafka"),
       ...EXECUTABLE_STEPS,
     ),
