@@ -122,6 +122,8 @@ interface Member extends MemberInfo {
   /** `null` if the member uses the consumer protocol. */
   classic: ClassicDetails | null;
   isHttp: boolean;
+  /** Not persisted, because each heartbeat repeats it. */
+  hasLongSession?: boolean;
   /** Members with equal subscriptions share the object. */
   subscription: Subscription;
   /** See {@link ConsumerHeartbeat}. `null` until the member sends a heartbeat to this coordinator. */
@@ -323,6 +325,7 @@ export class ConsumerGroup implements Group {
       this.#isUnsaved = true;
     }
     member.isHttp = request.isHttp ?? false;
+    member.hasLongSession = request.hasLongSession ?? false;
     this.#renewSession(member, nowMs);
     this.#update(member, request);
     if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
@@ -677,8 +680,8 @@ export class ConsumerGroup implements Group {
     return member;
   }
 
-  #sessionMsOf({ classic, isHttp }: Member): number {
-    if (!isHttp) return classic?.sessionTimeoutMs ?? this.#sessionMs;
+  #sessionMsOf({ classic, hasLongSession, isHttp }: Member): number {
+    if (!isHttp || hasLongSession) return classic?.sessionTimeoutMs ?? this.#sessionMs;
     return explicitValueOf(GROUP_SETTINGS.consumerSessionMs, this.#deps.settings?.() ?? {}) ??
       HTTP_MEMBER.sessionMs;
   }

@@ -33,6 +33,8 @@ export interface ConsumerHeartbeat extends MemberIdentity {
   readonly isVisible?: TopicFilter | undefined;
   /** Whether the member uses HTTP. Any node forwards its heartbeats, and its session is shorter by default. */
   readonly isHttp?: boolean;
+  /** Whether a member that uses HTTP declines the shorter session. */
+  readonly hasLongSession?: boolean;
   /** Set if the request is a translated JoinGroup. */
   readonly classic?: ClassicDetails;
 }

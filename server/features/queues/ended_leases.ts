@@ -74,6 +74,13 @@ export class EndedLeases {
     return this.allowance?.hold(this.#spans.length + this.#deadLettered.length) ?? Infinity;
   }
 
+  /** Returns how the message's last failed attempt ended, if that is still known. */
+  lastFailureOf(offset: number): LeaseEnding | undefined {
+    return this.#spans.findLast(({ end, ending, first }) =>
+      first <= offset && offset < end && (ending === "lapse" || ending === "release")
+    )?.ending;
+  }
+
   /** Indexes the entries for a span in one pass, so that each lookup takes constant time. */
   historyOf({ end, first }: Span, holder: string): LeaseHistory {
     const endings = new Array<LeaseEnding | undefined>(end - first);

@@ -257,7 +257,7 @@ export class LeaderQueue {
         spans,
         sizeBytes,
         deliveryMax,
-        isAfterExpiry: deliveryMax === 1 && state.runAt(span.first)!.expiredLease !== undefined,
+        isAfterExpiry: deliveryMax === 1 && state.isAfterExpiry(span.first),
       };
     } finally {
       read.release();

@@ -33,7 +33,7 @@ export interface AcquiredMessages extends StoredRecords {
   readonly sizeBytes: number;
   /** Maximum number of messages in the whole response that contains these messages (`delivery.ts`). */
   readonly deliveryMax: number;
-  /** Whether the message must be delivered alone and, as far as this leader has seen, its previous lease expired. */
+  /** Whether the message must be delivered alone, and its previous lease may have expired. */
   readonly isAfterExpiry: boolean;
 }
 

@@ -120,12 +120,23 @@ export class QueueState {
   #isDeferred = false;
   readonly #ended: EndedLeases;
 
+  /** An earlier leader may have delivered the messages before this offset. */
+  readonly #inheritedEnd: number;
+
   constructor(stored: StoredQueue) {
+    this.#inheritedEnd = stored.next;
     this.stored = stored;
     const hasDead = stored.deadLetterRanges.length > 0 ||
       stored.runs.some(({ cause }) => cause !== null);
     this.#ended = new EndedLeases(hasDead ? stored.next : 0);
     for (const run of stored.runs) this.#count(run, 1);
+  }
+
+  /** J2: whether a message's previous lease expired, or may have done so under an earlier leader. */
+  isAfterExpiry(offset: number): boolean {
+    if (this.runAt(offset)?.expiredLease !== undefined) return true;
+    const ending = this.#ended.lastFailureOf(offset);
+    return ending === undefined ? offset < this.#inheritedEnd : ending === "lapse";
   }
 
   /** Sets the memory limit for the lease history. */

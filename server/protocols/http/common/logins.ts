@@ -15,6 +15,7 @@ import type { HttpSession } from "./http_session.ts";
 
 const ACKNOWLEDGEMENT_URL =
   /^\w+:\/\/[^/]*\/v1\/topics\/[^/?]+\/queues\/[^/?]+\/(accept|release|reject|renew)$/;
+const MEMBER_URL = /^\w+:\/\/[^/]*\/v1\/groups\/[^/?]+\/(heartbeat|offsets)$/;
 
 /** The start of an `Authorization` header with an access token (RFC 6750). */
 export const BEARER = /^bearer /i;
@@ -42,13 +43,13 @@ export async function accessOf(request: Request, session: HttpSession): Promise<
     last.access.user !== null;
   const access = isCached ? last.access : await newAccess(request, { header, session, token });
   // Throttle here. Otherwise a client could evade its quota by opening a connection per request.
-  if (!isAcknowledgement(request)) await client.connection.awaitQuota();
+  if (!isExemptFromQuota(request)) await client.connection.awaitQuota();
   return access;
 }
 
-/** Acknowledgements are exempt from the byte quota. Otherwise a throttled worker would lose its leases. */
-function isAcknowledgement({ method, url }: Request): boolean {
-  return method === "POST" && ACKNOWLEDGEMENT_URL.test(url);
+/** Otherwise a throttled worker would lose its leases, and a member its partitions. */
+function isExemptFromQuota({ method, url }: Request): boolean {
+  return method === "POST" && (ACKNOWLEDGEMENT_URL.test(url) || MEMBER_URL.test(url));
 }
 
 /**

@@ -59,9 +59,15 @@ export const HEARTBEAT_ROUTE: Route = route("POST /v1/groups/{group}/heartbeat",
     "After 409 `unknownMember` or `fencedEpoch`, stop consuming, and join with a new id.",
   isUnstable: true,
   params: GroupPath,
+  // A header, because a node of 0.4 rejects an unknown field.
+  headers: z.object({
+    "walrus-session": z.enum(["long"]).optional().describe(
+      "Asks for the default session timeout of Kafka's consumers",
+    ),
+  }),
   json: Heartbeat,
   response: jsonOf(Assignment, "The partitions that the member may consume"),
-}, async ({ broker, json, params, session }) => {
+}, async ({ broker, headers, json, params, session }) => {
   const { clientId, epoch, id, owned, rebalanceTimeoutMs, topic, topicId } = json;
   // A member with partitions learns of a deletion from its polls.
   if (epoch >= JOIN_EPOCH && owned.length === 0) {
@@ -71,6 +77,7 @@ export const HEARTBEAT_ROUTE: Route = route("POST /v1/groups/{group}/heartbeat",
   }
   const result = await broker.groups.consumerHeartbeat(params.group, {
     isHttp: true,
+    hasLongSession: headers["walrus-session"] === "long",
     memberId: id,
     instanceId: null,
     clientId,

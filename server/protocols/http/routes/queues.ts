@@ -67,7 +67,7 @@ export const Jobs = z.object({
     "Whether the single job is an isolated retry. The process should run no other job concurrently",
   ).openapi(UNSTABLE),
   afterExpiry: z.boolean().describe(
-    "Whether that job's previous lease expired unacknowledged, so its worker may have crashed",
+    "Whether that job's previous lease may have expired, as it does if a worker crashes",
   ).openapi(UNSTABLE),
 }).openapi("Jobs");
 export type Jobs = z.infer<typeof Jobs>;
