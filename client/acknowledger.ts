@@ -10,7 +10,7 @@
 import { type Clock, sleep } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { JobError } from "./errors.ts";
-import { isRetriable } from "./http_transport.ts";
+import { isRetriedIn } from "./loop_errors.ts";
 import { type AcquiredJob, describeJobs, type JobResult } from "./job.ts";
 import type { WorkerReport } from "./queue_options.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
@@ -119,7 +119,7 @@ export class Acknowledger {
       this.#fail(withCode("leaseLost"), { result, outcome: "lost" });
     } catch (error) {
       cause = error;
-      if (!isRetriable(error)) {
+      if (!isRetriedIn("running", error)) {
         onRejected(error);
         this.#fail(pending, { result, outcome: "unconfirmed", cause });
         return [];

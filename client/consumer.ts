@@ -4,9 +4,10 @@
  * @module
  */
 
+import { AbortLinks } from "./abort_links.ts";
 import { PartitionLostError, ServerError, UnavailableError } from "./errors.ts";
 import type { HttpResponse } from "./http_connection.ts";
-import type { HttpOptions, HttpTransport } from "./http_transport.ts";
+import type { HttpOptions, HttpRequest, HttpTransport, SendOptions } from "./http_transport.ts";
 import { parseTopicPartition } from "./message.ts";
 import type { MessagePosition, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
@@ -103,6 +104,7 @@ const FENCED_CODES: readonly (string | null)[] = [
 export class Consumer {
   readonly #transport: Pick<HttpTransport, "send">;
   readonly closed: AbortSignal;
+  readonly links: AbortLinks = new AbortLinks();
 
   constructor(transport: Pick<HttpTransport, "send">, closed: AbortSignal) {
     this.#transport = transport;
@@ -117,8 +119,8 @@ export class Consumer {
     const { partition, topic } = parseTopicPartition(name);
     const { maxBytes, signal, topicId, waitMs } = options;
     const query = queryOf({ partition, offset, maxBytes, waitMs, topicId });
-    return await this.#transport.send(`GET /v1/topics/${topic}/batches?${query}`, {
-      signal: signal === undefined ? this.closed : AbortSignal.any([signal, this.closed]),
+    return await this.#read(`GET /v1/topics/${topic}/batches?${query}`, {
+      ...signal && { signal },
       isBulk: !waitMs,
       isProbe: options.isProbe ?? false,
       decode: ({ body, head }: HttpResponse) => {
@@ -141,9 +143,9 @@ export class Consumer {
     },
   ): Promise<PollResponse> {
     const partitions = positions.map(({ partition }) => partition);
-    return this.#transport.send(`POST /v1/topics/${topic}/poll?${queryOf({ maxBytes, waitMs })}`, {
+    return this.#read(`POST /v1/topics/${topic}/poll?${queryOf({ maxBytes, waitMs })}`, {
       body: { topicId, partitions, offsets: positions.map(({ offset }) => offset) },
-      signal: AbortSignal.any([signal, this.closed]),
+      signal,
       isIdempotent: true,
       decode: ({ body }) => decodePollResponse(body),
     });
@@ -152,15 +154,19 @@ export class Consumer {
   async offsets(name: string, group: string | undefined): Promise<ListedOffsets[]> {
     type Response = { topicId: string; partitions: Omit<ListedOffsets, "topicId">[] };
     const { partition, topic } = parseTopicPartition(name);
-    const { partitions, topicId } = await this.#transport.send<Response>(
+    const { partitions, topicId } = await this.#read<Response>(
       `GET /v1/topics/${topic}/offsets?${queryOf({ partition, group })}`,
       {
-        signal: this.closed,
         isPartialFailure: ({ partitions }) =>
           partitions.some((each) => each.lastStableOffset === null),
       },
     );
     return partitions.map((offsets) => ({ ...offsets, topicId }));
+  }
+
+  #read<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
+    const send = (signal: AbortSignal) => this.#transport.send(request, { ...options, signal });
+    return this.links.run([options.signal, this.closed], send);
   }
 
   async commit(group: string, body: OffsetCommit): Promise<void> {

@@ -131,10 +131,10 @@ export class InvalidRequestError extends ClientError {
 /**
  * Reports a problem with jobs to a worker's `onError`. `outcome` is one of:
  *
- * - `failed`: the handler threw `cause`, or the loop exited during the job. This counts as a delivery attempt.
+ * - `failed`: the handler threw `cause` or timed out, or the loop exited during the job. This counts as a delivery attempt.
  * - `lost`: the lease was lost, so the result was discarded. Another worker may process the job again.
  * - `unconfirmed`: no node confirmed the result in time. It may or may not have been recorded.
- * - `running`: `close()` timed out waiting for the handler.
+ * - `running`: the handler runs unusually long, or `close()` timed out waiting for it.
  */
 export class JobError extends ClientError {
   override readonly name: string = "JobError";

@@ -12,6 +12,7 @@
  */
 
 import { nextTurn, sleep } from "../world/clock.ts";
+import { BlockDetector } from "./block_detector.ts";
 import { type Consumer, type ListedOffsets, rethrowFenced } from "./consumer.ts";
 import {
   ClientClosedError,
@@ -21,7 +22,7 @@ import {
   PartitionRequiredError,
 } from "./errors.ts";
 import { advance, GroupOffsets, type GroupOffsetsOptions } from "./group_offsets.ts";
-import { isRetriable } from "./http_transport.ts";
+import { isRetriedIn, type Phase } from "./loop_errors.ts";
 import { Membership, type MembershipOptions } from "./membership.ts";
 import type { Position } from "./topic_poller.ts";
 import type { LoopMessage } from "./transaction.ts";
@@ -31,6 +32,8 @@ import type { Message, MessagePosition } from "./message_types.ts";
 const COMMIT_INTERVAL_MS = 1000;
 /** A loop yields after this time, because timers can't fire between two messages that are already fetched. */
 const BUSY_MS_MAX = 100;
+/** A member that has blocked the event loop this long needs a long session. */
+const LONG_BLOCK_MS = 5000;
 const PENDING_CHECK_MS = 250;
 /** The time for a commit that the coordinator adds to `maxProcessingMs`. */
 const REVOKE_MS = 30_000;
@@ -61,7 +64,7 @@ export interface GroupConsumerOptions
   /** Aborts when the loop is to end. */
   readonly signal: AbortSignal;
   /** Retries a commit as long as the loop runs, and for the request timeout afterwards. */
-  readonly retryCommit: <T>(send: () => Promise<T>) => Promise<T>;
+  readonly retryCommit: <T>(send: () => Promise<T>, phase?: Phase) => Promise<T>;
   readonly positionOf: (partition: number) => Position;
   /** Ends the loop with an error. */
   readonly fail: (error: unknown) => void;
@@ -71,6 +74,7 @@ export interface GroupConsumerOptions
 export class GroupConsumer {
   readonly #options: GroupConsumerOptions;
   readonly #offsets: GroupOffsets;
+  readonly #blocks: BlockDetector;
   /** Ends the ticks. They outlast the signal, because the last handler may hang. */
   readonly #closed = new AbortController();
   readonly #ticks: Promise<void>;
@@ -87,6 +91,8 @@ export class GroupConsumer {
   constructor(options: GroupConsumerOptions) {
     this.#options = options;
     this.#offsets = new GroupOffsets({ ...options, member: () => this.#membership?.member });
+    // The next handler may block too, so it must begin with a whole session.
+    this.#blocks = new BlockDetector(options.clock, () => this.#membership?.refresh());
     this.#ticks = this.#runTicks().catch(options.fail);
   }
 
@@ -148,6 +154,7 @@ export class GroupConsumer {
   /** Lets heartbeats and commits run. */
   async pause(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
+    this.#blocks.check();
     if (clock.nowMs() > this.#validUntilMs) await sleep(clock, BUSY_MS_MAX, signal);
     else await nextTurn(clock);
     signal.throwIfAborted();
@@ -184,6 +191,11 @@ export class GroupConsumer {
       this.#offsets.markProcessed(this.#state.name === "processing" ? this.#state.messages : []);
       await this.#offsets.send().catch((error) => this.#rejoinIfLost(membership, error));
     });
+  }
+
+  /** Whether the coordinator has accepted the member, and has no partition for it. */
+  get isSpare(): boolean {
+    return this.#membership?.assigned?.length === 0;
   }
 
   /** Whether the loop joins its group. */
@@ -255,7 +267,7 @@ export class GroupConsumer {
 
   /** Lets a transaction commit this message. Returns `null` unless the caller is processing it. */
   maybeBind(message: Message): LoopMessage | null {
-    const { group, hasBatches, positionOf, topic, topicId } = this.#options;
+    const { group, hasBatches, positionOf, retryCommit, topic, topicId } = this.#options;
     const state = this.#state;
     if (hasBatches || state.name !== "processing" || state.messages[0] !== message) return null;
     const offsets = this.#offsets;
@@ -267,17 +279,20 @@ export class GroupConsumer {
     return {
       group,
       start: { topic, topicId, partition: position.partition, to: position.offset },
+      retry: (send) => retryCommit(send, "transaction"),
       commit: (to, send) =>
         offsets.lock.take(async () => {
           try {
-            await this.#retry(confirmEarlierCommit);
+            await retryCommit(confirmEarlierCommit);
             offsets.requireOwned(position);
             await send({ from: position.committedOffset, member: this.#membership?.member });
             advance(position, to);
             position.committedOffset = to;
           } catch (error) {
             // ⛔ If the caller catches the error, the loop must not commit the message without its output.
-            if (error instanceof OffsetMismatchError || isRetriable(error)) this.#rewindTo(message);
+            if (error instanceof OffsetMismatchError || isRetriedIn("transaction", error)) {
+              this.#rewindTo(message);
+            }
             throw error;
           }
         }),
@@ -318,6 +333,7 @@ export class GroupConsumer {
   /** Commits and leaves, after the signal has aborted. @throws if the commit fails. */
   async close(): Promise<void> {
     this.#closed.abort();
+    this.#blocks.stop();
     await this.#ticks;
     try {
       await this.#options.retryCommit(() => this.#commit());
@@ -353,6 +369,7 @@ export class GroupConsumer {
     const membership = new Membership({
       ...this.#options,
       request: { id: newId(), clientId, rebalanceTimeoutMs, topic, topicId },
+      needsLongSession: () => this.#blocks.longestMs >= LONG_BLOCK_MS,
       onAssigned: () => this.#changed.abort(),
     });
     membership.run().catch((error) => this.#rejoinIfLost(membership, error)).catch(fail);
@@ -365,9 +382,12 @@ export class GroupConsumer {
     if (membership === null || membership !== this.#membership) return;
     this.#leave();
     const { group, onError } = this.#options;
+    const { longestMs } = this.#blocks;
+    const hint = longestMs < membership.sessionMs ? "" : `. The event loop was blocked for ` +
+      `${Math.round(longestMs)} ms. If that recurs, raise the group's consumer.session.timeout.ms.`;
     onError(
       new PartitionLostError(
-        `This member of group ${group} has lost its partitions, and rejoins for its next message: ${error.message}`,
+        `This member of group ${group} has lost its partitions, and rejoins for its next message: ${error.message}${hint}`,
       ),
     );
   }

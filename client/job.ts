@@ -20,7 +20,7 @@ export interface Job extends ReceivedMessage {
   readonly attempt: number;
   /** Whether the job becomes a dead letter if this attempt fails. */
   readonly isLastAttempt: boolean;
-  /** Aborts if the lease is lost or the result is unconfirmed. Another worker may then process the job again. */
+  /** Aborts if the lease is lost, the time limit is exceeded, or the result is unconfirmed. Another worker may then process the job again. */
   readonly lost: AbortSignal;
   /** Acknowledges the job as successfully processed. */
   accept(): Promise<boolean>;
@@ -47,6 +47,14 @@ export interface JobResult {
   readonly action: "accept" | "release" | "reject";
   /** The request body, without the receipts. */
   readonly fields: object;
+}
+
+/** A job that a handler is processing. */
+export interface RunningJob {
+  readonly taken: AcquiredJob;
+  readonly startedMs: number;
+  /** Stops waiting for the handler, if the loop can. */
+  abandon?: () => void;
 }
 
 /** State shared by all jobs of one `acquire` response. */
@@ -93,8 +101,9 @@ export class AcquiredJob {
     return this.job.attempt > 1;
   }
 
-  get isLastRetry(): boolean {
-    return this.isRetry && this.isLastAttempt;
+  /** Whether this is a last attempt after a possible crash. An exception is no reason to isolate. */
+  get needsIsolation(): boolean {
+    return this.isRetry && this.isLastAttempt && this.delivery.afterExpiry;
   }
 
   get leaseEndMs(): number {

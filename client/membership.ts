@@ -21,6 +21,8 @@ export interface MembershipOptions {
   readonly retry: Retry;
   readonly group: string;
   readonly request: Omit<Heartbeat, "epoch" | "owned">;
+  /** Whether to ask for the longer session of Kafka's consumers. */
+  readonly needsLongSession: () => boolean;
   /** Called when the assignment changes. */
   readonly onAssigned: () => void;
 }
@@ -35,6 +37,8 @@ export class Membership {
   readonly #options: MembershipOptions;
   readonly #ended = new AbortController();
   #epoch = 0;
+  /** The time of the last {@link refresh}. Earlier heartbeats don't count. */
+  #refreshMs = -Infinity;
   /** The partitions that the loop consumes, or has not committed yet. */
   #held: readonly number[] = [];
   /** Ends the pause between two heartbeats. */
@@ -74,6 +78,13 @@ export class Membership {
     return this.#held;
   }
 
+  /** Suspends consuming until a new heartbeat has succeeded. */
+  refresh(): void {
+    this.validUntilMs = -Infinity;
+    this.#refreshMs = this.#options.clock.nowMs();
+    this.#pause.abort();
+  }
+
   /** Ends the membership. Never rejects, because the session also expires by itself. */
   async leave(): Promise<void> {
     const { consumer, group, request } = this.#options;
@@ -96,12 +107,13 @@ export class Membership {
       { ...request, epoch: this.#epoch, owned },
       {
         ...(isFirst || sentMs < this.validUntilMs) && { timeoutMs: SHORT_TIMEOUT_MS },
+        ...this.#options.needsLongSession() && { headers: { "walrus-session": "long" } },
         ...this.#epoch > 0 && { signal: this.#ended.signal },
       },
     );
     this.#epoch = epoch;
     this.sessionMs = sessionMs;
-    this.validUntilMs = sentMs + USABLE_SESSION * sessionMs;
+    if (sentMs >= this.#refreshMs) this.validUntilMs = sentMs + USABLE_SESSION * sessionMs;
     const isChanged = this.assigned?.join() !== partitions.sort((a, b) => a - b).join();
     this.assigned = partitions;
     if (isChanged) onAssigned();

@@ -126,7 +126,9 @@ export class Queue implements AsyncIterable<Job> {
         if (running === null) break;
         let failure = null;
         try {
-          await handle(running.taken.job);
+          const handled = handle(running.taken.job);
+          if (this.#options.maxProcessingMs === undefined) await handled;
+          else await Promise.race([handled, new Promise<void>((end) => running.abandon = end)]);
         } catch (cause) {
           failure = { reason: reasonOf(cause), cause };
         }

@@ -33,12 +33,17 @@ export interface QueueOptions {
   /** Maximum number of jobs to prefetch, from 0 to 1,000. Default: 250. Slow handlers prefetch fewer. */
   readonly maxPrefetch?: number;
   /**
+   * Time limit of a handler, in milliseconds. Then the attempt fails, `job.lost` aborts, and `each()`
+   * starts the next job. Default: none. An unusually long job is only reported.
+   */
+  readonly maxProcessingMs?: number;
+  /**
    * Maximum time that `client.close()` waits for this worker, in milliseconds. Default: 30,000. A handler that runs
    * longer keeps its lease, and its result is still sent.
    */
   readonly drainMs?: number;
   /**
-   * Receives non-fatal errors: a `JobError` for failed jobs and for lost or unconfirmed results, and the first error of
+   * Receives non-fatal errors: a `JobError` for failed jobs and for lost or unconfirmed results, and
    * each outage. If it throws, the worker stops with that error. Default: logs a warning to the console.
    */
   readonly onError?: (error: Error) => void;

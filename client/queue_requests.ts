@@ -20,7 +20,7 @@ export interface AcquireResponse {
   jobs: JobJson[];
   leaseMs: number;
   maxAttempts: number;
-  /** Whether the response contains a single job whose previous lease expired. */
+  /** Whether the response contains a single job whose previous lease may have expired. */
   afterExpiry: boolean;
 }
 
@@ -57,16 +57,16 @@ export class QueueRequests {
         `PUT ${this.path}`,
         { body: { settings }, isIdempotent: true },
       );
-    const different = (await put({})).settings.filter(({ name, value }) =>
-      `${wanted[name] ?? value}` !== `${value}`
-    );
-    const unset = different.filter(({ isOverridden }) => !isOverridden);
+    const stored = (await put({})).settings.filter(({ name }) => wanted[name] !== undefined);
+    // Store a default too. Otherwise a queue of this name on another topic could replace it.
+    const unset = stored.filter(({ isOverridden }) => !isOverridden);
     if (unset.length > 0) {
       await put(Object.fromEntries(unset.map(({ name }) => [name, wanted[name]])));
     }
-    return different.filter(({ isOverridden }) => isOverridden).map(({ name, value }) =>
-      `${name}=${value}`
+    const kept = stored.filter(({ isOverridden, name, value }) =>
+      isOverridden && `${wanted[name]}` !== `${value}`
     );
+    return kept.map(({ name, value }) => `${name}=${value}`);
   }
 
   /** Acquires jobs. Never cancel this request: each job in an unread response would use up a delivery attempt. */

@@ -11,7 +11,7 @@
  * dead-lettered. The worker therefore protects final attempts from crashes that other jobs cause:
  *
  * - A final attempt is never prefetched, and its handler gets no other job until the result is confirmed.
- * - A final retry (a final attempt that isn't the first) runs in isolation. It waits for recently started jobs to
+ * - A final retry after an expired lease runs in isolation. It waits for recently started jobs to
  *   finish, and no other retry starts while it runs.
  *
  * @module
@@ -19,20 +19,15 @@
 
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
-import { ClientError, JobError, UnknownTopicError } from "./errors.ts";
-import { isRetriable } from "./http_transport.ts";
+import { ClientError, ForbiddenError, JobError, UnknownTopicError } from "./errors.ts";
 import { Acknowledger } from "./acknowledger.ts";
-import { AcquiredJob, type Delivery, describeJobs } from "./job.ts";
+import { AcquiredJob, type Delivery, describeJobs, type RunningJob } from "./job.ts";
+import { JobWatchdog } from "./job_watchdog.ts";
+import { LoopErrors } from "./loop_errors.ts";
 import { LeaseRenewer } from "./lease_renewer.ts";
 import { Prefetch } from "./prefetch.ts";
 import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
-import {
-  type AcquireResponse,
-  type QueueRequests,
-  REQUEST_JOBS_MAX,
-  RETRY_MS,
-} from "./queue_requests.ts";
-import { warn } from "./running_workers.ts";
+import { type AcquireResponse, type QueueRequests, REQUEST_JOBS_MAX } from "./queue_requests.ts";
 
 const PREFETCH_MAX_DEFAULT = 250;
 const DRAIN_MS_DEFAULT = 30_000;
@@ -41,15 +36,12 @@ const HOLD_MS_MAX = 1000;
 /** Number of unconfirmed results at which the worker stops acquiring jobs. */
 const UNSETTLED_MAX = 1000;
 /**
- * Maximum time for which a final retry blocks new jobs for other handlers. A job that has run this long is no longer
- * suspected of causing crashes.
+ * Maximum time for which an isolated job blocks the other handlers. A job that has run this long is
+ * no longer suspected of causing crashes.
  */
-const ISOLATION_MS_MAX = 10_000;
-/**
- * The isolation limit for a job whose previous lease expired. It is longer, because crashes caused by other jobs may
- * have used up this job's attempts. It is still finite, so that a hung handler doesn't block the entire worker.
- */
-const ISOLATION_AFTER_EXPIRY_MS_MAX = 900_000;
+const ISOLATION_MS_MAX = 900_000;
+/** Delay of a retry that arrives while an isolated job runs. */
+const POSTPONE_MS = 10_000;
 
 /** Dependencies of a {@link QueueWorker}. */
 export interface QueueWorkerDeps {
@@ -63,12 +55,6 @@ export interface QueueWorkerDeps {
   readonly total: WorkerReport;
 }
 
-/** A job that a handler is processing. */
-export interface RunningJob {
-  readonly taken: AcquiredJob;
-  readonly startedMs: number;
-}
-
 /** Owns the acquired jobs of one `Queue` loop, and assigns them to handlers. */
 export class QueueWorker {
   /** Resolves after a stop, when no request is in flight, no handler is running, and all results are final. */
@@ -79,6 +65,9 @@ export class QueueWorker {
   readonly #prefetch: Prefetch;
   readonly #acknowledger: Acknowledger;
   readonly #leases: LeaseRenewer;
+  readonly #watchdog: JobWatchdog;
+  readonly #errors: LoopErrors;
+  readonly #stopped = new AbortController();
   /** Unstarted jobs in reverse order, so that `pop()` returns the next one. */
   #prefetched: AcquiredJob[] = [];
   #hold: { timer: Timer; untilMs: number } | null = null;
@@ -86,14 +75,11 @@ export class QueueWorker {
   /** Handlers that are waiting for a job. */
   readonly #idle: ((job: RunningJob | null) => void)[] = [];
   #isTaking = false;
+  #isInitialized = false;
   /** Suspends `acquire` requests until the timer fires, or until the last of `jobs` finishes. */
   #pause: { timer: Timer; jobs: Set<RunningJob> } | null = null;
   /** The queue's `share.delivery.count.limit`, from the latest response. */
   #maxAttempts = 1;
-  #isOutageReported = false;
-  /** Whether an `acquire` has succeeded. Until then, the topic may be missing. */
-  #hasResponse = false;
-  #isStopping = false;
   #failure: { error: unknown } | null = null;
   #onDrained: () => void = () => {};
 
@@ -102,6 +88,16 @@ export class QueueWorker {
     this.#options = options;
     const countMax = options.maxPrefetch ?? PREFETCH_MAX_DEFAULT;
     this.#prefetch = new Prefetch({ concurrency: deps.concurrency, countMax });
+    const { clock, topic } = deps;
+    this.#errors = new LoopErrors("workerStart", {
+      clock,
+      name: `worker of ${topic}`,
+      quietMs: 0, // A lost response costs its jobs an attempt.
+      onError: options.onError,
+      fail: (error) => this.#fail(error),
+    });
+    const { report } = this.#errors;
+    this.#watchdog = new JobWatchdog({ clock, limitMs: options.maxProcessingMs, report });
     this.#leases = new LeaseRenewer(deps);
     this.#acknowledger = new Acknowledger({
       ...deps,
@@ -109,7 +105,7 @@ export class QueueWorker {
       onSettled: (kind, count, error) => {
         this.#report[kind] += count;
         deps.total[kind] += count;
-        if (error !== null) this.#notify(error);
+        if (error !== null) this.#errors.report(error);
         this.#advance();
       },
       onRejected: (error) => this.#fail(error),
@@ -120,6 +116,7 @@ export class QueueWorker {
       this.#onDrained = () => {
         signal?.removeEventListener("abort", stop);
         this.#leases.stop();
+        this.#watchdog.stop();
         resolve();
       }
     );
@@ -144,12 +141,16 @@ export class QueueWorker {
   ): Promise<unknown> | undefined {
     const { startedMs, taken } = running;
     const { job } = taken;
-    this.#prefetch.onHandled(this.#deps.clock.nowMs() - startedMs);
+    const durationMs = this.#deps.clock.nowMs() - startedMs;
+    this.#prefetch.onHandled(durationMs);
+    this.#watchdog.delete(running, durationMs);
     const shouldReport = failure !== null && (!taken.hasResult || "cause" in failure);
     const result = failure === null ? job.accept() : job.release({ reason: failure.reason });
     if (shouldReport) {
       const message = `Attempt ${job.attempt} of ${describeJobs([job])} failed: ${failure.reason}`;
-      this.#notify(new JobError(message, { jobs: [job], outcome: "failed", cause: failure.cause }));
+      this.#errors.report(
+        new JobError(message, { jobs: [job], outcome: "failed", cause: failure.cause }),
+      );
     }
     const remove = () => {
       this.#running.delete(running);
@@ -163,8 +164,12 @@ export class QueueWorker {
 
   /** Starts a graceful stop. Called for `signal`, `client.close()`, `break` and fatal errors. */
   stop(): void {
-    this.#isStopping = true;
+    this.#stopped.abort();
     this.#resume();
+  }
+
+  get #isStopping(): boolean {
+    return this.#stopped.signal.aborted;
   }
 
   /** Stops the worker, and returns its report once it has drained. @throws the error that stopped it, if any. */
@@ -185,7 +190,7 @@ export class QueueWorker {
         const what = jobs.length > 0 ? describeJobs(jobs) : "a response";
         const message = `close() timed out after ${drainMs} ms waiting for ${what}. ` +
           "Raise drainMs, and don't await close() in a handler.";
-        this.#notify(new JobError(message, { jobs, outcome: "running" }));
+        this.#errors.report(new JobError(message, { jobs, outcome: "running" }));
         resolve();
       });
       this.drained.then(() => resolve(timer.cancel()));
@@ -214,8 +219,9 @@ export class QueueWorker {
     const { taken } = running;
     this.#running.add(running);
     this.#leases.add(taken);
+    this.#watchdog.add(running);
     // Isolate a final retry. Its earlier attempts may have failed because a concurrent job crashed the process.
-    if (taken.isLastRetry) this.#backOff(isolationMsOf(taken), [running]);
+    if (taken.needsIsolation) this.#pauseFor([running]);
   }
 
   #drain(): void {
@@ -227,39 +233,48 @@ export class QueueWorker {
   }
 
   async #acquire(): Promise<void> {
-    const prefetchCount = this.#maxAttempts > 1 ? this.#prefetch.count : 0;
+    const { signal } = this.#stopped;
     this.#isTaking = true;
     try {
       // Let other handlers become idle in this event loop turn.
       await Promise.resolve();
-      if (!this.#hasResponse) await this.#initialize();
-      const count = Math.min(this.#idle.length + prefetchCount, REQUEST_JOBS_MAX);
-      if (!this.#isStopping) this.#receive(await this.#deps.requests.acquire(count));
+      await this.#errors.retry(() => this.#acquireOnce(), { signal, timeoutMs: Infinity });
     } catch (error) {
-      this.#handleAcquireError(error);
+      if (error !== signal.reason) this.#fail(error);
     }
     this.#isTaking = false;
     this.#advance();
   }
 
-  async #initialize(): Promise<void> {
-    const { retry } = this.#options;
-    const kept = retry === undefined ? [] : await this.#deps.requests.initialize(retry);
-    if (kept.length === 0) return;
-    this.#notify(
-      new ClientError(
-        `The queue keeps ${kept.join(", ")}. To apply the retry option, call queue.alterRetry().`,
-      ),
-    );
+  async #acquireOnce(): Promise<void> {
+    const isStarting = this.#errors.phase === "workerStart";
+    try {
+      if (isStarting) await this.#initialize();
+      const prefetchCount = this.#maxAttempts > 1 ? this.#prefetch.count : 0;
+      const count = Math.min(this.#idle.length + prefetchCount, REQUEST_JOBS_MAX);
+      if (!this.#isStopping) this.#receive(await this.#deps.requests.acquire(count));
+    } catch (error) {
+      if (error instanceof UnknownTopicError && isStarting) {
+        error.message = `Waiting until topic ${this.#deps.topic} exists.`;
+      }
+      throw error;
+    }
   }
 
-  #handleAcquireError(error: unknown): void {
-    if (error instanceof UnknownTopicError && !this.#hasResponse) {
-      error.message = `Waiting until topic ${this.#deps.topic} exists.`;
-    } else if (!isRetriable(error)) return this.#fail(error);
-    if (!this.#isOutageReported) this.#notify(error as Error);
-    this.#isOutageReported = true;
-    if (!this.#isStopping) this.#backOff(RETRY_MS, []);
+  async #initialize(): Promise<void> {
+    const { retry } = this.#options;
+    if (retry === undefined || this.#isInitialized) return;
+    const warn = (text: string) => this.#errors.report(new ClientError(text));
+    try {
+      const kept = (await this.#deps.requests.initialize(retry)).join(", ");
+      if (kept !== "") {
+        warn(`The queue keeps ${kept}. To apply the retry option, call queue.alterRetry().`);
+      }
+    } catch (error) {
+      if (!(error instanceof ForbiddenError)) throw error;
+      warn(`The retry option was not stored: ${error.message}`);
+    }
+    this.#isInitialized = true;
   }
 
   #receive({ afterExpiry, maxAttempts, jobs, leaseMs }: AcquireResponse): void {
@@ -275,8 +290,7 @@ export class QueueWorker {
         return this.#acknowledger.add(taken, result);
       },
     };
-    this.#isOutageReported = false;
-    this.#hasResponse = true;
+    this.#errors.phase = "running";
     this.#maxAttempts = maxAttempts;
     const all = jobs.map((json) => new AcquiredJob(json, delivery));
     // There are more final attempts than idle handlers only if `share.delivery.count.limit` was just lowered.
@@ -298,16 +312,15 @@ export class QueueWorker {
   #separateRetries(retries: readonly AcquiredJob[]): void {
     if (retries.length === 0) return;
     const running = [...this.#running];
-    if (running.some(({ taken }) => taken.isLastRetry)) {
+    if (running.some(({ taken }) => taken.needsIsolation)) {
       // Add a delay. Otherwise the next `acquire` request would acquire them again.
-      for (const taken of retries) taken.job.release({ started: false, delayMs: ISOLATION_MS_MAX });
-    } else if (retries.some(({ isLastRetry }) => isLastRetry)) {
-      const isolationMs = isolationMsOf(retries[0]!);
-      const sinceMs = this.#deps.clock.nowMs() - isolationMs;
+      for (const taken of retries) taken.job.release({ started: false, delayMs: POSTPONE_MS });
+    } else if (retries.some(({ needsIsolation }) => needsIsolation)) {
+      const sinceMs = this.#deps.clock.nowMs() - ISOLATION_MS_MAX;
       const suspects = running.filter(({ startedMs }) => startedMs > sinceMs);
       if (suspects.length === 0) return;
       this.#releaseUnstarted(retries);
-      this.#backOff(isolationMs, suspects);
+      this.#pauseFor(suspects);
     }
   }
 
@@ -326,10 +339,10 @@ export class QueueWorker {
     this.#hold = null;
   }
 
-  #backOff(delayMs: number, jobs: readonly RunningJob[]): void {
+  #pauseFor(jobs: readonly RunningJob[]): void {
     this.#pause?.timer.cancel();
     this.#pause = {
-      timer: this.#deps.clock.after(delayMs, () => this.#resume()),
+      timer: this.#deps.clock.after(ISOLATION_MS_MAX, () => this.#resume()),
       jobs: new Set(jobs),
     };
   }
@@ -340,20 +353,8 @@ export class QueueWorker {
     this.#advance();
   }
 
-  #notify(error: Error): void {
-    try {
-      (this.#options.onError ?? warn)(error);
-    } catch (thrown) {
-      this.#fail(thrown);
-    }
-  }
-
   #fail(error: unknown): void {
     this.#failure ??= { error };
     this.stop();
   }
-}
-
-function isolationMsOf({ delivery }: AcquiredJob): number {
-  return delivery.afterExpiry ? ISOLATION_AFTER_EXPIRY_MS_MAX : ISOLATION_MS_MAX;
 }

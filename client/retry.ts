@@ -15,9 +15,11 @@ const BACKOFF: Readonly<Backoff> = new Backoff({ minMs: 50, maxMs: 2000 });
 export interface RetryOptions {
   readonly clock: Clock;
   /** Maximum time from the first failure to the start of the last attempt. */
-  readonly timeoutMs: number;
+  readonly timeoutMs: number | (() => number);
   /** Interrupts the backoff. */
   readonly signal?: AbortSignal;
+  /** Default: the errors of an outage. */
+  readonly isRetriable?: (error: unknown) => boolean;
   /** Called before each backoff, with the time since the first failure. */
   readonly onRetry?: ((error: Error, failingMs: number) => void) | undefined;
 }
@@ -32,12 +34,14 @@ export async function retry<T>(send: () => Promise<T>, options: RetryOptions): P
     try {
       return await send();
     } catch (error) {
-      // No attempt was committed: the node checks the idempotency key first, and would have recognized it.
+      // With an idempotency key, no attempt was committed: the node would have recognized the key.
       if (error instanceof OffsetMismatchError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
       const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());
       // Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had no effect.
-      if (!isRetriable(error) || failingMs + backoffMs > timeoutMs) throw unknown ?? error;
+      const mayRetry = (options.isRetriable ?? isRetriable)(error);
+      const limitMs = typeof timeoutMs === "number" ? timeoutMs : timeoutMs();
+      if (!mayRetry || failingMs + backoffMs > limitMs) throw unknown ?? error;
       onRetry?.(error as Error, failingMs);
     }
     await sleep(clock, backoffMs, signal);

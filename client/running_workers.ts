@@ -14,12 +14,6 @@ export interface Loop {
   close(): Promise<void>;
 }
 
-/** The default of `onError`. */
-export function warn({ cause, message }: Error): void {
-  // deno-lint-ignore no-console
-  console.warn(`Walrus worker: ${message}`, ...cause instanceof Error ? [cause] : []);
-}
-
 /** The set of running workers. `WalrusClient` owns it, and each loop adds itself. */
 export class RunningWorkers {
   readonly #workers: Set<Loop> = new Set();

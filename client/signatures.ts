@@ -173,7 +173,7 @@ export const CLIENT = {
   get: new Signature("get(topic)", { topic }),
   transaction: new Signature("transaction(async (transaction) => { … }, { message })", {
     work: is.function,
-    options: optionsOf({ group: is.string, message: is.object }),
+    options: optionsOf({ group: is.string, message: is.object, onError: is.function }),
   }),
   queue: new Signature("queue(topic, name, { leaseMs }).each(handle, { concurrency })", {
     topic,
@@ -184,6 +184,7 @@ export const CLIENT = {
       leaseMs: is.integer,
       worker: is.string,
       maxPrefetch: is.any,
+      maxProcessingMs: atLeast(1),
       drainMs: is.any,
       onError: is.function,
     }),

@@ -7,14 +7,14 @@
 import type { Clock } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
 import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
-import { InvalidRequestError, OffsetOutOfRangeError } from "./errors.ts";
+import { InvalidRequestError } from "./errors.ts";
 import { FetchBuffer } from "./fetch_buffer.ts";
 import { parseTopicPartition } from "./message.ts";
 import type { MessagePosition, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
 import { GroupConsumer } from "./group_consumer.ts";
-import { retry } from "./retry.ts";
-import { type Loop, type RunningWorkers, warn } from "./running_workers.ts";
+import { LoopErrors, type Phase, trimmedError, unreadableError } from "./loop_errors.ts";
+import type { Loop, RunningWorkers } from "./running_workers.ts";
 import { LOOP } from "./signatures.ts";
 import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
 import type { ReceivedMessage } from "./received_message.ts";
@@ -25,6 +25,8 @@ const PROCESSING_MS_DEFAULT = 300_000;
 const BATCH_MESSAGES_DEFAULT = 500;
 /** Maximum time that `WalrusClient.close` waits for the current message of a group's loop. */
 const DRAIN_MS = 30_000;
+/** An outage that is shorter than this is not reported. */
+const FAILOVER_MS = 3000;
 
 /** The start in each partition: an offset, −n for the last n messages, or an array with one offset per partition. */
 export type TailStart = "earliest" | "latest" | number | readonly number[];
@@ -42,7 +44,10 @@ export interface TailOptions {
   autoCommit?: boolean;
   /** A member that takes longer for one message or batch gives up its partitions, in milliseconds. Default: 300,000. */
   maxProcessingMs?: number;
-  /** Receives a member's non-fatal errors, such as `PartitionLostError`. Default: logs a warning to the console. */
+  /**
+   * Receives all that the loop outlasts: an outage, a lost partition, and deleted messages
+   * (`OffsetOutOfRangeError`). If it throws, the loop ends with that error. Default: logs a warning.
+   */
   onError?: (error: Error) => void;
   /** If `false`, stops at the current end of the topic, and fails after the request timeout. Default: `true`. */
   follow?: boolean;
@@ -56,9 +61,9 @@ export interface TailOptions {
   signal?: AbortSignal;
   /** Called before each retry while the cluster is unavailable. Throw an error to stop the tail. */
   onRetry?: (error: Error, failingMs: number) => void;
-  /** Called for messages that were deleted before they were read. Default: reject with `OffsetOutOfRangeError`. */
+  /** Called for messages that were deleted before they were read. Default: calls `onError`. */
   onTrimmed?: (range: OffsetRange) => void;
-  /** Called for messages that are skipped because their batch is corrupt. */
+  /** Called for messages that are skipped because their batch is corrupt. Default: calls `onError`. */
   onUnreadable?: (range: OffsetRange) => void;
 }
 
@@ -121,13 +126,13 @@ type LoopOptions = BatchOptions & { name: string; hasBatches: boolean };
 class Tail implements Loop {
   readonly #deps: TailDeps;
   readonly #options: LoopOptions;
-  /** Aborts when the loop is to end without an error. */
-  readonly #ending = new AbortController();
   readonly #topic: string;
-  /** Aborts with the error of a background task. */
-  readonly #failed = new AbortController();
-  /** Aborts when the loop ends for any reason. */
-  readonly #signal: AbortSignal;
+  readonly #errors: LoopErrors;
+  /** Aborts when the loop is to end, for any reason. */
+  readonly #ending = new AbortController();
+  readonly #signal: AbortSignal = this.#ending.signal;
+  /** Set if an error was that reason. */
+  #failure: { error: unknown } | null = null;
   /** By partition, including those of other members. */
   readonly #positions: Map<number, Position> = new Map();
   #group: GroupConsumer | null = null;
@@ -141,9 +146,13 @@ class Tail implements Loop {
     this.#deps = deps;
     this.#options = { ...options, ...options.until !== undefined && { follow: false } };
     this.#topic = parseTopicPartition(options.name).topic;
-    this.#signal = AbortSignal.any(
-      [this.#ending.signal, this.#failed.signal, options.signal ?? []].flat(),
-    );
+    this.#errors = new LoopErrors("consumerStart", {
+      clock: deps.clock,
+      name: `consumer of ${options.name}`,
+      quietMs: FAILOVER_MS,
+      onError: options.onError,
+      fail: this.#fail,
+    });
   }
 
   /** Returns the loop. It yields `valueOf` each batch. */
@@ -171,15 +180,21 @@ class Tail implements Loop {
   }
 
   async *#run<T>(valueOf: (messages: ReceivedMessage[]) => T): AsyncGenerator<T, void, undefined> {
-    const { maxMessages = BATCH_MESSAGES_DEFAULT, onError = warn } = this.#options;
-    this.#deps.consumer.closed.throwIfAborted();
+    const { maxMessages = BATCH_MESSAGES_DEFAULT } = this.#options;
+    const { closed, links } = this.#deps.consumer;
+    closed.throwIfAborted();
     this.#deps.workers.add(this);
-    let hasFailed = false;
+    const unlinkCaller = links.link(this.#ending, [this.#options.signal]);
     try {
       await this.#begin();
       const group = this.#group;
       while (true) {
-        const { poller, signal } = await this.#assign();
+        const assignment = await group?.rebalance();
+        if (group?.isSpare) this.#errors.phase = "running";
+        const polling = new AbortController();
+        const { signal } = polling;
+        const unlink = links.link(polling, [this.#signal, assignment?.changed]);
+        const poller = this.#poll(assignment?.positions ?? this.#positions.values(), signal);
         const buffer = new FetchBuffer(maxMessages);
         try {
           while (buffer.isFull || await this.#fill(buffer, poller)) {
@@ -199,16 +214,21 @@ class Tail implements Loop {
         } catch (error) {
           this.#signal.throwIfAborted();
           if (!signal.aborted) throw error; // Otherwise the assignment has changed.
+        } finally {
+          polling.abort();
+          unlink();
         }
       }
     } catch (error) {
-      hasFailed = !this.#ending.signal.aborted && !this.#options.signal?.aborted;
-      if (hasFailed) throw error;
+      this.#fail(error);
+      if (this.#failure !== null) throw this.#failure.error;
     } finally {
       this.stop();
+      unlinkCaller();
+      const hasFailed = this.#failure !== null;
       const flushed = hasFailed ? null : this.#group?.maybeAwaitFlush();
       // The caller flushes its buffer only after the loop, so the loop can't wait for that.
-      if (flushed) flushed.then(() => this.#finish()).catch(onError).catch(warn);
+      if (flushed) flushed.then(() => this.#finish()).catch(this.#errors.report);
       else {
         await this.#finish().catch((error) => {
           if (!hasFailed) throw error; // Otherwise the first error takes precedence.
@@ -228,9 +248,12 @@ class Tail implements Loop {
       if (deliveries === null) break;
       for (const delivery of deliveries) {
         const { bytes, nextOffset, position } = delivery;
+        const messages = this.#messagesOf(delivery);
+        // ⛔ If a report of skipped messages has stopped the loop, its position stays before them.
+        this.#signal.throwIfAborted();
         buffer.add({
           position,
-          messages: this.#messagesOf(delivery),
+          messages,
           nextOffset: Math.min(nextOffset, this.#untilOf(position)),
           sizeBytes: bytes?.length ?? 0,
           receivedMs: clock.nowMs(),
@@ -241,11 +264,8 @@ class Tail implements Loop {
   }
 
   /** Starts to poll the loop's partitions. `signal` aborts when they change, or the loop ends. */
-  async #assign(): Promise<{ poller: TopicPoller; signal: AbortSignal }> {
+  #poll(positions: Iterable<Position>, signal: AbortSignal): TopicPoller {
     const { follow = true, maxBytes, name } = this.#options;
-    const { changed, positions } = await this.#group?.rebalance() ??
-      { changed: [], positions: this.#positions.values() };
-    const signal = AbortSignal.any([this.#signal, changed].flat());
     const takesAdded = follow && name === this.#topic && this.#group === null;
     const poller: TopicPoller = new TopicPoller({
       ...this.#deps,
@@ -254,7 +274,8 @@ class Tail implements Loop {
       topicId: this.#topicId,
       maxBytes,
       signal,
-      onPartitionCount: (count) => {
+      onResponse: (count) => {
+        this.#errors.phase = "running";
         while (takesAdded && this.#positions.size < count) {
           poller.add(this.#positionOf(this.#positions.size));
         }
@@ -262,7 +283,7 @@ class Tail implements Loop {
     });
     for (const position of positions) poller.add(position);
     this.#poller = poller;
-    return { poller, signal };
+    return poller;
   }
 
   /** Called when no partition is left to poll. Rejects if the signal aborts first. */
@@ -323,7 +344,7 @@ class Tail implements Loop {
   }
 
   #openGroup(group: string): GroupConsumer {
-    const { maxProcessingMs = PROCESSING_MS_DEFAULT, name, onError = warn } = this.#options;
+    const { maxProcessingMs = PROCESSING_MS_DEFAULT, name } = this.#options;
     const topic = this.#topic;
     const consumer = new GroupConsumer({
       ...this.#deps,
@@ -334,14 +355,10 @@ class Tail implements Loop {
       autoCommit: this.#options.autoCommit,
       hasBatches: this.#options.hasBatches,
       maxProcessingMs,
-      onError,
+      onError: this.#errors.report,
       signal: this.#signal,
       retry: this.#retry,
-      retryCommit: (send) =>
-        this.#retry(send).catch((error) => {
-          if (error !== this.#signal.reason) throw error;
-          return retry(send, this.#deps);
-        }),
+      retryCommit: this.#retryCommit,
       positionOf: this.#positionOf,
       fail: this.#fail,
     });
@@ -386,24 +403,25 @@ class Tail implements Loop {
     return position;
   };
 
-  readonly #fail = (error: unknown): void => this.#failed.abort(error);
+  readonly #fail = (error: unknown): void => {
+    if (this.#signal.aborted) return;
+    this.#failure = { error };
+    this.#ending.abort(error);
+  };
 
   /** Decodes a delivery, and reports the messages that it skips. */
   #messagesOf({ bytes, fetchOffset, nextOffset, position }: Delivery): ReceivedMessage[] {
     const { partition } = position;
     const offset = Math.max(fetchOffset, position.offset);
-    const { onTrimmed, onUnreadable } = this.#options;
+    const {
+      onTrimmed = (range) => this.#errors.report(trimmedError(this.#topic, range)),
+      onUnreadable = (range) => this.#errors.report(unreadableError(this.#topic, range)),
+    } = this.#options;
     if (nextOffset <= offset) return [];
     if (bytes !== undefined) {
       const { messages, unreadable } = decodeBatches(bytes, { offset, partition });
-      for (const range of unreadable) onUnreadable?.(range);
+      for (const range of unreadable) onUnreadable(range);
       return messages;
-    }
-    if (onTrimmed === undefined) {
-      const text =
-        `offset out of range: offset ${offset} of ${this.#topic}/${partition} was deleted; ` +
-        `the log start offset is ${nextOffset}`;
-      throw Object.assign(new OffsetOutOfRangeError(text), { code: "offsetOutOfRange" });
     }
     onTrimmed({ partition, offset, count: nextOffset - offset });
     return [];
@@ -411,8 +429,16 @@ class Tail implements Loop {
 
   readonly #retry = <T>(send: () => Promise<T>, signal: AbortSignal = this.#signal): Promise<T> => {
     const { follow = true, onRetry } = this.#options;
-    const { clock, timeoutMs } = this.#deps;
-    return retry(send, { clock, onRetry, signal, timeoutMs: follow ? Infinity : timeoutMs });
+    const timeoutMs = follow ? Infinity : this.#deps.timeoutMs;
+    return this.#errors.retry(send, { onRetry, signal, timeoutMs });
+  };
+
+  /** A commit outlasts the end of the loop, for a limited time. */
+  readonly #retryCommit = <T>(send: () => Promise<T>, phase?: Phase): Promise<T> => {
+    const { follow = true } = this.#options;
+    const graceMs = phase === "transaction" ? DRAIN_MS : this.#deps.timeoutMs;
+    const timeoutMs = () => follow && !this.#signal.aborted ? Infinity : graceMs;
+    return this.#errors.retry(send, { timeoutMs, ...phase && { phase } });
   };
 }
 

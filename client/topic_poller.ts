@@ -74,7 +74,7 @@ export interface PollerOptions {
   /** Cancels all requests. */
   readonly signal: AbortSignal;
   /** Called for each response. */
-  readonly onPartitionCount: (count: number) => void;
+  readonly onResponse: (partitionCount: number) => void;
 }
 
 /** Owns the requests of one assignment of a tail. */
@@ -95,6 +95,9 @@ export class TopicPoller {
   constructor(options: PollerOptions) {
     this.#options = options;
     this.#signal = options.signal;
+    this.#signal.addEventListener("abort", () => {
+      for (const { poll } of [...this.#fetchers, ...this.#slowFetchers]) poll?.abort();
+    });
   }
 
   /** Starts to poll a partition after its last yielded message. */
@@ -129,6 +132,7 @@ export class TopicPoller {
    * all partitions have reached their end.
    */
   async next(waitMs: number): Promise<Delivery[] | null> {
+    this.#signal.throwIfAborted();
     if (!this.#beginPolls()) return null;
     if (!this.hasResult) {
       const timer = waitMs === Infinity
@@ -167,7 +171,7 @@ export class TopicPoller {
     });
     for (const partition of unavailable) moveToBack(fetcher, partition);
     if (slow !== null) this.#isolate(fetcher, positions.get(slow)!);
-    this.#options.onPartitionCount(partitionCount);
+    this.#options.onResponse(partitionCount);
     return deliveries;
   }
 
@@ -193,9 +197,8 @@ export class TopicPoller {
     }
     if (positions.length === 0) return;
     fetcher.poll = new AbortController();
-    const { signal: canceled } = fetcher.poll;
+    const { signal } = fetcher.poll;
     const { maxBytes = FETCH_BYTES_MAX } = this.#options;
-    const signal = AbortSignal.any([canceled, this.#signal]);
     const options = {
       maxBytes,
       positions,
@@ -203,13 +206,11 @@ export class TopicPoller {
       topicId: this.#options.topicId,
       waitMs: WAIT_MS,
     };
-    const result = this.#retry(() => this.#options.consumer.poll(this.#options.topic, options))
-      .catch(
-        (error) => {
-          if (error !== canceled.reason) throw error;
-          return null;
-        },
-      );
+    const { consumer, retry, topic } = this.#options;
+    const result = retry(() => consumer.poll(topic, options), signal).catch((error) => {
+      if (!signal.aborted) throw error;
+      return null;
+    });
     this.#deliver(result.then((response) => ({ fetcher, response })));
   }
 

@@ -27,7 +27,7 @@ function fetched(offset: number, more: Partial<Message> = {}): ReturnType<Fetch>
 
 /** A cluster with two partitions of one message each. `errors` are the results of successive commits. */
 function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offset)) {
-  const sent: { key: string; body: unknown }[] = [];
+  const sent: { key: string | null; body: unknown }[] = [];
   const clock = new SimClock();
   const range = { logStartOffset: 4, lastStableOffset: 5, topicId: "id" };
   // Partition 0 was trimmed past the group's committed offset. Partition 1 has no committed offset.
@@ -57,11 +57,13 @@ function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offs
 
 Deno.test("runTransaction() sends the committed offset that it expects, and reads nothing twice", async () => {
   const { parts, sent } = clusterWith([]);
+  const errors: Error[] = [];
   const counts = await runTransaction(parts, async (transaction) => {
     transaction.put("out/1", Uint8Array.of(255));
     const reads = await Promise.all([transaction.read("in"), transaction.read("in")]);
     return reads.map(({ length }) => length);
-  }, { group: "g" });
+  }, { group: "g", onError: (error) => errors.push(error) });
+  assert.match(errors.join(), /Offsets 2 to 3 of in\/0 were deleted/);
   assert.deepEqual(counts, [2, 0]);
   const place = { topic: "in", topicId: "id", to: 5 };
   const positions = [{ ...place, partition: 0, from: 2 }, { ...place, partition: 1, from: null }];
@@ -76,7 +78,10 @@ Deno.test("runTransaction() commits no offset for a failed read", async () => {
     [],
     (name, offset) => name === "in/1" ? Promise.reject(new Error()) : fetched(offset),
   );
-  await runTransaction(parts, (each) => each.read("in").catch(() => {}), { group: "g" });
+  await runTransaction(parts, (each) => each.read("in").catch(() => {}), {
+    group: "g",
+    onError() {},
+  });
   assert.deepEqual(sent, []);
 });
 
@@ -110,7 +115,7 @@ Deno.test("runTransaction() reads only as many large messages as fit in one comm
   const reads = await runTransaction(
     parts,
     async (each) => [await each.read("in"), await each.read("in")],
-    { group: "g" },
+    { group: "g", onError() {} },
   );
   assert.deepEqual(reads.map((read) => read.map(({ partition }) => partition)), [[1], [0]]);
 });

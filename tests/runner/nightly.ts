@@ -254,6 +254,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
   npm: filePart("the npm packages, installed in an empty project", [
     ...clusterFiles("test_launcher"),
+    "tests/npm/heap_test.ts",
     "tests/npm/library_test.ts",
     "tests/npm/packages_test.ts",
   ]),

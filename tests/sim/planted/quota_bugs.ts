@@ -63,7 +63,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     "HTTP worker",
   ], {
     file: "server/protocols/http/common/logins.ts",
-    from: "if (!isAcknowledgement(request)) await",
+    from: "if (!isExemptFromQuota(request)) await",
     to: "await",
   }),
   shareFetchDelayed: bug("L3: a throttled share consumer keeps its lease", [

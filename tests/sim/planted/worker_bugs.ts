@@ -51,12 +51,12 @@ export const PLANTED_WORKER_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   lastAttemptInCompany: workerBug("J2: no job starts during a last retry", "2 attempts, 10", {
     file: WORKER,
-    from: "if (taken.isLastRetry) this.#backOff",
-    to: "if (false) this.#backOff",
+    from: "if (taken.needsIsolation) this.#pauseFor",
+    to: "if (false) this.#pauseFor",
   }),
   lostResultUnreported: workerBug("J3: a lost result is reported", "late result", {
     file: WORKER,
-    from: "        if (error !== null) this.#notify(error);\n",
+    from: "        if (error !== null) this.#errors.report(error);\n",
     to: "",
   }),
 };

@@ -386,3 +386,56 @@ Deno.test("client.transaction() copies binary messages that are nearly as large 
   assert.deepEqual((await run(read()))[0]!.value, new Uint8Array(900_000));
   finish();
 });
+
+Deno.test("The last attempt of a job that throws doesn't hold up the other handlers", async () => {
+  const { finish, numbers, pause, put, run, startProcess } = await workerCluster("failing", {
+    settings: { "share.delivery.count.limit": 2 },
+  });
+  await run(put(1000));
+  const { client } = await run(startProcess());
+  const queue = client.queue("mails", "senders", { onError() {} });
+  queue.each(async (job) => {
+    if (numberOf(job) % 50 > 0) return await pause(100);
+    await pause(2000);
+    throw new Error("timeout");
+  }, { concurrency: 20 });
+  await run(pause(16_000));
+  assert.deepEqual([queue.report.accepted, (await numbers()).deadTotal], [980, 20]);
+  await run(client.close());
+  finish();
+});
+
+for (const hasLimit of [false, true]) {
+  Deno.test(`A long job ${hasLimit ? "fails at its time limit" : "is reported, and runs once"}`, async () => {
+    const { finish, pause, put, run, startProcess, until } = await workerCluster("long job");
+    await run(put(1));
+    const { client } = await run(startProcess());
+    const outcomes: string[] = [];
+    const jobs: Job[] = [];
+    const queue = client.queue("mails", "senders", {
+      ...hasLimit && { maxProcessingMs: 5000 },
+      onError: (error) => outcomes.push((error as JobError).outcome),
+    });
+    queue.each((job) => jobs.push(job) === 1 && pause(hasLimit ? 1e9 : 400_000));
+    await until(() => queue.report.accepted === 1);
+    await run(client.close());
+    assert.deepEqual(outcomes, [hasLimit ? "failed" : "running"]);
+    assert.deepEqual(jobs.map(({ lost }) => lost.aborted), hasLimit ? [true, false] : [false]);
+    finish();
+  });
+}
+
+Deno.test("A last attempt is isolated if a new leader can't know why the job failed", async () => {
+  const { admin, finish, machines, pause, put, run } = await workerCluster("forgotten", {
+    settings: { "share.delivery.count.limit": 2, "share.record.lock.duration.ms": 2000 },
+  });
+  await run(put(1));
+  await run(admin.http(`POST ${PATH}/acquire`)); // its worker crashes
+  await run(pause(10_000));
+  machines[0]!.kill();
+  machines[0]!.start();
+  await run(pause(20_000));
+  const response = await run(admin.http(`POST ${PATH}/acquire`));
+  assert.partialDeepStrictEqual(response, { afterExpiry: true, jobs: [{ attempt: 2 }] });
+  finish();
+});

@@ -309,3 +309,66 @@ Deno.test("A new owner waits while the node reports a pending transactional comm
     await running.stop();
     assert.deepEqual([seenWhilePending, seen.length], [0, 3]);
   }));
+
+Deno.test("A copier outlasts a lost response and a long outage, and reports the outage", () =>
+  clientCluster({}, async (cluster) => {
+    const { client, clock, faults, machines } = cluster;
+    await client.createTopic("out");
+    const values = await fill(cluster, 5);
+    let commits = 0;
+    faults.isLost = (line) => line.endsWith("/transactions") && ++commits === 1;
+    const errors: Error[] = [];
+    for await (const message of client.tail("t", { ...GROUP, onError: (e) => errors.push(e) })) {
+      if (message.offset === 2) {
+        machines[0]!.kill();
+        clock.after(50_000, () => machines[0]!.start());
+      }
+      await client.transaction((transaction) => transaction.put("out", message), { message });
+      if (message.offset === 4) break;
+    }
+    assert.deepEqual(await outputOf(cluster), values);
+    assert.match(errors.join(), /The consumer of t keeps retrying/);
+  }));
+
+Deno.test("A member reports deleted messages, and stops before them if onError throws", () =>
+  clientCluster({}, async ({ client }) => {
+    await client.produce("t", ["a", "b", "c", "d"]);
+    await client.commit("t", 1, { group: "g" });
+    await client.http("DELETE /v1/topics/t/messages?before=3");
+    const read = (onError: (error: Error) => void) =>
+      Array.fromAsync(client.tail("t", { ...GROUP, follow: false, onError }));
+    const deleted = /OffsetOutOfRangeError: Offsets 1 to 2 of t\/0 were deleted/;
+    await assert.rejects(read(assert.fail), deleted);
+    const errors: Error[] = [];
+    assert.deepEqual(valuesOf(await read((error) => errors.push(error))), ["d"]);
+    assert.match(errors.join(), deleted);
+  }));
+
+Deno.test("A member whose handler has blocked the event loop gets a long session", () =>
+  clientCluster({}, async (cluster) => {
+    const { clock } = cluster;
+    await fill(cluster, 3);
+    let blockedUntilMs = 0;
+    const after: typeof clock.after = (delayMs, task) => {
+      let timer = clock.after(delayMs, () => {
+        timer = clock.after(Math.max(0, blockedUntilMs - clock.nowMs()), task);
+      });
+      return { cancel: () => timer.cancel() };
+    };
+    await using client = await cluster.connectClient("member", {
+      clock: {
+        after,
+        nowMs: () => clock.nowMs(),
+        wallMs: () => clock.wallMs(),
+        soon: (task) => clock.soon(task),
+        scheduler: clock.scheduler,
+      },
+    });
+    const options = { ...GROUP, follow: false, onError: assert.fail };
+    for await (const { offset } of client.tail("t", options)) {
+      const blockMs = offset === 0 ? 6000 : 30_000;
+      blockedUntilMs = clock.nowMs() + blockMs;
+      await sleep(clock, blockMs);
+    }
+    assert.ok(await isConsumed(cluster));
+  }));

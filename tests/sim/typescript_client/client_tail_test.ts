@@ -65,7 +65,7 @@ Deno.test("tail() starts at any offset, and reports trimmed messages", () =>
     ) {
       assert.equal((await read(client, { from })).join(""), values, `${from}`);
     }
-    await assert.rejects(read(client, { from: 1 }), OffsetOutOfRangeError);
+    await assert.rejects(read(client, { from: 1, onError: assert.fail }), OffsetOutOfRangeError);
     const ranges: OffsetRange[] = [];
     const onTrimmed = (range: OffsetRange) => {
       ranges.push(range);
@@ -115,7 +115,10 @@ Deno.test("tail() does not commit a start offset that is out of range", () =>
     await client.produce("t", ["a", "b"]);
     await machines[0]!.node!.broker.deleteRecords("t", 1);
     for (const from of [0, 99]) {
-      await assert.rejects(read(client, { group: "g", from }), OffsetOutOfRangeError);
+      await assert.rejects(
+        read(client, { group: "g", from, onError: assert.fail }),
+        OffsetOutOfRangeError,
+      );
       assert.deepEqual(await committed(client), [null]);
     }
   }));
