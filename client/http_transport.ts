@@ -10,6 +10,7 @@ import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { formatAddress, type Network } from "../world/network.ts";
 import { Semaphore } from "../world/semaphore.ts";
+import type { Endpoint } from "./addresses.ts";
 import { CONNECTION_IDLE_MS } from "./dispatcher.ts";
 import {
   InvalidRequestError,
@@ -39,6 +40,8 @@ const STALL_THRESHOLD_MS = 250;
 const FAILOVER_STATUSES: readonly number[] = [408, 429, 503];
 /** Statuses that mean a proxy received no response from the node. */
 const LOST_RESPONSE_STATUSES: readonly number[] = [502, 504];
+/** Maximum duration of a long poll through a proxy. Proxies usually time out after 50 or 60 s. */
+const PROXY_WAIT_MS_MAX = 45_000;
 /** A long poll may always wait this long, so that an expiring token causes no busy loop. */
 const TOKEN_WAIT_MS_MIN = 500;
 const WAIT_MS = /(?<=[?&]waitMs=)\d{1,6}(?=&|$)/;
@@ -143,6 +146,17 @@ export class HttpTransport {
     return response.finally(() => this.#pendingMutations.delete(response));
   }
 
+  /** Checks the address and the login. Returns `null` on success, otherwise the reason. */
+  async connectOnce(options: HttpOptions = {}): Promise<string | null> {
+    const urls = this.#nodes.candidates().map(({ url }) => url).join(", ");
+    const decode = (response: HttpResponse) => "user" in Object(tryDecode(response, jsonOf)?.json);
+    const reason = await this.send("GET /v1/session", { ...options, decode }).then(
+      (isWalrus) => isWalrus ? null : "unexpected response: is this a Walrus node?",
+      (error: Error) => error.message,
+    );
+    return reason === null ? null : `Can't connect to ${urls}: ${reason}`;
+  }
+
   /** Closes idle connections and disables pooling. Resolves when all mutating requests have completed. */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -185,9 +199,8 @@ export class HttpTransport {
       const headers = { authorization: `Bearer ${token}`, ...options.headers };
       // End a long poll before the token expires. Otherwise its response, which may contain leased jobs, could be lost.
       const waitMsMax = Math.max(TOKEN_WAIT_MS_MIN, Math.floor(tokens.remainingMs / 2));
-      const shortened = request.replace(WAIT_MS, (ms) => `${Math.min(Number(ms), waitMsMax)}`);
       try {
-        return await this.#sendToAny(shortened as HttpRequest, { ...options, headers });
+        return await this.#sendToAny(limitWait(request, waitMsMax), { ...options, headers });
       } catch (error) {
         if (!(error instanceof ServerError) || error.code !== "unauthenticated") throw error;
         // If the token expired during a long poll, only a new login reports that as the reason.
@@ -201,8 +214,7 @@ export class HttpTransport {
     const { body, headers, signal, timeoutMs = this.#options.timeoutMs } = options;
     const { decode = jsonOf, isIdempotent = isRead(request) } = options;
     signal?.throwIfAborted();
-    const bytes = encodeRequest(request, { body, headers: { ...this.#headers, ...headers } });
-    const limits = { signal, timeoutMs: timeoutMs + waitMsOf(request) };
+    const content = { body, headers: { ...this.#headers, ...headers } };
     const candidates = this.#nodes.candidates();
     const failures: string[] = [];
     let rejection: UnavailableError | null = null;
@@ -210,8 +222,10 @@ export class HttpTransport {
       // Skip the probe for the last node if no other node responded. The network may just be slow, so this node gets
       // the full request timeout.
       const shouldProbe: boolean = node !== candidates.at(-1) || rejection !== null;
-      const outcome: Outcome = await this.#sendTo(node, bytes, {
-        ...limits,
+      const limited = node.url === null ? request : limitWait(request, PROXY_WAIT_MS_MAX);
+      const outcome: Outcome = await this.#sendTo(node, encodeRequest(limited, node, content), {
+        signal,
+        timeoutMs: timeoutMs + waitMsOf(limited),
         shouldProbe,
         isIdempotent,
         decode,
@@ -259,7 +273,8 @@ export class HttpTransport {
       if (isStale && options.isIdempotent && !options.signal?.aborted) {
         return await this.#sendTo(node, request, options);
       }
-      return outcomeOf(response, { address: formatAddress(node.address), decode: options.decode });
+      const address = formatAddress(node.address);
+      return outcomeOf(response, { address, decode: options.decode, sentBytes: request.length });
     } finally {
       this.#returnToPool(node, connection);
     }
@@ -279,7 +294,7 @@ export class HttpTransport {
       new HttpConnection(await network.connect(node.address, { timeoutMs }), clock);
     const connection = await open();
     if (!shouldProbe) return connection;
-    if (await connection.exchange(encodeRequest("GET /live", {}), { timeoutMs }) === null) {
+    if (await connection.exchange(encodeRequest("GET /live", node, {}), { timeoutMs }) === null) {
       throw new Error(`${formatAddress(node.address)} did not respond within ${timeoutMs} ms.`);
     }
     return connection.isOpen ? connection : await open();
@@ -354,7 +369,7 @@ function untilSettledOrStalled(response: Promise<unknown>, clock: Clock): Promis
 
 function outcomeOf(
   response: HttpResponse | null,
-  { address, decode }: { address: string; decode: Decode },
+  { address, decode, sentBytes }: { address: string; decode: Decode; sentBytes: number },
 ): Outcome {
   const lost = { kind: "lost", reason: `${address} did not respond.` } as const;
   if (response === null) return lost;
@@ -369,7 +384,13 @@ function outcomeOf(
   if (detail !== undefined) {
     return { kind: "failed", error: errorOfProblem({ code, detail, status }) };
   }
-  if (LOST_RESPONSE_STATUSES.includes(status)) return lost;
+  // A node always sends problem details, so this response comes from a proxy.
+  if (LOST_RESPONSE_STATUSES.includes(status)) return { kind: "lost", reason: `${summary}.` };
+  if (status === 413) {
+    const detail = `a request of ${sentBytes} bytes is too large for the proxy at ${address}: ` +
+      "send less at once, or raise its limit (nginx: client_max_body_size)";
+    return { kind: "failed", error: errorOfProblem({ code: "tooLarge", detail, status }) };
+  }
   return { kind: "failed", error: new ProtocolError(`${summary}: is this a Walrus node?`) };
 }
 
@@ -379,6 +400,10 @@ function isRead(request: HttpRequest): boolean {
 
 function waitMsOf(request: HttpRequest): number {
   return Number(WAIT_MS.exec(request)?.[0] ?? 0);
+}
+
+function limitWait(request: HttpRequest, waitMsMax: number): HttpRequest {
+  return request.replace(WAIT_MS, (ms) => `${Math.min(Number(ms), waitMsMax)}`) as HttpRequest;
 }
 
 function jsonOf({ body }: HttpResponse): unknown {
@@ -402,6 +427,7 @@ function authHeadersOf({ password, user = "" }: HttpTransportOptions): Record<st
 
 function encodeRequest(
   request: HttpRequest,
+  { url }: Endpoint,
   { body, headers }: { body?: unknown; headers?: Readonly<Record<string, string>> },
 ): Uint8Array {
   const encoder = new TextEncoder();
@@ -409,12 +435,14 @@ function encodeRequest(
   const content = isBytes ? body : encoder.encode(JSON.stringify(body));
   const fields = Object.entries({
     // A cluster without authentication accepts only known `Host` values. `localhost` is always accepted.
-    host: "localhost",
+    // A proxy routes by its own name. A node accepts that from a client that is no web page.
+    ...url === null ? { host: "localhost" } : { host: url.host, "sec-walrus-client": "1" },
     "content-type": isBytes ? "application/octet-stream" : "application/json",
     "content-length": `${content.length}`,
     ...headers,
   }).map(([name, value]) => `${name}: ${value}`);
-  const lines = [`${request} HTTP/1.1`, ...fields];
+  const prefix = url?.pathname.replace(/\/+$/, "") ?? "";
+  const lines = [`${request.replace(" ", () => ` ${prefix}`)} HTTP/1.1`, ...fields];
   // ⛔ A line break could inject a second request, whose response would go to the connection's next user.
   if (lines.some((line) => /[\r\n]/.test(line))) {
     throw new InvalidRequestError(

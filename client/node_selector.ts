@@ -6,11 +6,10 @@
  */
 
 import type { Clock } from "../world/clock.ts";
-import type { Address } from "../world/network.ts";
+import type { Endpoint } from "./addresses.ts";
 
 /** A configured node address and its failure state. */
-export interface NodeState {
-  readonly address: Address;
+export interface NodeState extends Endpoint {
   /** Time of the last failed request. Connections that have been idle since then may be broken. */
   failedMs: number;
 }
@@ -21,8 +20,8 @@ export class NodeSelector {
   readonly #clock: Clock;
   #preferred = 0;
 
-  constructor(addresses: readonly Address[], clock: Clock) {
-    this.#nodes = addresses.map((address) => ({ address, failedMs: -Infinity }));
+  constructor(endpoints: readonly Endpoint[], clock: Clock) {
+    this.#nodes = endpoints.map((endpoint) => ({ ...endpoint, failedMs: -Infinity }));
     this.#clock = clock;
   }
 

@@ -23,7 +23,7 @@ import type { SeekOptions } from "./queue_types.ts";
 
 const topic = is.string;
 const addresses = rule(
-  "a string or an array of { host, port }",
+  "a string or an array of strings or of { host, port }",
   (value) => typeof value === "string" || (Array.isArray(value) && value.every(isAddress)),
 );
 const tls = optionsOf<ClientTls>({
@@ -266,6 +266,7 @@ export const PARTITION_OF_KEY: Readonly<Signature> = new Signature(
 );
 
 function isAddress(value: unknown): boolean {
+  if (typeof value === "string") return true;
   return isRecord(value) && typeof value.host === "string" && Number.isInteger(value.port);
 }
 

@@ -7,7 +7,7 @@ import { partitionOfKey, WalrusClient } from "./mod.ts";
 Deno.test("WalrusClient.connect() rejects wrong arguments, and shows no credentials", async () => {
   await assertWrongCalls(WalrusClient, [
     ["connect"],
-    ["connect", ["a:1"]],
+    ["connect", [8080]],
     ["connect", "a", 1],
     ["connect", "a:1", { ssl: {} }],
     ["connect", "a:1", { tls: { ca: "" } }],

@@ -38,6 +38,8 @@ const LOGIN_AGE_MS_MIN = 100;
 const TLS_REQUIRED = "The node uses TLS: connect with the tls option, or with --tls-ca <path>.";
 const NO_RESPONSE = "The connection was closed without a response: is this a Walrus client port?";
 const UNEXPECTED_RESPONSE = "The server uses a different protocol: is this a Walrus client port?";
+/** The reason of a failed handshake with a web server or an HTTP proxy. */
+export const HTTP_RESPONSE = "The server uses only HTTP: is this a Walrus client port?";
 
 /** Options of {@link VerifiedNetwork}. */
 export interface VerifiedNetworkOptions {
@@ -128,7 +130,9 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
     const check = (hasOtherAddresses ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
     if (password === undefined) return [check];
     const login = ["AUTH", user, password].filter((word) => word !== undefined).join(" ");
-    return hasOtherAddresses ? [login, check] : [login];
+    // An HTTP proxy logs the first line that it receives, so that must not be the login.
+    const empty = "\n".repeat(FIRST_REQUEST_BYTES);
+    return hasOtherAddresses ? [empty, login, check] : [empty, login];
   }
 
   /** Sends the initial requests. Returns `null` if the node accepts the client, otherwise the reason. */
@@ -159,6 +163,7 @@ async function readRejection(
     const count = status === "more" ? await connection.read(reader.space()) : null;
     if (count === null) {
       if (isTlsAlert(reader.bytes)) return TLS_REQUIRED;
+      if (String.fromCharCode(...reader.bytes.subarray(0, 5)) === "HTTP/") return HTTP_RESPONSE;
       return reader.isMidFrame ? UNEXPECTED_RESPONSE : NO_RESPONSE;
     }
     reader.filled(count);

@@ -18,7 +18,8 @@ import type { Output } from "./terminal.ts";
 
 /** The parsed flags. An empty environment variable counts as unset. */
 export interface AccessFlags {
-  addr?: readonly Address[];
+  /** A string is the URL of an HTTP proxy. */
+  addr?: readonly (Address | string)[];
   tlsCa?: string;
   /** ⛔ Not `--tls-cert`: in a node's environment, `WALRUS_TLS_CERT` is the node's certificate, which is no login. */
   clientCert?: string;
@@ -108,7 +109,8 @@ export function hasLogin(flags: AccessFlags): boolean {
  */
 export function savedLoginOf(flags: AccessFlags): SavedLogin | null {
   return SavedLogin.of({
-    addresses: flags.addr?.map(formatAddress).sort(),
+    addresses: flags.addr?.map((each) => typeof each === "string" ? each : formatAddress(each))
+      .sort(),
     authority: tlsOf(flags).tls?.authority,
     certificate: flags.clientCert ? resolve(flags.clientCert) : null,
   });

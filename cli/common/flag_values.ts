@@ -5,6 +5,7 @@
  */
 
 import { InvalidArgumentError, Option } from "commander";
+import { parseEndpoints } from "../../client/addresses.ts";
 import { amountOf } from "../../server/common/setting_units.ts";
 import { type Address, parseAddress } from "../../world/mod.ts";
 
@@ -102,6 +103,16 @@ export function addresses(text: string): Address[] {
   return parts.map((part) => address(part));
 }
 
+/** Parses either {@link addresses}, or the URLs of HTTP proxies. */
+export function addressesOrUrls(text: string): (Address | string)[] {
+  if (!text.includes("://")) return addresses(text);
+  try {
+    return parseEndpoints(text).map(({ address, url }) => url?.href ?? address);
+  } catch (error) {
+    throw new InvalidArgumentError((error as Error).message);
+  }
+}
+
 /** Parses `s3://BUCKET`, `s3://BUCKET/PREFIX` or `file:///PATH`, and removes trailing slashes. */
 export function bucketUrl(text: string): string {
   const url = text.replace(/\/+$/, "");
@@ -142,9 +153,9 @@ export const ADDRESS_DEFAULT = "127.0.0.1:8080";
 const ADDRESS_VARIABLE = "WALRUS_ADDR";
 
 /** Creates the `--addr` option for client commands. An empty environment variable counts as unset. */
-export function addressOption(description: string): Option {
+export function addressOption(description: string, parse = addressesOrUrls): Option {
   const option = new Option("--addr <host:port,…>", description)
-    .argParser(addresses)
+    .argParser(parse)
     .default(addresses(ADDRESS_DEFAULT), ADDRESS_DEFAULT);
   return Deno.env.get(ADDRESS_VARIABLE) ? option.env(ADDRESS_VARIABLE) : option;
 }

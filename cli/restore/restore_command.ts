@@ -41,7 +41,7 @@ export interface RestoreFlags extends BackupFlags, AccessFlags {
   topic?: string;
   as?: string;
   consumers?: boolean;
-  addr: Address[];
+  addr: (Address | string)[];
 }
 
 /** Dependencies of the backup commands. */

@@ -5,6 +5,7 @@
  */
 
 import type { Command } from "commander";
+import { parseEndpoints } from "../../client/addresses.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import type { Session } from "../../server/protocols/http/api.ts";
 import { isLoopback, printableText } from "../../world/mod.ts";
@@ -78,7 +79,9 @@ async function logIn(deps: LoginDeps, authorities: string | undefined): Promise<
       "The cluster has no single sign-on for the CLI: start its nodes with --oidc-cli-client-id.",
     );
   }
-  if (!transport.tls && !flags.addr?.every(({ host }) => isLoopback(host))) {
+  const isProtected = flags.addr !== undefined && parseEndpoints(flags.addr)
+    .every(({ address, url }) => url?.protocol === "https:" || isLoopback(address.host));
+  if (!transport.tls && !isProtected) {
     deps.warn("Without --tls-ca, tokens are sent in clear text.");
   }
   const say = (line: string) => deps.output.error(`${printableText(line)}\n`);

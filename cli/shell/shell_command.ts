@@ -40,7 +40,7 @@ const CONNECT_POLL_MS = 100;
 const NO_RETRY = { connectUntilMs: 0 };
 
 interface ShellFlags extends AccessFlags {
-  addr: Address[];
+  addr: (Address | string)[];
   /** In milliseconds. */
   timeout: number;
   /** In milliseconds. */
@@ -50,7 +50,7 @@ interface ShellFlags extends AccessFlags {
 /** Creates the `cli` command. `onExitCode` receives the exit code of a subcommand. */
 export function makeShellCommand(output: Output, onExitCode: (code: number) => void): Command {
   const shell = new CliCommand("cli")
-    .addOption(addressOption("nodes to connect to"))
+    .addOption(addressOption("nodes, or a URL"))
     .addOption(
       durationOption("--timeout", {
         description: "request timeout",

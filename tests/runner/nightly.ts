@@ -136,7 +136,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
     ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus", "client_tokens"),
-    ...clusterFiles("leaked_disk"),
+    ...clusterFiles("leaked_disk", "client_proxy"),
   ]),
   schemas: filePart("decoding and encoding with a schema registry", [
     ...clusterFiles("schemas"),

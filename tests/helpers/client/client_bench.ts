@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Address } from "../../../world/network.ts";
 import { SeededRandom, SimClock, SimNetwork } from "../../sim/world/mod.ts";
 import { WalrusClient } from "../../../client/client.ts";
 import type { ClientOptions } from "../../../client/client_options.ts";
@@ -35,7 +36,10 @@ export class Bench {
     return this.nodes[1]!;
   }
 
-  connect(options: ClientOptions = {}, addresses = this.addresses): Promise<WalrusClient> {
+  connect(
+    options: ClientOptions = {},
+    addresses: readonly (Address | string)[] = this.addresses,
+  ): Promise<WalrusClient> {
     return this.run(WalrusClient.connect(addresses, {
       timeoutMs: TIMEOUT_MS,
       network: this.network.host("client"),

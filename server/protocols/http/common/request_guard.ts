@@ -63,7 +63,8 @@ export function rejectionOf(
   const { host, hostname } = new URL(request.url);
   const isOwnName = (name: string) => isNodeName(name, names);
   // Check the host only for anonymous access, because a DNS rebinding page has no credentials.
-  if (isOpen && !isOwnName(hostname)) {
+  // ⛔ The exempting header must start with `Sec-`: the Fetch standard forbids pages to set those.
+  if (isOpen && !isOwnName(hostname) && !request.headers.has("sec-walrus-client")) {
     return new HttpError(
       421,
       "unknownHost",

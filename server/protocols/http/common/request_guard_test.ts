@@ -112,3 +112,9 @@ Deno.test("isNodeName() accepts other private host names only if the node is rea
   assert.deepEqual(names(true), always);
   assert.deepEqual(names(false), [...always, "db1", "db1.local"]);
 });
+
+Deno.test("rejectionOf() accepts a proxy's host name only with a header that no page can set", () => {
+  const url = "http://proxy.example.com/v1/topics";
+  assert.equal(codeOf(url, { "sec-walrus-client": "1" }), undefined);
+  assert.equal(codeOf(url, { "user-agent": "walrus-client" }), "unknownHost");
+});
