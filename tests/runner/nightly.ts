@@ -229,6 +229,14 @@ export const PARTS: Readonly<Record<string, Part>> = {
       report: "exit code",
     })],
   },
+  survival: {
+    summary: "the packed client beside librdkafka, through outages, quotas and other events",
+    phases: () => [oneByOne({
+      name: "client survival",
+      args: ["run", "-A", "tests/soak/survival/main.ts"],
+      report: "exit code",
+    })],
+  },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
   "kafka-differential": {
     summary: "generated requests to Kafka and to Walrus, whose responses must be equal",
