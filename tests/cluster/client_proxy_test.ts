@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { WalrusClient } from "../../client/mod.ts";
+import { type ReceivedMessage, type Transaction, WalrusClient } from "../../client/mod.ts";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder, skippable, whyNotInstalled } from "../helpers/world/mod.ts";
@@ -23,6 +23,25 @@ async function siteOf(folder: string, { node, port }: { node: string; port: numb
       location /small/ { proxy_pass http://${node}/; client_max_body_size 100k; } }`;
 }
 
+/** Copies more than nginx's body limit, inside and outside a loop. */
+async function copyBacklog(client: WalrusClient): Promise<void> {
+  for (const topic of ["backlog", "copies"]) await client.createTopic(topic);
+  const sizes = [600_000, 400_000, ...Array(200).fill(10_000)];
+  await client.produceMany("backlog", sizes.map((size) => new Uint8Array(size)));
+  const copy = (...current: ReceivedMessage[]) => async (transaction: Transaction) => {
+    const messages = [...current, ...await transaction.read("backlog")];
+    for (const message of messages) transaction.put("copies", message);
+    return messages.length;
+  };
+  const all = { from: "earliest", follow: false } as const;
+  for await (const message of client.tail("backlog", { ...all, group: "inside" })) {
+    await client.transaction(copy(message), { message });
+  }
+  while (await client.transaction(copy(), { group: "outside" }) > 0);
+  const copies = await Array.fromAsync(client.tail("copies", all), ({ value }) => value!.length);
+  assert.deepEqual(copies, [...sizes, ...sizes]);
+}
+
 async function useProxy(address: string, folder: string): Promise<void> {
   const url = `https://${address}`;
   const tls = { authority: await Deno.readTextFile(`${folder}/ca.crt`) };
@@ -44,6 +63,8 @@ async function useProxy(address: string, folder: string): Promise<void> {
     assert.equal((await Array.fromAsync(loop)).length, 300);
     await assert.rejects(client.put(topic, "x"), /PUT is a text command.*produce/);
   }
+  await using copier = await WalrusClient.connect(url, options);
+  await copyBacklog(copier);
   assert(!(await Deno.readTextFile(`${folder}/log`)).includes(PASSWORD));
 
   const flags = `--addr ${url} --tls-ca ${folder}/ca.crt --password-file ${folder}/password`;
