@@ -121,13 +121,53 @@ Deno.test("A node reports another cluster at an address in --join, until that on
   await clock.settle((await start("a", null)).stop());
   const other = await start("b", null);
   const node = await start("a", { host: "b", port: 6000 });
-  const problems = async () => {
+  const problems = async (of = node) => {
     await clock.runFor(12_000);
-    const [status] = await clock.settle(node.broker.allStatuses());
+    const [status] = await clock.settle(of.broker.allStatuses());
     return status!.jobs.flatMap(({ problem }) => problem?.error ?? []).join();
   };
   assert.match(await problems(), /another cluster is at b:6000/);
+  assert.match(await problems(other), /another cluster is at a:6000/);
   await clock.settle(other.stop());
   assert.equal(await problems(), "");
   await clock.settle(node.stop());
+});
+
+/** Starts nodes 1 to 3 with these `--join` lists. Returns the size of each one's cluster, or 0. */
+async function clusterSizes(lists: readonly string[]): Promise<number[]> {
+  const clock = new SimClock();
+  const random = new SeededRandom(1);
+  const network = new SimNetwork(clock, random);
+  const parts = { clock, random, logger: silentLogger };
+  const end = new AbortController();
+  const starts = lists.map((list, at) => {
+    const id = `${at + 1}`;
+    const otherMembers = [...list.replace(id, "")].map((each) => ({
+      host: `n${each}`,
+      port: 6000,
+    }));
+    const join = list.startsWith(id) ? null : otherMembers.shift()!;
+    const world = { ...parts, disk: new SimDrive(parts).mount(), network: network.host(`n${id}`) };
+    return startNode(configOf(at + 1, `n${id}`, { join, otherMembers }), world, end).catch(() =>
+      null
+    );
+  });
+  await clock.runFor(30_000);
+  end.abort();
+  const nodes = await clock.settle(Promise.all(starts));
+  const sizes = nodes.map((node) => node?.inspect().metadata.nodes.size ?? 0);
+  await clock.settle(Promise.all(nodes.map((node) => node?.stop())));
+  return sizes;
+}
+
+for (
+  const lists of ["123 213 312", "23 13 12", "231 312 123", "321 321 321", "23 231 312", "2 13 3"]
+) {
+  Deno.test(`Nodes with the --join lists ${lists} form one cluster`, async () => {
+    assert.deepEqual(await clusterSizes(lists.split(" ")), [3, 3, 3]);
+  });
+}
+
+Deno.test("No node bootstraps while one that it lists waits for a missing node", async () => {
+  assert.deepEqual(await clusterSizes(["23", "13", "129"]), [0, 0, 0]);
 });

@@ -6,7 +6,13 @@
 
 import { RAFT_LOG_NAME, RaftNode, RaftRollbackError } from "../raft/mod.ts";
 import { type LogStore, preserveDirectoryAdvice, UnusableDirectoryError } from "../storage/mod.ts";
-import { type Address, formatAddress, type Logger, untilAborted } from "../world/mod.ts";
+import {
+  type Address,
+  formatAddress,
+  type Logger,
+  type Timer,
+  untilAborted,
+} from "../world/mod.ts";
 import { type NodeShareSessions, shareSessionMetrics } from "./protocols/kafka/mod.ts";
 import type { ClientListener } from "./protocols/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
@@ -18,7 +24,6 @@ import {
   type FailureTimeouts,
   failureTimeoutsOf,
   FSYNC_POLICY,
-  LOST_QUORUM_ADVICE,
   membersOf,
   MemoryBudget,
   type NodeConfig,
@@ -39,12 +44,14 @@ import {
   admit,
   BootstrapGuard,
   ClusterKeys,
+  FounderElection,
   IdentitySaver,
   isClusterAt,
   joinCluster,
   NodeSecret,
   PeerAddresses,
   RejectionTracker,
+  type Sighting,
   watchForOtherClusters,
 } from "./cluster/membership/mod.ts";
 import { MetricRegistry } from "./metrics/mod.ts";
@@ -66,6 +73,7 @@ import {
   RejectionCode,
   RpcDispatcher,
   RpcServer,
+  WARN_AFTER_SHUTDOWN_MS,
 } from "./rpc/mod.ts";
 import { listenForClients, withListenFlag } from "./client_ports.ts";
 import { openNodeStore } from "./open_node_store.ts";
@@ -132,6 +140,9 @@ export class RunningNode implements Node {
   #peers: Peers | null = null;
   #addresses!: PeerAddresses;
   #raft: RaftNode | null = null;
+  readonly #election: FounderElection;
+  #otherCluster: Sighting | null = null;
+  #quorumWarning: Timer | null = null;
   #clusterWatch: BackgroundJob | null = null;
   #services: Services | null = null;
   #clients: ClientListener | null = null;
@@ -154,6 +165,8 @@ export class RunningNode implements Node {
     this.#decompression = new DecompressionBudget(world.clock);
     this.#memory = new MemoryBudget(world.clock, config.memoryBytes);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
+    const self = { nodeId: config.nodeId, isCandidate: config.join === null };
+    this.#election = new FounderElection(self, membersOf(config));
     this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
     this.#dispatcher = new RpcDispatcher(config.nodeId, this.#bugs);
     const { segmentEvents: events } = world;
@@ -276,7 +289,12 @@ export class RunningNode implements Node {
     await this.#warnIfNoBackup();
     await this.#startRaft();
     this.#clusterWatch = watchForOtherClusters(
-      { ...this.#world, jobs: this.jobs, peers: this.#peers! },
+      {
+        ...this.#world,
+        jobs: this.jobs,
+        peers: this.#peers!,
+        lastSighting: () => this.#otherCluster,
+      },
       membersOf(this.#config),
     );
     this.metrics.register(
@@ -349,7 +367,7 @@ export class RunningNode implements Node {
     this.#secret = new NodeSecret(this.#identityFile);
     try {
       await this.#listen();
-      const deps = { clock, logger, peers: this.#peers!, signal };
+      const deps = { clock, election: this.#election, logger, peers: this.#peers!, signal };
       const hasCluster = async () => {
         if (await isClusterAt(deps, membersOf(this.#config))) return true;
         await this.#bootstrapGuard.waitUntilUnclaimed(this.#config, deps);
@@ -521,6 +539,13 @@ export class RunningNode implements Node {
     const isEarly = clusterId === null && side === "incoming" && "reject" in admission;
     // A rejection without a code means that the caller lacks this node's password, so the caller is not recorded.
     if (isEarly && admission.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
+    if (isEarly && admission.code === RejectionCode.noCluster) {
+      return { ...admission, reject: admission.reject + this.#election.ballotText };
+    }
+    const isForeign = "reject" in admission && admission.code === RejectionCode.otherCluster;
+    if (isForeign && hello.clusterId !== NO_CLUSTER) {
+      this.#onOtherCluster(hello.raftAddress, admission.reject);
+    }
     if ("ok" in admission && hello.clusterId !== NO_CLUSTER) {
       this.#stopIfUnknownMember(hello).catch(() => {});
     }
@@ -557,18 +582,28 @@ export class RunningNode implements Node {
   async #makeOrJoinCluster(): Promise<void> {
     const identity = this.#identity;
     const { signal } = this.#startAbort;
-    const deps = { ...this.#world, logger: this.#logger, peers: this.#peers!, signal };
-    const { join } = this.#config;
+    const { join, joinToken } = this.#config;
+    // ⛔ The check of the backup has run only on a node that is first in its list.
+    const mayBootstrap = join !== null && joinToken === undefined && !this.#world.beforeBootstrap;
+    const deps = {
+      ...this.#world,
+      election: this.#election,
+      logger: this.#logger,
+      mayBootstrap,
+      peers: this.#peers!,
+      signal,
+    };
     if (identity.clusterId !== null) {
       return this.#logger.log("info", "found an existing cluster membership", {
         cluster: identity.clusterId,
       });
     }
     const addresses = membersOf(this.#config);
-    if (join !== null || await isClusterAt(deps, addresses)) {
-      this.#isAnnounced = true;
+    const asksToJoin = join !== null || await isClusterAt(deps, addresses);
+    this.#isAnnounced ||= asksToJoin;
+    const hasJoined = asksToJoin &&
       await joinCluster(identity, deps, { addresses, self: this.#self });
-    } else await this.#bootstrapGuard.makeCluster(identity, this.#config, deps);
+    if (!hasJoined) await this.#bootstrapGuard.makeCluster(identity, this.#config, deps);
     delete identity.isJoining;
     await this.#identityFile.save();
   }
@@ -634,13 +669,30 @@ export class RunningNode implements Node {
       const isClosed = !this.#access.passwords.areNeeded && !this.#identity.hadUsers;
       const text = "no contact with the quorum; serving clients with limited functionality" +
         (isClosed ? "; only authenticated clients are accepted (walrus cli --data-dir)" : "");
-      this.#logger.log("warn", text, { advice: LOST_QUORUM_ADVICE });
+      this.#logger.log("info", text);
+      // After a restart, the peers may use this node's old address for as long as DNS caches it.
+      this.#quorumWarning = this.#world.clock.after(
+        WARN_AFTER_SHUTDOWN_MS - ANNOUNCE_TIMEOUT_MS,
+        () => {
+          if (!this.#isRegistered) {
+            this.#logger.log("warn", text, { advice: "run walrus cli check" });
+          }
+        },
+      );
     }
+  }
+
+  #onOtherCluster(address: Address, reason: string): void {
+    this.#otherCluster = { address, reason, atMs: this.#world.clock.nowMs() };
   }
 
   /** Handles a rejection by a peer. Stops this node if the rejection is permanent. */
   #onRejected(from: number, rejection: Rejection): void {
     if (this.#rejection || this.#stopping) return;
+    const address = this.#peers?.addressOf(from);
+    if (rejection.code === RejectionCode.otherCluster && address) {
+      this.#onOtherCluster(address, rejection.reason);
+    }
     if (rejection.code === RejectionCode.otherDisk && rejection.isAuthenticated) {
       this.#services?.raftLeadership.stepDownIfRejected().catch(() => {});
     }
@@ -743,6 +795,7 @@ export class RunningNode implements Node {
   async #closeAll(): Promise<void> {
     this.#clients?.close();
     this.#access.stop();
+    this.#quorumWarning?.cancel();
     this.#clusterWatch?.stop();
     this.#services?.stop();
     this.#services = null;

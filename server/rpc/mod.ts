@@ -21,7 +21,7 @@ export {
   RejectionCode,
 } from "./handshake.ts";
 export { ClaimKind, type NodeKeys, type ProvableClaim, type RotatingSecret } from "./proof.ts";
-export { Peers } from "./peers.ts";
+export { Peers, WARN_AFTER_SHUTDOWN_MS } from "./peers.ts";
 export { ACCEPT_MS, type PortProbe } from "./port_probe.ts";
 export type { Reply, ResponseMemory } from "./rpc_connection.ts";
 export { type Caller, type RpcHandler, RpcServer } from "./rpc_server.ts";

@@ -52,7 +52,7 @@ const LOOPBACK_BACKOFF = new Backoff({ minMs: 100, maxMs: 200 });
  */
 const WARN_AFTER_MS = 10_000;
 /** The same after an orderly shutdown. By default, the cluster then starts to replace the node's replicas. */
-const WARN_AFTER_SHUTDOWN_MS = 60_000;
+export const WARN_AFTER_SHUTDOWN_MS = 60_000;
 /** Maximum number of calls that wait for a connection. `outgoingBytesMax` limits their size. */
 const MAX_WAITING_CALLS = 1024;
 

@@ -12,7 +12,7 @@ import type { Clock, Logger, Timer } from "../../../world/mod.ts";
 import type { ClientWork, FailureTimeouts, WorkSample } from "../../common/mod.ts";
 import type { MetadataState } from "../../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
-import type { Endpoints, Peers } from "../../rpc/mod.ts";
+import { type Endpoints, type Peers, WARN_AFTER_SHUTDOWN_MS } from "../../rpc/mod.ts";
 import { DiskHealth } from "./disk_health.ts";
 import {
   EMPTY_REPORT,
@@ -239,7 +239,9 @@ export class NodeHealth {
 
   /** Whether the peer has announced its shutdown, or its new process is not registered yet. */
   #isRestarting(peer: number): boolean {
-    const { metadata, peers } = this.#deps;
+    const { metadata, nodeId, peers, timeouts } = this.#deps;
+    // The peers may still resolve this node's name to its old address.
+    if (peer === nodeId) return this.#tick * timeouts.failoverMs < WARN_AFTER_SHUTDOWN_MS;
     const hello = peers.helloOf(peer);
     if (hello === undefined) return false;
     return peers.isShutDown(peer) || hello.nodeEpoch !== metadata().nodes.get(peer)?.nodeEpoch;

@@ -26,6 +26,7 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import { METADATA_FORMAT_MIN, upgradePathFrom } from "../../common/metadata_version.ts";
+import type { FounderElection } from "./founder_election.ts";
 import { type Identity, peersOf } from "./identity.ts";
 import {
   hasLogins,
@@ -97,11 +98,14 @@ export interface JoinDeps {
   logger: Logger;
   /** Cancels the attempts, which then throw the abort reason. */
   signal: AbortSignal;
+  election: FounderElection;
+  /** Whether a node that asks to join bootstraps instead, if it wins the election. */
+  mayBootstrap?: boolean;
 }
 
 /**
  * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them does, or when all have
- * no cluster. ⛔ A majority is not enough: it may have lost its disks, while the last node is stopped for a restore.
+ * no cluster and this node is elected. ⛔ A majority is not enough: it may have lost its disks, while the last node is stopped for a restore.
  *
  * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have lost its disk. With
  * a timeout, it would bootstrap a second cluster and acknowledge messages there.
@@ -110,15 +114,18 @@ export async function isClusterAt(
   deps: JoinDeps,
   addresses: readonly Address[],
 ): Promise<boolean> {
-  const { clock, logger, signal } = deps;
+  const { clock, election, logger, signal } = deps;
   for (let attempt = 0;; attempt++) {
     const results = await Promise.allSettled(addresses.map((one) => isMemberAt(deps, one)));
     const reported = results.flatMap((result) =>
       result.status === "fulfilled" ? [result.value] : []
     );
     if (reported.includes(true)) return true;
-    if (reported.length === addresses.length) return false;
-    if (attempt % LOGGED_ATTEMPTS === 0) {
+    if (election.isWon) return false;
+    const isLogged = attempt % LOGGED_ATTEMPTS === 0;
+    if (isLogged && reported.length === addresses.length) {
+      logger.log("info", "waiting for a node with a lower id in --join to bootstrap the cluster");
+    } else if (isLogged) {
       const text = "waiting for all nodes in --join; a cluster may already exist";
       const missing = addresses.filter((_, at) => results[at]!.status === "rejected");
       const reasons = results.flatMap((result) =>
@@ -135,13 +142,14 @@ export async function isClusterAt(
 }
 
 /** Returns whether the node at `address` belongs to a cluster. Rejects if that cannot be determined. */
-async function isMemberAt({ peers }: JoinDeps, address: Address): Promise<boolean> {
+async function isMemberAt({ election, peers }: JoinDeps, address: Address): Promise<boolean> {
   try {
     await DISCOVERY_RPC.knownAddresses.callAddress(peers, address, undefined, {
       timeoutMs: JOIN_TIMEOUT_MS,
     });
     return true;
   } catch (error) {
+    election.record(address, error);
     if (error instanceof RemoteError) return true;
     const rejection = error instanceof HandshakeRejectedError ? error.peerRejection : null;
     if (rejection?.code === RejectionCode.noCluster) return false;
@@ -150,13 +158,18 @@ async function isMemberAt({ peers }: JoinDeps, address: Address): Promise<boolea
   }
 }
 
-/** Joins the cluster of the members at `addresses`. @throws {RejectedError} if the cluster rejects this node. */
+/**
+ * Joins the cluster of the members at `addresses`. Returns `false` if this node is to bootstrap it.
+ *
+ * @throws {RejectedError} if the cluster rejects this node.
+ */
 export async function joinCluster(
   identity: Identity,
   deps: JoinDeps,
   { addresses, self }: { addresses: readonly Address[]; self: NodeInfo },
-): Promise<void> {
+): Promise<boolean> {
   const response = await requestJoin(deps, addresses, self);
+  if (response === null) return false;
   const secret = openSecret(response.secret, [identity.nodeKey.current]);
   if (secret === null) {
     throw new RejectedError("failed to decrypt the cluster secret in the join response");
@@ -166,6 +179,7 @@ export async function joinCluster(
   if (response.rotation.length > 0) identity.rotation = response.rotation.toBase64();
   identity.peers = peersOf(response.nodes, self.id);
   deps.logger.log("info", "joined a cluster", { cluster: response.clusterId });
+  return true;
 }
 
 /** Tries the members round-robin until one responds. @throws {RejectedError} if the cluster rejects this node. */
@@ -173,7 +187,7 @@ export async function requestJoin(
   deps: JoinDeps,
   addresses: readonly Address[],
   self: NodeInfo,
-): Promise<JoinResponse> {
+): Promise<JoinResponse | null> {
   for (let attempt = 0;; attempt++) {
     const address = addresses[attempt % addresses.length]!;
     try {
@@ -184,6 +198,8 @@ export async function requestJoin(
       });
     } catch (error) {
       if (errorCodeOf(error) === "conflict") throw new RejectedError((error as Error).message);
+      deps.election.record(address, error);
+      if (deps.election.isWon && deps.mayBootstrap) return null;
       // Log one attempt per address, because any of the errors may be the one that the operator needs.
       if (attempt % LOGGED_ATTEMPTS < addresses.length) {
         // Early failures are normal when all nodes start together. Persistent failures need the operator's attention.
@@ -191,6 +207,7 @@ export async function requestJoin(
         deps.logger.log(level, "waiting to join the cluster", {
           member: formatAddress(address),
           reason: (error as Error).message,
+          ...level === "warn" && { advice: "for a new cluster, give all nodes the same --join" },
         });
       }
       await sleep(deps.clock, JOIN_RETRY_MS, deps.signal);

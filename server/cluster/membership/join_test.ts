@@ -12,6 +12,7 @@ import {
 import type { Metadata, NodeInfo } from "../../metadata/mod.ts";
 import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
+import { FounderElection } from "./founder_election.ts";
 import { admitNewNode, isClusterAt, requestJoin, serveJoin } from "./join.ts";
 import { publicKeyOf } from "./sealed_secret.ts";
 
@@ -31,7 +32,7 @@ function nodeOf(incarnation: string): NodeInfo {
 /** Results of the reachability check against a joining node, and against the leader itself. */
 function refusal(code: keyof typeof RejectionCode) {
   return new HandshakeRejectedError("no", {
-    reason: "no",
+    reason: "node 2 says no",
     code: RejectionCode[code],
     isAuthenticated: false,
   });
@@ -129,6 +130,7 @@ Deno.test("requestJoin() warns after a few seconds of rejections, and keeps retr
   const parts = {
     clock,
     signal: end.signal,
+    election: new FounderElection({ nodeId: 2, isCandidate: false }, []),
     peers: { callAddress: () => Promise.reject(refusal("needsToken")) },
     logger: { ...silentLogger, log },
   };
@@ -150,6 +152,7 @@ Deno.test("requestJoin() logs the error from each address", async () => {
     clock,
     peers: { callAddress },
     signal: end.signal,
+    election: new FounderElection({ nodeId: 2, isCandidate: false }, []),
     logger: { ...silentLogger, log },
   };
   const addresses = ["n1", "n2"].map((host) => ({ host, port: 6000 }));
@@ -168,7 +171,10 @@ Deno.test("isClusterAt() returns false only when all nodes report no cluster", a
     const parts = { clock, logger: silentLogger, peers: { callAddress }, signal: end.signal };
     clock.after(60_000, () => end.abort("waits"));
     const addresses = results.map((_, port) => ({ host: "n", port }));
-    return await clock.settle(isClusterAt(parts, addresses).catch((reason) => reason));
+    const election = new FounderElection({ nodeId: 1, isCandidate: true }, addresses);
+    return await clock.settle(
+      isClusterAt({ ...parts, election }, addresses).catch((reason) => reason),
+    );
   };
   assert.equal(await result(), false);
   assert.equal(await result(unknown, refusal("noCluster")), "waits");

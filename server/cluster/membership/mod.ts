@@ -17,4 +17,5 @@ export * from "./peer_addresses.ts";
 export * from "./peer_discovery.ts";
 export * from "./secret_rotation.ts";
 export * from "./upgrade.ts";
+export * from "./founder_election.ts";
 export * from "./other_clusters.ts";

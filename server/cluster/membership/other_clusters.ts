@@ -1,6 +1,7 @@
 /**
- * Finds other clusters at the addresses in `--join`. Clients usually list the same hosts, and would be split between
- * the clusters. That happens if old nodes return after a restore.
+ * Finds other clusters: at the addresses in `--join`, at those of members, and among the callers.
+ * Clients usually list the same hosts, and would be split between the clusters. That happens if old
+ * nodes return after a restore, or if the first node starts without its volume.
  *
  * @module
  */
@@ -13,13 +14,22 @@ import { PASSWORD_ADVICE } from "./admission.ts";
 
 /** Interval between two probes of an address, in milliseconds. `known` applies if it is another name of a member. */
 const PROBE_MS = { unknown: 5000, known: 60_000 } as const;
+/** Time for which a rejected handshake is reported. Peers and probes retry sooner. */
+const SIGHTING_MS = 12_000;
+
+/** The latest handshake with a node of another cluster. */
+export interface Sighting {
+  readonly address: Address;
+  readonly reason: string;
+  readonly atMs: number;
+}
 
 const JOB = {
   name: "join-addresses",
-  impact: "an address in --join belongs to another cluster, so clients may write to either",
+  impact: "this node has met another cluster, so clients may write to either",
   advice:
     "Stop the nodes of the unwanted cluster, and keep their data: see docs/operating/runbooks/quorum-lost.md. " +
-    "If both clusters are intended, correct --join",
+    "If both clusters are intended, correct --join, and remove members that no longer exist",
   severity: "error",
   graceMs: 0,
 } as const;
@@ -29,14 +39,14 @@ export interface OtherClustersDeps {
   readonly clock: Pick<Clock, "nowMs">;
   readonly jobs: Pick<BackgroundJobs, "register">;
   readonly peers: Pick<Peers, "addressOf" | "callAddress" | "nodeIds">;
+  readonly lastSighting: () => Sighting | null;
 }
 
-/** Starts the job. It skips the addresses of members, because `check` already fails if one is unreachable. */
+/** Starts the job. It probes no member, because the connection to a member reports a sighting. */
 export function watchForOtherClusters(
-  { clock, jobs, peers }: OtherClustersDeps,
+  { clock, jobs, lastSighting, peers }: OtherClustersDeps,
   addresses: readonly Address[],
-): BackgroundJob | null {
-  if (addresses.length === 0) return null;
+): BackgroundJob {
   const dueMs = new Map<Address, number>();
   const probe = async (address: Address): Promise<string[]> => {
     try {
@@ -62,6 +72,10 @@ export function watchForOtherClusters(
       !members.has(formatAddress(each)) && clock.nowMs() >= (dueMs.get(each) ?? -Infinity)
     );
     const found = (await Promise.all(due.map(probe))).flat();
+    const sighting = lastSighting();
+    if (found.length === 0 && sighting !== null && clock.nowMs() - sighting.atMs < SIGHTING_MS) {
+      found.push(`${formatAddress(sighting.address)} (${sighting.reason})`);
+    }
     if (found.length > 0) throw new RejectedError(`another cluster is at ${found.join(", ")}`);
   });
   return job;
