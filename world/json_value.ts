@@ -11,6 +11,6 @@ export function isJson(value: unknown): boolean {
 }
 
 /** ⛔ Excludes promises, maps and buffers, whose JSON is `{}`. */
-function isPlain(value: unknown): value is object {
+export function isPlain(value: unknown): value is object {
   return typeof value === "object" && Object.prototype.toString.call(value) === "[object Object]";
 }
