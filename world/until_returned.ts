@@ -18,5 +18,10 @@ export function untilReturned<T>(
     ending.abort();
     return originalReturn(value);
   };
+  // A Node.js stream calls `throw` when it is destroyed with an error.
+  values.throw = async (error) => {
+    await values.return();
+    throw error;
+  };
   return values;
 }

@@ -137,3 +137,14 @@ for (const seed of testSeeds(4)) {
       }));
   }
 }
+
+Deno.test("throw() ends a loop that waits for messages, as a destroyed stream requires", () =>
+  clientCluster({}, async ({ client, clock }) => {
+    await client.createTopic("idle");
+    const loop = client.tail("idle", MANUAL);
+    const next = loop.next();
+    await sleep(clock, 2000);
+    const thrown = loop.throw(new Error("insert failed"));
+    await assert.rejects(Promise.race([thrown, sleep(clock, 10_000)]), /insert failed/);
+    assert.ok((await next).done);
+  }));
