@@ -86,13 +86,14 @@ export class GroupConsumer {
   #leaving: Promise<unknown> = Promise.resolve();
   #changed = new AbortController();
   #pausedMs = 0;
+  /** Whether a handler has run since the event loop was last blocked. */
+  #hasHandled = false;
   #partitionCount = 0;
 
   constructor(options: GroupConsumerOptions) {
     this.#options = options;
     this.#offsets = new GroupOffsets({ ...options, member: () => this.#membership?.member });
-    // The next handler may block too, so it must begin with a whole session.
-    this.#blocks = new BlockDetector(options.clock, () => this.#membership?.refresh());
+    this.#blocks = new BlockDetector(options.clock, () => this.#onBlock());
     this.#ticks = this.#runTicks().catch(options.fail);
   }
 
@@ -142,6 +143,7 @@ export class GroupConsumer {
   /** Records that the caller receives these messages. It must not get this array. */
   becomeProcessing(messages: readonly Message[], nowMs: number): void {
     this.#state = { name: "processing", messages, sinceMs: nowMs };
+    this.#hasHandled = true;
     if (this.#offsets.isAutomatic) return;
     for (const { offset, partition } of messages) this.#lastYielded.set(partition, offset);
   }
@@ -159,6 +161,15 @@ export class GroupConsumer {
     else await nextTurn(clock);
     signal.throwIfAborted();
     this.#pausedMs = clock.nowMs();
+  }
+
+  /**
+   * The next handler may block too, so it must begin with a whole session. Blocks by other code
+   * don't count. They could outdate every heartbeat, and the loop would never continue.
+   */
+  #onBlock(): void {
+    if (this.#hasHandled) this.#membership?.refresh();
+    this.#hasHandled = this.#state.name === "processing";
   }
 
   get #validUntilMs(): number {

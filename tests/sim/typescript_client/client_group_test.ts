@@ -372,3 +372,42 @@ Deno.test("A member whose handler has blocked the event loop gets a long session
     }
     assert.ok(await isConsumed(cluster));
   }));
+
+Deno.test("A member continues while other code keeps blocking the event loop", () =>
+  clientCluster({}, async (cluster) => {
+    const { clock } = cluster;
+    await fill(cluster, 3);
+    // Timers fire together, between two blocks of 2 s.
+    const due = new Set<() => void>();
+    const unblock = () => {
+      for (const task of due) task();
+      due.clear();
+    };
+    const after: typeof clock.after = (delayMs, task) => {
+      const timer = clock.after(delayMs, () => {
+        if (due.size === 0) clock.after(2000, unblock);
+        due.add(task);
+      });
+      const cancel = () => {
+        timer.cancel();
+        due.delete(task);
+      };
+      return { cancel };
+    };
+    await using client = await cluster.connectClient("member", {
+      clock: {
+        after,
+        nowMs: () => clock.nowMs(),
+        wallMs: () => clock.wallMs(),
+        soon: (task) => clock.soon(task),
+        scheduler: clock.scheduler,
+      },
+    });
+    const stop = new AbortController();
+    clock.after(60_000, () => stop.abort());
+    const options = { ...GROUP, follow: false, signal: stop.signal };
+    for await (const _ of client.tail("t", options)) {
+      await new Promise<void>((end) => after(1, end));
+    }
+    assert.ok(await isConsumed(cluster));
+  }));
