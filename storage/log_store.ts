@@ -335,6 +335,10 @@ export class WalStore implements LogStore {
     return this.#eraser.erase(onProgress);
   }
 
+  freeJournal(): Promise<void> {
+    return this.#eraser.freeJournal();
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -404,7 +408,8 @@ export class WalStore implements LogStore {
   }
 
   trimHead(log: LogState, position: number): Promise<void> {
-    return this.#withExtents(log, () => this.#findAndTrimHead(log, position));
+    const trim = this.#withExtents(log, () => this.#findAndTrimHead(log, position));
+    return this.#reserve.watchTrim(trim);
   }
 
   // Internals.

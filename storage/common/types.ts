@@ -335,6 +335,11 @@ export interface LogStore {
    * retries.
    */
   erase(onProgress?: () => void): Promise<void>;
+  /**
+   * Frees the journal's copies of deleted records. Otherwise only further appends do that, which a
+   * full disk rejects. It does nothing unless there was a deletion, and never rejects.
+   */
+  freeJournal(): Promise<void>;
   /** Syncs, writes a checkpoint, marks the shutdown as clean, and unlocks the directory. */
   close(): Promise<void>;
 }

@@ -309,6 +309,14 @@ export class DataFiles {
     }
   }
 
+  /** Returns whether a file has a contiguous free range of `bytes`. */
+  hasRangeOf(bytes: number): boolean {
+    for (const { free } of this.withSpace()) {
+      if (free.within(0, Infinity).some(({ length }) => length >= bytes)) return true;
+    }
+    return false;
+  }
+
   release(range: ByteRange): void {
     range.file.free.release(range.start, range.start + range.length);
     range.file.stale.add(range.start, range.start + range.length);

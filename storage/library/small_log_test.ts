@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { DiskFullError } from "../common/mod.ts";
+import type { Walrus } from "./walrus.ts";
 import { newDrive, openWalrusOn } from "../../tests/helpers/storage/mod.ts";
 
 const MIB = 1 << 20;
@@ -35,3 +36,39 @@ for (const topicCount of [1, 40]) {
     }
   });
 }
+
+/** Fills the disk through 40 topics. Returns the number of entries. */
+async function fill(walrus: Walrus, entryBytes: number): Promise<number> {
+  let count = 0;
+  // A rejected append frees space.
+  for (let rejections = 0; rejections < 4;) {
+    await walrus.appendForTopic(`${count % 40}`, new Uint8Array(entryBytes))
+      .then(() => count++, () => rejections++);
+  }
+  return count;
+}
+
+async function commitAll(walrus: Walrus): Promise<void> {
+  for (const [topic, count] of walrus.topicEntryCounts()) await walrus.commit(topic, count);
+}
+
+Deno.test("A log drains after a second restart on a full disk", async () => {
+  for (const [sizeMib, entryBytes] of [[16, 100_000], [20, 30_000]] as const) {
+    const drive = newDrive({ capacityBytes: sizeMib * MIB });
+    let walrus = await openWalrusOn(drive);
+    for (let round = 0; round < 2; round++) {
+      await fill(walrus, entryBytes);
+      walrus = await openWalrusOn(drive);
+      await commitAll(walrus);
+    }
+    await walrus.close();
+  }
+});
+
+Deno.test("A drained log accepts appends, although its journal and reserve filled the disk", async () => {
+  await using walrus = await openWalrusOn(newDrive({ capacityBytes: 30 * MIB }));
+  for (let round = 0; round < 3; round++) {
+    assert(await fill(walrus, ENTRY_BYTES) > 0, `round ${round}`);
+    await commitAll(walrus);
+  }
+});

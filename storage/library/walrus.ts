@@ -98,6 +98,8 @@ export class Walrus implements AsyncDisposable {
   readonly #topics = new Map<string, Topic>();
   /** Encodes all appends, because the log copies a batch at once. */
   #batch = new RecordBatchBuilder();
+  /** The attempt to free space that all rejected appends share. */
+  #freeing: Promise<void> | null = null;
   #closing: Promise<void> | null = null;
 
   private constructor(
@@ -283,7 +285,9 @@ export class Walrus implements AsyncDisposable {
   }
 
   readonly #onAppendFailed = async (error: unknown): Promise<never> => {
-    if (error instanceof DiskFullError) await this.#trimAll();
+    if (!(error instanceof DiskFullError)) throw error;
+    await (this.#freeing ??= this.#trimAll().then(() => this.#store.freeJournal())
+      .finally(() => this.#freeing = null));
     throw error;
   };
 

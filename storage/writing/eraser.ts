@@ -127,6 +127,12 @@ export class Eraser {
     return pass;
   }
 
+  /** See `LogStore.freeJournal`. It is the first step of a pass. */
+  freeJournal(): Promise<void> {
+    this.#pass = this.#pass.then(() => this.#advanceCheckpoints()).catch(() => {});
+    return this.#pass;
+  }
+
   /** Cancels the running pass at its next step. The next process erases the remainder. */
   stop(): Promise<void> {
     this.#stop.abort(new LogClosedError("The log store is closed."));

@@ -190,6 +190,8 @@ export class Reserve {
     let neededBytes = scale * bytes + (urgent?.bytes ?? 0) + this.#startupBytes();
     // The file may have stopped growing early, so the next epoch's copy must fit here too.
     if (growsWithStore) neededBytes += this.#journaledOnlyBytes;
+    // That copy needs one range. Ask for twice its size, because appends shrink the range too.
+    if (growsWithStore && !files.hasRangeOf(2 * this.#journaledOnlyBytes)) return false;
     // All gaps of a small store are small.
     if (scale < 1) return files.freeBytes >= neededBytes;
     // Ignore small gaps. A large store always has many, but large appends cannot use them and would
@@ -208,6 +210,14 @@ export class Reserve {
       }
       throw error;
     }
+  }
+
+  /**
+   * Awaits a trim, which needs space for the log's journaled records. A file that grows with its
+   * store can take most of a small disk, so a rejected trim releases it.
+   */
+  watchTrim(trim: Promise<void>): Promise<void> {
+    return this.#options?.growsWithStore ? this.watch("critical", trim) : trim;
   }
 
   /** Whether any log is currently urgent. */
@@ -294,7 +304,8 @@ export class Reserve {
   }
 
   async #releaseAll(): Promise<void> {
-    await this.#work;
+    // A resize can start during any await. It would then count the deleted file as reserved.
+    while (this.#work !== null) await this.#work;
     if (this.#reservedBytes === 0) return;
     const bytes = this.#reservedBytes;
     this.#reservedBytes = 0;
