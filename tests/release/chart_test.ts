@@ -290,6 +290,8 @@ Deno.test("An API server accepts the chart under the restricted pod security lev
       const args = ["upgrade", "minimal", CHART, "--kubeconfig=config"];
       const scale = (replicas: number) => helm(folder, { args, values: { ...MINIMAL, replicas } });
       await scale(5);
+      await assert.rejects(scale(3), /nodes remove 4/);
+      await kubectl("scale statefulset minimal-walrus --replicas=3");
       await scale(3);
       await assert.rejects(scale(1), /no quorum/);
       await scale(0);

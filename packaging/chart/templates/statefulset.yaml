@@ -36,6 +36,8 @@ spec:
     spec:
       {{- include "walrus.pod" . | nindent 6 }}
       serviceAccountName: {{ include "walrus.serviceAccount" . }}
+      # After a restart, DNS may have the pod's old address. The certificate covers this name too.
+      hostAliases: [{ ip: 127.0.0.1, hostnames: [self.{{ include "walrus.domain" . }}] }]
       # Time for a controlled shutdown.
       terminationGracePeriodSeconds: 60
       {{- if .Values.affinity }}
@@ -86,7 +88,9 @@ spec:
             - name: WALRUS_RAFT_ADVERTISE_HOST
               value: {{ $name }}-$(WALRUS_NODE_ID).{{ include "walrus.domain" . }}
             # WALRUS_ADDR and WALRUS_PASSWORD_FILE are for `walrus cli` in the pod.
-            - { name: WALRUS_ADDR, value: "$(WALRUS_RAFT_ADVERTISE_HOST):8080" }
+            # The second address serves a node that doesn't listen on loopback.
+            - name: WALRUS_ADDR
+              value: self.{{ include "walrus.domain" . }}:8080,$(WALRUS_RAFT_ADVERTISE_HOST):8080
             {{- if .Values.auth.enabled }}
             - { name: WALRUS_PASSWORD_FILE, value: /etc/walrus/auth/password }
             - { name: WALRUS_CLUSTER_PASSWORD_FILE, value: /etc/walrus/auth/password }

@@ -4,14 +4,16 @@
 {{- if eq $replicas 2 }}
 {{- fail "replicas is 2, so the cluster loses its quorum if either pod stops: use 1, or at least 3" }}
 {{- end }}
-{{- /* N pods are no majority if node 2N exists. Its claim reveals it even after a stop or an uninstallation. */}}
+{{- /* Helm can't ask the cluster for its members. A node counts as one until its claim is deleted,
+also after a stop or an uninstallation. */}}
 {{- $name := include "walrus.fullname" $ }}
-{{- $id := mul 2 $replicas }}
 {{- $current := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- range $id := untilStep (add1 $replicas | int) (mul 2 $replicas | max $current | add1 | int) 1 }}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $id) }}
 {{- $isRemoved := dig "metadata" "deletionTimestamp" "" $claim }}
 {{- if and $replicas (or (ge $current $id) $claim) (not $isRemoved) }}
-{{- fail (printf "replicas is %d, which is no quorum while node %d exists: first remove the surplus nodes with `walrus cli nodes remove`, and their claims with `kubectl delete pvc --wait=false`" $replicas $id) }}
+{{- fail (printf "replicas is %d, but node %d may still be a member, which can leave no quorum: first run `walrus cli nodes remove %d`, wait until `walrus cli nodes` no longer lists it, and run `kubectl delete pvc data-%s-%d --wait=false`. If its pod is pending, use `kubectl scale` before you delete the claim" $replicas $id $id $name $id) }}
+{{- end }}
 {{- end }}
 {{- if and .tls.extraDnsNames (not .tls.issuerRef) }}
 {{- fail "tls.issuerRef is empty: set it, or remove tls.extraDnsNames" }}
