@@ -11,6 +11,7 @@ import { buildTexts } from "../../server/reports/upgrade_problems.ts";
 import type { BackgroundJob, Cluster, ClusterProblem } from "../../server/protocols/http/api.ts";
 import { printableJson, printableText } from "../../world/mod.ts";
 import { EXIT, type Output } from "../common/mod.ts";
+import { advertisedAddressNote } from "./advertised_address.ts";
 import { alignedTable } from "./table.ts";
 import { pause } from "./signals.ts";
 import { counted } from "../../world/units.ts";
@@ -46,6 +47,8 @@ export async function checkCluster(
   const { listsJobs, output } = options;
   const cluster = await checkUntil(client, options);
   const { backup, nodes, tieredStorage, problems, segmentCount, topicCount } = cluster;
+  const note = await advertisedAddressNote(client.address, { nodes });
+  if (note !== null) problems.push(note);
   const isHealthy = problems.every(isNote);
   const exitCode = isHealthy ? EXIT.ok : EXIT.failure;
   if (options.json) {

@@ -17,6 +17,7 @@ async function check(
   options: Partial<CheckOptions> = {},
 ): Promise<[code: number, said: string]> {
   const client = fake<WalrusClient>({
+    address: null,
     http: () => {
       const problems = answers.shift()!;
       if (problems instanceof Error) return Promise.reject(problems);
