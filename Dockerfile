@@ -26,9 +26,11 @@ LABEL org.opencontainers.image.title=Walrus
 ENV WALRUS_CLIENT_HOST=0.0.0.0
 # Trust /etc/ssl/certs, which an operator can replace, instead of the runtime's built-in certificates.
 ENV DENO_TLS_CA_STORE=system
+# The default data directory. A flag in CMD would be lost with any other argument.
+ENV WALRUS_IMAGE_VOLUME=/var/lib/walrus
 USER 65532:65532
 VOLUME /var/lib/walrus
 EXPOSE 8080 6000
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["walrus"]
-CMD ["serve", "--node-id", "1", "--data-dir", "/var/lib/walrus"]
+CMD ["serve"]

@@ -1,15 +1,17 @@
 # One node for development, built from this directory: docker compose up
-# Clients on the host and the web console use 127.0.0.1:8080. Other containers use walrus:9092.
+# Clients on the host and the web console use 127.0.0.1:8080. Other containers use walrus:8080.
 # Authentication is off. For three nodes with a password, see packaging/files/compose.yaml.
 name: walrus-dev
 
 services:
   walrus:
     build: .
-    command: serve --node-id 1 --data-dir /var/lib/walrus --client-listener walrus:9092
-    ports: ["127.0.0.1:8080:8080"]
+    # Port 9094 serves the host. To use another port there, replace 8080 in both lines.
+    command: serve --node-id 1 --data-dir /var/lib/walrus --client-advertise-host walrus --client-listener 9094=127.0.0.1:8080
+    ports: ["127.0.0.1:8080:9094"]
     volumes: ["data:/var/lib/walrus"]
     read_only: true
+    tmpfs: [/tmp]
     healthcheck:
       test: [CMD, wget, -q, --no-proxy, -O, /dev/null, "http://127.0.0.1:8080/ready"]
       interval: 5s

@@ -11,6 +11,7 @@ import type { ConsoleFiles } from "../server/mod.ts";
 import type { DumpFlags } from "./inspect/mod.ts";
 import {
   bucketUrl,
+  defaultDataDir,
   describeError,
   EXIT,
   exitCodeOf,
@@ -129,7 +130,7 @@ async function loadServeCommand(
   { build = null, loadConsole = buildConsole, onExitCode, worker = workerInSource }: ProgramDeps,
 ): Promise<Command> {
   const { makeServeCommand, planServe } = await import("./serve/mod.ts");
-  return makeServeCommand().action(async (flags: ServeFlags) => {
+  return makeServeCommand().action(async (flags: ServeFlags, command: Command) => {
     const plan = planServe({ machine: Deno.hostname(), ...flags }, (name) => Deno.env.get(name));
     // Install the signal handlers first, because a signal may arrive while the server modules load.
     const { ProcessSignals } = await import("./process/process_signals.ts");
@@ -138,6 +139,10 @@ async function loadServeCommand(
       import("./serve/serve.ts"),
       build?.commit ?? commitOfSource(),
     ]);
+    if (!flags.dev && command.getOptionValueSource("dataDir") !== "cli") {
+      const { validateImageDataDir } = await import("./common/image_volume.ts");
+      validateImageDataDir(flags.dataDir);
+    }
     plan.config.commit = commit;
     const program = build === null ? taskCommand() : "walrus";
     onExitCode(await serve(plan, signals, { loadConsole, program, worker }));
@@ -190,7 +195,7 @@ function makeVerifyCommand(deps: ProgramDeps): Command {
   const { onExitCode, output } = deps;
   const command = new Command("verify")
     .description("Check the data of a stopped node or a backup for corruption.")
-    .option("--data-dir <path>", "the node's data directory", "./data")
+    .option("--data-dir <path>", "the node's data directory", defaultDataDir())
     .option("--json", "print the report as JSON")
     .addHelpText("after", VERIFY_HELP);
   return addBackupOptions(command, "check the backup in this bucket")
@@ -223,7 +228,7 @@ function makeDumpCommand(deps: ProgramDeps): Command {
   const command = new Command("dump")
     .description("Print a topic's messages from a stopped node's disk or a backup.")
     .argument("[topic]", "a topic, or one partition: logs/3")
-    .option("--data-dir <path>", "the node's data directory", "./data")
+    .option("--data-dir <path>", "the node's data directory", defaultDataDir())
     .option("--segments <from-to>", "print only these segments: 4, 4-9 or 4-", segmentRange)
     .option("--list", "print the disk's topics and their partition counts")
     .option("--tails", "print the messages that the node kept beyond a seal")
@@ -253,7 +258,7 @@ function makeDumpCommand(deps: ProgramDeps): Command {
 function makeJoinTokenCommand(output: Output): Command {
   return new Command("join-token")
     .description("Print a token that lets a new node join a cluster with users.")
-    .option("--data-dir <path>", "data directory of a cluster member", "./data")
+    .option("--data-dir <path>", "data directory of a cluster member", defaultDataDir())
     .addHelpText("after", JOIN_TOKEN_HELP)
     .action(async ({ dataDir }: { dataDir: string }) => {
       const { newJoinToken } = await import("./serve/join_token.ts");

@@ -20,11 +20,11 @@ async function textOf(file: string): Promise<string> {
 }
 
 /** Parses a command line like `walrus serve`. */
-function plan(words: string[]): ServePlan {
+function plan(words: string[], variables: Record<string, string> = {}): ServePlan {
   assert.equal(words[0], "serve");
   const command = makeServeCommand().exitOverride();
   command.parse(words.slice(1), { from: "user" });
-  return planServe(command.opts<ServeFlags>(), () => undefined);
+  return planServe(command.opts<ServeFlags>(), (name) => variables[name]);
 }
 
 Deno.test("compose.yaml starts three nodes of one cluster", async () => {
@@ -45,8 +45,8 @@ Deno.test("compose.yaml starts three nodes of one cluster", async () => {
     const [inside, outside] = config.clients.map(({ advertised }) => formatAddress(advertised!));
     assert.equal(inside, `walrus-${config.nodeId}:8080`);
     const { port } = config.clients[1]!.listen;
-    assert.equal(outside, `localhost:${port}`);
-    assert.ok(text.includes(`"127.0.0.1:${port}:${port}"`));
+    assert.equal(outside, `127.0.0.1:909${config.nodeId}`);
+    assert.ok(text.includes(`"${outside}:${port}"`));
   }
 });
 
@@ -58,7 +58,8 @@ Deno.test("Chart.yaml has the version of the release", async () => {
 Deno.test("Containerfile exposes the ports that its node uses", async () => {
   const text = await textOf("../release/Containerfile");
   const list = /^CMD (\["serve".*\])$/m.exec(text)![1]!;
-  const { config, dataDir } = plan(JSON.parse(list) as string[]);
+  const variables = [...text.matchAll(/^ENV (\w+)=(.*)$/gm)].map((match) => match.slice(1));
+  const { config, dataDir } = plan(JSON.parse(list), Object.fromEntries(variables));
   assert.match(
     text,
     new RegExp(`^EXPOSE ${config.clients[0]!.listen.port} ${config.raft.port}$`, "m"),

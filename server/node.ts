@@ -151,7 +151,7 @@ export class RunningNode implements Node {
   );
   #self!: NodeInfo;
   /** The advertised address of each client listener. */
-  readonly #clientAddresses: Address[] = [];
+  readonly clientAddresses: Address[] = [];
 
   constructor(config: NodeConfig, world: NodeWorld) {
     this.nodeId = config.nodeId;
@@ -231,7 +231,7 @@ export class RunningNode implements Node {
   }
 
   get clientAddress(): Address {
-    return this.#clientAddresses[0]!;
+    return this.clientAddresses[0]!;
   }
 
   get raftAddress(): Address {
@@ -446,7 +446,7 @@ export class RunningNode implements Node {
       state: () => this.#machine.state,
     });
     this.#clients = clients;
-    this.#clientAddresses.push(...addresses);
+    this.clientAddresses.push(...addresses);
     const shared = {
       clock,
       network,
@@ -486,7 +486,7 @@ export class RunningNode implements Node {
       raftPort: this.#rpcServer.address.port,
       clientHost: this.clientAddress.host,
       clientPort: this.clientAddress.port,
-      otherClientAddresses: this.#clientAddresses.slice(1),
+      otherClientAddresses: this.clientAddresses.slice(1),
       ...(config.zone !== undefined && { zone: config.zone }),
       ...(config.machine !== undefined && { machine: config.machine }),
       build: {

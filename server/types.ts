@@ -23,6 +23,8 @@ export interface Node {
   readonly nodeId: number;
   /** The advertised client address, with the actual port number. */
   readonly clientAddress: Address;
+  /** The advertised address of each client listener, starting with `clientAddress`. */
+  readonly clientAddresses: readonly Address[];
   /** The advertised address for peers. */
   readonly raftAddress: Address;
   /** Resolves when the node has stopped: with `null` after {@link stop}, otherwise with the reason. */

@@ -193,6 +193,8 @@ function readFile(flag: string, path: string): Uint8Array {
   try {
     return Deno.readFileSync(path);
   } catch (error) {
-    throw new FailureError(`Can't read ${flag} ${path}: ${systemReason(error)}.`);
+    const uid = error instanceof Deno.errors.PermissionDenied ? Deno.uid() : null;
+    const advice = uid === null ? "" : ` Make it readable for uid ${uid}.`;
+    throw new FailureError(`Can't read ${flag} ${path}: ${systemReason(error)}.${advice}`);
   }
 }

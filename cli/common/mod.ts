@@ -5,6 +5,7 @@
  */
 
 export * from "./access.ts";
+export * from "./default_data_dir.ts";
 export * from "./exit.ts";
 export * from "./flag_values.ts";
 export * from "./nearest.ts";

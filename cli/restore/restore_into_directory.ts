@@ -14,7 +14,8 @@ import {
 } from "../../server/features/backup/restore/mod.ts";
 import { openDisk, type RealDisk } from "../../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
-import { describeError, EXIT, FailureError } from "../common/mod.ts";
+import { defaultDataDir, describeError, EXIT, FailureError } from "../common/mod.ts";
+import { validateImageDataDir } from "../common/image_volume.ts";
 import { chownToDirectoryOwner, prepareDataDirectory, volumeOf } from "../common/data_directory.ts";
 import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import {
@@ -39,7 +40,8 @@ export async function restoreIntoDirectory(
   flags: RestoreFlags,
   deps: RestoreDeps,
 ): Promise<number> {
-  const { bucket, dataDir = "./data", nodeId } = flags;
+  const { bucket, dataDir = defaultDataDir(), nodeId } = flags;
+  if (flags.dataDir === undefined) validateImageDataDir(undefined);
   const { output } = deps;
   const startMs = performance.now();
   await prepareDataDirectory(dataDir, []);

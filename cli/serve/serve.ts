@@ -178,6 +178,9 @@ async function serveFrom(
     watcher: reactor,
     ...(shimPath && { shimPath }),
   }).catch((error) => {
+    if (error instanceof DiskError && error.code === "Denied") {
+      throw new FailureError(`${error.message} This process runs as uid ${Deno.uid()}.`);
+    }
     if (!(error instanceof DiskError) || error.code !== "Locked") throw error;
     throw new FailureError(
       `The data directory ${resolve(dataDir)} is in use by another process. ` +
@@ -276,9 +279,11 @@ async function serveFrom(
     reloadJob = node.jobs.register(RELOAD_JOB);
     const { listen, advertised = listen } = plan.config.clients[0]!;
     if (!isLoopback(listen.host) && isLoopback(advertised.host)) {
-      logger.log("info", "Kafka clients on other hosts need --client-advertise-host <host>", {
-        advertised: formatAddress(node.clientAddress),
-      });
+      logger.log(
+        "info",
+        `Kafka clients are sent to ${formatAddress(node.clientAddress)}. If they use another ` +
+          "host or port, set --client-advertise-host <host> --client-advertise-port <port>",
+      );
     }
     signals.stop.addEventListener("abort", () => node.stop());
     // The signal may have arrived after startup finished but before the listener was added.
@@ -348,10 +353,12 @@ async function runNode(
   { logger, showsFirstSteps }: { logger: Logger; showsFirstSteps: boolean },
 ): Promise<number> {
   const address = formatAddress(node.clientAddress);
+  const others = node.clientAddresses.slice(1).map(formatAddress);
   // `performance.now()` counts from process start. Users' tests parse this line: see docs/guides/integration-tests.md.
   logger.log("info", `Ready in ${Math.round(performance.now())} ms`, {
     clients: address,
     raft: formatAddress(node.raftAddress),
+    ...others.length > 0 && { otherClients: others.join(",") },
   });
   if (showsFirstSteps) {
     const createsTopics = plan.config.isAutoCreateForText === true;

@@ -38,6 +38,7 @@ import {
   address,
   bucketUrl,
   configOption,
+  defaultDataDir,
   host,
   integerBetween,
   port,
@@ -51,7 +52,6 @@ import { withSortedPolicies } from "../../server/metadata/mod.ts";
 import { clientCertificatesOf, issuersOf, LOGIN_SETTINGS } from "./login_options.ts";
 import { REGISTRY_SETTINGS, registryOf } from "./schema_registry.ts";
 
-const DATA_DIR_DEFAULT = "./data";
 const NODE_ID_DEFAULT = 1;
 const LOOPBACK = "127.0.0.1";
 /** Wildcard listen addresses. They can't be advertised, because a peer would connect to its own host. */
@@ -155,7 +155,7 @@ export function makeServeCommand(): Command {
       "unique id (default: the stored id, or 1)",
       integerBetween(1, NODE_ID_MAX),
     )
-    .option("--data-dir <path>", `data directory (default: ${DATA_DIR_DEFAULT})`)
+    .option("--data-dir <path>", `data directory (default: ${defaultDataDir()})`)
     .option("--client-port <port>", "port for clients; 0 for any", port, CLIENT_PORT_DEFAULT)
     .option("--client-host <host>", "listen address", host, LOOPBACK)
     .option("--join <host:port>", "Raft addresses of the cluster to join", raftAddresses)
@@ -395,7 +395,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       clientCertificates: clientCertificatesOf(processValues),
       version: VERSION,
     },
-    dataDir: isDev ? null : flags.dataDir ?? DATA_DIR_DEFAULT,
+    dataDir: isDev ? null : flags.dataDir ?? defaultDataDir(environment),
     joinFlag: joinFlagOf(flags),
     bucket: flags.bucket === undefined
       ? null

@@ -1,0 +1,21 @@
+/**
+ * The data directory of commands that run without `--data-dir`.
+ *
+ * @module
+ */
+
+/** The default outside the container image. Until 0.4.0, it also applied in the image. */
+export const DATA_DIR_DEFAULT = "./data";
+
+/**
+ * The image names its volume in this variable. It doesn't set `WALRUS_DATA_DIR`, because a node
+ * could not tell that from the user's choice.
+ */
+export const IMAGE_VOLUME_VARIABLE = "WALRUS_IMAGE_VOLUME";
+
+/** Returns the volume in the container image, and `./data` elsewhere. */
+export function defaultDataDir(
+  environment: (name: string) => string | undefined = (name) => Deno.env.get(name),
+): string {
+  return environment(IMAGE_VOLUME_VARIABLE) || DATA_DIR_DEFAULT;
+}

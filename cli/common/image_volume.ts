@@ -1,0 +1,62 @@
+/**
+ * Protects the users of images up to 0.4.0, which chose the data directory differently:
+ *
+ * | Start | Up to 0.4.0 | Now |
+ * | ----- | ----------- | --- |
+ * | arguments, and no directory | `./data` | the volume |
+ * | no arguments, and `WALRUS_DATA_DIR` | the volume | `WALRUS_DATA_DIR` |
+ *
+ * @module
+ */
+
+import { existsSync, readdirSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { IDENTITY_FILES } from "../../server/mod.ts";
+import { DATA_DIR_DEFAULT, IMAGE_VOLUME_VARIABLE } from "./default_data_dir.ts";
+import { FailureError } from "./exit.ts";
+
+/**
+ * Validates the directory of a command without `--data-dir`. Does nothing outside the image.
+ * ⛔ A node must not start empty while the directory that an older image used has its data.
+ *
+ * @param variable The value of `WALRUS_DATA_DIR`, if the command uses it.
+ * @throws {FailureError} if the user must name the directory.
+ */
+export function validateImageDataDir(
+  variable: string | undefined,
+  { volume = Deno.env.get(IMAGE_VOLUME_VARIABLE), former = resolve(DATA_DIR_DEFAULT) }: {
+    volume?: string;
+    former?: string;
+  } = {},
+): void {
+  if (!volume) return;
+  if (variable !== undefined) {
+    if (hasNode(variable) || !hasNode(volume)) return;
+    throw new FailureError(
+      `WALRUS_DATA_DIR is ${variable}, which has no data, but ${volume} has a node's data. ` +
+        `To keep that data, set WALRUS_DATA_DIR=${volume}. ` +
+        `To start empty, run serve --data-dir ${variable}.`,
+    );
+  }
+  // The image has no ./data, so an empty one is a mount that was probably meant for the data.
+  const isUnusedMount = isEmptyDirectory(former) && !hasNode(volume);
+  if (!isUnusedMount && !hasNode(former)) return;
+  throw new FailureError(
+    `${former} ${isUnusedMount ? "is mounted" : "has a node's data"}, but the image's default ` +
+      `data directory is ${volume}. To use ${former}, specify --data-dir ${former}` +
+      `, or start the node with WALRUS_DATA_DIR=${former}. ` +
+      `Otherwise specify --data-dir ${volume}.`,
+  );
+}
+
+function hasNode(directory: string): boolean {
+  return IDENTITY_FILES.some((name) => existsSync(join(directory, name)));
+}
+
+function isEmptyDirectory(path: string): boolean {
+  try {
+    return readdirSync(path).every((name) => name === "lost+found" || name.startsWith("."));
+  } catch {
+    return false; // No node of this user can have used it.
+  }
+}
