@@ -1,6 +1,6 @@
 /**
  * The published results. `deno task benchmarks compare --record` stores them in `results.json`, and generates the
- * README's chart and table, and the table of the performance page. `deno task chart` generates them
+ * README's chart and table, and the table of the performance page. `deno task readme:speed` generates them
  * again without measuring.
  *
  * @module

@@ -14,7 +14,7 @@ function resultsOf(all: Record<string, number[]>): Results {
 
 Deno.test("The README, its chart and the performance page show the recorded results", () => {
   for (const [file, text] of publishedFiles()) {
-    assert.equal(Deno.readTextFileSync(file), text, "run `deno task chart`");
+    assert.equal(Deno.readTextFileSync(file), text, "run `deno task readme:speed`");
   }
 });
 

@@ -144,7 +144,8 @@ async function loadServeCommand(
       validateImageDataDir(flags.dataDir);
     }
     plan.config.commit = commit;
-    const program = build === null ? taskCommand() : "walrus";
+    const installed = build?.form === "npm" ? "npx --no walrus" : "walrus";
+    const program = build === null ? taskCommand() : installed;
     onExitCode(await serve(plan, signals, { loadConsole, program, worker }));
   });
 }

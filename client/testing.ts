@@ -11,6 +11,7 @@ import { createRequire } from "node:module";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { ownUrl } from "../world/real/own_url.ts";
 
 /** Runs a node until stdin closes, and then deletes its files. The kernel also closes it if the test is killed. */
 const SUPERVISOR = `PATH=$PATH:/usr/bin:/bin
@@ -97,13 +98,14 @@ export async function startWalrus(
 }
 
 function findCommand(): string[] {
-  if (!import.meta.url.startsWith("file:")) return ["walrus"];
+  const url = ownUrl();
+  if (!url.startsWith("file:")) return ["walrus"];
   const isDeno = process.versions.deno !== undefined;
   const runtime = isDeno ? [process.execPath, "run", "-q", "-A"] : [process.execPath];
-  const main = fileURLToPath(new URL("../main.ts", import.meta.url));
-  if (isDeno && existsSync(new URL("../raft/mod.ts", import.meta.url))) return [...runtime, main];
+  const main = fileURLToPath(new URL("../../main.ts", url));
+  if (isDeno && existsSync(new URL("../../raft/mod.ts", url))) return [...runtime, main];
   try {
-    return [...runtime, createRequire(import.meta.url).resolve("@walrus/server/launcher.js")];
+    return [...runtime, createRequire(url).resolve("@walrus/server/launcher.js")];
   } catch {
     return ["walrus"];
   }

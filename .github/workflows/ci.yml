@@ -30,7 +30,7 @@ jobs:
       - name: Start a node and send a message
         run: |
           npx -y deno@2.9.6 --version
-          npx -y deno@2.9.6 task serve --dev &
+          npx -y deno@2.9.6 task -q serve --dev &
           npx -y deno@2.9.6 task -q cli --wait 120s put logs hello
           npx -y deno@2.9.6 task -q cli tail logs --from earliest -n 1 | grep -x hello
           kill "$(lsof -t -i tcp:8080 -s tcp:listen)"

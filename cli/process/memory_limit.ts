@@ -71,7 +71,7 @@ export function chooseMemoryBytes(
     ? [cgroupBytes, "cgroup limit"]
     : [HOST_FRACTION * hostBytes, "half of host memory"];
   const bytes = Math.max(MEMORY_BYTES_MIN, MIB * Math.floor(wantedBytes / MIB));
-  logger.log("info", `Memory budget: ${mibText(bytes)}`, { source });
+  logger.log("info", `Memory budget: up to ${mibText(bytes)}`, { source });
   const limitBytes = Math.min(cgroupBytes, hostBytes);
   if (bytes > limitBytes) {
     const advice = limitBytes < MEMORY_BYTES_MIN

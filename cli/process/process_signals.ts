@@ -18,6 +18,8 @@ const SIGNALS_BLOCKED_VARIABLE = "WALRUS_SIGNALS_HELD";
 
 /** Timeout of a graceful shutdown. It is below one minute, after which supervisors kill the process. */
 const SHUTDOWN_TIMEOUT_MS = 50_000;
+/** One Ctrl-C can arrive several times: from the terminal, from npm and from `deno task`. */
+const DUPLICATE_SIGNAL_MS = 500;
 
 /** The abort reason when a signal requests a shutdown. The message is the signal name. */
 export class StopRequest extends Error {
@@ -32,14 +34,17 @@ export class ProcessSignals {
   readonly #stop = new AbortController();
   #reload: (() => void) | null = null;
   #isReloadDue = false;
+  #stoppedMs = -Infinity;
   #onKill: (reason: string) => void = () => {};
 
   constructor({ stopMsMax = SHUTDOWN_TIMEOUT_MS }: { stopMsMax?: number } = {}) {
     const isWindows = Deno.build.os === "windows";
     for (const signal of isWindows ? ["SIGINT"] as const : ["SIGINT", "SIGTERM"] as const) {
       Deno.addSignalListener(signal, () => {
+        if (performance.now() - this.#stoppedMs < DUPLICATE_SIGNAL_MS) return;
         if (this.#stop.signal.aborted) this.#kill(`received a second signal (${signal})`);
         this.#stop.abort(new StopRequest(signal));
+        this.#stoppedMs = performance.now();
         const reason = `shutdown timed out after ${stopMsMax / 1000} s; the disk may be stalled`;
         Deno.unrefTimer(setTimeout(() => this.#kill(reason), stopMsMax));
       });

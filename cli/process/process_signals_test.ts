@@ -11,7 +11,10 @@ async function killed(stopMsMax: number, signals: Deno.Signal[]): Promise<[strin
     import { ProcessSignals } from ${JSON.stringify(SIGNALS)};
     const signals = new ProcessSignals({ stopMsMax: ${stopMsMax} });
     signals.onKill((reason) => console.log(reason));
-    signals.stop.addEventListener("abort", () => console.log("stopping"));
+    // The first signal is followed by a duplicate. Only the next one comes later.
+    let signalCount = 0;
+    performance.now = () => signalCount < 2 ? 0 : 1000;
+    Deno.addSignalListener("SIGTERM", () => console.log("signal", ++signalCount));
     console.log("ready");
     setInterval(() => {}, 1000);
   `;
@@ -35,7 +38,7 @@ Deno.test({
   name: "ProcessSignals terminates a hanging shutdown on a second signal or after a timeout",
   ignore: Deno.build.os === "windows",
   fn: async () => {
-    deepStrictEqual(await killed(1_000_000, ["SIGTERM", "SIGINT"]), [
+    deepStrictEqual(await killed(1_000_000, ["SIGTERM", "SIGTERM", "SIGINT"]), [
       "received a second signal (SIGINT)",
       1,
     ]);

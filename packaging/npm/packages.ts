@@ -12,6 +12,7 @@ import { exclusively } from "../executable.ts";
 import { makeNotice } from "../notice.ts";
 import { bundleProgram } from "../program_bundle.ts";
 import { DENO_PINNED, DIST, mustRun, ROOT } from "../tools.ts";
+import { addCommonJs } from "./common_js.ts";
 
 /** Name of the package with the client and the embedded log. */
 export const LIBRARY_PACKAGE: string = config.name;
@@ -69,8 +70,7 @@ async function stageLibrary(): Promise<{ name: string }> {
   return {
     ...JSON.parse(await Deno.readTextFile(`${STAGING}/package.json`)),
     description: "The Walrus client and embedded log, for Node.js and Deno",
-    // With `"module": "commonjs"`, TypeScript 5 ignores `exports`.
-    typesVersions: { "*": { client: ["client/mod.d.ts"], testing: ["client/testing.d.ts"] } },
+    ...await addCommonJs(STAGING),
     optionalDependencies: { koffi: KOFFI_PINNED },
   };
 }

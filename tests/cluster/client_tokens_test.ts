@@ -10,13 +10,13 @@ import { READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "./mod.ts";
 
 const LIFETIME_SECONDS = 10;
 
-/** Collects values until the loop fails. */
+/** Collects values until the loop ends. */
 function collect(messages: AsyncIterable<Message>) {
   const values: string[] = [];
-  const error = (async () => {
+  (async () => {
     for await (const { value } of messages) values.push(new TextDecoder().decode(value!));
-  })().catch(String);
-  return { values, error };
+  })();
+  return { values };
 }
 
 Deno.test("The client and the CLI log in with tokens", (t) =>
@@ -90,7 +90,7 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
     });
 
     await t.step(
-      "they outlive their tokens, and fail with the reason without a new one",
+      "they outlive their tokens, and give the reason without a new one",
       async () => {
         await cli("grant group:oidc:shop alter cluster", owner);
         await renewFile(LIFETIME_SECONDS);
@@ -100,8 +100,15 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
         const writer = await connect({ token });
         const reader = await connect({ tokenFile });
         await writer.register("t");
-        const loops = [reader.tail("t", { from: "earliest", group: "g" }), reader.queue("t", "q")]
-          .map(collect);
+        const reports = ["", ""];
+        const loops = [
+          reader.tail("t", {
+            from: "earliest",
+            group: "g",
+            onError: (error) => reports[0] += `${error}`,
+          }),
+          reader.queue("t", "q", { onError: (error) => reports[1] += `${error}` }),
+        ].map(collect);
         const tail = walrus("cli tail t --from earliest", fromFile);
         const shell = walrus("cli", fromFile);
         const bench = (flags: string) =>
@@ -135,17 +142,23 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
 
         isDown = true;
         await renewFile(LIFETIME_SECONDS);
-        for (const { error } of loops) assert.match(`${await error}`, /^ServerError.*expired/);
-        for (const run of [tail, endless]) {
-          assert.equal(await run.code, 1);
-          assert.match(run.text, /expired/);
-          assert.doesNotMatch(run.text, /eyJ/);
-        }
+        await until(
+          "each loop reports the expiry",
+          () => [...reports, tail.text].every((text) => text.includes("expired")),
+        );
+        assert.equal(await endless.code, 1);
+        assert.match(endless.text, /expired/);
+        assert.doesNotMatch(reports.join() + tail.text + endless.text, /eyJ/);
         await assert.rejects(writer.produce("t", "x"), /expired.*provider down/);
         const waiting = writer.register("t");
         isDown = false;
         await waiting;
         assert.equal((await writer.produce("t", "x")).offset, sent.length);
+        await renewFile(3600);
+        await until(
+          "each loop continues",
+          () => loops.every(({ values }) => values.includes("x")) && tail.text.endsWith("x\n"),
+        );
       },
     );
   }));

@@ -7,8 +7,8 @@
 /// <reference lib="dom" />
 
 import assert from "node:assert/strict";
-import axe from "axe-core";
-import { type Browser, chromium, type Page } from "playwright-core";
+import axe from "../tools/axe.ts";
+import { type Browser, chromium, type Page } from "../tools/playwright.ts";
 
 /** Executable names of Chromium on different systems. */
 const NAMES = ["chromium", "chromium-browser", "google-chrome"] as const;

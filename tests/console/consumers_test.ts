@@ -3,7 +3,7 @@
  */
 
 import assert from "node:assert/strict";
-import type { Page } from "playwright-core";
+import type { Page } from "../tools/playwright.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import type {
   GroupDetails,

@@ -3,7 +3,7 @@
  */
 
 import assert from "node:assert/strict";
-import type { Page } from "playwright-core";
+import type { Page } from "../tools/playwright.ts";
 import { runProgram } from "../../bench/peers/wire/tools.ts";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { walrus } from "../cluster/disaster.ts";

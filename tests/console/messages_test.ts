@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import type { Locator } from "playwright-core";
+import type { Locator } from "../tools/playwright.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Message, MessagePage } from "../../server/protocols/http/api.ts";

@@ -1,7 +1,7 @@
 /**
  * Takes the README's picture of the web console: a search for failed orders on three real nodes.
  *
- * Usage: deno task console:picture
+ * Usage: deno task readme:picture
  *
  * @module
  */

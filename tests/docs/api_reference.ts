@@ -4,7 +4,7 @@
  * @module
  */
 
-import ts from "typescript";
+import ts from "../tools/typescript.ts";
 import { blocks, code } from "../../tools/reference/markdown.ts";
 import { exportsOf } from "../helpers/exports.ts";
 

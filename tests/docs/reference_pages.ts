@@ -10,7 +10,7 @@ import { fillSections, renderSections } from "../../tools/reference/mod.ts";
 import { allMetrics } from "../helpers/all_metrics.ts";
 import { table } from "../../tools/reference/markdown.ts";
 import { INTENDED } from "../conformance/differential/intended.ts";
-import { apiReference } from "./api_reference.ts";
+import { callWithTools } from "../tools/mod.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const DIRECTORY = "docs/reference/";
@@ -22,9 +22,9 @@ export async function stalePages(): Promise<Map<string, string>> {
     .map((command) => ({ path: pathOf(command), help: helpOf(command) }));
   const sections = {
     ...renderSections({ ...await allMetrics(), commands, exitStatuses: EXIT_STATUS }),
-    "client": await apiReference("client/mod.ts", "WalrusClient"),
-    "testing": await apiReference("client/testing.ts", "startWalrus"),
-    "library": await apiReference("mod.ts", "Walrus"),
+    "client": apiReference("client/mod.ts", "WalrusClient"),
+    "testing": apiReference("client/testing.ts", "startWalrus"),
+    "library": apiReference("mod.ts", "Walrus"),
     "kafka-responses": table(
       ["Case", "Kafka", "Walrus", "Reason"],
       INTENDED.map(({ kafka, reason, request, walrus }) => [request, kafka, walrus, reason]),
@@ -41,6 +41,10 @@ export async function stalePages(): Promise<Map<string, string>> {
   }
   if (unused.size > 0) throw new Error(`No page includes these sections: ${[...unused]}.`);
   return stale;
+}
+
+function apiReference(...args: [path: string, main: string]): string {
+  return callWithTools(import.meta.resolve("./api_reference.ts"), { name: "apiReference", args });
 }
 
 async function formatted(markdown: string): Promise<string> {

@@ -9,7 +9,7 @@ import { generateKeyPairSync, type JsonWebKey } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import { createServer as createTlsServer } from "node:https";
-import Provider from "oidc-provider";
+import Provider from "../tools/oidc_provider.ts";
 import { findFreePorts } from "../../tools/local/mod.ts";
 
 /** The secret of each client, unless its metadata has another one. */

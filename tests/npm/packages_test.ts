@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync } from "node:fs";
-import ts from "typescript";
+import ts from "../tools/typescript.ts";
 import { buildShim } from "../../ffi/mod.ts";
 import { buildNpmPackages, LIBRARY_PACKAGE } from "../../packaging/npm/mod.ts";
 import { ROOT } from "../../packaging/tools.ts";

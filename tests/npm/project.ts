@@ -23,9 +23,9 @@ export class Project {
   readonly folder: string;
   readonly #env: Record<string, string>;
 
-  constructor(folder: string) {
+  constructor(folder: string, path: string = Deno.env.get("PATH")!) {
     this.folder = folder;
-    this.#env = { PATH: `${folder}/node_modules/.bin:${Deno.env.get("PATH")}` };
+    this.#env = { PATH: `${folder}/node_modules/.bin:${path}` };
   }
 
   write(name: string, text: string): void {

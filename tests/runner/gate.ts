@@ -18,11 +18,12 @@ import {
   taskStep,
   unitPhase,
 } from "./phases.ts";
+import { TOOLS_LOCK } from "../tools/mod.ts";
 import type { Step } from "./step.ts";
 import { clusterFiles, simulationFiles, unitFiles } from "./test_files.ts";
 
 /** Type-checks the code, including examples in comments and documents. All other steps run with `--no-check`. */
-const TYPES: Step = { name: "types", args: ["check", "--doc"], report: "exit code" };
+const TYPES: Step = { name: "types", args: ["check", "--doc", TOOLS_LOCK], report: "exit code" };
 const FORMAT: Step = { name: "format", args: ["fmt", "--check"], report: "exit code" };
 const LINT: Step = { name: "lint", args: ["lint"], report: "exit code" };
 /** Runs the examples in comments and documents. The path overrides `test.include` of `deno.json`. */
@@ -87,7 +88,6 @@ export const SUITES = {
     oneByOne(...SHORT_STEPS),
   ],
   cluster: (): Phase[] => [oneByOne(...CLUSTER_FILES.map(fileStep))],
-  sim: (): Phase[] => [simulationPhase(simulationFiles())],
   gate: (): Phase[] => [
     onAllCpus(FORMAT, LINT),
     oneByOne(README_TESTS),

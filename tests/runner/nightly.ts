@@ -264,6 +264,8 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("test_launcher"),
     "tests/npm/heap_test.ts",
     "tests/npm/library_test.ts",
+    "tests/npm/module_systems_test.ts",
+    "tests/npm/newcomer_test.ts",
     "tests/npm/packages_test.ts",
   ]),
   workflows: {

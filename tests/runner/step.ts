@@ -11,6 +11,7 @@ import { closeSync, openSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseJunit } from "./junit.ts";
 import { type TestResult, withStatus } from "./results.ts";
+import { TOOLS_LOCK } from "../tools/mod.ts";
 
 /** The repository root, with a trailing slash. It is the working directory of all steps. */
 export const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
@@ -88,7 +89,9 @@ function resultsOfCancelled(
 
 function argsOf({ args, names, report }: Step, file: string): readonly string[] {
   const filter = names === undefined ? [] : [`--filter=${names}`];
-  if (report === "junit") return ["test", `--junit-path=${file}`, ...filter, ...args.slice(1)];
+  if (report === "junit") {
+    return ["test", TOOLS_LOCK, `--junit-path=${file}`, ...filter, ...args.slice(1)];
+  }
   return report === "json" ? [...args, "--results", file] : args;
 }
 

@@ -7,6 +7,7 @@
 
 import { createRequire } from "node:module";
 import { promisify } from "node:util";
+import { ownUrl } from "./own_url.ts";
 
 /** Whether the runtime lacks Deno's APIs. Only the client and the embedded log run there. */
 export const IS_NODE: boolean = !("Deno" in globalThis);
@@ -25,7 +26,7 @@ export interface NodeFfi {
 /** Loads koffi. @throws if it is not installed, or has no build for this platform. */
 export function loadNodeFfi(): NodeFfi {
   try {
-    return createRequire(import.meta.url)("koffi");
+    return createRequire(ownUrl())("koffi");
   } catch (cause) {
     throw new Error(
       "On Node, the log requires the optional dependency koffi. Run: npm install --include=optional",

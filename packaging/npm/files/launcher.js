@@ -23,8 +23,6 @@ const NETWORK_VARIABLES = [
   "NODE_USE_ENV_PROXY",
   "NODE_USE_SYSTEM_CA",
 ];
-/** One Ctrl-C can arrive twice, from the terminal and from npm. A second signal would force the node to exit. */
-const DUPLICATE_SIGNAL_MS = 500;
 const POLL_MS = 200;
 
 // Without a listener, Node opens a debugger on SIGUSR1. An earlier signal or NODE_OPTIONS may have opened it already.
@@ -35,7 +33,7 @@ const args = process.argv.slice(2);
 const isWindows = process.platform === "win32";
 // A node gets its own process group, so that it receives each signal only once. Other commands need the terminal.
 const isDetached = args[0] === "serve" && !isWindows;
-let stoppedAtMs = null;
+let isStopping = false;
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => forward(signal));
 
@@ -69,10 +67,7 @@ function isInherited(name) {
 function forward(signal) {
   // The console or terminal has already sent the signal to the child.
   if (isWindows || (signal === "SIGINT" && !isDetached && [0, 1, 2].some(isatty))) return;
-  if (signal !== "SIGHUP") {
-    if (stoppedAtMs !== null && performance.now() - stoppedAtMs < DUPLICATE_SIGNAL_MS) return;
-    stoppedAtMs = performance.now();
-  }
+  isStopping ||= signal !== "SIGHUP";
   child.kill(signal);
 }
 
@@ -84,7 +79,7 @@ async function stopWithNpx() {
   setInterval(async () => {
     for (const [pid, ppid] of parents) {
       const current = await describe(pid);
-      if (current !== null && current.ppid !== ppid && stoppedAtMs === null) forward("SIGTERM");
+      if (current !== null && current.ppid !== ppid && !isStopping) forward("SIGTERM");
     }
   }, POLL_MS);
 }

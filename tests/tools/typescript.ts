@@ -1,0 +1,8 @@
+/**
+ * TypeScript's compiler. Importing it requires the lock file of `mod.ts`.
+ *
+ * @module
+ */
+
+// deno-lint-ignore no-import-prefix
+export { default } from "npm:typescript@6.0.3";
