@@ -182,10 +182,6 @@ export class Consumer {
     try {
       return await this.#transport.send(request, { ...options, body, isIdempotent: true });
     } catch (error) {
-      if (error instanceof ServerError && error.code === "notFound") {
-        error.message =
-          "Consumer groups need Walrus 0.4 or later: upgrade the nodes before this client.";
-      }
       if (body.epoch === 0) throw error; // Another join would be rejected too.
       return rethrowFenced(error);
     }

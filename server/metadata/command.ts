@@ -672,7 +672,7 @@ export function encodeCommand(command: Command, format: number = METADATA_FORMAT
   (COMMANDS[command.kind] as Field<Command>).write(writer, command);
   if (command.kind === "sealSegment") {
     writer.u32(command.advertisedLeader ?? 0);
-    if (format >= PRESUMED_SEAL_FORMAT) writer.bool(command.isPresumed === true);
+    writer.bool(command.isPresumed === true);
   }
   return writer.view;
 }

@@ -1,7 +1,6 @@
 /**
- * The effects of `mirrorAcls` and `promoteTopics` on ACLs up to metadata version 3. Nodes of 0.3 apply the same log,
- * and restores replay it, so they must not change. This release never proposes `mirrorAcls` after a promotion at that
- * version. `mirror_acls.ts` has the current rules.
+ * The effects of `mirrorAcls` and `promoteTopics` on ACLs up to metadata version 3. Restores replay
+ * them, so they must not change. `mirror_acls.ts` has the current rules.
  *
  * @module
  */

@@ -313,7 +313,7 @@ function encodeHead(state: MetadataState): ByteWriter {
   for (const { trackedAcls = null } of state.mirrors.values()) {
     TRACKED_ACLS.write(writer, trackedAcls);
   }
-  if (state.format >= TRACKED_ACLS_FORMAT) FORMER_SOURCES.write(writer, state.formerSources);
+  FORMER_SOURCES.write(writer, state.formerSources);
   return writer;
 }
 

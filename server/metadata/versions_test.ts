@@ -59,7 +59,7 @@ Deno.test("MetadataMachine takes no snapshot of an old log until it has replayed
     ...[2, 3].map((formatMax) =>
       registration(1, { build: { version: "x", commit: "y", formatMax } })
     ),
-    { kind: "raiseFormat", format: 3 },
+    { kind: "raiseFormat", format: 4 },
   ];
   const allowed = commands.map((command, index) => {
     machine.apply(index + 1, encodeCommand(command));

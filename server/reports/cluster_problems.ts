@@ -113,7 +113,7 @@ function yieldProblems({ id, yieldReason }: NodeStatus): ClusterProblem[] {
 }
 
 /** A saturated node is healthy, so this is only a note. */
-function saturationProblems({ id, saturatedMs = 0 }: NodeStatus): ClusterProblem[] {
+function saturationProblems({ id, saturatedMs }: NodeStatus): ClusterProblem[] {
   if (saturatedMs < SATURATED_MS_MIN) return [];
   return [{
     severity: "note",

@@ -89,8 +89,8 @@ export interface NodeStatus {
   readonly hasRecentReadError: boolean;
   /** Whether a controlled shutdown has begun. */
   readonly isStopping: boolean;
-  /** See `FlowControl.saturatedMs`. Absent from a node that runs 0.3. */
-  readonly saturatedMs?: number;
+  /** See `FlowControl.saturatedMs`. */
+  readonly saturatedMs: number;
   readonly openTransactions: readonly WaitingPartition[];
   readonly queues: readonly QueueRow[];
   readonly limits: readonly LimitReport[];

@@ -3,7 +3,7 @@ import { METADATA_FORMAT, METADATA_FORMAT_MIN } from "../../server/common/metada
 import { oneOf, struct, u32 } from "../../world/mod.ts";
 import { differences, RENAMED } from "./differences.ts";
 import { codecOf, COMMANDS, declarationsAt } from "./formats/codecs.ts";
-import { withoutExpired } from "./formats/expired.ts";
+import { isExpiredCodec, withoutExpired } from "./formats/expired.ts";
 import { jsonShapes, shapeChanges } from "./formats/json_shapes.ts";
 import { requireSamples } from "./formats/mod.ts";
 import { decodingChanges, hasUnknownEnum, sampleChanges } from "./formats/samples.ts";
@@ -27,6 +27,7 @@ for (const version of versions) {
     requireCompatible({ version, advice }, async () => {
       const { codecs } = await declarationsAt(format);
       return Object.entries(samples).flatMap(([name, { valid }]) => {
+        if (isExpiredCodec(name)) return [];
         const codec = codecs[RENAMED[name] ?? name];
         const changes = codec ? changesOf(codec, valid) : ["the codec is missing"];
         return changes.slice(0, 1).map((change) => `${name}: ${change}`);

@@ -51,20 +51,16 @@ export const EMPTY_REPORT: HealthReport = Object.freeze({
   verdict: null,
 });
 
-const PROBE_FIELDS = {
-  reached: list(u32),
-  faulty: list(struct({ peer: u32, nodeEpoch: string })),
-  commitMs: orNull(u32),
-  hasReadErrors: bool,
-} as const;
-
 /** All requests are only padding. */
 export const HEALTH_RPC = defineService("health", {
   report: rpc<Uint8Array, HealthReport>({
     request: RAW,
     allowsOneShot: true,
     response: binary(struct({
-      ...PROBE_FIELDS,
+      reached: list(u32),
+      faulty: list(struct({ peer: u32, nodeEpoch: string })),
+      commitMs: orNull(u32),
+      hasReadErrors: bool,
       promptBytes: u32,
       isCongested: bool,
       isOverloaded: bool,
@@ -72,12 +68,6 @@ export const HEALTH_RPC = defineService("health", {
         struct({ cause: oneOf(["disk", "links", "network"]), reason: string, isRepeated: bool }),
       ),
     })),
-  }),
-  /** The part of the report that 0.3 knows. */
-  probe: rpc<Uint8Array, Pick<HealthReport, keyof typeof PROBE_FIELDS>>({
-    request: RAW,
-    allowsOneShot: true,
-    response: binary(struct(PROBE_FIELDS)),
   }),
   /** Returns as many bytes as it receives. */
   echo: rpc<Uint8Array, Uint8Array>({ request: RAW, response: RAW, allowsOneShot: true }),
@@ -87,8 +77,6 @@ export const HEALTH_RPC = defineService("health", {
 export function serveHealth(report: () => HealthReport): Endpoints {
   return serve(HEALTH_RPC, {
     report,
-    // 0.3 would blame this node for one slow commit.
-    probe: () => ({ ...report(), commitMs: null }),
     echo: ({ length }) => new Uint8Array(length),
   });
 }

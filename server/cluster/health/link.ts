@@ -13,7 +13,7 @@
 import type { Clock } from "../../../world/mod.ts";
 import { type FailureTimeouts, RejectedError, RemoteError } from "../../common/mod.ts";
 import { HandshakeRejectedError, type Peers } from "../../rpc/mod.ts";
-import { EMPTY_REPORT, HEALTH_RPC, type HealthReport, PADDING_BYTES } from "./health_calls.ts";
+import { HEALTH_RPC, type HealthReport, PADDING_BYTES } from "./health_calls.ts";
 
 /** Interval between tests: of a link that is in use or in doubt, and of any other. */
 export const TEST_EVERY_TICKS = { often: 3, rarely: 30 } as const;
@@ -40,7 +40,6 @@ export class Link {
   received: { report: HealthReport; tick: number } | null = null;
   readonly #deps: LinkDeps;
   readonly #peer: number;
-  #method: typeof HEALTH_RPC["probe" | "report"] = HEALTH_RPC.report;
   #isTiming = false;
   /** For each size of timed echoes: when the last one ended, and how many in a row were not prompt. */
   readonly #timed: Map<number, { tick: number; misses: number }> = new Map();
@@ -149,12 +148,12 @@ export class Link {
     const { peers, timeouts: { failoverMs: timeoutMs } } = this.#deps;
     try {
       this.#onReport(
-        await this.#method.call(peers, this.#peer, new Uint8Array(paddingBytes), { timeoutMs }),
+        await HEALTH_RPC.report.call(peers, this.#peer, new Uint8Array(paddingBytes), {
+          timeoutMs,
+        }),
       );
       return true;
     } catch (error) {
-      // The peer runs 0.3.
-      if (error instanceof RejectedError) this.#method = HEALTH_RPC.probe;
       return isResponse(error);
     }
   }
@@ -164,17 +163,12 @@ export class Link {
     const { isRunning, peers, timeouts: { connectionMs: timeoutMs } } = this.#deps;
     const address = peers.addressOf(this.#peer);
     if (address === undefined || !isRunning()) return;
-    this.#method.callAddress(peers, address, new Uint8Array(0), { timeoutMs })
+    HEALTH_RPC.report.callAddress(peers, address, new Uint8Array(0), { timeoutMs })
       .then((report) => this.#onReport(report), () => {});
   }
 
-  #onReport(report: Partial<HealthReport>): void {
-    // 0.3 doesn't report its prompt links, so assume one.
-    const promptBytes = PADDING_BYTES.packet;
-    this.received = {
-      report: { ...EMPTY_REPORT, promptBytes, ...report },
-      tick: this.#deps.tick(),
-    };
+  #onReport(report: HealthReport): void {
+    this.received = { report, tick: this.#deps.tick() };
   }
 
   /** ⛔ Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */

@@ -107,7 +107,7 @@ export interface SavedConsumer extends Readonly<MemberInfo>, SavedSubscription {
   readonly partitions: readonly (readonly [id: PartitionId, since: number])[];
   /** Set if the member uses the classic protocol. Since metadata version 3. */
   readonly classic?: ClassicDetails;
-  /** See {@link ConsumerHeartbeat}. 0.3 ignores it. */
+  /** See {@link ConsumerHeartbeat}. */
   readonly isHttp?: boolean;
 }
 

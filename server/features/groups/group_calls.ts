@@ -16,7 +16,7 @@ import {
 import { APPEND_BATCH_MESSAGES, type OffsetCommit } from "./offsets/mod.ts";
 import { type PartitionInfo, partitionName, topicOfPartition } from "../../metadata/mod.ts";
 import { routeOffsetAt } from "../../partitions/mod.ts";
-import { defineService, type LocalEndpoints, RemoteError, RpcCode, serve } from "../../rpc/mod.ts";
+import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
 import type { ConsumerHeartbeat, HeartbeatResult } from "./consumer_heartbeat.ts";
 import type {
   Forwarding,
@@ -123,7 +123,7 @@ export class GroupCalls implements Forwarding {
   }
 
   commitAsMember(request: MemberCommit, commits: readonly OffsetCommit[]): Promise<void> {
-    return this.#call(this.#rpc.commitAsMember, request, commits).catch(rethrowIfOld);
+    return this.#call(this.#rpc.commitAsMember, request, commits);
   }
 
   async heartbeat(
@@ -132,7 +132,7 @@ export class GroupCalls implements Forwarding {
     caller: string,
   ): Promise<HeartbeatResult> {
     await this.#deps.ensureOffsetsTopic();
-    return await this.#call(this.#rpc.heartbeat, group, request, caller).catch(rethrowIfOld);
+    return await this.#call(this.#rpc.heartbeat, group, request, caller);
   }
 
   /** See {@link GroupCoordinator.importOffsets}. */
@@ -268,12 +268,6 @@ export class GroupCalls implements Forwarding {
       `offset ${to.offset} is out of range for ${name}: expected ${first} to ${next}`,
     );
   }
-}
-
-/** During a rolling upgrade, the coordinator may run 0.3. The member then retries. */
-function rethrowIfOld(error: unknown): never {
-  const isOld = error instanceof RemoteError && error.code === RpcCode.unknownMethod;
-  throw isOld ? new GroupError("unavailable", error.message) : error;
 }
 
 function ifUnknown<T>(fallback: T): (error: unknown) => T {

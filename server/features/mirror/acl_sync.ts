@@ -24,7 +24,6 @@ import {
   mirrorsOfSource,
   sourceOwnsAcls,
   topicsOfMirror,
-  TRACKED_ACLS_FORMAT,
   withoutAcls,
 } from "../../metadata/mod.ts";
 import { addressOf, COMMAND_LIMIT, listing, type MirrorContext } from "./context.ts";
@@ -112,7 +111,7 @@ export class AclSync {
   ) {
     this.#context = context;
     this.#clusterId = clusterId;
-    this.#wanted = mirroredAclsOf(acls ?? [], context.metadata.state);
+    this.#wanted = mirroredAclsOf(acls ?? []);
     this.#rights = acls && new SourceRights(acls);
   }
 
@@ -146,7 +145,7 @@ export class AclSync {
     const { clock: { scheduler }, metadata } = this.#context;
     const narrowings: Narrowing[] = [];
     await scheduler.forEach(
-      this.#isFollowing || metadata.state.format < TRACKED_ACLS_FORMAT ? [] : this.#withdrawn(),
+      this.#isFollowing ? [] : this.#withdrawn(),
       async (grant) => {
         const { acl, user } = grant;
         const exposed = await this.#exposedBy(grant, added);
@@ -247,12 +246,10 @@ export class AclSync {
   ): Promise<void> {
     const { clock: { scheduler }, metadata } = this.#context;
     if (scheduler.isTimeUp) await scheduler.next("background");
-    const { format, mirrors, users } = metadata.state;
+    const { mirrors, users } = metadata.state;
     const mirror = mirrors.get(name);
     const isFollowing = this.#isFollowing && !mirror?.isPromoted;
-    const canTrack = format >= TRACKED_ACLS_FORMAT;
-    // ⛔ MR15. At the previous metadata version, the command would still grant the ACLs.
-    if (mirror === undefined || !(isFollowing || canTrack)) return;
+    if (mirror === undefined) return;
     const inEffect = users.acls.get(user) ?? [];
     const known = aclsFromSource(mirror, user);
     let acls = this.#wanted.byUser.get(user) ?? [];
@@ -262,7 +259,7 @@ export class AclSync {
       acls = isOverLimit ? tracked : [...tracked, ...withoutAcls(acls, tracked)];
     }
     const isCurrent = withoutAcls(known, acls).length === 0 &&
-      (!canTrack || withoutAcls(acls, known).length === 0) &&
+      withoutAcls(acls, known).length === 0 &&
       (!isFollowing || withoutAcls(acls, inEffect).length === 0);
     if (!isCurrent) await metadata.propose({ kind: "mirrorAcls", mirror: name, user, acls });
   }
@@ -320,10 +317,6 @@ export class AclSync {
   }
 
   #problemsOf(differences: readonly Difference[]): MirrorProblem[] {
-    const canTrack = this.#context.metadata.state.format >= TRACKED_ACLS_FORMAT;
-    const caveat = canTrack
-      ? ""
-      : "Grants are compared with the source only after walrus cli upgrade finalize. ";
     // Patterns come first, because they may keep further topics from being copied.
     const sorted = differences.toSorted((a, b) => Number(b.acl.isPrefix) - Number(a.acl.isPrefix));
     return [...Map.groupBy(sorted, ({ type }) => type)].flatMap(([type, same]) => {
@@ -331,7 +324,7 @@ export class AclSync {
       const problems = same.slice(0, DETAILED_MAX).map((each) => ({
         kind,
         ...listing(text, [textOf(each)]),
-        advice: caveat + this.#adviceFor(each),
+        advice: this.#adviceFor(each),
       }));
       if (same.length <= DETAILED_MAX) return problems;
       const rest = listing(text, same.slice(DETAILED_MAX).map(textOf));

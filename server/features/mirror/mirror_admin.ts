@@ -19,10 +19,8 @@ import {
   mirrorsOfSource,
   type MirrorSpec,
   openSegmentOf,
-  requireFormat,
   type TopicInfo,
   topicsOfMirror,
-  TRACKED_ACLS_FORMAT,
   withoutAcls,
 } from "../../metadata/mod.ts";
 import { serve } from "../../rpc/mod.ts";
@@ -193,7 +191,7 @@ export class MirrorAdmin implements Mirrors {
   }
 
   async remove(mirror: string, topics: "keep" | "delete" | null): Promise<void> {
-    this.#requireHeir(await this.#mustFind(mirror));
+    await this.#mustFind(mirror);
     const { length } = this.#topicsOf(mirror, null);
     if (topics === null && length > 0) {
       throw new RejectedError(
@@ -220,19 +218,6 @@ export class MirrorAdmin implements Mirrors {
     const mirror = this.#running.get(request.name);
     if (mirror !== undefined && this.#context.isRaftLeader()) return mirror.promote(request);
     throw new UnavailableError("nothing was promoted, because the Raft leader has changed: retry");
-  }
-
-  /** ⛔ MR15. The previous metadata version forgets a removed mirror, so another one would follow the ACLs again. */
-  #requireHeir({ clusterId, promoted, spec }: MirrorInfo): void {
-    const { state } = this.#context.metadata;
-    const isNeeded = mirrorsOfSource(state, clusterId).some((each) =>
-      each.spec.name !== spec.name && each.spec.copiesAcls && !each.isPromoted
-    );
-    if (promoted.size === 0 || !isNeeded) return;
-    requireFormat(state, {
-      name: "removing one of a source's mirrors during a move",
-      format: TRACKED_ACLS_FORMAT,
-    });
   }
 
   /** ⛔ MR14. Consumers may be ahead of a replaced copy. Only a promotion records the end that they go back to. */

@@ -18,7 +18,7 @@ import {
   operationsAllowedBy,
   type Resource,
 } from "../../common/mod.ts";
-import { isValidAcl, TRACKED_ACLS_FORMAT } from "../../metadata/mod.ts";
+import { isValidAcl } from "../../metadata/mod.ts";
 import type { SourceAcl } from "./source.ts";
 
 /** The codes of Kafka's protocol. */
@@ -49,11 +49,8 @@ export interface MirroredAcls {
   readonly omitted: Map<string, Set<string>>;
 }
 
-/** Translates all ACLs of a source. Until the upgrade is finalized, the result must equal that of a Raft leader on 0.3. */
-export function mirroredAclsOf(
-  acls: readonly SourceAcl[],
-  { format }: { format: number } = { format: TRACKED_ACLS_FORMAT },
-): MirroredAcls {
+/** Translates all ACLs of a source. */
+export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
   const { allowed = [], denied = [] } = Object.groupBy(
     acls,
     ({ permissionType }) => permissionType === ALLOW ? "allowed" : "denied",
@@ -82,9 +79,7 @@ export function mirroredAclsOf(
     const isDenied = (each: AclBinding) =>
       deniesOf(acl.principal).some((rules) =>
         rules.length > DENIES_MAX ||
-        rules.some((rule) =>
-          overlaps(rule, acl) && (format < TRACKED_ACLS_FORMAT || deniesAny(rule, each))
-        )
+        rules.some((rule) => overlaps(rule, acl) && deniesAny(rule, each))
       );
     let bindings = [binding];
     if (isDenied(binding)) {

@@ -225,7 +225,7 @@ async function aclDifferences(
   { metadata }: MirrorContext,
   { clusterId, groups, source, topics }: Selection & { groups: readonly string[] },
 ): Promise<string[]> {
-  const wanted = mirroredAclsOf(await source.acls() ?? [], metadata.state);
+  const wanted = mirroredAclsOf(await source.acls() ?? []);
   const { state } = metadata;
   const isFollowing = sourceOwnsAcls(state, clusterId);
   const acls = [...(isFollowing ? wanted.byUser : state.users.acls).values()].flat();

@@ -88,14 +88,6 @@ Deno.test("makeApp() serves unauthenticated metrics only if configured, and only
   assert.equal(await statusOf("evil.example", true), 421);
 });
 
-Deno.test("The OpenAPI document marks the parameter filter as deprecated", () => {
-  const { paths } = openApiOf(makeApp(fake<Parameters<typeof makeApp>[0]>({ loadConsole: null })));
-  const names = paths!["/v1/topics/{topic}/messages"]!.get!.parameters!.flatMap((parameter) =>
-    "name" in parameter && parameter.deprecated ? [parameter.name] : []
-  );
-  assert.deepEqual(names, ["filter"]);
-});
-
 Deno.test("The OpenAPI document marks exactly the unstable routes and fields", () => {
   const { components, paths } = openApiOf(
     makeApp(fake<Parameters<typeof makeApp>[0]>({ loadConsole: null })),

@@ -22,7 +22,6 @@ import {
   type Metadata,
   openSegmentOf,
   type PartitionInfo,
-  PRESUMED_SEAL_FORMAT,
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
@@ -431,10 +430,6 @@ async function seal(
   // messages.
   const end = openSegmentOf(partition).baseOffset + longest.entries;
   const cursor = newestCursor(decision.responses) ?? partition.cursor;
-  // UP1. An older metadata version has only the flag for possible data loss.
-  const presumption = deps.metadata.state.format >= PRESUMED_SEAL_FORMAT
-    ? { isPresumed: true as const }
-    : { mayHaveLost: true };
   const command = {
     kind: "sealSegment" as const,
     ...target,
@@ -445,7 +440,7 @@ async function seal(
     extraBytes: longest.extraBytes,
     cursor: Math.min(cursor, end),
     mayHaveLost: decision.mayHaveLost,
-    ...decision.isPresumed && presumption,
+    ...decision.isPresumed && { isPresumed: true as const },
     hasProducers: sealedFlag(decision, "hasProducers"),
     hasQueues: sealedFlag(decision, "hasQueues"),
     listsFrom: listsFromAtEnd(decision, partition),

@@ -494,29 +494,23 @@ Deno.test("needsRecovery() is true if the leader is down or has restarted", () =
 });
 
 Deno.test("recoverSegment() counts an unproven replica after the wait, but never a damaged one", async () => {
-  for (const format of [3, 4]) {
-    const { metadata, state } = metadataWith([1, 2, 3]);
-    state.format = format;
-    const clock = new SimClock();
-    await clock.runFor(DEFAULT_TIMEOUTS.unprovenWaitMs);
-    let isDamaged = true;
-    const link: Link = {
-      fence: (node) =>
-        node === 1
-          ? Promise.reject(new Error("it is down"))
-          : Promise.resolve(response(node, 0, false) as FenceResponse),
-      isOnlyUnproven: (node) => Promise.resolve(node === 2 || !isDamaged),
-      complete: () => Promise.resolve(),
-    };
-    await assert.rejects(recoveryOf(metadata, link, clock), /2 of 3 replicas responded/);
-    isDamaged = false;
-    await recoveryOf(metadata, link, clock);
-    const { count, isPresumed, mayHaveLost } = decodeSnapshot(encodeSnapshot(state)).partitions.get(
-      "t",
-    )!.segments[0]!;
-    assert.deepEqual(
-      [count, isPresumed, mayHaveLost],
-      format === 4 ? [0, true, false] : [0, undefined, true],
-    );
-  }
+  const { metadata, state } = metadataWith([1, 2, 3]);
+  const clock = new SimClock();
+  await clock.runFor(DEFAULT_TIMEOUTS.unprovenWaitMs);
+  let isDamaged = true;
+  const link: Link = {
+    fence: (node) =>
+      node === 1
+        ? Promise.reject(new Error("it is down"))
+        : Promise.resolve(response(node, 0, false) as FenceResponse),
+    isOnlyUnproven: (node) => Promise.resolve(node === 2 || !isDamaged),
+    complete: () => Promise.resolve(),
+  };
+  await assert.rejects(recoveryOf(metadata, link, clock), /2 of 3 replicas responded/);
+  isDamaged = false;
+  await recoveryOf(metadata, link, clock);
+  const { count, isPresumed, mayHaveLost } = decodeSnapshot(encodeSnapshot(state)).partitions.get(
+    "t",
+  )!.segments[0]!;
+  assert.deepEqual([count, isPresumed, mayHaveLost], [0, true, false]);
 });

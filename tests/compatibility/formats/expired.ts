@@ -8,27 +8,20 @@ import assert from "node:assert/strict";
 import type { FrozenFormats } from "./mod.ts";
 
 /** The release that the lists apply to. */
-const VERSION = "0.3.0";
+const VERSION = "0.4.0";
 
-/** The RPCs that it calls only on older nodes, and those of its comparison of links, which older nodes lack too. */
-const METHODS: readonly string[] = [
-  "mirror.verify",
-  "echoRate.measure",
-  "echoRate.reflect",
-  "health.stalled",
-  "referenceLink.hasFastLink",
-];
+/** The RPCs that it calls only on older nodes. */
+const METHODS: readonly string[] = ["health.probe"];
 
 /** The JSON type that only older nodes send, by path. */
 const TYPES: Readonly<Record<string, string>> = {
-  "mirror.copies response/0/isCompared": "null",
-  "status.report response/damage": "undefined",
-  "status.report response/hasRecentReadError": "undefined",
-  "status.report response/impaired": "undefined",
-  "status.report response/isStopping": "undefined",
-  "status.report response/laggingNodes": "undefined",
-  "status.report response/mirrors": "undefined",
+  "status.report response/saturatedMs": "undefined",
 };
+
+/** Whether a codec or a table of any release served only an RPC that is gone. Nothing stores those. */
+export function isExpiredCodec(name: string): boolean {
+  return /^RPC health\.probe |health_calls\.ts PROBE_FIELDS/.test(name);
+}
 
 /** Returns the formats of a release without the listed RPCs and types. */
 export function withoutExpired(version: string, frozen: FrozenFormats): FrozenFormats {
@@ -44,5 +37,6 @@ export function withoutExpired(version: string, frozen: FrozenFormats): FrozenFo
     assert.ok(shapes[path]?.includes(type), `${version} has no ${type} at ${path}`);
     shapes[path] = shapes[path]!.filter((each) => each !== type);
   }
-  return { ...frozen, methods, shapes };
+  const tables = Object.entries(frozen.tables).filter(([name]) => !isExpiredCodec(name));
+  return { ...frozen, methods, shapes, tables: Object.fromEntries(tables) };
 }

@@ -148,7 +148,7 @@ export function proposeSeal(model: Model, event: EventOf<"proposeSeal">): void {
   );
   const { isPresumed } = decision!;
   need(
-    mayHaveLost === decision!.mayHaveLost || isPresumed,
+    mayHaveLost === decision!.mayHaveLost,
     "LossIsReported",
     "it contradicts the responses",
   );
@@ -175,6 +175,5 @@ export function proposeSeal(model: Model, event: EventOf<"proposeSeal">): void {
   };
   segment.proposals.push(proposal);
   if (!isForThisState(segment, proposal)) return;
-  // The flag that stands for a presumed seal at metadata version 3 excuses no loss.
-  checkProposal(segment, { ...proposal, mayHaveLost: decision!.mayHaveLost });
+  checkProposal(segment, proposal);
 }

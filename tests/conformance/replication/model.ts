@@ -53,7 +53,7 @@ export interface Proposal {
   length: number;
   cursor: number;
   mayHaveLost: boolean;
-  /** See `Decision.isPresumed`. Before metadata version 4, such a seal has `mayHaveLost` instead. */
+  /** See `Decision.isPresumed`. */
   isPresumed?: boolean;
 }
 

@@ -42,9 +42,7 @@ const CHUNK_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** The filter parameters of a request. */
 export interface FilterQuery {
-  /** A case-insensitive substring of the key or value. */
-  readonly filter?: string | undefined;
-  /** Like `filter`, but also covers header values and binary data. */
+  /** A case-insensitive substring of the key, the value or a header value, or binary data. */
   readonly search?: string | undefined;
   /** The entire key (bytes_literal.ts). */
   readonly key?: string | undefined;
@@ -58,7 +56,7 @@ export interface FilterQuery {
 
 /** Builds the filter. Returns `null` if the query has no filter. */
 export function filterOf(
-  { field = [], filter, header = [], key, search, since }: FilterQuery,
+  { field = [], header = [], key, search, since }: FilterQuery,
 ): MessageFilter | null {
   const conditions = field.map(parseCondition);
   const tests = header.map(parseHeaderCondition);
@@ -71,17 +69,14 @@ export function filterOf(
     const sinceMs = timeMsOf(since);
     tests.push(({ timestampMs }) => timestampMs >= sinceMs);
   }
-  const searches = [
-    ...filter ? [substringOf(filter)] : [],
-    ...search ? [textSearchOf(search)] : [],
-  ];
-  if (conditions.length === 0 && tests.length === 0 && searches.length === 0) return null;
+  const matchesText = search ? textSearchOf(search) : null;
+  if (conditions.length === 0 && tests.length === 0 && matchesText === null) return null;
   return function* (message) {
     for (const test of tests) {
       if (!test(message)) return false;
       yield;
     }
-    for (const matches of searches) if (!(yield* matches(message))) return false;
+    if (matchesText !== null && !(yield* matchesText(message))) return false;
     if (conditions.length === 0) return true;
     const { decoded, value } = message;
     const isParsable = value !== null && value.length <= JSON_BYTES_MAX;
@@ -91,14 +86,6 @@ export function filterOf(
       if (!condition(json)) return false;
     }
     return true;
-  };
-}
-
-function substringOf(text: string): MessageFilter {
-  const search = new LinearSearch(foldCase(text));
-  return function* ({ decoded, key, value }) {
-    return (yield* contains(decoded?.key?.json ?? key, search)) ||
-      (yield* contains(decoded?.value?.json ?? value, search));
   };
 }
 

@@ -26,9 +26,9 @@ function fits(
 
 Deno.test("filterOf() matches a substring of the key or value, ignoring case", () => {
   assert.equal(filterOf({}), null);
-  assert.equal(fits({ filter: "Time" }, "a TIMEOUT happened"), true);
-  assert.equal(fits({ filter: "alice" }, null, { key: "user-alice" }), true);
-  assert.equal(fits({ filter: "bob" }, "alice", { key: "carol" }), false);
+  assert.equal(fits({ search: "Time" }, "a TIMEOUT happened"), true);
+  assert.equal(fits({ search: "alice" }, null, { key: "user-alice" }), true);
+  assert.equal(fits({ search: "bob" }, "alice", { key: "carol" }), false);
 });
 
 Deno.test("filterOf() compares the fields of a JSON value", () => {
@@ -98,7 +98,7 @@ Deno.test("filterOf() doesn't parse values that would block the event loop", () 
 
 Deno.test("filterOf() matches a substring that spans two steps, even if a character is split", () => {
   for (let before = 65_520; before <= 65_536; before++) {
-    assert.ok(fits({ filter: "οδυσσευς 🚢" }, `${"x".repeat(before)}ΟΔΥΣΣΕΥΣ 🚢`), `${before}`);
+    assert.ok(fits({ search: "οδυσσευς 🚢" }, `${"x".repeat(before)}ΟΔΥΣΣΕΥΣ 🚢`), `${before}`);
   }
 });
 
@@ -130,7 +130,6 @@ Deno.test("filterOf() matches headers by name, value or substring", () => {
     [{ header: ["trace=3"] }, false],
     [{ header: ["trace", "other"] }, false],
     [{ header: ["empty="] }, false],
-    [{ filter: "=B" }, false],
     [{ search: "=B" }, true],
     [{ search: "3" }, true],
     [{ search: "4" }, false],

@@ -107,8 +107,6 @@ const selection = {
     ),
   after: pageCursor.optional()
     .describe("The `after` cursor of an earlier page. It overrides `offset` and `time`"),
-  filter: z.string().max(1000).optional().describe("Deprecated: use `search`")
-    .openapi({ param: { deprecated: true } }),
   search: z.string().max(1000).optional().describe(
     "A substring of the key, the value or a header value, ignoring case. Also matches binary data as `key` does",
   ),

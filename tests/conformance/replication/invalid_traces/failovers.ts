@@ -121,8 +121,7 @@ export const FAILOVERS: readonly InvalidTrace[] = [
       { ...propose(0), node: 3 },
     ],
     invalidEvent: learn(6, sealing({ run: null, count: 0 }), { nodes: [3] })[0]!,
-    // The flag of metadata version 3.
-    after: [on(3, "proposeSeal", { count: 0, length: 0, cursor: 0, mayHaveLost: true })],
+    after: [],
   },
   {
     name: "A replica that has lost acknowledged records counts as certain",
