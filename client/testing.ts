@@ -11,7 +11,7 @@ import { createRequire } from "node:module";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { ownUrl } from "../world/real/own_url.ts";
+import { ownUrl } from "../world/own_url.ts";
 
 /** Runs a node until stdin closes, and then deletes its files. The kernel also closes it if the test is killed. */
 const SUPERVISOR = `PATH=$PATH:/usr/bin:/bin
@@ -102,8 +102,8 @@ function findCommand(): string[] {
   if (!url.startsWith("file:")) return ["walrus"];
   const isDeno = process.versions.deno !== undefined;
   const runtime = isDeno ? [process.execPath, "run", "-q", "-A"] : [process.execPath];
-  const main = fileURLToPath(new URL("../../main.ts", url));
-  if (isDeno && existsSync(new URL("../../raft/mod.ts", url))) return [...runtime, main];
+  const main = fileURLToPath(new URL("../main.ts", url));
+  if (isDeno && existsSync(new URL("../raft/mod.ts", url))) return [...runtime, main];
   try {
     return [...runtime, createRequire(url).resolve("@walrus/server/launcher.js")];
   } catch {

@@ -56,7 +56,7 @@ Deno.test("requireFormat() names the feature and the command that enables it", (
 Deno.test("MetadataMachine takes no snapshot of an old log until it has replayed the finalization", () => {
   const machine = new MetadataMachine();
   const commands: Command[] = [
-    ...[2, 3].map((formatMax) =>
+    ...[3, 4].map((formatMax) =>
       registration(1, { build: { version: "x", commit: "y", formatMax } })
     ),
     { kind: "raiseFormat", format: 4 },

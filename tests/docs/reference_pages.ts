@@ -44,7 +44,10 @@ export async function stalePages(): Promise<Map<string, string>> {
 }
 
 function apiReference(...args: [path: string, main: string]): string {
-  return callWithTools(import.meta.resolve("./api_reference.ts"), { name: "apiReference", args });
+  return callWithTools(new URL("./api_reference.ts", import.meta.url), {
+    name: "apiReference",
+    args,
+  });
 }
 
 async function formatted(markdown: string): Promise<string> {

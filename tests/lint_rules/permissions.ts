@@ -76,6 +76,7 @@ const GRANTS: readonly Grant[] = [
     may: ["node"],
     reason: "node:http only parses requests from injected connections",
   },
+  { target: "world/own_url.ts", may: ["node"], reason: "converts a path to a URL" },
   { target: "console/", may: EVERYTHING, reason: "runs in a browser" },
   { target: "cli/", may: EVERYTHING, reason: "the process: arguments, terminal, signals, files" },
   { target: "tools/", may: EVERYTHING, reason: "starts nodes as processes" },

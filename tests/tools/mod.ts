@@ -17,7 +17,7 @@ export const TOOLS_LOCK = "--lock=tests/tools/deno.lock";
  * The arguments and the result are JSON.
  */
 export function callWithTools<T>(
-  module: string,
+  module: URL,
   { args, name }: { name: string; args: unknown[] },
 ): T {
   const program = `const { ${name} } = await import(${JSON.stringify(module)});

@@ -4,5 +4,4 @@
  * @module
  */
 
-// deno-lint-ignore no-import-prefix
 export { default } from "npm:oidc-provider@9.16.1";

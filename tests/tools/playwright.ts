@@ -4,5 +4,4 @@
  * @module
  */
 
-// deno-lint-ignore no-import-prefix
 export * from "npm:playwright-core@1.66.1";

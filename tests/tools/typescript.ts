@@ -4,5 +4,4 @@
  * @module
  */
 
-// deno-lint-ignore no-import-prefix
 export { default } from "npm:typescript@6.0.3";

@@ -7,7 +7,7 @@
 
 import { createRequire } from "node:module";
 import { promisify } from "node:util";
-import { ownUrl } from "./own_url.ts";
+import { ownUrl } from "../own_url.ts";
 
 /** Whether the runtime lacks Deno's APIs. Only the client and the embedded log run there. */
 export const IS_NODE: boolean = !("Deno" in globalThis);

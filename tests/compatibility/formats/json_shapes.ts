@@ -12,7 +12,7 @@ export type JsonShapes = Record<string, string[]>;
 
 /** Returns the shapes of this build. @throws {Error} if the type of a JSON RPC can't be determined. */
 export function jsonShapes(methods: Declarations["methods"]): JsonShapes {
-  return callWithTools(import.meta.resolve("./type_reader.ts"), {
+  return callWithTools(new URL("./type_reader.ts", import.meta.url), {
     name: "readShapes",
     args: [methods],
   });
