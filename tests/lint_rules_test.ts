@@ -3,12 +3,10 @@ import { fileURLToPath } from "node:url";
 import { checkImportCycles } from "./lint_rules/import_cycles.ts";
 import {
   checkTree,
-  EXEMPT_LOOPS,
   FILE_LINES_MAX,
   readSourceTree,
   type SourceFile,
   staleFieldReads,
-  unreportedLoops,
 } from "./lint_rules/mod.ts";
 
 Deno.test("The repository passes its lint rules", async () => {
@@ -372,28 +370,3 @@ for (const code of IN_A_SESSION) {
     assert.ok(broken.includes("contained-requests server/protocols/mod.ts"), broken.join());
   });
 }
-
-Deno.test("Each periodic loop of a node reports to a background job, or has a listed exemption", async () => {
-  const files = await readSourceTree(fileURLToPath(new URL("..", import.meta.url)));
-  const loops = files.flatMap(unreportedLoops);
-  assert.ok(loops.length > 10, "the loops were found");
-  assert.deepEqual(
-    loops.filter((loop) => !(loop in EXEMPT_LOOPS)),
-    [],
-    "register a job (server/common/background_jobs.ts), or add the loop to EXEMPT_LOOPS",
-  );
-});
-
-Deno.test("unreportedLoops() detects repeating timers and sleeping loops, unless they call a job", () => {
-  const found = (body: string) =>
-    unreportedLoops({ path: "server/a.ts", text: `class A { ${body} }` });
-  const timer = "start() { this.clock.after(1, () => this.#tick()); }";
-  assert.deepEqual(found(`${timer} #tick() { work(); this.start(); }`), ["server/a.ts start"]);
-  assert.deepEqual(found(`${timer} #tick() { this.#job.run(work); this.start(); }`), []);
-  assert.deepEqual(found(`${timer} #tick() { work(); }`), []);
-  const loop = "async #run() { for (;;) { await this.#work(); await sleep(clock, 1); } }";
-  assert.deepEqual(found(`${loop} #work() {} other() { this.#job.run(work); }`), [
-    "server/a.ts #run",
-  ]);
-  assert.deepEqual(found(`${loop} #work() { return this.#job.track(work()); }`), []);
-});

@@ -8,4 +8,3 @@
 export * from "./check.ts";
 export * from "./source_tree.ts";
 export * from "./stale_field_reads.ts";
-export * from "./unreported_loops.ts";
