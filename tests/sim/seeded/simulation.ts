@@ -103,8 +103,6 @@ export interface SimOptions {
    * continues, to test whether the other checks also find the bug.
    */
   refusals?: "fails" | "noted";
-  /** Called with the nodes' trace events. */
-  onSpecEvent?: (event: TraceEvent) => void;
 }
 
 /** The result of a simulation. Scenarios with a bucket omit most of the counts. */
@@ -244,7 +242,6 @@ class Simulation {
       onFailure: (message: string) => this.fail(message),
       onSpecEvent: (event: TraceEvent) => {
         this.#onSpecEvent(event);
-        options.onSpecEvent?.(event);
       },
       onAppend: (event: AppendEvent) => this.#onAppend(event),
       onBytes: (machine: Machine, remote: string, bytes: Uint8Array) =>
