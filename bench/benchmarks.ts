@@ -33,7 +33,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     program: new URL("storage/main.ts", import.meta.url),
   },
   backup: {
-    summary: "latency, throughput and requests of the backup",
+    summary: "the backup's bucket requests per day",
     program: new URL("peers/bucket.ts", import.meta.url),
   },
   failover: {
@@ -47,10 +47,6 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   groups: {
     summary: "many consumer groups on one node",
     program: new URL("scaling/groups.ts", import.meta.url),
-  },
-  schemas: {
-    summary: "a search of Avro messages, compared with JSON",
-    program: new URL("scaling/schemas.ts", import.meta.url),
   },
   terabytes: {
     summary: "a node with 20 TB: start, memory, a full disk",

@@ -36,9 +36,3 @@ export function divide(above?: readonly number[], below?: readonly number[]): nu
 export function show(name: string, all: readonly number[]): void {
   print(`${name.padEnd(76)} ${summary(all)}`);
 }
-
-/** Prints the per-round ratio of two values. */
-export function showRatio(samples: Samples, [above, below]: readonly [string, string]): void {
-  const ratios = divide(samples.get(above), samples.get(below));
-  if (ratios) show(`${above} ÷ ${below}`, ratios);
-}

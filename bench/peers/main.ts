@@ -18,9 +18,9 @@ import { smallTransactions, transactions } from "./rows/transactions.ts";
 import { measureRow, type Peer, type Results } from "./turns.ts";
 import { KafkaProtocol } from "./wire/kafka_protocol.ts";
 import { RedisProtocol } from "./wire/redis_protocol.ts";
-import { type Deployment, ECHO, kafka, redis, walrus } from "./wire/servers.ts";
+import { type Deployment, kafka, redis, walrus } from "./wire/servers.ts";
 import { findSource, runProgram } from "./wire/tools.ts";
-import { EchoProtocol, TOPIC, WalrusProtocol } from "./wire/walrus_protocol.ts";
+import { TOPIC, WalrusProtocol } from "./wire/walrus_protocol.ts";
 
 const { values } = parseArgs({
   args: Deno.args,
@@ -127,7 +127,6 @@ function peersWith(deployment: Deployment): Record<string, Peer> {
     },
     redis: { kind: redis("always"), protocol: new RedisProtocol() },
     "redis-everysec": { kind: redis("everysec"), protocol: new RedisProtocol() },
-    echo: { kind: ECHO, protocol: new EchoProtocol(TOPIC) },
   };
 }
 

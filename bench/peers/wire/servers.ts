@@ -13,8 +13,6 @@ import { type Server, startProcess } from "./server.ts";
 export interface Tools {
   /** The load generator. */
   load: string;
-  /** The echo server. */
-  echo: string;
   redis: string;
   /** The directory of Kafka's jars. */
   kafka: string;
@@ -44,17 +42,6 @@ const KAFKA_JVM = [
   "-XX:MaxGCPauseMillis=20",
   "-XX:InitiatingHeapOccupancyPercent=35",
 ];
-
-/** A server that responds to every request without doing any work. */
-export const ECHO: ServerKind = {
-  needs: "echo",
-  warmUpFactor: 0,
-  start: ({ folder, tools }) => {
-    const [port] = findFreePorts(1);
-    const args = [`${port}`];
-    return startProcess({ command: tools.echo, args, version: "", port: port!, folder });
-  },
-};
 
 /** Local Walrus nodes. @param source The source directory of another version. */
 export function walrus(

@@ -11,7 +11,6 @@ import { existsSync } from "node:fs";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const CACHE = `${ROOT}.cache/peers`;
-const ECHO_SOURCE = fileURLToPath(new URL("./echo_server.c", import.meta.url));
 const LOAD_SOURCE = fileURLToPath(new URL("./load.c", import.meta.url));
 const KAFKA_VERSION = "4.4.0";
 const SLF4J_VERSION = "1.7.36";
@@ -19,7 +18,6 @@ const SLF4J_VERSION = "1.7.36";
 /** How each tool is found or built. */
 const FINDERS: Readonly<Record<keyof Tools, () => Promise<string>>> = {
   load: () => compile("load", LOAD_SOURCE),
-  echo: () => compile("echo_server", ECHO_SOURCE),
   redis: () => findOnPath("redis-server"),
   kafka: findKafka,
 };
@@ -34,7 +32,7 @@ export interface FoundTools {
 export async function findTools(names: ReadonlySet<keyof Tools>): Promise<FoundTools> {
   await Deno.mkdir(CACHE, { recursive: true });
   const missing = new Map<keyof Tools, string>();
-  const tools: Tools = { load: "", echo: "", redis: "", kafka: "" };
+  const tools: Tools = { load: "", redis: "", kafka: "" };
   for (const name of names) {
     try {
       tools[name] = await FINDERS[name]();

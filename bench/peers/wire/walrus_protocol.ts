@@ -61,10 +61,3 @@ export class PartitionsProtocol extends WalrusProtocol {
     return partition === 0 ? this.topic : `${this.topic}/${partition}`;
   }
 }
-
-/** Appends with `PUT` for the echo server, which has no topics. */
-export class EchoProtocol extends WalrusProtocol {
-  override prepare(): Promise<void> {
-    return Promise.resolve();
-  }
-}
