@@ -19,7 +19,8 @@ import { measureRow, type Peer, type Results } from "./turns.ts";
 import { KafkaProtocol } from "./wire/kafka_protocol.ts";
 import { RedisProtocol } from "./wire/redis_protocol.ts";
 import { type Deployment, kafka, redis, walrus } from "./wire/servers.ts";
-import { findSource, runProgram } from "./wire/tools.ts";
+import { findSource } from "./wire/tools.ts";
+import { runProgram } from "../../tests/processes.ts";
 import { TOPIC, WalrusProtocol } from "./wire/walrus_protocol.ts";
 
 const { values } = parseArgs({

@@ -20,7 +20,8 @@ import {
   runFio,
   runPeer,
 } from "./mod.ts";
-import { findSource, runProgram } from "./wire/tools.ts";
+import { findSource } from "./wire/tools.ts";
+import { runProgram } from "../../tests/processes.ts";
 import { type Measured, ROWS } from "../storage/mod.ts";
 import { print } from "../../world/real/mod.ts";
 

@@ -13,7 +13,8 @@ import type { WireProtocol } from "./wire/protocol.ts";
 import { median } from "./wire/median.ts";
 import { processorUs, type Server } from "./wire/server.ts";
 import type { ServerKind } from "./wire/servers.ts";
-import { findTools, runProgram } from "./wire/tools.ts";
+import { findTools } from "./wire/tools.ts";
+import { runProgram } from "../../tests/processes.ts";
 
 /** The servers count as idle when their total CPU usage is below this fraction of a core. */
 const QUIET_CORES = 0.25;

@@ -1,7 +1,8 @@
 import { deepEqual, match } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { inFolder, skippable } from "../helpers/world/mod.ts";
-import { findTools, runProgram } from "../../bench/peers/wire/tools.ts";
+import { findTools } from "../../bench/peers/wire/tools.ts";
+import { runProgram } from "../processes.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const whyNot = (await findTools(new Set(["load"]))).missing.get("load") ?? null;

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { runProgram } from "../../bench/peers/wire/tools.ts";
+import { runProgram } from "../processes.ts";
 import { Clients, install, type Side } from "../conformance/mirror/clients.ts";
 import { startOldKafka } from "../conformance/mirror/old_kafka.ts";
 import { MirrorOperator } from "./mirror_operator.ts";

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import type { Page } from "../tools/playwright.ts";
-import { runProgram } from "../../bench/peers/wire/tools.ts";
+import { runProgram } from "../processes.ts";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { walrus } from "../cluster/disaster.ts";
 import { startProgram, until } from "../cluster/mod.ts";

@@ -8,7 +8,7 @@
 import { cpuTimeUsOf } from "../../../tests/process_usage.ts";
 import { metered, type Row } from "../row.ts";
 import { createTopic } from "../topics.ts";
-import { runProgram } from "../wire/tools.ts";
+import { runProgram } from "../../../tests/processes.ts";
 
 const TOPIC = "jobs";
 const PARTITIONS = 4;

@@ -5,7 +5,7 @@
  */
 
 import { encodeProtocol, type WireProtocol } from "./protocol.ts";
-import { runProgram } from "./tools.ts";
+import { runProgram } from "../../../tests/processes.ts";
 
 /** Options of the load generator. */
 export interface LoadPlan {

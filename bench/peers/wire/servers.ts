@@ -6,8 +6,10 @@
 
 import { findFreePorts, LocalCluster } from "../../../tools/local/mod.ts";
 import { WalrusClient } from "../../../client/mod.ts";
-import { type Certificates, makeCertificates } from "../../../tests/cluster/certificates.ts";
-import { type Server, startProcess } from "./server.ts";
+import { makeCertificates } from "../../../tests/cluster/certificates.ts";
+import { formatKafka, kafkaProperties, startKafka } from "../../../tests/cluster/kafka_broker.ts";
+import { startServer } from "../../../tests/processes.ts";
+import type { Server } from "./server.ts";
 
 /** The paths of the executables. */
 export interface Tools {
@@ -117,7 +119,12 @@ export function redis(appendfsync: "always" | "everysec"): ServerKind {
       args.push("--appendonly", "yes", "--appendfsync", appendfsync);
       args.push("--auto-aof-rewrite-percentage", "0");
       const version = await firstMatch(tools.redis, ["--version"], /v=([\d.]+)/);
-      return startProcess({ command: tools.redis, args, version, port: port!, folder });
+      await using stack = new AsyncDisposableStack();
+      stack.defer(() => Deno.remove(folder, { recursive: true }));
+      const server = await startServer([tools.redis, ...args], port!);
+      stack.defer(() => server.kill("SIGKILL"));
+      const running = stack.move();
+      return { version, ports: [port!], pids: [server.pid], stop: () => running.disposeAsync() };
     },
   };
 }
@@ -136,7 +143,6 @@ export function kafka(
       const ports = findFreePorts(2 * nodes);
       const controllerPorts = ports.splice(nodes);
       const version = kafkaVersion(tools.kafka);
-      const classes = ["-cp", `${tools.kafka}/*`];
       const clusterId = btoa(folder.slice(-16)).replaceAll("=", "").slice(0, 22);
       // A broker listens only when a majority of the controllers is running.
       const starts = ports.map(async (port, id) => {
@@ -148,24 +154,15 @@ export function kafka(
           file,
           [...properties, `log.dirs=${own}/data`, ...settings].join("\n"),
         );
-        const format = [
-          ...classes,
-          "kafka.tools.StorageTool",
-          "format",
-          "-t",
-          clusterId,
-          "-c",
-          file,
-        ];
-        await firstMatch("java", ["-XX:TieredStopAtLevel=1", ...format], /Formatting/);
-        const args = [...KAFKA_JVM, `-Xlog:gc:${own}/gc.log`, ...classes, "kafka.Kafka", file];
-        const broker = await startProcess({ command: "java", args, version, port, folder: own });
-        stack.defer(broker.stop);
-        return broker.pids;
+        await formatKafka(file, { clusterId, jars: tools.kafka });
+        const jvm = [...KAFKA_JVM, `-Xlog:gc:${own}/gc.log`];
+        const broker = await startKafka(file, { jars: tools.kafka, jvm, port });
+        stack.defer(() => broker.kill("SIGKILL"));
+        return broker.pid;
       });
       // If one broker fails, the stack must contain the others.
       await Promise.allSettled(starts);
-      const pids = (await Promise.all(starts)).flat();
+      const pids = await Promise.all(starts);
       const running = stack.move();
       const gcLogs = ports.map((_, id) => `${folder}/${id}/gc.log`);
       return {
@@ -179,42 +176,6 @@ export function kafka(
       };
     },
   };
-}
-
-/** Returns the lines of `server.properties` for one broker, except for `log.dirs`. */
-export function kafkaProperties({ id, port, controllerPorts, tls }: {
-  id: number;
-  port: number;
-  controllerPorts: readonly number[];
-  tls: Certificates | undefined;
-}): string[] {
-  const nodes = controllerPorts.length;
-  const majority = Math.floor(nodes / 2) + 1;
-  const pem = (path: string) => Deno.readTextFileSync(path).replaceAll("\n", "\\n");
-  return [
-    "process.roles=broker,controller",
-    `node.id=${id}`,
-    `controller.quorum.voters=${controllerPorts.map((port, id) => `${id}@127.0.0.1:${port}`)}`,
-    `listeners=BROKER://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPorts[id]}`,
-    `listener.security.protocol.map=BROKER:${tls ? "SSL" : "PLAINTEXT"},CONTROLLER:PLAINTEXT`,
-    "inter.broker.listener.name=BROKER",
-    "controller.listener.names=CONTROLLER",
-    `default.replication.factor=${nodes}`,
-    `min.insync.replicas=${majority}`,
-    `offsets.topic.replication.factor=${nodes}`,
-    `transaction.state.log.replication.factor=${nodes}`,
-    `transaction.state.log.min.isr=${majority}`,
-    `share.coordinator.state.topic.replication.factor=${nodes}`,
-    `share.coordinator.state.topic.min.isr=${majority}`,
-    "group.initial.rebalance.delay.ms=0",
-    ...tls === undefined ? [] : [
-      "ssl.keystore.type=PEM",
-      `ssl.keystore.key=${pem(tls.key)}`,
-      `ssl.keystore.certificate.chain=${pem(tls.certificate)}`,
-      "ssl.truststore.type=PEM",
-      `ssl.truststore.location=${tls.authority}`,
-    ],
-  ];
 }
 
 function countMatches(files: readonly string[], pattern: RegExp): number {

@@ -6,6 +6,7 @@
 
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { runProgram } from "../../../tests/processes.ts";
 import type { Tools } from "./servers.ts";
 import { existsSync } from "node:fs";
 
@@ -97,21 +98,4 @@ export async function findSource(version: string): Promise<string> {
   await Deno.remove(`${folder}.tar`);
   await Deno.rename(`${folder}.new`, folder);
   return folder;
-}
-
-/** Runs a program and returns its output. @throws with the end of its stderr if it fails. */
-export async function runProgram(
-  command: string,
-  args: string[],
-  env: Record<string, string> = {},
-): Promise<string> {
-  let output: Deno.CommandOutput;
-  try {
-    output = await new Deno.Command(command, { args, env }).output();
-  } catch (error) {
-    throw error instanceof Deno.errors.NotFound ? new Error(`${command} was not found`) : error;
-  }
-  const { success, stdout, stderr } = output;
-  if (!success) throw new Error(new TextDecoder().decode(stderr).trim().slice(-300));
-  return new TextDecoder().decode(stdout);
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { makeClientCertificate, makeSelfSigned, openssl } from "../../cluster/certificates.ts";
 
 const PASSWORD = "sesame";

@@ -9,7 +9,7 @@
  */
 
 import assert from "node:assert/strict";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { ownerAccessOf } from "../../../cli/common/mod.ts";
 import { WalrusClient } from "../../../client/mod.ts";
 import { findFreePorts } from "../../../tools/local/mod.ts";
@@ -18,7 +18,8 @@ import { clientSource, PYTHON, startProgram, until, withCluster } from "../../cl
 import { LONG_TIMEOUT } from "../../helpers/client/mod.ts";
 import { usersBy } from "../../helpers/users.ts";
 import { inFolder, skippable, whyNotInstalled } from "../../helpers/world/mod.ts";
-import { JVM, KafkaCluster } from "../mirror/kafka_cluster.ts";
+import { JVM } from "../../cluster/kafka_broker.ts";
+import { KafkaCluster } from "../mirror/kafka_cluster.ts";
 import { KEYSTORES, makeKeystores } from "./keystores.ts";
 
 /** The expected result of each attempt. `SASL_SSL` logs in as alice. */

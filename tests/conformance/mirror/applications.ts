@@ -5,9 +5,9 @@
  */
 
 import assert from "node:assert/strict";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { type Program, startProgram } from "../../cluster/mod.ts";
-import { JVM } from "./kafka_cluster.ts";
+import { JVM } from "../../cluster/kafka_broker.ts";
 
 /** Owns one process and its output. Disposal kills the process. */
 export class Application implements AsyncDisposable {

@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { readLines } from "../../../world/mod.ts";
 import { clientSource, PYTHON } from "../../cluster/mod.ts";
 

@@ -4,14 +4,11 @@
  * @module
  */
 
-import { kafkaProperties } from "../../../bench/peers/wire/servers.ts";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
 import { findFreePorts } from "../../../tools/local/mod.ts";
-import { type Program, startProgram, until } from "../../cluster/mod.ts";
+import { formatKafka, kafkaProperties, startKafka } from "../../cluster/kafka_broker.ts";
+import type { ServerProcess } from "../../processes.ts";
 
 const CLUSTER_ID = "bWlycm9yLXRlc3Qta2Fma2";
-/** These options favor a fast start over throughput. */
-export const JVM = ["-Xmx700m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 const SETTINGS = [
   "auto.create.topics.enable=false",
   "log.cleaner.backoff.ms=200",
@@ -26,14 +23,14 @@ export class KafkaCluster implements AsyncDisposable {
   readonly ports: readonly number[];
   readonly #controllerPorts: number[];
   readonly #folder = Deno.makeTempDirSync({ prefix: "walrus-test-kafka-" });
-  readonly #javaArgs: string[];
-  readonly #brokers: Program[] = [];
+  readonly #jars: string;
+  readonly #brokers: ServerProcess[] = [];
 
   /** @param jars The directory of the broker's jars. */
   constructor(jars: string, brokers: number) {
     this.#controllerPorts = findFreePorts(2 * brokers);
     this.ports = this.#controllerPorts.splice(brokers);
-    this.#javaArgs = [...JVM, "-cp", `${jars}/*`];
+    this.#jars = jars;
   }
 
   get addresses(): string {
@@ -43,17 +40,16 @@ export class KafkaCluster implements AsyncDisposable {
   /** Formats and starts all brokers. `configure` may change the lines of their properties files. */
   async start(configure = (lines: string[]) => lines): Promise<void> {
     await Promise.all(this.ports.map((_, id) => this.#format(id, configure)));
-    await Promise.all(this.ports.map((_, id) => this.startBroker(id)));
+    const starts = this.ports.map((_, id) => this.startBroker(id));
+    // If one broker fails, disposal must find the others.
+    await Promise.allSettled(starts);
+    await Promise.all(starts);
   }
 
   /** Starts a broker, and waits until it accepts connections. Ids begin at 0. */
   async startBroker(id: number): Promise<void> {
-    const command = ["java", ...this.#javaArgs, "kafka.Kafka", this.#fileOf(id)];
-    this.#brokers[id] = startProgram(command, () => {});
-    await until(`Kafka broker ${id} listens`, async () => {
-      (await Deno.connect({ hostname: "127.0.0.1", port: this.ports[id]! })).close();
-      return true;
-    });
+    const port = this.ports[id]!;
+    this.#brokers[id] = await startKafka(this.#fileOf(id), { jars: this.#jars, port });
   }
 
   killBroker(id: number, signal: Deno.Signal = "SIGKILL"): Promise<void> {
@@ -70,8 +66,7 @@ export class KafkaCluster implements AsyncDisposable {
     const lines = kafkaProperties({ id, port, controllerPorts, tls: undefined });
     lines.push(`log.dirs=${this.#folder}/${id}`, ...SETTINGS);
     await Deno.writeTextFile(this.#fileOf(id), configure(lines).join("\n"));
-    const format = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", this.#fileOf(id)];
-    await runProgram("java", [...this.#javaArgs, ...format]);
+    await formatKafka(this.#fileOf(id), { clusterId: CLUSTER_ID, jars: this.#jars });
   }
 
   #fileOf(id: number): string {

@@ -4,11 +4,10 @@
  * @module
  */
 
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { findFreePorts } from "../../../tools/local/mod.ts";
 import { DelayingProxy } from "../../cluster/delaying_proxy.ts";
-import { startProgram, until } from "../../cluster/mod.ts";
-import { JVM } from "./kafka_cluster.ts";
+import { startKafka } from "../../cluster/kafka_broker.ts";
 
 /** Installs and starts it, and returns both addresses. `cleanup` stops it. */
 export async function startOldKafka(
@@ -21,12 +20,8 @@ export async function startOldKafka(
   const start = async (main: string, { lines, port }: { lines: string[]; port: number }) => {
     const file = `${folder}/${port}.properties`;
     await Deno.writeTextFile(file, lines.join("\n"));
-    const program = startProgram(["java", ...JVM, "-cp", `${jars}/*`, main, file], () => {});
+    const program = await startKafka(file, { jars, main, port });
     cleanup.defer(() => program.kill("SIGKILL"));
-    await until(`${main} listens`, async () => {
-      (await Deno.connect({ hostname: "127.0.0.1", port })).close();
-      return true;
-    });
   };
   await start("org.apache.zookeeper.server.ZooKeeperServerMain", {
     port: zookeeper,

@@ -17,7 +17,7 @@
  */
 
 import assert from "node:assert/strict";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import {
   clientSource,
   KAFKA_JARS,
@@ -26,7 +26,7 @@ import {
   startProgram,
   until,
 } from "../../cluster/mod.ts";
-import { JVM } from "../mirror/kafka_cluster.ts";
+import { JVM } from "../../cluster/kafka_broker.ts";
 
 /** The command of each client. */
 export type Commands = Readonly<Record<"java" | "librdkafka" | "franz-go", readonly string[]>>;

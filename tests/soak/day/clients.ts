@@ -5,7 +5,7 @@
  */
 
 import { clientSource, INSTALLED, PYTHON } from "../../cluster/mod.ts";
-import { JVM } from "../../conformance/mirror/kafka_cluster.ts";
+import { JVM } from "../../cluster/kafka_broker.ts";
 
 /** Matches each line except the continuation of a stack trace. */
 const ANY = /^\S/;

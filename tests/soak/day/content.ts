@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { PASSWORD } from "../deployment.ts";
 import type { Endpoint } from "./application.ts";
 import { keyOf, type Stored, type TopicHistory } from "./topic_history.ts";

@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs";
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { exportLastRelease, WORKING_TREE } from "../../compatibility/builds.ts";
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { makeCertificates } from "../../cluster/certificates.ts";
 import { pause, PYTHON, until } from "../../cluster/mod.ts";
 import { KafkaCluster } from "../../conformance/mirror/kafka_cluster.ts";

@@ -5,7 +5,7 @@
  */
 
 import { rm } from "node:fs/promises";
-import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { runProgram } from "../../processes.ts";
 import { print } from "../../../world/real/mod.ts";
 import type { Findings } from "./findings.ts";
 
