@@ -1,63 +1,41 @@
 /**
- * Starts local clusters of any size for benchmarks.
+ * Starts local clusters for benchmarks.
  *
  * @module
  */
 
-import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
+import { findFreePorts, LocalCluster, type LocalClusterOptions } from "../../tools/local/mod.ts";
 import { cpuTimeUsOf } from "../../tests/process_usage.ts";
 
-const READY_TIMEOUT_MS = 60_000;
-const STOP_TIMEOUT_MS = 20_000;
-
 /** A cluster in a temporary directory, which is removed when the nodes stop. */
-export class MeasuredCluster {
-  readonly nodes: readonly LocalNode[];
+export class MeasuredCluster extends LocalCluster {
   readonly #folder: string;
 
-  private constructor(nodes: LocalNode[], folder: string) {
-    this.nodes = nodes;
-    this.#folder = folder;
+  private constructor(options: LocalClusterOptions) {
+    super(options);
+    this.#folder = options.folder;
   }
 
-  /** Starts the nodes sequentially. @throws {FailureError} if a node is not ready in time. */
-  static async start(options: {
-    directory: string;
-    nodes: number;
-    environment?: Record<string, string>;
-    /** See `LocalNodeOptions`. */
-    script?: string;
-    /** Prefix of each node's command line, for example to run the node in a cgroup. */
-    prefix?: readonly string[];
-  }): Promise<MeasuredCluster> {
-    const folder = await Deno.makeTempDir({ dir: options.directory, prefix: "scaling_" });
-    const { prefix } = options;
-    const ports = findFreePorts(2 * options.nodes);
-    const nodes: LocalNode[] = [];
-    for (let i = 0; i < options.nodes; i++) {
-      const node = new LocalNode({
-        nodeId: i + 1,
-        dataDir: `${folder}/node-${i + 1}`,
-        raftPort: ports[2 * i]!,
-        clientPort: ports[2 * i + 1]!,
-        environment: options.environment ?? {},
-        ...(prefix !== undefined &&
-          { namespace: { host: "127.0.0.1", joinHost: "127.0.0.1", prefix } }),
-        ...(i > 0 ? { joinPort: ports[0]! } : {}),
-        ...(options.script !== undefined && { script: options.script }),
-      });
-      node.start();
-      nodes.push(node);
-      const isReady = (metrics: { current_leader?: unknown; membership_config?: unknown }) =>
-        typeof metrics.current_leader === "number";
-      await node.ready({ timeoutMs: READY_TIMEOUT_MS, isReady });
-    }
-    return new MeasuredCluster(nodes, folder);
-  }
-
-  /** `HOST:PORT` of each node, separated by commas. */
-  get addresses(): string {
-    return this.nodes.map((node) => node.clientAddress).join(",");
+  /** Starts a cluster. @throws {FailureError} if a node is not ready in time. */
+  static async start(
+    options: Pick<LocalClusterOptions, "environment" | "script"> & {
+      directory: string;
+      nodes: number;
+      /** Prefix of each node's command line, for example to run the node in a cgroup. */
+      prefix?: readonly string[];
+    },
+  ): Promise<MeasuredCluster> {
+    const { directory, nodes, prefix, ...others } = options;
+    const ports = findFreePorts(2 * nodes);
+    const cluster = new MeasuredCluster({
+      ...others,
+      folder: await Deno.makeTempDir({ dir: directory, prefix: "scaling_" }),
+      raftPorts: ports.slice(0, nodes),
+      clientPorts: ports.slice(nodes),
+      ...prefix && { namespaceOf: () => ({ host: "127.0.0.1", joinHost: "127.0.0.1", prefix }) },
+    });
+    await cluster.start();
+    return cluster;
   }
 
   /** Resolves when the nodes have used less than half a core in total for one second. */
@@ -74,7 +52,7 @@ export class MeasuredCluster {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.stop({ timeoutMs: STOP_TIMEOUT_MS })));
+    await this.stop();
     await Deno.remove(this.#folder, { recursive: true });
   }
 }
