@@ -5,6 +5,7 @@
  */
 
 import { openShim } from "../../ffi/shim.ts";
+import { RateLimit } from "../../server/common/rate_limit.ts";
 import { objectBuilderOf } from "../../server/features/backup/object_builder.ts";
 import { directReaderOf } from "../../storage/disk/direct_reads.ts";
 import {
@@ -52,12 +53,12 @@ class BucketWorker {
   readonly #settings: BucketSettings;
   /** Callbacks that wait for the next stream item, by call id. */
   readonly #waiting = new Map<number, (next: IteratorResult<unknown> | null) => void>();
-  /** Earliest time at which the rate limit allows the next chunk. */
-  #nextChunkMs = 0;
+  readonly #limit: RateLimit;
 
   constructor(scope: WorkerScope, settings: BucketSettings) {
     this.#scope = scope;
     this.#settings = settings;
+    this.#limit = new RateLimit(settings.bytesPerSecond, this.#clock.nowMs(), { burstMs: 0 });
     this.#resources = this.#open();
   }
 
@@ -132,12 +133,11 @@ class BucketWorker {
   }
 
   async *#throttle(body: ObjectBody): AsyncGenerator<Uint8Array> {
-    const bytesPerMs = this.#settings.bytesPerSecond / 1000;
     for await (const chunk of body instanceof Uint8Array ? [body] : body) {
-      if (bytesPerMs > 0) {
+      if (this.#settings.bytesPerSecond > 0) {
         const nowMs = this.#clock.nowMs();
-        const waitMs = Math.max(0, this.#nextChunkMs - nowMs);
-        this.#nextChunkMs = nowMs + waitMs + chunk.length / bytesPerMs;
+        const waitMs = this.#limit.waitMs(nowMs);
+        this.#limit.take(chunk.length, nowMs);
         if (waitMs >= 1) await sleep(this.#clock, waitMs);
       }
       yield chunk;

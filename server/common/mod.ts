@@ -21,6 +21,7 @@ export * from "./linear_search.ts";
 export * from "./message_count.ts";
 export * from "./node_rank.ts";
 export * from "./passwords.ts";
+export * from "./rate_limit.ts";
 export type * from "./report_types.ts";
 export * from "./guarded_clock.ts";
 export * from "./request_bugs.ts";

@@ -16,4 +16,3 @@ export * from "./state_shares.ts";
 export { OVERDRAFT_MS, type Priority } from "./storage_account.ts";
 export * from "./storage_quotas.ts";
 export * from "./user_quotas.ts";
-export { RateLimit } from "./rate_limit.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { Clock, Timer } from "../../world/mod.ts";
-import { RateLimit } from "./rate_limit.ts";
+import { RateLimit } from "../common/mod.ts";
 
 /**
  * The priority of a call that waits for an account.

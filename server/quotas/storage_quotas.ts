@@ -13,7 +13,7 @@ import { BoundedMap, UnavailableError } from "../common/mod.ts";
 import { defineService, type Endpoints, oneWay, serve } from "../rpc/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { type Priority, StorageAccount } from "./storage_account.ts";
-import { BALANCES_MAX } from "./rate_limit.ts";
+import { BALANCES_MAX } from "./user_quotas.ts";
 
 /** Log overhead per record in addition to its key and value, in bytes. Most of it is the batch header. */
 export const ENTRY_OVERHEAD_BYTES = 80;

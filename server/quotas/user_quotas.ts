@@ -5,10 +5,11 @@
  * @module
  */
 
-import { BoundedMap, type Quota } from "../common/mod.ts";
+import { BoundedMap, type Quota, RateLimit } from "../common/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import { BALANCES_MAX, RateLimit } from "./rate_limit.ts";
 
+/** Maximum number of balances that a node keeps. With a default quota, each principal has one. */
+export const BALANCES_MAX = 10_000;
 /** Minimum rate for a throttled user's lookups, in bytes per second. Clients must always be able to find leaders. */
 export const LOOKUP_BYTES_PER_SECOND_MIN = 100_000;
 /** Burst size for lookups, in milliseconds of their rate. After a failover, all clients send lookups at once. */

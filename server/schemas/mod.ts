@@ -6,7 +6,7 @@
  * - `schema_codec.ts` sends them with the payloads to the sandbox.
  * - `formats/` parses and converts. ⛔ It runs only in the sandbox, because its libraries generate code from schemas.
  *
- * Uses `common`, `quotas` and `world`.
+ * Uses `common` and `world`.
  *
  * @module
  */

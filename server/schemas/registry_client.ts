@@ -7,8 +7,7 @@
 
 import { z } from "zod";
 import { type Clock, errorMessage, type HttpClient } from "../../world/mod.ts";
-import { BoundedMap, InvalidSettingError, UnavailableError } from "../common/mod.ts";
-import { RateLimit } from "../quotas/mod.ts";
+import { BoundedMap, InvalidSettingError, RateLimit, UnavailableError } from "../common/mod.ts";
 import type { SchemaSource } from "./formats/types.ts";
 
 /** The limits of one lookup, including its references. */

@@ -7,7 +7,7 @@
 
 import { CorruptionError, type Log, type LogStore, type ReadResult } from "../../../storage/mod.ts";
 import { type Clock, DiskError, type Logger, type Random, sleep } from "../../../world/mod.ts";
-import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
+import { type BackgroundJob, type BackgroundJobs, RateLimit } from "../../common/mod.ts";
 import {
   isSegmentLogName,
   parseSegmentLogName,
@@ -61,8 +61,7 @@ export class Scrub {
   readonly #stop = new AbortController();
   /** Logs with a recent finding that is still being handled. */
   readonly #suspects = { corrupt: new Set<Log>(), unreadable: new Set<Log>() };
-  /** Earliest start time of the next read. */
-  #dueMs = -Infinity;
+  readonly #limit: RateLimit;
   #nextRateMs = -Infinity;
   /** Counters since startup. Only this class modifies them. */
   readonly progress = {
@@ -100,6 +99,8 @@ export class Scrub {
   constructor(deps: ScrubDeps) {
     this.#deps = deps;
     this.progress.bytesPerSecond = deps.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
+    // Credit the time spent reading. Otherwise a high rate could never be reached.
+    this.#limit = RateLimit.ofTime(deps.clock.nowMs(), { burstMs: READ_MS_MAX });
     this.#job = deps.jobs.register({
       name: "scrub",
       impact: "corruption on this node's disk is detected only when a client reads the data",
@@ -265,10 +266,8 @@ export class Scrub {
     const charged = Math.max(bytes, CHARGED_BYTES_MIN);
     const nowMs = this.#deps.clock.nowMs();
     this.#updateRate();
-    const chargedMs = charged / this.progress.bytesPerSecond * 1000;
-    // Credit the time spent reading. Otherwise a high rate could never be reached.
-    this.#dueMs = Math.max(this.#dueMs, nowMs - READ_MS_MAX) + chargedMs;
-    await this.#wait(Math.max(0, this.#dueMs - nowMs));
+    this.#limit.take(charged / this.progress.bytesPerSecond * 1000, nowMs);
+    await this.#wait(this.#limit.waitMs(nowMs));
   }
 
   #wait(ms: number): Promise<void> {

@@ -11,6 +11,7 @@
 
 import { majorityOf } from "../../../raft/mod.ts";
 import { assert, type Clock, type Logger, sleep } from "../../../world/mod.ts";
+import { RateLimit } from "../../common/mod.ts";
 import { type Metadata, segmentOf } from "../../metadata/mod.ts";
 import type { Volume } from "../placement/mod.ts";
 import {
@@ -82,9 +83,9 @@ interface Sealed {
   readonly expectedChanges: number;
 }
 
-/** A copied slice and its start time. `bytes` includes the throttle debt carried over from earlier slices. */
+/** The start time of a copied slice, and the rate limit of its copy. */
 interface TimedSlice {
-  readonly bytes: number;
+  readonly limit: RateLimit;
   readonly startMs: number;
 }
 
@@ -176,7 +177,8 @@ export class StepRunner {
     const isWanted = () =>
       this.#isUnchanged(sealed) &&
       (isPaced ? this.#mayMove(step) && !this.#needsRepair(step) : isActive());
-    for (let lastPosition = -1, debtBytes = 0; isWanted();) {
+    const limit = new RateLimit(moveBytesPerSecond(node), clock.nowMs(), { burstMs: 0 });
+    for (let lastPosition = -1; isWanted();) {
       if (kind === "copy") this.#reserveSpace(step);
       const startMs = clock.nowMs();
       const pacedBytes = Math.ceil(moveBytesPerSecond(node) * MOVE_SLICE_MS / 1000);
@@ -185,7 +187,8 @@ export class StepRunner {
       onProgress();
       if (kind === "move") this.counts.movedBytes += bytes;
       this.#recordCopied(step, bytes);
-      const slice = { bytes: debtBytes + bytes, startMs };
+      limit.take(bytes, startMs);
+      const slice = { limit, startMs };
       if (position >= end) return slice;
       if (position <= lastPosition) {
         throw new Error(`the copy on node ${node} stalled at ${position} of ${end} log records`);
@@ -195,8 +198,6 @@ export class StepRunner {
       const untilMs = clock.nowMs() + SLICE_GAP_MS_MAX;
       const isInGap = () => clock.nowMs() < untilMs;
       await this.#throttle(step, { ...slice, onProgress, isWanted: () => isInGap() && isWanted() });
-      const paidBytes = moveBytesPerSecond(node) * (clock.nowMs() - startMs) / 1000;
-      debtBytes = isInGap() ? 0 : Math.max(0, slice.bytes - paidBytes);
     }
     return null;
   }
@@ -256,7 +257,8 @@ export class StepRunner {
   ): Promise<void> {
     const { clock, moveBytesPerSecond } = this.#deps;
     while (slice.isWanted()) {
-      const leftMs = slice.startMs + 1000 * slice.bytes / moveBytesPerSecond(node) - clock.nowMs();
+      slice.limit.change(moveBytesPerSecond(node), clock.nowMs());
+      const leftMs = slice.limit.waitMs(clock.nowMs());
       if (leftMs < 1) return;
       await sleep(clock, Math.min(leftMs, CANCEL_CHECK_MS));
       slice.onProgress();

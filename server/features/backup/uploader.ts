@@ -11,7 +11,7 @@ import {
   UnreadableFramesError,
 } from "../../../storage/mod.ts";
 import { getU32, isObjectStoreError, sleep } from "../../../world/mod.ts";
-import { errorCodeOf } from "../../common/mod.ts";
+import { errorCodeOf, RateLimit } from "../../common/mod.ts";
 import { BoundedLog, logNameOf } from "../../replication/mod.ts";
 import {
   type BackupContext,
@@ -61,8 +61,8 @@ export class Uploader {
   readonly #signal: AbortSignal;
   /** Uploads in progress, by object name. A retry, or a request from a new planner, joins the existing upload. */
   readonly #running: Map<string, Promise<UploadResult>> = new Map();
-  /** Time at which the next read is due, by rate limit key. */
-  readonly #dueMs: Map<string, number> = new Map();
+  /** The rate limits, by key. */
+  readonly #limits: Map<string, RateLimit> = new Map();
   #sequence = 0;
 
   constructor(context: BackupContext, signal: AbortSignal) {
@@ -242,14 +242,14 @@ export class Uploader {
   /** Charges bytes to the rate limit, and returns the time at which the next read may start. */
   #charge({ bytesPerSecond, key }: UploadJob["rateLimit"], lengthBytes: number): number {
     const nowMs = this.#context.clock.nowMs();
-    const previousDueMs = this.#dueMs.get(key) ?? -Infinity;
-    // A longer gap means that a new cycle has started, which has nothing to catch up on.
-    const fromMs = previousDueMs < nowMs - 2 * CATCH_UP_MS
-      ? nowMs
-      : Math.max(previousDueMs, nowMs - CATCH_UP_MS);
-    const dueMs = fromMs + 1000 * lengthBytes / bytesPerSecond;
-    this.#dueMs.set(key, dueMs);
-    return dueMs;
+    const burstMs = 2 * CATCH_UP_MS;
+    const limit = this.#limits.get(key) ?? RateLimit.ofTime(nowMs, { burstMs });
+    this.#limits.set(key, limit);
+    const behindMs = limit.balance(nowMs);
+    // A full burst means that a new cycle has started, which has nothing to catch up on.
+    const expiredMs = behindMs === burstMs ? behindMs : Math.max(0, behindMs - CATCH_UP_MS);
+    limit.take(expiredMs + 1000 * lengthBytes / bytesPerSecond, nowMs);
+    return nowMs - limit.balance(nowMs);
   }
 
   async #sleepUntil(dueMs: number): Promise<void> {

@@ -7,7 +7,7 @@
 
 import { RecordBatchBuilder } from "../../../storage/mod.ts";
 import { sleep, type Timer } from "../../../world/mod.ts";
-import { type BackgroundJob, UnavailableError } from "../../common/mod.ts";
+import { type BackgroundJob, RateLimit, UnavailableError } from "../../common/mod.ts";
 import type { StoredRecords } from "../../records/mod.ts";
 import {
   isBackedUp,
@@ -75,7 +75,8 @@ export class Compactor {
   #lastRunMs = 0;
   /** Releases the buffer of the last read. */
   #release: (() => void) | undefined;
-  #lastRead = { startMs: 0, bytes: 0 };
+  /** Its rate is set before each read. */
+  readonly #limit = new RateLimit(0, 0, { burstMs: 0 });
   #timer: Timer | null = null;
   #checkAtMs = Infinity;
 
@@ -319,18 +320,19 @@ export class Compactor {
       throw new UnavailableError(`offset ${from} is not below the last stable offset yet`);
     }
     this.#totals.readBytes += bytes.length;
-    this.#lastRead = { startMs, bytes: Math.max(bytes.length, CHARGED_BYTES_MIN) };
+    this.#limit.take(Math.max(bytes.length, CHARGED_BYTES_MIN), startMs);
     return records.firstOffset > offset ? gapOf(offset, records.firstOffset) : records;
   }
 
   /** Waits for the rate limit, which may change meanwhile. Returns the time at which the read was due. */
   async #throttle(): Promise<number> {
-    for (const { bytes, startMs } = this.#lastRead;;) {
+    while (true) {
       const { bytesPerSecond, clock } = this.#deps;
       if (bytesPerSecond === 0) throw new UnavailableError(DISABLED_REASON);
       this.#job.progressed();
       const nowMs = clock.nowMs();
-      const leftMs = Math.max(0, startMs + bytes / bytesPerSecond * 1000 - nowMs);
+      this.#limit.change(bytesPerSecond, nowMs);
+      const leftMs = this.#limit.waitMs(nowMs);
       if (leftMs > 0) await sleep(clock, Math.min(leftMs, RATE_CHECK_MS), this.#stop.signal);
       if (leftMs <= RATE_CHECK_MS) return nowMs + leftMs;
     }

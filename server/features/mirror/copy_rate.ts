@@ -5,6 +5,7 @@
  */
 
 import type { Clock } from "../../../world/mod.ts";
+import { RateLimit } from "../../common/mod.ts";
 
 /** Time constant of the moving averages, in milliseconds. */
 const AVERAGE_MS = 5000;
@@ -16,14 +17,14 @@ export class CopyRate {
   totalBytes = 0;
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #limit: () => number;
-  /** The time at which the limit has allowed all bytes so far. */
-  #dueMs = -Infinity;
+  readonly #throttle: RateLimit;
   #average = { bytesPerSecond: 0, recordsPerSecond: 0, atMs: -Infinity };
 
   /** @param limit Returns this node's limit in bytes per second, or `Infinity`. */
   constructor(clock: Pick<Clock, "nowMs">, limit: () => number) {
     this.#clock = clock;
     this.#limit = limit;
+    this.#throttle = RateLimit.ofTime(clock.nowMs(), { burstMs: 0 });
   }
 
   get burstBytes(): number {
@@ -32,7 +33,7 @@ export class CopyRate {
 
   /** How far the copy is ahead of its limit, in milliseconds. */
   get delayMs(): number {
-    return this.#dueMs - this.#clock.nowMs();
+    return this.#throttle.waitMs(this.#clock.nowMs());
   }
 
   get recent(): { bytesPerSecond: number; recordsPerSecond: number } {
@@ -45,7 +46,7 @@ export class CopyRate {
     const atMs = this.#clock.nowMs();
     const { bytesPerSecond, recordsPerSecond } = this.recent;
     this.totalBytes += bytes;
-    this.#dueMs = Math.max(this.#dueMs, atMs) + 1000 * bytes / this.#limit();
+    this.#throttle.take(1000 * bytes / this.#limit(), atMs);
     this.#average = {
       atMs,
       bytesPerSecond: bytesPerSecond + 1000 * bytes / AVERAGE_MS,

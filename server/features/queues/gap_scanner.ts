@@ -13,7 +13,7 @@
  */
 
 import type { Clock, Timer } from "../../../world/mod.ts";
-import { READ_BYTES_MAX, withLimit } from "../../common/mod.ts";
+import { RateLimit, READ_BYTES_MAX, withLimit } from "../../common/mod.ts";
 import { isNotLeading } from "../../partitions/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { ReadSpan } from "./queue_reads.ts";
@@ -42,11 +42,12 @@ const RETRY_MS = 5000;
 export class ScanLimiter {
   readonly #clock: Clock;
   #lastRead: Promise<unknown> = Promise.resolve();
-  #bytes = BURST_BYTES;
-  #refilledMs = 0;
+  readonly #limit: RateLimit;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    const burstMs = BURST_BYTES / BYTES_PER_MS;
+    this.#limit = new RateLimit(1000 * BYTES_PER_MS, clock.nowMs(), { burstMs });
   }
 
   /**
@@ -56,12 +57,11 @@ export class ScanLimiter {
   run(read: () => Promise<number>, reserveBytes: number): Promise<boolean> {
     const previous = this.#lastRead;
     const result = previous.then(async () => {
+      if (this.#limit.balance(this.#clock.nowMs()) <= reserveBytes) return false;
+      const bytes = Math.max(await read(), READ_COST_BYTES_MIN);
       const nowMs = this.#clock.nowMs();
-      this.#bytes = Math.min(BURST_BYTES, this.#bytes + (nowMs - this.#refilledMs) * BYTES_PER_MS);
-      this.#refilledMs = nowMs;
-      if (this.#bytes <= reserveBytes) return false;
-      const bytes = await read();
-      this.#bytes = Math.max(-BURST_BYTES, this.#bytes - Math.max(bytes, READ_COST_BYTES_MIN));
+      // Reads of a queue's tail ignore the limit, so the debt is capped at one burst.
+      this.#limit.take(Math.min(bytes, this.#limit.balance(nowMs) + BURST_BYTES), nowMs);
       return true;
     });
     const settled = result.catch(() => {});

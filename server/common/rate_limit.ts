@@ -6,12 +6,12 @@
 
 /** Default burst size, in milliseconds of the rate. */
 const BURST_MS = 1000;
-/** Maximum number of principals whose balance a node keeps. With a default quota, any number can have one. */
-export const BALANCES_MAX = 10_000;
 
 /**
  * A token bucket that is charged after the transfer. Requests aren't split, so one may overdraw the bucket. The caller
- * then waits until the balance has recovered. User quotas and storage accounts use it.
+ * then waits until the balance has recovered. Quotas and background work use it.
+ *
+ * An infinite rate clears any debt. A rate of 0 keeps it, and has no valid `waitMs()`.
  */
 export class RateLimit {
   /** The balance, in bytes. It is negative when the bucket is overdrawn. */
@@ -23,8 +23,22 @@ export class RateLimit {
   constructor(bytesPerSecond: number, nowMs: number, { burstMs = BURST_MS } = {}) {
     this.#burstMs = burstMs;
     this.#bytesPerMs = bytesPerSecond / 1000;
-    this.#balance = this.#bytesPerMs * burstMs;
+    this.#balance = bytesPerSecond === Infinity ? 0 : this.#bytesPerMs * burstMs;
     this.#atMs = nowMs;
+  }
+
+  /**
+   * Returns a limit that is charged in milliseconds instead of bytes. Each transfer can then have
+   * its own rate, and a new rate doesn't change an earlier wait.
+   */
+  static ofTime(nowMs: number, options: { burstMs: number }): RateLimit {
+    return new RateLimit(1000, nowMs, options);
+  }
+
+  /** Returns the unused part of the burst, or the debt as a negative number. */
+  balance(nowMs: number): number {
+    this.#refill(nowMs);
+    return this.#balance;
   }
 
   /** Changes the rate. Any debt is carried over. */
@@ -33,7 +47,7 @@ export class RateLimit {
     this.#bytesPerMs = bytesPerSecond / 1000;
   }
 
-  /** Charges bytes that were transferred. */
+  /** Charges bytes that were transferred. Pass the start time to credit the transfer's duration. */
   take(bytes: number, nowMs: number): void {
     this.#refill(nowMs);
     this.#balance -= bytes;
@@ -47,7 +61,8 @@ export class RateLimit {
 
   #refill(nowMs: number): void {
     const full = this.#bytesPerMs * this.#burstMs;
-    this.#balance = Math.min(full, this.#balance + (nowMs - this.#atMs) * this.#bytesPerMs);
+    const refilled = this.#balance + (nowMs - this.#atMs) * this.#bytesPerMs;
+    this.#balance = this.#bytesPerMs === Infinity ? 0 : Math.min(full, refilled);
     this.#atMs = nowMs;
   }
 }
