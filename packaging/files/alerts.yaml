@@ -244,13 +244,17 @@ groups:
           runbook_url: docs/operating/runbooks/bucket-objects-missing.md
 
       - alert: WalrusHighProduceLatency
-        expr: histogram_quantile(0.99, rate(walrus_produce_duration_seconds_bucket[5m])) > 0.5
+        # A bulk load waits by design, so the first metric excludes it. Its commits take about 250 ms.
+        expr: >-
+          histogram_quantile(0.99, rate(walrus_produce_fair_duration_seconds_bucket[5m])) > 0.5
+          or histogram_quantile(0.99, rate(walrus_produce_commit_duration_seconds_bucket[5m])) > 2
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "The p99 produce latency is {{ $value | humanizeDuration }} on node {{ $labels.instance }}"
           description: >-
-            This is the time until a majority of replicas acknowledge a batch. Compare
+            This is the time until a batch is committed. `walrus_produce_admission_wait_seconds` is its wait for a saturated
+            node, and `walrus_produce_commit_duration_seconds` its replication. For the latter, compare
             `walrus_storage_group_commit_duration_seconds` across nodes: a high value indicates a slow disk. If all values are
             low, check the network. `walrus_replication_lag_records` identifies lagging followers.
           runbook_url: docs/operating/runbooks/high-produce-latency.md

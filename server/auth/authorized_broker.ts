@@ -68,8 +68,9 @@ function withAcls(check: Authorizer): Broker {
     queues: authorizedQueues(check),
     users: authorizedUsers(check),
 
-    openAppends: () => authorizedAppends(check, broker.openAppends(owned({}))),
-    put: (name, values) => asWriter(check, name, () => broker.put(name, values, owned({}))),
+    openAppends: (sender) => authorizedAppends(check, broker.openAppends(owned({ ...sender }))),
+    put: (name, values, sender) =>
+      asWriter(check, name, () => broker.put(name, values, owned({ ...sender }))),
     maybePut: (name, values, waiter) =>
       check.may("write", "topic", name) && broker.maybePut(name, values, waiter),
     newProducerId: () => loggedIn().newProducerId(),

@@ -13,7 +13,7 @@
  */
 
 import type {
-  BatchWaiter,
+  AppendSender,
   DataWait,
   DataWaitOptions,
   DataWaitTarget,
@@ -22,6 +22,7 @@ import type {
   Isolation,
   LowerBound,
   OrderedAppends,
+  PutWaiter,
   TimedOffset,
   ZoneFetch,
 } from "../partitions/mod.ts";
@@ -105,11 +106,11 @@ export interface Broker {
   // Produce
 
   /** Creates the append path of one connection. See {@link OrderedAppends}. */
-  openAppends(options?: Owned): OrderedAppends;
+  openAppends(options?: AppendSender): OrderedAppends;
   /** Appends values atomically, and resolves with the first offset on commit. Don't modify the values until then. */
-  put(name: string, values: readonly Uint8Array[], options?: Owned): Promise<number>;
+  put(name: string, values: readonly Uint8Array[], options?: AppendSender): Promise<number>;
   /** Callback variant of {@link put}. Returns false, with no effect, if the partition isn't in local metadata. */
-  maybePut(name: string, values: readonly Uint8Array[], waiter: BatchWaiter): boolean;
+  maybePut(name: string, values: readonly Uint8Array[], waiter: PutWaiter): boolean;
   /** Allocates a producer id for an idempotent producer. */
   newProducerId(): bigint;
   /** Appends batches and commits a group's offsets in one transaction. */

@@ -287,9 +287,9 @@ export class Admission implements PollMemory {
   /** Overrides the broker calls that return messages or wait for them, and counts the client's messages. */
   #admit(inner: Broker): Broker {
     const { queues, tables } = inner;
-    const { meter } = this.#client.connection;
+    const { flow, meter } = this.#client.connection;
     return overlay(inner, {
-      openAppends: () => meter.counting(inner.openAppends()),
+      openAppends: () => meter.counting(inner.openAppends({ flow })),
       commitTransaction: ({ batches, ...rest }) =>
         inner.commitTransaction({
           ...rest,

@@ -18,8 +18,10 @@ import {
   INT32_MAX,
   joinBytes,
   NetworkError,
+  sleep,
 } from "../../world/mod.ts";
 import { type Claimant, type ClientWork, type Holder, UnavailableError } from "../common/mod.ts";
+import { Flow } from "../partitions/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
 import { ClientMeter } from "./client_meter.ts";
 import type { ClientTable } from "../reports/mod.ts";
@@ -41,6 +43,8 @@ const SIZE_CLASS_BYTES_MAX = [2 * 1024 * 1024, 8 * 1024 * 1024, Infinity];
 const SPEEDS = ["fast", "unknown", "slow"] as const;
 /** A transfer is fast if it holds its memory for at most this latency plus its duration at this rate. */
 const FAST = { latencyMs: 500, bytesPerMs: 2000 };
+/** Time for the reset of a closed socket to arrive, in milliseconds. */
+const PROBE_MS = 100;
 
 const CLOSED = Object.freeze(new UnavailableError("the client's connection is closed"));
 
@@ -60,6 +64,7 @@ export interface ConnectionQuota {
 export class ClientConnection implements Connection {
   readonly remote: string;
   readonly meter: ClientMeter;
+  readonly flow: Flow = new Flow();
   /** Number of completed writes. */
   writes = 0;
   /** Bytes of the session's buffers that reservations cover, across all pools. */
@@ -76,6 +81,8 @@ export class ClientConnection implements Connection {
   #pendingWrites = 0;
   #lastWrite: Promise<void> = Promise.resolve();
   #isEnding = false;
+  /** Number of leading zeros of the next response that {@link sendZeroAhead} has sent. */
+  #zerosAhead = 0;
   #hasResponded = false;
   #pendingResponseBytes = 0;
   /** Bytes received before the request's user is known. */
@@ -141,12 +148,41 @@ export class ClientConnection implements Connection {
 
   /** Resolves when the kernel has accepted all bytes. Concurrent writes are sent in order. */
   write(bytes: Uint8Array): Promise<void> {
+    if (this.#zerosAhead > 0) {
+      if (bytes.subarray(0, this.#zerosAhead).some((byte) => byte !== 0)) this.close();
+      bytes = bytes.subarray(this.#zerosAhead);
+      this.#zerosAhead = 0;
+    }
     return this.#isEnding ? Promise.reject(this.#closedError()) : this.#write(bytes);
+  }
+
+  /** Sends a leading zero of the next response now. If it has none, the connection closes then. */
+  sendZeroAhead(): Promise<void> {
+    this.#zerosAhead++;
+    return this.#write(new Uint8Array(1));
+  }
+
+  /**
+   * Tells a hang-up from a half-close, if the input has ended while an append waits. Both send a FIN,
+   * but a closed socket answers data with a reset (RFC 9293, 3.6.1). The second write then fails.
+   *
+   * @param sendProbe Writes something that a client which still reads can accept.
+   */
+  async probeSender(sendProbe: () => Promise<void>): Promise<void> {
+    const { flow } = this;
+    if (this.#quota === null || !flow.isWaiting || flow.sender !== "connected") return;
+    try {
+      await sendProbe();
+      await sleep(this.#quota.clock, PROBE_MS);
+      if (flow.isWaiting) await sendProbe();
+    } catch {
+      flow.onHangUp();
+    }
   }
 
   /** Sends without blocking and returns the number of bytes sent, possibly 0. Pass the remainder to {@link write}. */
   sendParts(parts: readonly Uint8Array[]): number {
-    if (this.isWriting || this.#isEnding || this.#isMetered) return 0;
+    if (this.isWriting || this.#isEnding || this.#isMetered || this.#zerosAhead > 0) return 0;
     const sent = this.#connection.direct?.sendParts?.(parts) ?? 0;
     this.#hasResponded = true;
     if (sent > 0) this.writes++;
@@ -222,7 +258,9 @@ export class ClientConnection implements Connection {
         if (this.#readSinceMs !== null) {
           return this.#nowMs() - Math.max(this.#readSinceMs, blocksOther ? 0 : this.#progressMs);
         }
-        return Math.min(heldMs, this.#nowMs() - this.#readUntilMs) - HANDLING_MS_MAX;
+        if (this.flow.isWaiting) return 0;
+        const handledSinceMs = Math.max(this.#readUntilMs, this.flow.slowedMs);
+        return Math.min(heldMs, this.#nowMs() - handledSinceMs) - HANDLING_MS_MAX;
       },
       evict: () => {
         if (!this.#isClosed) this.#quota?.onEvicted?.();
@@ -254,9 +292,9 @@ export class ClientConnection implements Connection {
     return this.#quota?.clock.nowMs() ?? 0;
   }
 
-  /** Whether the node is delaying the client, for its quota or for memory. */
+  /** Whether the node is delaying the client, for its quota, for memory or for admission. */
   get isDelayed(): boolean {
-    return this.#wake !== null || this.isAwaitingMemory;
+    return this.#wake !== null || this.isAwaitingMemory || this.flow.isWaiting;
   }
 
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */

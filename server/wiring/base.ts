@@ -84,7 +84,7 @@ export function wireBase(
     metadata,
     settings,
     meter,
-    flowControl: new FlowControl({ clock, store, work }),
+    flowControl: new FlowControl({ clock, nodeId, store, work }),
     cache,
     isLive: (node) => later().liveness.isLive(node),
     isLost: (node) => later().liveness.isLost(node),

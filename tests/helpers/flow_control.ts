@@ -13,5 +13,5 @@ export const NO_DELAY: DelayLimitDeps = { clock: { nowMs: () => 0 }, store: { ap
 
 /** Returns flow control for an idle disk. */
 export function testFlowControl(clock: SimClock = new SimClock()): FlowControl {
-  return new FlowControl({ ...NO_DELAY, clock, work: new ClientWork() });
+  return new FlowControl({ ...NO_DELAY, clock, nodeId: 1, work: new ClientWork() });
 }

@@ -39,6 +39,13 @@ export interface HealthReport {
   readonly verdict: Verdict | null;
 }
 
+/** The recent load of a node as a leader. */
+export interface Load {
+  readonly bytesPerMs: number;
+  /** The average number of appends that wait for admission. */
+  readonly waiting: number;
+}
+
 /** The report of a node without findings. */
 export const EMPTY_REPORT: HealthReport = Object.freeze({
   reached: [],
@@ -69,14 +76,17 @@ export const HEALTH_RPC = defineService("health", {
       ),
     })),
   }),
+  /** Only a saturated node calls it. 0.4 lacks it. */
+  load: rpc<Uint8Array, Load>({ request: RAW, allowsOneShot: true }),
   /** Returns as many bytes as it receives. */
   echo: rpc<Uint8Array, Uint8Array>({ request: RAW, response: RAW, allowsOneShot: true }),
 });
 
 /** Serves the node's current report. */
-export function serveHealth(report: () => HealthReport): Endpoints {
+export function serveHealth(report: () => HealthReport, load: () => Load): Endpoints {
   return serve(HEALTH_RPC, {
     report,
+    load,
     echo: ({ length }) => new Uint8Array(length),
   });
 }

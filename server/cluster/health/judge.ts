@@ -9,7 +9,7 @@
  */
 
 import type { WorkSample } from "../../common/mod.ts";
-import { type HealthReport, PADDING_BYTES, type Verdict } from "./health_calls.ts";
+import { type HealthReport, type Load, PADDING_BYTES, type Verdict } from "./health_calls.ts";
 import { blameLinks } from "./link_blame.ts";
 
 /** Appends stall if their latency reaches `share` of a tick, in `count` of the last `ticks`. */
@@ -20,6 +20,11 @@ const BUSY_BYTES_PER_MS = 1000;
 const SLOW_COMMITS = [{ ms: 100, bytesPerMs: 2000 }, { ms: 300, bytesPerMs: 20_000 }] as const;
 /** The number of consecutive slow samples that make a disk slow, and their minimum ratio to the latency of peers. */
 export const SLOW_DISK = { samples: 5, factor: 10 } as const;
+/**
+ * A node is outpaced if appends have kept waiting for `ticks`, while those of its peers hardly wait, and
+ * one peer carries nearly the same rate. A producer's shared buffer slows all its partitions alike.
+ */
+const OUTPACED = { ticks: 8, waitingMin: 0.5, peerWaitingMax: 0.05, peerRateMin: 0.8 } as const;
 /** Harm that continues for this long is repeated. A tie counts only then, because old reports cause brief ones. */
 const LASTING_TICKS = 8;
 /** A verdict ends this long after the last harm. Each relapse doubles the pause. */
@@ -44,6 +49,8 @@ export interface Samples {
   readonly commits: readonly CommitSample[];
   /** Its own report, and the recent ones of its peers. */
   readonly reports: ReadonlyMap<number, HealthReport>;
+  /** The current loads of all its peers. Empty unless this node is saturated. */
+  readonly peerLoads: readonly Load[];
 }
 
 /** Work that this node has failed to do. */
@@ -75,7 +82,7 @@ export function judge(samples: Samples, last: Judgment | null): Judgment {
   const { nodeId, reports, tick } = samples;
   const others = [...reports].flatMap(([id, report]) => id === nodeId ? [] : report);
   let { episode = null, overloadedUntil = 0 } = last ?? {};
-  const stall = networkHarm(samples, others);
+  const stall = networkHarm(samples, others) ?? loadHarm(samples, others);
   // If the stall has followed the partitions from another node, moving them again won't help.
   if (stall !== null && tick >= overloadedUntil && verdictOf(episode, tick) === null) {
     if (others.some(({ verdict }) => verdict?.cause === "network")) {
@@ -130,6 +137,33 @@ function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | 
     tick: stall.tick,
     reason: `its network is too slow for its appends, which took ${Math.round(stall.appendMs)} ms`,
   };
+}
+
+/** Returns the node's load in the last ticks. */
+export function loadOf({ tickMs, work }: Pick<Samples, "tickMs" | "work">): Load {
+  const averageOf = (field: "ledBytes" | "waitMs") =>
+    work.slice(-OUTPACED.ticks).reduce((sum, each) => sum + each[field], 0) / OUTPACED.ticks /
+    tickMs;
+  return { bytesPerMs: averageOf("ledBytes"), waiting: averageOf("waitMs") };
+}
+
+/** Whether the node's appends keep waiting. One long pause doesn't count. */
+export function isSaturated(samples: Pick<Samples, "tickMs" | "work">): boolean {
+  const waits = samples.work.slice(-OUTPACED.ticks).filter(({ waitMs }) => waitMs > 0);
+  return waits.length >= OUTPACED.ticks - 1 && loadOf(samples).waiting >= OUTPACED.waitingMin;
+}
+
+/** A load into one partition, or one that saturates all nodes, proves nothing about this node. */
+function loadHarm(samples: Samples, others: readonly HealthReport[]): Harm | null {
+  const { peerLoads, tick } = samples;
+  if (!isSaturated(samples) || others.some(({ isOverloaded }) => isOverloaded)) return null;
+  if (peerLoads.some(({ waiting }) => waiting > OUTPACED.peerWaitingMax)) return null;
+  const { bytesPerMs } = loadOf(samples);
+  if (!peerLoads.some((peer) => peer.bytesPerMs >= OUTPACED.peerRateMin * bytesPerMs)) return null;
+  const rate = `${(bytesPerMs / 1000).toFixed(1)} MB/s`;
+  const reason =
+    `its link or disk holds back producers at ${rate}, which another node carries easily`;
+  return { cause: "network", tick, reason };
 }
 
 function diskHarm({ commits }: Samples, others: readonly HealthReport[]): Harm | null {

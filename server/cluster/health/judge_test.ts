@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import type { WorkSample } from "../../common/mod.ts";
-import { EMPTY_REPORT, type HealthReport, PADDING_BYTES } from "./health_calls.ts";
+import { EMPTY_REPORT, type HealthReport, type Load, PADDING_BYTES } from "./health_calls.ts";
 import { type CommitSample, judge, type Judgment, SLOW_DISK, STALL } from "./judge.ts";
 import { findSuspects } from "./link_blame.ts";
 
 /** What node 1 observes at each tick of a period. */
 interface Period extends Partial<WorkSample> {
   ticks?: number;
+  peerLoads?: Load[];
   commit?: Omit<CommitSample, "tick">;
   /** The reports of nodes 1, 2 and so on. The other nodes are down. */
   reports?: Partial<HealthReport>[];
@@ -17,6 +18,7 @@ const SLOW = { promptBytes: 0 };
 const CONGESTED = { ...SLOW, isCongested: true };
 const YIELDING = { verdict: { cause: "network", reason: "slow", isRepeated: false } } as const;
 const STALLING: Period = { appendMs: 900, reports: [CONGESTED, {}, {}] };
+const CARRYING: Load = { bytesPerMs: 2000, waiting: 0 };
 const INCIDENT: Period = { ...STALLING, ticks: 5 };
 
 function faultyTo(...peers: number[]): Partial<HealthReport> {
@@ -33,15 +35,23 @@ function verdictsAfter(periods: readonly Period[]): string {
   const commits: CommitSample[] = [];
   let judgment: Judgment | null = null;
   for (
-    const { appendMs = 5, clientBytes = 20_000, commit, reports = [{}, {}, {}], ticks = 25 }
-      of periods
+    const {
+      appendMs = 5,
+      clientBytes = 20_000,
+      commit,
+      reports = [{}, {}, {}],
+      ticks = 25,
+      ledBytes = 2e6,
+      peerLoads = [],
+      waitMs = 0,
+    } of periods
   ) {
     for (let left = ticks; left > 0; left--) {
-      const tick = work.push({ appendMs, clientBytes });
+      const tick = work.push({ appendMs, clientBytes, ledBytes, waitMs });
       if (commit) commits.push({ ...commit, tick });
       const recent = { work: work.slice(-STALL.ticks), commits: commits.slice(-SLOW_DISK.samples) };
       judgment = judge(
-        { ...recent, nodeId: 1, tick, tickMs: 1000, reports: reportsOf(reports) },
+        { ...recent, nodeId: 1, peerLoads, tick, tickMs: 1000, reports: reportsOf(reports) },
         judgment,
       );
     }
@@ -71,7 +81,11 @@ const ROWS: readonly [verdicts: string, name: string, ...Period[]][] = [
   ["", "a stall that follows the partitions", { ...INCIDENT, reports: [CONGESTED, YIELDING, {}] }, STALLING],
   ["", "a stall in an overloaded cluster", { ...STALLING, reports: [CONGESTED, { isOverloaded: true }, {}] }],
   ["", "one faulty link without a witness", { reports: [{ ...faultyTo(3), reached: [2, 3] }] }],
+  ["", "a bulk load into one partition", { waitMs: 900, peerLoads: [{ ...CARRYING, bytesPerMs: 500 }] }],
+  ["", "a saturated cluster", { waitMs: 900, peerLoads: [CARRYING, { ...CARRYING, waiting: 0.3 }] }],
+  ["", "one long pause", {}, { ticks: 2, waitMs: 9000, peerLoads: [CARRYING] }],
   // Faults.
+  ["1", "a load that only its peers carry", { ticks: 9, waitMs: 900, peerLoads: [CARRYING, CARRYING] }],
   ["1", "stalled appends", INCIDENT],
   ["1,2", "a stall beside a slow disk", { ...INCIDENT, reports: [CONGESTED, { verdict: { ...YIELDING.verdict, cause: "disk" } }, {}] }],
   ["1", "the end of equally slow links", { reports: [{ ...SLOW, ...faultyTo(2, 3) }, SLOW, SLOW] }, { ticks: 1, reports: [faultyTo(2, 3), {}, {}] }],

@@ -16,12 +16,22 @@ import { type Endpoints, type Peers, WARN_AFTER_SHUTDOWN_MS } from "../../rpc/mo
 import { DiskHealth } from "./disk_health.ts";
 import {
   EMPTY_REPORT,
+  HEALTH_RPC,
   type HealthReport,
+  type Load,
   PADDING_BYTES,
   serveHealth,
   type Verdict,
 } from "./health_calls.ts";
-import { judge, type Judgment, type Samples, STALL, stallOf } from "./judge.ts";
+import {
+  isSaturated,
+  judge,
+  type Judgment,
+  loadOf,
+  type Samples,
+  STALL,
+  stallOf,
+} from "./judge.ts";
 import { Link, type LinkDeps, TEST_EVERY_TICKS } from "./link.ts";
 import { findSuspects } from "./link_blame.ts";
 
@@ -46,7 +56,10 @@ export interface NodeHealthDeps {
 
 /** This node's view of which nodes are impaired. */
 export class NodeHealth {
-  readonly endpoints: Endpoints = serveHealth(() => this.#currentReport());
+  readonly endpoints: Endpoints = serveHealth(
+    () => this.#currentReport(),
+    () => loadOf({ tickMs: this.#deps.timeouts.failoverMs, work: this.#work }),
+  );
   readonly metrics: Metrics = [
     defineRowMetrics({
       rows: () => [...this.#deps.metadata().nodes.keys()].map((peer) => ({ peer })),
@@ -64,6 +77,7 @@ export class NodeHealth {
   readonly #deps: NodeHealthDeps;
   readonly #links: Map<number, Link> = new Map();
   #work: WorkSample[] = [];
+  #peerLoads: readonly Load[] = [];
   #report: HealthReport = EMPTY_REPORT;
   #judgment: Judgment | null = null;
   /** The repeated verdicts that need no further log line. */
@@ -107,6 +121,7 @@ export class NodeHealth {
         -STALL.ticks,
       );
       const samples = this.#judge();
+      this.#maybeFetchLoads(samples);
       this.#timeLinks(samples);
       this.#probeLinks(samples);
       if (this.impaired.size > 0) onImpaired();
@@ -124,6 +139,7 @@ export class NodeHealth {
       tickMs: timeouts.failoverMs,
       work: this.#work,
       commits: this.disk.commits,
+      peerLoads: this.#peerLoads,
     };
     const report = this.#ownReport(stallOf(own) !== null);
     const samples = { ...own, reports: this.#peerReports().set(nodeId, report) };
@@ -198,6 +214,17 @@ export class NodeHealth {
       reports.set(peer, { ...received.report, faulty });
     }
     return reports;
+  }
+
+  /** The next judgment has the loads only if all peers respond. New connections pass the backlog. */
+  #maybeFetchLoads(samples: Samples): void {
+    const { peers, timeouts: { failoverMs: timeoutMs } } = this.#deps;
+    this.#peerLoads = [];
+    if (!isSaturated(samples)) return;
+    const calls = [...this.#links.keys()].flatMap((peer) => peers.addressOf(peer) ?? []).map((
+      address,
+    ) => HEALTH_RPC.load.callAddress(peers, address, new Uint8Array(0), { timeoutMs }));
+    Promise.all(calls).then((loads) => this.#peerLoads = loads, () => {});
   }
 
   /** Links are timed only while some work fails. The results say nothing about the next fault. */

@@ -119,7 +119,7 @@ export class PartitionCopy {
   servedMs = 0;
   #trimmedMs = -Infinity;
   #isReadingLog = false;
-  readonly #flow = new Flow({ isBulk: true });
+  readonly #flow = new Flow({ isBackground: true });
 
   // Observations, mostly for `mirror status`.
   /** The last failure, and the time of the first one since the last success. */

@@ -61,11 +61,18 @@ export class Accumulator {
     { flow, isSequenced, lengthBytes }: { flow: Flow; isSequenced: boolean; lengthBytes: number },
   ): PendingAppend {
     const open = this.#openAppends(isSequenced).get(partition);
-    // A light connection must not wait for the admission of a heavy one.
-    if (open?.flow.isHeavy === flow.isHeavy && open.accepts(lengthBytes, null)) return open;
+    if (open?.accepts(lengthBytes, null) && this.mayShare(open.flow, flow)) {
+      open.isShared ||= open.flow !== flow;
+      return open;
+    }
     const append = this.create(partition, { flow, producer: null });
     this.#openAppends(isSequenced).set(partition, append);
     return this.#schedule(append);
+  }
+
+  /** See `FlowControl.mayShare`. */
+  mayShare(first: Flow, second: Flow): boolean {
+    return this.#context.flowControl.mayShare(first, second);
   }
 
   /** Returns an empty append that is not sent until {@link submit} is called. */
@@ -86,8 +93,8 @@ export class Accumulator {
     const { isSequenced, lengthBytes, partition } = append;
     const open = this.#openAppends(isSequenced).get(partition);
     if (
-      lengthBytes <= MERGED_BYTES_MAX && open?.flow.isHeavy === append.flow.isHeavy &&
-      open.accepts(lengthBytes, null)
+      lengthBytes <= MERGED_BYTES_MAX && open?.accepts(lengthBytes, null) &&
+      this.mayShare(open.flow, append.flow)
     ) {
       open.merge(append);
       return open;

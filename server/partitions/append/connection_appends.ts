@@ -48,6 +48,12 @@ export interface OrderedAppends {
   admitted(): Promise<void> | null;
 }
 
+/** The sender of appends. */
+export interface AppendSender extends Owned {
+  /** The flow of its connection. Default: a new one. */
+  readonly flow?: Flow;
+}
+
 /** Owns the partition queues of one connection. Sessions create it with `Broker.openAppends()`. */
 export class ConnectionAppends implements OrderedAppends {
   readonly #routes: Routes;
@@ -58,7 +64,7 @@ export class ConnectionAppends implements OrderedAppends {
 
   constructor(
     { accumulator, routes }: { routes: Routes; accumulator: Accumulator },
-    { owner }: Owned = {},
+    { flow = new Flow(), owner }: AppendSender = {},
   ) {
     this.#writerTag = owner === undefined ? null : writerTagOf(owner);
     this.#routes = routes;
@@ -66,7 +72,7 @@ export class ConnectionAppends implements OrderedAppends {
     this.#context = {
       accumulator,
       clock: routes.clock,
-      flow: new Flow(),
+      flow,
       queues: new ShortLivedMap(),
       hasDroppedError: false,
     };

@@ -18,9 +18,10 @@
  * @module
  */
 
+export { Flow } from "../../replication/mod.ts";
 export { Accumulator } from "./accumulator.ts";
 export { validateTimestamp } from "./batch_checks.ts";
-export { ConnectionAppends, type OrderedAppends } from "./connection_appends.ts";
+export { type AppendSender, ConnectionAppends, type OrderedAppends } from "./connection_appends.ts";
 export { serveAppends } from "./forward.ts";
 export type { BatchWaiter } from "./pending_append.ts";
-export { PutProducer, ValueTooLargeError } from "./put_producer.ts";
+export { PutProducer, type PutWaiter, ValueTooLargeError } from "./put_producer.ts";

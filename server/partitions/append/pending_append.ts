@@ -50,6 +50,7 @@ const NO_LEADER = 0;
 /** The age from which an append in flight is slow, in milliseconds. */
 const SLOW_MS = 10;
 const OVERLOADED = "the node is overloaded, and has appended nothing; retry, or send less";
+const HUNG_UP = "the connection was closed while the append waited, so nothing was appended";
 
 type AppendState = "accumulating" | "local" | "early" | "held" | "decided" | "routed" | "done";
 
@@ -107,6 +108,9 @@ export class PendingAppend implements BatchesWaiter {
   readonly #context: AppendContext;
   /** The flow of the connection that has sent the first batch. */
   readonly flow: Flow;
+  /** Whether it also has batches of other flows. */
+  isShared = false;
+  readonly #arrivedMs: number;
   #ticket: Ticket | null = null;
   readonly #bytesMax: number;
   readonly #records: RecordBatchBuilder;
@@ -138,6 +142,7 @@ export class PendingAppend implements BatchesWaiter {
     this.producer = options.producer;
     this.#context = context;
     this.flow = options.flow;
+    this.#arrivedMs = context.routes.clock.nowMs();
     this.#bytesMax = options.bytesMax;
     this.#records = context.buffers.acquire();
     this.#checkedTopic = options.topic;
@@ -203,6 +208,7 @@ export class PendingAppend implements BatchesWaiter {
     this.#records.addPacked(bytes, 0, bytes.length, count);
     for (const waiter of other.#waiters) this.#waiters = withItem(this.#waiters, waiter);
     if (!other.#isCheckedFor(this.#checkedTopic)) this.#checkedTopic = undefined;
+    this.isShared ||= other.flow !== this.flow;
     other.#markDone();
   }
 
@@ -212,8 +218,13 @@ export class PendingAppend implements BatchesWaiter {
 
   /** Makes the first attempt, as soon as flow control admits it. */
   send(): void {
+    const { flow } = this;
     const ticket = this.#requestAdmission();
-    if (ticket.flight === null) {
+    if (flow.isGone && !this.isShared && (ticket.hasWaited || flow.sender === "dropped")) {
+      flow.sender = "dropped";
+      return this.fail(new UnavailableError(HUNG_UP));
+    }
+    if (ticket.state.name === "waiting") {
       ticket.onAdmitted = () => this.#context.schedule(this);
       ticket.onExpired = () => this.fail(new UnavailableError(OVERLOADED));
       return;
@@ -243,18 +254,18 @@ export class PendingAppend implements BatchesWaiter {
   /** Sends a large append immediately if it can directly follow `previous` in the local log. */
   maybeSendEarly(previous: PendingAppend, queue: AppendListener): void {
     const led = previous.#loggedIn;
-    if (led === null || this.producer !== null) return;
+    if (led === null || this.producer !== null || this.flow.isGone) return;
     if (this.lengthBytes <= this.#context.earlyBytes && !previous.#isLightAndSlow) return;
     if (!this.#isCheckedFor(this.#context.routes.partitionNow(this.partition)?.topic)) return;
     const ticket = this.#requestAdmission();
-    if (ticket.flight === null) ticket.onAdmitted ??= () => queue.maybeSendEarly();
+    if (ticket.state.name === "waiting") ticket.onAdmitted ??= () => queue.maybeSendEarly();
     else this.#maybeAppendTo(led, "early", previous.#rollbacks);
   }
 
   /** Whether a successor should not wait for this append. Beside a bulk load, it would wait for two slow commits. */
   get #isLightAndSlow(): boolean {
     const ticket = this.#ticket;
-    return ticket !== null && ticket.isLight &&
+    return ticket?.state.name === "light" &&
       this.#context.routes.clock.nowMs() - ticket.requestedMs >= SLOW_MS;
   }
 
@@ -399,6 +410,7 @@ export class PendingAppend implements BatchesWaiter {
 
   #markDone({ isCommitted = false } = {}): void {
     this.#state = "done";
+    if (isCommitted) this.#context.flowControl.onCommitted(this.flow, this.#arrivedMs);
     this.#ticket?.window.release(this.#ticket, isCommitted);
     this.#ticket = null;
     this.#context.buffers.release(this.#records);

@@ -16,7 +16,7 @@ import { singleValueBatchBytes, ValueBatches } from "../../records/mod.ts";
 import { isCompacted, type PartitionInfo, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { type Accumulator, APPEND_TARGET_BYTES } from "./accumulator.ts";
 import type { BatchWaiter } from "./pending_append.ts";
-import { Flow } from "../../replication/mod.ts";
+import type { Flow } from "../../replication/mod.ts";
 
 /** Approximate encoding overhead per record. */
 const RECORD_OVERHEAD_BYTES = 8;
@@ -34,6 +34,11 @@ export class ValueTooLargeError extends TooLargeError {
   }
 }
 
+/** The sender of `PUT` values. */
+export interface PutWaiter extends BatchWaiter {
+  readonly flow: Flow;
+}
+
 /** Values for one partition, from one or more connections. */
 class Puts implements BatchWaiter {
   readonly values: Uint8Array[] = listOf();
@@ -41,7 +46,7 @@ class Puts implements BatchWaiter {
   /** Each waiter, with the index of its first value. */
   readonly waiters: { waiter: BatchWaiter; index: number }[] = listOf();
 
-  constructor(readonly partition: PartitionInfo) {}
+  constructor(readonly partition: PartitionInfo, readonly flow: Flow) {}
 
   resolve(firstOffset: number): void {
     for (const { index, waiter } of this.waiters) waiter.resolve(firstOffset + index);
@@ -54,8 +59,6 @@ class Puts implements BatchWaiter {
 
 /** Owns a node's `PUT` values until the end of the event loop turn. Called by `ClusterBroker`. */
 export class PutProducer {
-  /** The messages of all connections are merged, so each topic is one flow. */
-  readonly #flows: WeakMap<PartitionInfo["topic"], Flow> = new WeakMap();
   readonly #accumulator: Accumulator;
   readonly #clock: Clock;
   readonly #encoder: ValueBatches;
@@ -77,7 +80,7 @@ export class PutProducer {
   put(
     partition: PartitionInfo,
     values: readonly Uint8Array[],
-    waiter: BatchWaiter,
+    waiter: PutWaiter,
   ): ValueTooLargeError | null {
     let lengthBytes = 0;
     let largestBytes = 0;
@@ -90,8 +93,11 @@ export class PutProducer {
       return new ValueTooLargeError(batchBytesMax);
     }
     let puts = this.#open.get(partition);
-    if (puts === undefined || puts.lengthBytes + lengthBytes > APPEND_TARGET_BYTES) {
-      puts = new Puts(partition);
+    if (
+      puts === undefined || puts.lengthBytes + lengthBytes > APPEND_TARGET_BYTES ||
+      !this.#accumulator.mayShare(puts.flow, waiter.flow)
+    ) {
+      puts = new Puts(partition, waiter.flow);
       this.#open.set(partition, puts);
       if (this.#ready.push(puts) === 1) queueMicrotask(this.#flush);
     }
@@ -123,10 +129,11 @@ export class PutProducer {
     }
     // Use one append for all batches. Separate appends could be reordered at a segment roll.
     const append = this.#accumulator.join(name, {
-      flow: this.#flows.getOrInsertComputed(topic, () => new Flow()),
+      flow: puts.flow,
       isSequenced: false,
       lengthBytes: puts.lengthBytes,
     });
+    append.isShared ||= puts.waiters.length > 1;
     append.addValues(puts.values, {
       batchBytesMax: batchBytesMaxOf(puts.partition),
       encoder: this.#encoder,

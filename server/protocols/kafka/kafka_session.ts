@@ -65,8 +65,10 @@ const IN_FLIGHT_MAX = 256;
 const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum size of unsent responses, in bytes. Above it, the session stops reading. */
 const UNSENT_BYTES_MAX = 64 * 1024;
-/** Maximum number of bytes to read ahead during a long poll. */
+/** Maximum number of bytes to read ahead during a wait. */
 const READ_AHEAD_BYTES_MAX = 64 * 1024;
+/** Time after which a wait for admission is worth a smaller buffer and a read-ahead. */
+const LONG_WAIT_MS = 50;
 /** Time that a connection may stay open after failed authentication, in milliseconds. */
 const FAILED_LOGIN_MS_MAX = 1000;
 /** Size of the buffer that discards input during that time, in bytes. */
@@ -125,6 +127,9 @@ export class KafkaSession implements Session {
   /** The error that caused the node to close the connection. */
   #failure: unknown = null;
   #wait: DataWait | null = null;
+  /** Whether the session has waited long for admission. */
+  #isHeldBack = false;
+  #probing: Promise<void> | null = null;
   /** A pending read that started during a long poll. */
   #pendingRead: Promise<number | null> | null = null;
   /** Whether the client has closed its sending side. It may still read responses. */
@@ -209,9 +214,11 @@ export class KafkaSession implements Session {
     const { connection } = this.#client;
     try {
       await this.#serveReads();
+      if (connection.flow.isWaiting && !this.#isFinishing) await this.#probeSender();
       await this.#flushResponses();
       if (this.#login.hasFailed) await this.#awaitClose();
     } catch (error) {
+      connection.flow.onHangUp();
       this.#recordFailure(error);
     } finally {
       this.#wait?.cancel();
@@ -494,9 +501,31 @@ export class KafkaSession implements Session {
   async #awaitCapacity(): Promise<void> {
     if (this.#appendsStarted !== null) await this.#appendsStarted;
     this.#appendsStarted = null;
-    if (this.#admitted !== null) await this.#admitted;
+    if (this.#admitted !== null) await this.#awaitAdmission();
     while (this.#isInFlightFull) await this.#awaitCompletion();
     if (this.#isSendQueueFull) await this.#responses.send();
+  }
+
+  /** The appends have their own copies. Many slowed producers must not each keep a large buffer. */
+  async #awaitAdmission(): Promise<void> {
+    const timer = this.#client.guard.after(LONG_WAIT_MS, () => {
+      if (!this.#client.connection.flow.isWaiting) return;
+      if (!this.#retained.mayRetain(this.#reader.bytes.length)) this.#freeFrames();
+      this.#isHeldBack = true;
+      this.#readAhead();
+    });
+    await this.#admitted;
+    this.#isHeldBack = false;
+    timer.cancel();
+  }
+
+  /** The length of a Produce response begins with two zeros, up to thousands of partitions. */
+  #probeSender(): Promise<void> {
+    const { connection } = this.#client;
+    return this.#probing ??= connection.probeSender(async () => {
+      await this.#responses.send();
+      if (this.#inFlight > 0 && !connection.isWriting) await connection.sendZeroAhead();
+    });
   }
 
   /** Decodes a request. Returns `null` if it has already queued the response. */
@@ -545,6 +574,7 @@ export class KafkaSession implements Session {
     const request = new SingleProduce(this.#single, lengthBytes, this.#singleDeps);
     request.onHandled = this.#largeRequest.detachReservation();
     if (request.expectsResponse) this.#responses.add(request);
+    else this.#client.connection.flow.sender = "fireAndForget";
     const batch = this.#reader.bytes.subarray(recordsStart, recordsEnd);
     request.append(batch, {
       appends: this.#orderedAppends(),
@@ -587,6 +617,7 @@ export class KafkaSession implements Session {
     const isProduce = request.api === "Produce";
     const expectsResponse = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = expectsResponse ? this.#responses.reserve(isPrompt) : null;
+    if (!expectsResponse) this.#client.connection.flow.sender = "fireAndForget";
     const buffers = new ResponseBuffers();
     // Produce requests run concurrently, so each one owns its state reservation.
     if (isProduce) buffers.reservation = this.#admission.detachState();
@@ -673,7 +704,9 @@ export class KafkaSession implements Session {
     if (this.#appends?.broker !== broker) {
       this.#appends = {
         broker,
-        ordered: this.#client.connection.meter.counting(broker.openAppends()),
+        ordered: this.#client.connection.meter.counting(
+          broker.openAppends({ flow: this.#client.connection.flow }),
+        ),
       };
     }
     return this.#appends.ordered;
@@ -691,7 +724,7 @@ export class KafkaSession implements Session {
     this.#wait = null;
   }
 
-  /** Keeps reading during a long poll, to detect when the client disconnects. */
+  /** Keeps reading during a wait, to detect when the client disconnects. */
   #readAhead(): void {
     const { bufferedBytes, pendingBytes } = this.#reader;
     const isAtLimit = bufferedBytes >= READ_AHEAD_BYTES_MAX ||
@@ -707,12 +740,13 @@ export class KafkaSession implements Session {
     if (!this.#isServing) return; // `#serveReads` awaits this read
     if (count === null) {
       this.#isInputClosed = true;
+      if (this.#client.connection.flow.isWaiting) this.#client.guard.detach(this.#probeSender());
       return this.#wait?.cancel();
     }
     this.#pendingRead = null;
     this.#reads++;
     this.#reader.filled(count);
-    if (this.#wait !== null) this.#readAhead();
+    if (this.#wait !== null || this.#isHeldBack) this.#readAhead();
   };
 }
 

@@ -136,6 +136,7 @@ export class ResponseSender {
       }
     } catch (error) {
       this.failure = error;
+      this.#connection.flow.onHangUp();
       this.#releaseWritten();
       this.#connection.close(); // also ends the session's next read
     } finally {

@@ -418,7 +418,7 @@ export class ClientSession implements Session {
   /** Handles the current batch of either `PUT`s or `GET`s. Returns `undefined` if it is empty. */
   #flushBatches(): Promise<void> | undefined {
     if (!this.#values.isEmpty) {
-      return this.#values.finish(this.#broker(), this.#writer, this.#connection.meter);
+      return this.#values.finish(this.#broker(), this.#writer, this.#connection);
     }
     if (this.#gets === null) return undefined;
     const { topic, count } = this.#gets;

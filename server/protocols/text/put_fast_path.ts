@@ -10,7 +10,7 @@
 
 import { ResponseWriter } from "../../../client/wire/mod.ts";
 import type { DirectConnection } from "../../../world/mod.ts";
-import type { BatchWaiter } from "../../partitions/mod.ts";
+import type { Flow, PutWaiter } from "../../partitions/mod.ts";
 import type { Access } from "../../auth/mod.ts";
 import type { ClientConnection } from "../mod.ts";
 import { errorText } from "./error_text.ts";
@@ -34,7 +34,7 @@ export interface PutFastPathDeps {
 }
 
 /** The fast path of one session. It uses few objects, because with many connections each object costs a cache miss. */
-export class PutFastPath implements BatchWaiter {
+export class PutFastPath implements PutWaiter {
   /** Number of reads that the fast path has responded to. */
   completedReads = 0;
   readonly #access: PutFastPathDeps["access"];
@@ -54,6 +54,10 @@ export class PutFastPath implements BatchWaiter {
     this.#connection = deps.connection;
     this.#number = deps.number;
     this.#puts = deps.puts;
+  }
+
+  get flow(): Flow {
+    return this.#connection.flow;
   }
 
   /** Whether any `PUT` is awaiting its response. */

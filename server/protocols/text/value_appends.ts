@@ -7,7 +7,7 @@
 import type { ResponseWriter } from "../../../client/wire/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { ValueTooLargeError } from "../../partitions/mod.ts";
-import type { ClientMeter } from "../mod.ts";
+import type { ClientConnection } from "../mod.ts";
 import { errorText } from "./error_text.ts";
 
 /** Maximum total size of a batch, in bytes. It must fit into one RPC. */
@@ -59,27 +59,27 @@ export class ValueAppends {
   async finish(
     broker: Pick<Broker, "put">,
     writer: ResponseWriter,
-    meter?: ClientMeter,
+    { flow, meter }: Pick<ClientConnection, "flow" | "meter">,
   ): Promise<void> {
     const partitions = this.#partitions;
     const requests = this.#requests;
     this.#partitions = new Map();
     this.#requests = [];
     this.#bytes = 0;
-    for (const [partition, { values }] of partitions) meter?.onValues(partition, values);
+    for (const [partition, { values }] of partitions) meter.onValues(partition, values);
     await Promise.all(Array.from(
       partitions,
       ([partition, target]) =>
-        broker.put(partition, target.values).catch((error) => {
+        broker.put(partition, target.values, { flow }).catch((error) => {
           if (!(error instanceof ValueTooLargeError)) throw error;
           // An oversized value must not fail the requests beside it.
           target.tooLarge = error;
           const others = target.values.filter((value) => !error.appliesTo(value));
-          return others.length === 0 ? null : broker.put(partition, others);
+          return others.length === 0 ? null : broker.put(partition, others, { flow });
         }).catch((error) => target.failure = { error }),
     ));
     for (const { failure, tooLarge } of partitions.values()) {
-      if (failure || tooLarge) meter?.onError(errorText(failure?.error ?? tooLarge));
+      if (failure || tooLarge) meter.onError(errorText(failure?.error ?? tooLarge));
     }
     for (const target of requests) {
       const { failure, tooLarge, values } = target;

@@ -1,71 +1,27 @@
 /**
- * Admits appends within a {@link DelayLimit}. As in FQ-CoDel (RFC 8290), light flows go first, and the others get equal
- * bytes. The order is that of fair queueing (Demers, Keshav and Shenker, SIGCOMM 1989).
+ * Admits appends within a {@link DelayLimit}, with max-min fairness.
+ *
+ * The virtual time counts the bytes that a flow with unlimited demand has received, as in fair
+ * queueing (Demers, Keshav and Shenker, SIGCOMM 1989). An append is *light* if its flow has received
+ * less than that, and is admitted at once. The others wait in the order of their virtual finish times.
  *
  * @module
  */
 
 import { bisect, type Clock, Link, LinkedList } from "../../../world/mod.ts";
 import { DelayLimit, type DelayLimitDeps, type Flight } from "./delay_limit.ts";
+import type { Flow } from "./flow.ts";
+import { ADMISSION_WAIT_MS_MAX, ANTICIPATION_MS, CREDIT_BYTES, LIGHT_FACTOR, OVERDUE, RECENT_MS, SWEEP_MS } from "./limits.ts";
 
-/** The token bucket within which a flow is light. */
-const LIGHT = { burstBytes: 64 * 1024, bytesPerMs: 256 } as const;
-/** The bucket shrinks to this part of a waiting flow's share. Otherwise many slowed producers would all be light. */
-const LIGHT_SHARE_MAX = 1 / 2;
-/** Time after a light append for which the strict target applies, in milliseconds. */
-const STRICT_FOR_MS = 2000;
-/** Interval between the checks for overdue and expired appends, while any waits, in milliseconds. */
-const SWEEP_MS = 100;
-/** An admitted append is overdue after this multiple of the last delay, and at least this many milliseconds. */
-const OVERDUE = { factor: 4, minMs: 500 } as const;
-/**
- * The longest wait, in milliseconds. Kafka's clients resend after 30 s. An append that still waited then would follow
- * their later ones, and the backlog would grow.
- */
-export const ADMISSION_WAIT_MS_MAX = 20_000;
+/** An append is admitted as `light` or `heavy`. A heavy one may become `overdue`. */
+type TicketState =
+  | { readonly name: "waiting" }
+  | { readonly name: "light"; readonly flight: Flight }
+  | { readonly name: "heavy"; readonly flight: Flight; readonly link: Link<Ticket> }
+  /** It waits for a quorum or a coordinator, and holds up only its own key. */
+  | { readonly name: "overdue"; readonly flight: Flight };
 
-/** The appends of one connection, or of one background copy. */
-export class Flow {
-  readonly #isBulk: boolean;
-  /** The used part of the token bucket. */
-  #usedBytes = 0;
-  #usedAtMs = 0;
-  /** Number of waiting appends. */
-  #waitingCount = 0;
-  #admitted: PromiseWithResolvers<void> | null = null;
-
-  /** @param options A flow with `isBulk` is never light, because no client waits for it. */
-  constructor({ isBulk = false }: { isBulk?: boolean } = {}) {
-    this.#isBulk = isBulk;
-  }
-
-  /** Resolves when no append waits any longer. `null` if none does. */
-  get admitted(): Promise<void> | null {
-    if (this.#waitingCount === 0) return null;
-    this.#admitted ??= Promise.withResolvers();
-    return this.#admitted.promise;
-  }
-
-  /** Whether its last append was not light. */
-  get isHeavy(): boolean {
-    return this.#isBulk || this.#usedBytes > LIGHT.burstBytes;
-  }
-
-  /** Counts an append, and returns whether it is light. */
-  charge(lengthBytes: number, nowMs: number): boolean {
-    const usedBytes = Math.max(0, this.#usedBytes - LIGHT.bytesPerMs * (nowMs - this.#usedAtMs));
-    this.#usedBytes = Math.min(usedBytes + lengthBytes, LIGHT.bytesPerMs * STRICT_FOR_MS);
-    this.#usedAtMs = nowMs;
-    return !this.isHeavy;
-  }
-
-  addWaiting(count: 1 | -1): void {
-    this.#waitingCount += count;
-    if (this.#waitingCount > 0) return;
-    this.#admitted?.resolve();
-    this.#admitted = null;
-  }
-}
+const WAITING: TicketState = { name: "waiting" };
 
 /** One append's place in a window. Pass it to {@link AppendWindow.release} exactly once. */
 export interface Ticket {
@@ -75,14 +31,10 @@ export interface Ticket {
   /** Appends with the same key get stuck together: those of one partition, or of one transaction. */
   readonly key: string;
   readonly requestedMs: number;
-  /** Whether it has bypassed the queue as a light append. */
-  readonly isLight: boolean;
-  /** Whether it had to wait. Its flow then counts as backlogged until the release. */
-  wasQueued: boolean;
-  /** `null` until it is admitted. */
-  flight: Flight | null;
-  /** Its place among the heavy appends in flight. */
-  link: Link<Ticket> | null;
+  /** Its virtual finish time, in bytes. */
+  readonly finish: number;
+  state: TicketState;
+  hasWaited: boolean;
   /** Called in a microtask, if it is admitted after a wait. */
   onAdmitted: (() => void) | null;
   /** Called after {@link ADMISSION_WAIT_MS_MAX}. It must release the ticket. */
@@ -95,30 +47,32 @@ export interface AppendWindowDeps extends DelayLimitDeps {
   /** When any window of the node last had a light append. They share the disk. */
   readonly light: { lastMs: number };
   readonly onWaited: (waitMs: number) => void;
+  /** Called when an append begins to wait. */
+  readonly onFull: () => void;
   /** Called with the time from each admission to its release. */
-  readonly onEnded: (delayMs: number) => void;
+  readonly onEnded: (delayMs: number, lengthBytes: number) => void;
 }
 
 /** Owns the appends that wait for one destination. */
 export class AppendWindow {
   readonly #deps: AppendWindowDeps;
   readonly #limit: DelayLimit;
-  /** The bytes in flight. Each kind may use the limit, so that neither starves the other. */
+  /** The bytes in flight. Light appends may use the whole limit, and heavy ones the rest. */
   #lightBytes = 0;
   #heavyBytes = 0;
   /** The waiting appends by their virtual finish time, in bytes. The next one is last. */
-  readonly #queue: { ticket: Ticket; finish: number }[] = [];
-  /** The last finish time of each flow, and the number of its queued appends that haven't ended. */
-  readonly #backlogs: WeakMap<Flow, { finish: number; count: number }> = new WeakMap();
-  /** The flows with such appends. One commit can empty the queue, although the overload lasts. */
-  #backloggedFlows = 0;
+  readonly #queue: Ticket[] = [];
+  /** The unreleased appends that had to wait. One commit can empty the queue during an overload. */
+  #backlog = 0;
   #virtualTime = 0;
+  #requestedMs = 0;
   /** The appends that `#heavyBytes` counts. */
   readonly #heavy: LinkedList<Ticket> = new LinkedList();
-  /** The number of overdue appends, by key. They wait for a quorum or a coordinator, and hold up only their own key. */
+  /** The number of overdue appends, by key. */
   readonly #overdue: Map<string, number> = new Map();
   #lastDelayMs = 0;
   #isSweepDue = false;
+  #isAnticipating = false;
 
   constructor(deps: AppendWindowDeps) {
     this.#deps = deps;
@@ -129,38 +83,61 @@ export class AppendWindow {
   request(flow: Flow, { key, lengthBytes }: Pick<Ticket, "key" | "lengthBytes">): Ticket {
     const { clock, light } = this.#deps;
     const requestedMs = clock.nowMs();
-    const shareBytesPerMs = this.#limit.bytesPerMs / this.#backloggedFlows;
-    const weight = Math.max(1, LIGHT.bytesPerMs / (LIGHT_SHARE_MAX * shareBytesPerMs));
-    const isLightFlow = flow.charge(weight * lengthBytes, requestedMs);
-    if (isLightFlow) light.lastMs = requestedMs;
-    this.#limit.isStrict = requestedMs - light.lastMs < STRICT_FOR_MS;
-    const { limitBytes } = this.#limit;
-    const isLight = isLightFlow && this.#lightBytes < limitBytes;
-    const ticket = {
+    if (this.#backlog === 0) {
+      this.#virtualTime += CREDIT_BYTES.idlePerMs * (requestedMs - this.#requestedMs);
+    }
+    this.#requestedMs = requestedMs;
+    const finish = this.#startOf(flow) + lengthBytes;
+    flow.isHeavy = finish > this.#virtualTime;
+    if (!flow.isHeavy && requestedMs - flow.heavyMs > RECENT_MS) light.lastMs = requestedMs;
+    this.#limit.isStrict = requestedMs - light.lastMs < RECENT_MS;
+    flow.finishes.set(this, finish);
+    const ticket: Ticket = {
       window: this,
       flow,
       key,
       lengthBytes,
       requestedMs,
-      isLight,
-      wasQueued: false,
-      flight: null,
-      link: null,
+      finish,
+      state: WAITING,
+      hasWaited: false,
       onAdmitted: null,
       onExpired: null,
     };
-    if (
-      isLight || (this.#nextIndex() < 0 && this.#heavyBytes < limitBytes && !this.#overdue.has(key))
-    ) {
-      this.#admit(ticket, requestedMs);
+    if (this.#mayPass(ticket)) this.#admitLight(ticket, requestedMs);
+    else if (this.#hasRoom && (!flow.isHeavy || this.#nextIndex() < 0) && !this.#overdue.has(key)) {
+      this.#admitHeavy(ticket, requestedMs);
     } else this.#enqueue(ticket);
     return ticket;
+  }
+
+  /** Returns the virtual time at which a flow's next append starts. */
+  #startOf(flow: Flow): number {
+    const creditBytes = flow.isBackground ? 0 : Math.max(CREDIT_BYTES.max, this.#limit.limitBytes);
+    const lastFinish = flow.finishes.get(this) ?? this.#virtualTime - CREDIT_BYTES.initial;
+    return Math.max(lastFinish, this.#virtualTime - creditBytes);
+  }
+
+  /**
+   * Whether an append is light. A slowed flow catches up within the limit instead.
+   *
+   * A flow's part of their space shrinks with the free space, so a small
+   * one always finds some (dynamic thresholds; Choudhury and Hahne, 1998).
+   */
+  #mayPass({ finish, flow, lengthBytes, requestedMs }: Ticket): boolean {
+    if (requestedMs - flow.slowedMs < RECENT_MS) return false;
+    const freeBytes = Math.max(this.#limit.limitBytes, this.#heavyBytes) - this.#lightBytes;
+    return finish <= this.#virtualTime && flow.lightBytes < LIGHT_FACTOR * (freeBytes - lengthBytes);
+  }
+
+  get #hasRoom(): boolean {
+    return this.#heavyBytes === 0 || this.#heavyBytes + this.#lightBytes < this.#limit.limitBytes;
   }
 
   /** Resolves when an append is admitted. */
   async acquire(flow: Flow, append: Pick<Ticket, "key" | "lengthBytes">): Promise<Ticket> {
     const ticket = this.request(flow, append);
-    if (ticket.flight === null) await new Promise<void>((resolve) => ticket.onAdmitted = resolve);
+    if (ticket.state === WAITING) await new Promise<void>((resolve) => ticket.onAdmitted = resolve);
     return ticket;
   }
 
@@ -168,25 +145,27 @@ export class AppendWindow {
   release(ticket: Ticket, hasSucceeded: boolean): void {
     ticket.onAdmitted = null;
     ticket.onExpired = null;
-    if (ticket.wasQueued && --this.#backlogs.get(ticket.flow)!.count === 0) this.#backloggedFlows--;
-    if (ticket.flight === null) {
-      this.#queue.splice(this.#queue.findIndex((each) => each.ticket === ticket), 1);
+    const { lengthBytes, state } = ticket;
+    if (ticket.hasWaited) this.#backlog--;
+    if (state.name === "waiting") {
+      this.#queue.splice(this.#queue.indexOf(ticket), 1);
+      // It has used no share. Otherwise each retry would wait longer.
+      ticket.flow.finishes.set(this, ticket.flow.finishes.get(this)! - lengthBytes);
       return ticket.flow.addWaiting(-1);
     }
-    if (ticket.isLight) this.#lightBytes -= ticket.lengthBytes;
-    else if (ticket.link !== null) this.#removeHeavy(ticket);
+    if (state.name === "light") this.#addLight(ticket.flow, -lengthBytes);
+    else if (state.name === "heavy") this.#removeHeavy(ticket, state.link);
     else this.#addOverdue(ticket.key, -1);
     if (this.#queue.length > 0) this.#limit.onBlocked();
-    const delayMs = this.#limit.end(ticket.flight, hasSucceeded);
+    const delayMs = this.#limit.end(state.flight, hasSucceeded);
     if (hasSucceeded) this.#lastDelayMs = delayMs;
-    this.#deps.onEnded(delayMs);
+    this.#deps.onEnded(delayMs, lengthBytes);
     this.#admitWaiting();
   }
 
-  #removeHeavy(ticket: Ticket): void {
-    ticket.link!.remove();
-    ticket.link = null;
-    this.#heavyBytes -= ticket.lengthBytes;
+  #removeHeavy({ lengthBytes }: Ticket, link: Link<Ticket>): void {
+    link.remove();
+    this.#heavyBytes -= lengthBytes;
   }
 
   #addOverdue(key: string, change: 1 | -1): void {
@@ -209,12 +188,14 @@ export class AppendWindow {
     const nowMs = this.#deps.clock.nowMs();
     const overdueMs = Math.max(OVERDUE.minMs, OVERDUE.factor * this.#lastDelayMs);
     for (const ticket of this.#heavy.toArray()) {
-      if (nowMs - ticket.flight!.startMs < overdueMs) break;
-      this.#removeHeavy(ticket);
+      const { state } = ticket;
+      if (state.name !== "heavy" || nowMs - state.flight.startMs < overdueMs) break;
+      this.#removeHeavy(ticket, state.link);
+      ticket.state = { name: "overdue", flight: state.flight };
       this.#addOverdue(ticket.key, 1);
     }
-    for (const { ticket } of [...this.#queue]) {
-      if (ticket.flight === null && nowMs - ticket.requestedMs >= ADMISSION_WAIT_MS_MAX) {
+    for (const ticket of [...this.#queue]) {
+      if (ticket.state === WAITING && nowMs - ticket.requestedMs >= ADMISSION_WAIT_MS_MAX) {
         ticket.onExpired?.();
       }
     }
@@ -222,52 +203,76 @@ export class AppendWindow {
   }
 
   #nextIndex(): number {
-    return this.#queue.findLastIndex(({ ticket }) => !this.#overdue.has(ticket.key));
+    return this.#queue.findLastIndex(({ key }) => !this.#overdue.has(key));
   }
 
   #admitWaiting(): void {
-    while (this.#queue.length > 0 && this.#heavyBytes < this.#limit.limitBytes) {
+    for (let at = this.#queue.length - 1; at >= 0; at--) {
+      if (this.#queue[at]!.finish > this.#virtualTime) break;
+      if (this.#mayPass(this.#queue[at]!)) this.#admitAt(at);
+    }
+    while (this.#queue.length > 0 && this.#hasRoom) {
       const index = this.#nextIndex();
       if (index < 0) return;
+      if (this.#queue[index]!.finish <= this.#virtualTime) this.#maybeAnticipate();
+      else if (this.#isAnticipating) return;
       this.#admitAt(index);
     }
   }
 
+  /**
+   * A session reads its next request only after an admission. If a flow is behind, the free space is
+   * therefore kept for a moment. Otherwise it would get one small append in each commit.
+   */
+  #maybeAnticipate(): void {
+    if (this.#isAnticipating) return;
+    this.#isAnticipating = true;
+    this.#deps.clock.after(ANTICIPATION_MS, () => {
+      this.#isAnticipating = false;
+      this.#admitWaiting();
+    });
+  }
+
   #enqueue(ticket: Ticket): void {
-    const { flow, lengthBytes } = ticket;
-    const backlog = this.#backlogs.get(flow) ?? { finish: 0, count: 0 };
-    const finish = Math.max(this.#virtualTime, backlog.finish) + lengthBytes;
-    this.#backlogs.set(flow, { finish, count: backlog.count + 1 });
-    if (backlog.count === 0) this.#backloggedFlows++;
-    const index = bisect(this.#queue.length, (at) => this.#queue[at]!.finish > finish);
-    this.#queue.splice(index, 0, { ticket, finish });
-    ticket.wasQueued = true;
-    flow.addWaiting(1);
+    const index = bisect(this.#queue.length, (at) => this.#queue[at]!.finish > ticket.finish);
+    this.#queue.splice(index, 0, ticket);
+    this.#backlog++;
+    ticket.hasWaited = true;
+    ticket.flow.addWaiting(1);
+    this.#deps.onFull();
     this.#maybeScheduleSweep();
   }
 
   #admitAt(index: number): void {
-    const { finish, ticket } = this.#queue.splice(index, 1)[0]!;
+    const ticket = this.#queue.splice(index, 1)[0]!;
     const nowMs = this.#deps.clock.nowMs();
-    // If it jumped to the finish time, a small append would wait for all large ones that have the same.
-    const { lengthBytes } = ticket;
-    this.#virtualTime = Math.max(
-      this.#virtualTime + lengthBytes / (this.#queue.length + 1),
-      finish - lengthBytes,
-    );
-    this.#admit(ticket, nowMs);
+    if (this.#mayPass(ticket)) this.#admitLight(ticket, nowMs);
+    else this.#admitHeavy(ticket, nowMs);
+    if (ticket.flow.isHeavy) ticket.flow.slowedMs = nowMs;
     this.#deps.onWaited(nowMs - ticket.requestedMs);
     queueMicrotask(() => ticket.onAdmitted?.());
     ticket.flow.addWaiting(-1);
   }
 
-  #admit(ticket: Ticket, nowMs: number): void {
-    if (ticket.isLight) this.#lightBytes += ticket.lengthBytes;
-    else {
-      this.#heavyBytes += ticket.lengthBytes;
-      ticket.link = new Link(ticket);
-      this.#heavy.append(ticket.link);
-    }
-    ticket.flight = this.#limit.begin(ticket.lengthBytes, nowMs);
+  #admitLight(ticket: Ticket, nowMs: number): void {
+    this.#addLight(ticket.flow, ticket.lengthBytes);
+    ticket.state = { name: "light", flight: this.#limit.begin(ticket.lengthBytes, nowMs) };
+  }
+
+  #addLight(flow: Flow, changeBytes: number): void {
+    this.#lightBytes += changeBytes;
+    flow.lightBytes += changeBytes;
+  }
+
+  #admitHeavy(ticket: Ticket, nowMs: number): void {
+    const { finish, flow, lengthBytes } = ticket;
+    // The first term lets the time pass although each append is from a new flow.
+    const passed = Math.min(finish, this.#virtualTime + lengthBytes / (this.#queue.length + 1));
+    this.#virtualTime = Math.max(passed, finish - lengthBytes, this.#virtualTime);
+    if (flow.isHeavy) flow.heavyMs = nowMs;
+    this.#heavyBytes += lengthBytes;
+    const link = new Link(ticket);
+    this.#heavy.append(link);
+    ticket.state = { name: "heavy", flight: this.#limit.begin(lengthBytes, nowMs), link };
   }
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { Flow } from "./append_window.ts";
+import { Flow } from "./flow.ts";
 import { DelayLimit } from "./delay_limit.ts";
 
 const BYTES_PER_MS = 25_000;
@@ -60,7 +60,8 @@ Deno.test("AppendWindow admits a light append while it is full, and forgets a ca
   const [first, cancelled, next, light] = [5e6, 1e6, 1e6, 100].map((bytes) =>
     window.request(new Flow(), { key: "t", lengthBytes: bytes })
   );
-  const admitted = () => [first, cancelled, next, light].map((ticket) => ticket!.flight !== null);
+  const admitted = () =>
+    [first, cancelled, next, light].map((ticket) => ticket!.state.name !== "waiting");
   assert.deepEqual(admitted(), [true, false, false, true]);
   window.release(cancelled!, false);
   assert.equal(cancelled!.flow.admitted, null);
@@ -68,17 +69,9 @@ Deno.test("AppendWindow admits a light append while it is full, and forgets a ca
   assert.deepEqual(admitted(), [true, false, true, true]);
 });
 
-Deno.test("AppendWindow counts a producer as heavy only while many others wait", () => {
-  const window = testFlowControl().windowOf(1);
-  const request = (lengthBytes: number, flow = new Flow()) =>
-    window.request(flow, { key: "t", lengthBytes });
-  const bulk = new Flow();
-  for (let i = 0; i < 100; i++) request(1e6, bulk);
-  assert.ok(request(16_000).isLight, "the appends of one flow count once");
-  const crowd = Array.from({ length: 100 }, () => request(1e6));
-  assert.deepEqual([request(16_000).isLight, request(100).isLight], [false, true]);
-  for (const ticket of crowd) window.release(ticket, false);
-  assert.ok(request(16_000).isLight);
+Deno.test("AppendWindow gives small appends the same share as large ones", async () => {
+  const { shares } = await saturate([4000, 100_000, 1e6], { fixedMs: 1, hasLight: false });
+  assert.ok(Math.min(...shares) > 0.3, `${shares}`);
 });
 
 Deno.test("AppendWindow keeps a flow light after slow commits of a quiet node", async () => {
@@ -91,7 +84,7 @@ Deno.test("AppendWindow keeps a flow light after slow commits of a quiet node", 
     window.release(ticket, true);
   }
   for (let i = 0; i < 4; i++) request(1e6);
-  assert.ok(request(16_000).isLight);
+  assert.equal(request(16_000).state.name, "light");
 });
 
 Deno.test("DelayLimit reaches the strict target after a slow first flight", () => {

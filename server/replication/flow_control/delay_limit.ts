@@ -6,17 +6,10 @@
  */
 
 import type { Clock } from "../../../world/mod.ts";
+import { LIMIT_BYTES_MIN, RELAXED_MS, SMALL_BYTES_MAX, STRICT } from "./limits.ts";
 
-/** The smallest limit, in bytes. */
-export const LIMIT_BYTES_MIN: number = 256 * 1024;
-/** The target while no light connection is active, in milliseconds. It is far below the failure timeouts. */
-const RELAXED_MS = 250;
-/** The target beside a light connection: a multiple of the base or the fixed delay, within bounds in milliseconds. */
-const STRICT = { baseFactor: 2, fixedFactor: 6, minMs: 15, maxMs: 100 } as const;
 /** Any target exceeds the fixed delay by this factor. A slow fsync or a long link is no queue. */
 const FIXED_FACTOR = 1.5;
-/** The size up to which the delay of a flight counts as fixed, in bytes. */
-const SMALL_BYTES_MAX = 64 * 1024;
 /** Longer delays count as this one in the base delay, in milliseconds. */
 const BASE_MS_MAX = 500;
 /** The weight of a sample in the base delay. */
@@ -55,11 +48,6 @@ export class DelayLimit {
 
   constructor(deps: DelayLimitDeps) {
     this.#deps = deps;
-  }
-
-  /** The estimated rate of the path. It has a floor, because each slow commit of a quiet node lowers the estimate. */
-  get bytesPerMs(): number {
-    return Math.max(this.#bytesPerMs, LIMIT_BYTES_MIN / RELAXED_MS);
   }
 
   get limitBytes(): number {

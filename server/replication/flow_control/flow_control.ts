@@ -8,9 +8,8 @@ import { LatencyBuckets } from "../../../storage/mod.ts";
 import type { ClientWork } from "../../common/mod.ts";
 import { defineLatency, type Metrics } from "../../metrics/mod.ts";
 import { AppendWindow, type AppendWindowDeps } from "./append_window.ts";
-
-/** Time without a wait that ends a period of saturation, in milliseconds. */
-const SATURATION_GAP_MS = 2000;
+import type { Flow } from "./flow.ts";
+import { RECENT_MS } from "./limits.ts";
 
 /** Owns the windows, and measures the waits of producers and mirrors. */
 export class FlowControl {
@@ -19,8 +18,20 @@ export class FlowControl {
   readonly #deps: AppendWindowDeps;
   readonly #windows: Map<number, AppendWindow> = new Map();
   readonly #waits = new LatencyBuckets();
+  readonly #latencies = new LatencyBuckets();
+  readonly #unslowedLatencies = new LatencyBuckets();
   readonly #saturation = { startMs: 0, lastMs: -Infinity };
   readonly metrics: Metrics = [
+    defineLatency("walrus_produce_duration_seconds", {
+      help:
+        "Time from accepting a batch until it is committed, including admission and forwarding.",
+      histogram: () => this.#latencies.snapshot(),
+    }),
+    defineLatency("walrus_produce_fair_duration_seconds", {
+      help:
+        "The produce duration, without the connections that are slowed for exceeding their share.",
+      histogram: () => this.#unslowedLatencies.snapshot(),
+    }),
     defineLatency("walrus_produce_admission_wait_seconds", {
       help: "Wait of the appends that this node held back, because it could not commit them soon.",
       histogram: () => this.#waits.snapshot(),
@@ -28,16 +39,29 @@ export class FlowControl {
   ];
 
   constructor(
-    { clock, store, work }: Pick<AppendWindowDeps, "clock" | "store"> & { work: ClientWork },
+    { clock, nodeId, store, work }: Pick<AppendWindowDeps, "clock" | "store"> & {
+      nodeId: number;
+      work: ClientWork;
+    },
   ) {
     this.#deps = {
       clock,
       store,
       light: { lastMs: -Infinity },
+      onFull: () => this.#onSaturated(),
       onWaited: (waitMs) => this.#onWaited(waitMs),
       onEnded: (delayMs) => work.addDelay(delayMs),
     };
-    this.copies = new AppendWindow({ ...this.#deps, onWaited: () => {}, onEnded: () => {} });
+    this.copies = new AppendWindow({ ...this.#deps, onFull() {}, onWaited() {}, onEnded() {} });
+    const own = new AppendWindow({
+      ...this.#deps,
+      onWaited: (waitMs) => {
+        work.addWait(waitMs);
+        this.#onWaited(waitMs);
+      },
+      onEnded: (delayMs, lengthBytes) => work.addAppend(delayMs, lengthBytes),
+    });
+    this.#windows.set(nodeId, own);
   }
 
   /** Each leader has a window of its own, so that a failed one holds up no appends to the others. */
@@ -49,13 +73,35 @@ export class FlowControl {
   /** For how long appends have kept waiting, in milliseconds. 0 if they don't wait now. */
   get saturatedMs(): number {
     const { lastMs, startMs } = this.#saturation;
-    return this.#deps.clock.nowMs() - lastMs > SATURATION_GAP_MS ? 0 : Math.round(lastMs - startMs);
+    return this.#deps.clock.nowMs() - lastMs > RECENT_MS ? 0 : Math.round(lastMs - startMs);
+  }
+
+  /**
+   * Whether two flows may share an append, which is charged to the first. One that may have to wait
+   * belongs to one flow, so that it is charged and dropped alone.
+   */
+  mayShare(first: Flow, second: Flow): boolean {
+    if (first === second) return true;
+    if (first.isGone || second.isGone) return false;
+    if (!first.isHeavy && !second.isHeavy) return true;
+    return this.#deps.clock.nowMs() - this.#saturation.lastMs > RECENT_MS;
+  }
+
+  /** Records a committed append, whose first batch arrived at `arrivedMs`. */
+  onCommitted({ slowedMs }: Flow, arrivedMs: number): void {
+    const latencyMs = this.#deps.clock.nowMs() - arrivedMs;
+    this.#latencies.add(latencyMs);
+    if (arrivedMs - slowedMs > RECENT_MS) this.#unslowedLatencies.add(latencyMs);
   }
 
   #onWaited(waitMs: number): void {
-    const nowMs = this.#deps.clock.nowMs();
     this.#waits.add(waitMs);
-    if (nowMs - this.#saturation.lastMs > SATURATION_GAP_MS) this.#saturation.startMs = nowMs;
+    this.#onSaturated();
+  }
+
+  #onSaturated(): void {
+    const nowMs = this.#deps.clock.nowMs();
+    if (nowMs - this.#saturation.lastMs > RECENT_MS) this.#saturation.startMs = nowMs;
     this.#saturation.lastMs = nowMs;
   }
 }

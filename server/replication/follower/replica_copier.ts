@@ -203,7 +203,7 @@ export class ReplicaCopier {
     source: CopySource,
   ): Promise<{ durable: Promise<unknown> }> {
     const { copies } = this.#deps.flowControl;
-    const ticket = await copies.acquire(new Flow({ isBulk: true }), {
+    const ticket = await copies.acquire(new Flow({ isBackground: true }), {
       key: "",
       lengthBytes: located.batch.bytes.length,
     });

@@ -38,8 +38,8 @@ export class AppendMeter {
         () => this.#batches,
       ),
     }),
-    defineLatency("walrus_produce_duration_seconds", {
-      help: "Time from accepting a batch until it is committed.",
+    defineLatency("walrus_produce_commit_duration_seconds", {
+      help: "Time from writing an admitted batch on its leader until it is committed.",
       histogram: () => this.#buckets.snapshot(),
     }),
   ];

@@ -6,6 +6,7 @@
  * @module
  */
 
+import { SMALL_BYTES_MAX } from "../flow_control/mod.ts";
 import { type Log, NO_RECORDS, type RecordBatch } from "../../../storage/mod.ts";
 import {
   assert,
@@ -30,8 +31,6 @@ const WINDOW_REQUESTS = 8;
 const UNBATCHED_MAX = 2;
 /** An append of this size is never batched, in bytes. Buffering it would cost more than a request. */
 const UNBATCHED_BYTES_MIN = 8 * 1024;
-/** A stream is light while it has at most this much in flight, in bytes. */
-const LIGHT_BYTES_MAX = 16 * 1024;
 /** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /**
@@ -366,7 +365,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   /** @param next `null` if the records must be read from the log. */
   #hasCapacityFor(next: { bytes: Uint8Array } | null): boolean {
-    const isLight = next !== null && this.#inFlightBytes + next.bytes.length <= LIGHT_BYTES_MAX;
+    const isLight = next !== null && this.#inFlightBytes + next.bytes.length <= SMALL_BYTES_MAX;
     return this.#window.hasCapacityFor(this, isLight);
   }
 

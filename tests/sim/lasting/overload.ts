@@ -19,7 +19,10 @@ import { SHAPE } from "./rates.ts";
 const STAGES = [1, 10];
 /** The time until a stage is measured, and the duration of that, in milliseconds. */
 const STAGE_MS = { warmUp: 2000, measured: 4000 };
-const PARTITIONS = 6;
+/** A new store writes through its journal first, and later moves those bytes. That costs rate. */
+const WARM_UP_BYTES = 20e6;
+/** The partitions of each topic. */
+export const PARTITIONS = 6;
 const LIGHT_EVERY_MS = 100;
 /** The producers together buffer at most this much, and then drop messages, in bytes. */
 const BUFFERED_BYTES_MAX = 48e6;
@@ -73,7 +76,8 @@ export function drawOverloadCase(seed: number): OverloadCase {
   };
 }
 
-async function startCluster(
+/** Starts the nodes of a case, with the topics `bulk` and `light`. */
+export async function startCluster(
   spec: OverloadCase,
   { build, onLine }: { build: Build; onLine: (line: string) => void },
 ): Promise<DirectedCluster> {
@@ -99,7 +103,7 @@ async function startCluster(
 }
 
 /** Connects to a node, by default the leader. Returns a function that sends a batch, and rejects on an error. */
-async function connectProducer(
+export async function connectProducer(
   { clock, machines, network }: DirectedCluster,
   { index, name, node }: { name: string; index: number; node?: number },
 ): Promise<(records: Uint8Array) => Promise<void>> {
@@ -177,7 +181,7 @@ export async function runOverloadCase(
   let lightCount = 0;
   for (const factor of STAGES) {
     everyMs = baseEveryMs / factor;
-    await clock.runFor(STAGE_MS.warmUp);
+    await clock.runFor(Math.max(STAGE_MS.warmUp, 1000 * WARM_UP_BYTES / capacity));
     shares.fill(0);
     await clock.runFor(STAGE_MS.measured / 2);
     // Later messages may still be in flight at the end.

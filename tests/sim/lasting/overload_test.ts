@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { testSeeds } from "../../helpers/world/test_effort.ts";
+import { runFairShares } from "./fair_shares.ts";
 import { drawOverloadCase, runOverloadCase } from "./overload.ts";
 
 // In seed 5, a saturated disk was called impaired. In 99447448, 22 slowed producers counted as light.
-for (const seed of new Set([5, 99447448, ...testSeeds(3)])) {
+// In 21432601, the batches of 60 producers left no space for a light client.
+for (const seed of new Set([5, 21432601, 99447448, ...testSeeds(3)])) {
   Deno.test(`Overload costs neither the rate nor a leader, seed ${seed}`, async () => {
     const spec = drawOverloadCase(seed);
     const { bytesPerSecond, lightMs, problems } = await runOverloadCase(spec);
@@ -12,5 +14,12 @@ for (const seed of new Set([5, 99447448, ...testSeeds(3)])) {
     assert.ok(bytesPerSecond.at(-1)! > 0.8 * Math.max(...bytesPerSecond), context);
     // This is simulated time. The slowest links need a tenth of it for one batch.
     assert.ok(lightMs.median < 1000, context);
+  });
+}
+
+for (const seed of testSeeds(2)) {
+  Deno.test(`Each producer gets its max-min share, seed ${seed}`, async () => {
+    const { senders } = await runFairShares(seed);
+    assert.deepEqual(senders.filter(({ rate, share }) => rate <= 0.8 * share), []);
   });
 }

@@ -18,6 +18,8 @@ const JOINED_BYTES_MAX = 128 * 1024;
 
 /** Time to keep reading the body of a request that already has its response, in milliseconds. */
 const LINGER_MS = 2000;
+/** A client must accept any number of these (RFC 9110, 15.2). */
+const PROBE: Readonly<Uint8Array> = new TextEncoder().encode("HTTP/1.1 100 Continue\r\n\r\n");
 
 /** The duplex stream of one HTTP connection. `HttpSession` owns it. */
 export class ConnectionStream extends Duplex {
@@ -59,6 +61,7 @@ export class ConnectionStream extends Duplex {
       if (this.#scheduler.isTimeUp) {
         await this.#scheduler.next((count ?? 0) < CHUNK_BYTES_MIN ? "short" : "request");
       }
+      if (count === null) await this.#connection.probeSender(() => this.#connection.write(PROBE));
       this.isReading = false;
       this.reads++;
       if (count === null) return this.push(null);
@@ -66,6 +69,7 @@ export class ConnectionStream extends Duplex {
       this.#readBytes = isFull ? Math.min(2 * into.length, CHUNK_BYTES_MAX) : CHUNK_BYTES_MIN;
       this.push(into.subarray(0, count));
     }).catch((error) => {
+      this.#connection.flow.onHangUp();
       this.#guard.reportIfBug(error);
       this.destroy(error);
     });

@@ -1,0 +1,60 @@
+/**
+ * The unit of fairness: one client connection in any protocol, or one background copy.
+ *
+ * @module
+ */
+
+/** Owns a sender's accounts in the append windows. A connection creates it. */
+export class Flow {
+  /** Such a flow is never light, because no client waits for it. */
+  readonly isBackground: boolean;
+  /** The virtual time up to which it has used its share, by window. */
+  readonly finishes: Map<object, number> = new Map();
+  /** Whether its last append exceeded its share. */
+  isHeavy = false;
+  /** Its light appends in flight, in bytes. */
+  lightBytes = 0;
+  /** When an append beyond its share was last admitted, and when such an append last waited. */
+  heavyMs = -Infinity;
+  slowedMs = -Infinity;
+  /**
+   * - `connected`: the sender may read its responses.
+   * - `fireAndForget`: it has used `acks=0`, so its appends outlast it.
+   * - `gone`: it has hung up. An append that has waited is dropped.
+   * - `dropped`: one was. ⛔ Later ones fail too, so that they leave no gap.
+   */
+  sender: "connected" | "fireAndForget" | "gone" | "dropped" = "connected";
+  #waitingCount = 0;
+  #admitted: PromiseWithResolvers<void> | null = null;
+
+  constructor({ isBackground = false }: { isBackground?: boolean } = {}) {
+    this.isBackground = isBackground;
+  }
+
+  get isWaiting(): boolean {
+    return this.#waitingCount > 0;
+  }
+
+  get isGone(): boolean {
+    return this.sender === "gone" || this.sender === "dropped";
+  }
+
+  /** Resolves when no append waits any longer. `null` if none does. */
+  get admitted(): Promise<void> | null {
+    if (!this.isWaiting) return null;
+    this.#admitted ??= Promise.withResolvers();
+    return this.#admitted.promise;
+  }
+
+  /** ⛔ The sender's successor may pass a waiting append, which would then overwrite a newer value. */
+  onHangUp(): void {
+    if (this.sender === "connected") this.sender = "gone";
+  }
+
+  addWaiting(count: 1 | -1): void {
+    this.#waitingCount += count;
+    if (this.isWaiting) return;
+    this.#admitted?.resolve();
+    this.#admitted = null;
+  }
+}
