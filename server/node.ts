@@ -535,25 +535,25 @@ export class RunningNode implements Node {
         (this.#isUpToDate || this.#identity.hadUsers ? false : null),
       isRolledBack: (hello: Hello) => this.#rollbackDetector?.isRolledBackCopy(hello) ?? false,
     };
-    const admission = admit(view, hello, side);
-    const isEarly = clusterId === null && side === "incoming" && "reject" in admission;
+    const acceptance = admit(view, hello, side);
+    const isEarly = clusterId === null && side === "incoming" && "reject" in acceptance;
     // A rejection without a code means that the caller lacks this node's password, so the caller is not recorded.
-    if (isEarly && admission.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
-    if (isEarly && admission.code === RejectionCode.noCluster) {
-      return { ...admission, reject: admission.reject + this.#election.ballotText };
+    if (isEarly && acceptance.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
+    if (isEarly && acceptance.code === RejectionCode.noCluster) {
+      return { ...acceptance, reject: acceptance.reject + this.#election.ballotText };
     }
-    const isForeign = "reject" in admission && admission.code === RejectionCode.otherCluster;
+    const isForeign = "reject" in acceptance && acceptance.code === RejectionCode.otherCluster;
     if (isForeign && hello.clusterId !== NO_CLUSTER) {
-      this.#onOtherCluster(hello.raftAddress, admission.reject);
+      this.#onOtherCluster(hello.raftAddress, acceptance.reject);
     }
-    if ("ok" in admission && hello.clusterId !== NO_CLUSTER) {
+    if ("ok" in acceptance && hello.clusterId !== NO_CLUSTER) {
       this.#stopIfUnknownMember(hello).catch(() => {});
     }
     // The address in the handshake is more recent than the one in metadata.
-    if ("ok" in admission && side === "incoming" && hello.purpose === "stream") {
+    if ("ok" in acceptance && side === "incoming" && hello.purpose === "stream") {
       this.#peers?.setAddress(hello.nodeId, hello.raftAddress);
     }
-    return admission;
+    return acceptance;
   };
 
   /**

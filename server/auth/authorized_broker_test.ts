@@ -534,8 +534,8 @@ Deno.test("authorizedBroker() requires the read ACL on the topic to show a dead 
 
 Deno.test("authorizedBroker() throttles and charges a call that has no entry in the cost tables", async () => {
   const admitted: CallCost[] = [];
-  const run = <T>(_user: string, admission: CallCost, call: () => Promise<T>) => {
-    admitted.push(admission);
+  const run = <T>(_user: string, memoryGate: CallCost, call: () => Promise<T>) => {
+    admitted.push(memoryGate);
     return call();
   };
   const caller = { ...callerWith([aclFor("delete", "logs")]), storageQuotas: { run } };

@@ -4,7 +4,7 @@
  *
  * A session's call passes through up to four wrappers, and then reaches `cluster_broker.ts`:
  *
- * 1. `protocols/admission.ts` reserves memory.
+ * 1. `protocols/memory_gate.ts` reserves memory.
  * 2. `auth/audited_broker.ts` writes the audit log.
  * 3. `auth/call_costs.ts` throttles the user.
  * 4. `auth/authorized_broker.ts` checks the ACLs.

@@ -4,7 +4,7 @@ import { connectedEnds } from "../../tests/helpers/world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { MemoryPool } from "../common/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
-import { ADMISSION_TIMEOUT_MS } from "./admission.ts";
+import { ADMISSION_TIMEOUT_MS } from "./memory_gate.ts";
 import { ClientConnection, WRITE_CHUNK_BYTES } from "./client_connection.ts";
 import { FakeConnection } from "../../tests/helpers/text/mod.ts";
 

@@ -7,7 +7,7 @@
  * @module
  */
 
-export * from "./admission.ts";
+export * from "./memory_gate.ts";
 export * from "./buffer_budget.ts";
 export * from "./client_connection.ts";
 export * from "./client_listener.ts";

@@ -86,7 +86,7 @@ export class RpcDispatcher {
 
 /**
  * ⛔ A non-member may only request to join and query node addresses. It may be unauthenticated (see
- * `rejectionOfUnknownNode()` in membership/admission.ts) or hold only a join token. By forging a member's Raft message
+ * `rejectionOfUnknownNode()` in membership/peer_acceptance.ts) or hold only a join token. By forging a member's Raft message
  * it could overwrite the log, and with a forged rollback counter it could lock that member out permanently.
  *
  * ⛔ A member must not join, because joining reveals the cluster secret and the request may be relayed by an attacker.

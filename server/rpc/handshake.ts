@@ -188,11 +188,11 @@ export interface Rejection {
  * The decision to accept or reject a node. The reason appears in both nodes' logs, so it should be actionable. The
  * default code is `notNow`.
  */
-export type Admission =
+export type Acceptance =
   | { ok: true }
   | { reject: string; code?: RejectionCode; isFailedLogin?: boolean };
-/** The node's admission policy, for both incoming and outgoing connections. */
-export type Admit = (hello: Hello, side: "incoming" | "outgoing") => Admission;
+/** The node's acceptance policy, for both incoming and outgoing connections. */
+export type Admit = (hello: Hello, side: "incoming" | "outgoing") => Acceptance;
 
 /** One side rejected the other during the handshake. */
 export class HandshakeRejectedError extends Error {
@@ -367,8 +367,10 @@ export function initiateHandshake(
       isCaller: true,
       transcript: [...transcript, body],
     });
-    const admission = options.admit(other, "outgoing");
-    if ("reject" in admission) await sendRejection(session.connection, admission, { hello: other });
+    const acceptance = options.admit(other, "outgoing");
+    if ("reject" in acceptance) {
+      await sendRejection(session.connection, acceptance, { hello: other });
+    }
     return { hello: other, ...session };
   });
 }
@@ -410,9 +412,9 @@ export function acceptHandshake(
       ...rotating &&
         sessionOf(rotating, { generation: key === current ? generation : -1, transcript }),
     };
-    const admission = rejectIfMisdirected(hello, self) ?? options.admit(hello, "incoming");
-    if ("reject" in admission) {
-      await sendRejection(connection, admission, { hello, key, transcript });
+    const acceptance = rejectIfMisdirected(hello, self) ?? options.admit(hello, "incoming");
+    if ("reject" in acceptance) {
+      await sendRejection(connection, acceptance, { hello, key, transcript });
     }
     const { claim, nodeId, purpose } = hello;
     const opening = { purpose, nonce: NO_NONCE, forNode: nodeId, claim, hasPacketMac: false };

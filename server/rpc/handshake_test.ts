@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { ByteWriter, type Connection, MalformedError } from "../../world/mod.ts";
 import { encodeFrame, FrameKind, FrameReader } from "./frame.ts";
 import {
+  type Acceptance,
   acceptHandshake,
-  type Admission,
   decodeHello,
   decodeRejection,
   encodeHello,
@@ -120,7 +120,7 @@ const timeoutMs = 1000;
 
 /** The options that both sides of a test share. */
 function sharedOf({ clock, random }: SimTestWorld) {
-  const admit = (): Admission => ({ ok: true });
+  const admit = (): Acceptance => ({ ok: true });
   return { clock, random, timeoutMs, network: {}, keys: keysOf("ours"), admit };
 }
 
@@ -208,16 +208,16 @@ Deno.test("initiateHandshake() suggests that the address may be a client port", 
 /** Runs a handshake from node 1 to node 3, and returns each side's view of the other. */
 async function meet(
   keys: { caller: NodeKeys; other: NodeKeys },
-  { admission = { ok: true }, forNode = 3 }: { admission?: Admission; forNode?: number } = {},
+  { acceptance = { ok: true }, forNode = 3 }: { acceptance?: Acceptance; forNode?: number } = {},
 ) {
   const world = makeSimWorld();
   const [client, server] = await connectPair(world);
   const seen: Partial<Record<"incoming" | "outgoing", Hello>> = {};
   const shared = {
     ...sharedOf(world),
-    admit: (hello: Hello, side: "incoming" | "outgoing"): Admission => {
+    admit: (hello: Hello, side: "incoming" | "outgoing"): Acceptance => {
       seen[side] = hello;
-      return side === "incoming" ? admission : { ok: true };
+      return side === "incoming" ? acceptance : { ok: true };
     },
   };
   const accepting = acceptHandshake(server, { ...shared, self: () => identity, keys: keys.other });
@@ -248,10 +248,10 @@ Deno.test("A handshake authenticates either both sides or neither", async () => 
 });
 
 Deno.test("A rejection is authenticated only if the rejecting node has the initiator's key", async () => {
-  const admission = { reject: "removed", code: RejectionCode.removed };
+  const acceptance = { reject: "removed", code: RejectionCode.removed };
   const refusalFor = async (caller: NodeKeys, other: NodeKeys) =>
-    (await meet({ caller, other }, { admission })).refusal;
-  const { reject: reason, code } = admission;
+    (await meet({ caller, other }, { acceptance })).refusal;
+  const { reject: reason, code } = acceptance;
   assert.deepEqual(await refusalFor(ours, ours), { reason, code, isAuthenticated: true });
   for (const [caller, other] of [[ours, theirs], [ours, NO_KEYS], [NO_KEYS, ours]] as const) {
     assert.deepEqual(await refusalFor(caller, other), { reason, code, isAuthenticated: false });
@@ -280,7 +280,7 @@ Deno.test("acceptHandshake() rejects a proof that is replayed from another conne
   const proved: boolean[] = [];
   for (const replay of [false, true]) {
     const [client, server] = await connectPair(world);
-    const admit = (hello: Hello, side: "incoming" | "outgoing"): Admission => {
+    const admit = (hello: Hello, side: "incoming" | "outgoing"): Acceptance => {
       if (side === "incoming") proved.push(hello.isAuthenticated);
       return { ok: true };
     };

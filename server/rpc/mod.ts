@@ -11,7 +11,7 @@ export * from "./codecs.ts";
 export * from "./dispatcher.ts";
 export * from "./service.ts";
 export {
-  type Admission,
+  type Acceptance,
   HandshakeRejectedError,
   type Hello,
   NO_CLUSTER,

@@ -168,11 +168,11 @@ export class RpcServer {
       const session = await acceptHandshake(connection, {
         ...this.#options,
         admit: (hello, side) => {
-          const admission = admit(hello, side);
-          if ("reject" in admission && admission.isFailedLogin) {
+          const acceptance = admit(hello, side);
+          if ("reject" in acceptance && acceptance.isFailedLogin) {
             loginThrottle.recordFailure(connection);
           }
-          return admission;
+          return acceptance;
         },
         timeoutMs: HANDSHAKE_TIMEOUT_MS,
       });

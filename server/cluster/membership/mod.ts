@@ -1,11 +1,11 @@
 /**
- * Cluster membership: admission and authentication of peers, bootstrap and join, registration in metadata, and
+ * Cluster membership: acceptance and authentication of peers, bootstrap and join, registration in metadata, and
  * rotation of the cluster secret. Uses `raft/`, `server/metadata`, `server/rpc` and `cluster/placement`.
  *
  * @module
  */
 
-export * from "./admission.ts";
+export * from "./peer_acceptance.ts";
 export * from "./unavailable_nodes.ts";
 export * from "./bootstrap_guard.ts";
 export * from "./cluster_keys.ts";

@@ -10,7 +10,7 @@ import { type Address, type Clock, formatAddress } from "../../../world/mod.ts";
 import { type BackgroundJob, type BackgroundJobs, RejectedError } from "../../common/mod.ts";
 import { HandshakeRejectedError, type Peers, RejectionCode } from "../../rpc/mod.ts";
 import { DISCOVERY_RPC } from "./peer_discovery.ts";
-import { PASSWORD_ADVICE } from "./admission.ts";
+import { PASSWORD_ADVICE } from "./peer_acceptance.ts";
 
 /** Interval between two probes of an address, in milliseconds. `known` applies if it is another name of a member. */
 const PROBE_MS = { unknown: 5000, known: 60_000 } as const;

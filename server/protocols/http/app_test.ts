@@ -8,7 +8,7 @@ import {
   testBudgets,
   testGuard,
 } from "../../../tests/helpers/protocols/mod.ts";
-import { Admission } from "../mod.ts";
+import { MemoryGate } from "../mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { makeApp, openApiOf } from "./app.ts";
 import type { AppEnv } from "./common/routes.ts";
@@ -71,7 +71,7 @@ Deno.test("makeApp() serves unauthenticated metrics only if configured, and only
     connection: idleConnection(),
     guard: testGuard(clock),
   };
-  const env = { session: { admission: new Admission(client, { decompresses: true }), client } };
+  const env = { session: { memoryGate: new MemoryGate(client, { decompresses: true }), client } };
   const statusOf = async (host: string, hasPublicMetrics: boolean) => {
     const parts = {
       hasPublicMetrics,

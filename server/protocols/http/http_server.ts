@@ -153,7 +153,7 @@ export class HttpServer implements SessionServer {
     const bytes = await response.bytes();
     const chunks = largeValues.isEmpty ? [bytes] : await largeValues.expand(bytes);
     const lengthBytes = chunks.reduce((sum, { length }) => sum + length, 0);
-    const reservation = session.admission.respond(lengthBytes);
+    const reservation = session.memoryGate.respond(lengthBytes);
     if (reservation !== null) guard.detach(closed.then(reservation.release));
     // A trailing newline makes the output readable in a terminal.
     const end = response.headers.get("content-type") === "application/json" ? "\n" : "";
@@ -172,20 +172,20 @@ async function sendEvents(
     session: HttpSession;
   },
 ): Promise<void> {
-  const { admission, client: { guard } } = session;
+  const { memoryGate, client: { guard } } = session;
   let onDrained = () => {};
   outgoing.on("drain", guard.wrap(() => onDrained()));
   outgoing.on("close", guard.wrap(() => onDrained()));
   outgoing.flushHeaders();
   // Release the reservation, because a stream can last for days. It covers at most 100 partitions.
-  admission.releaseState();
+  memoryGate.releaseState();
   for await (const event of events) {
     const chunks = largeValues.isEmpty ? [event] : await largeValues.expand(event);
     if (outgoing.destroyed) return;
-    admission.responses.countSent(event.length);
+    memoryGate.responses.countSent(event.length);
     const hasCapacity = chunks.map((chunk) => outgoing.write(chunk)).at(-1);
     if (!hasCapacity) await new Promise<void>((resolve) => onDrained = resolve);
-    admission.releaseMessage();
+    memoryGate.releaseMessage();
   }
   outgoing.end();
 }

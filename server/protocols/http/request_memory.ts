@@ -1,5 +1,5 @@
 /**
- * Reserves memory for an HTTP request before its route runs (see `admission.ts`).
+ * Reserves memory for an HTTP request before its route runs (see `memory_gate.ts`).
  *
  * @module
  */
@@ -24,15 +24,15 @@ const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|poll|produce|producers)$/;
  * @throws {UnavailableError} if the reservation times out.
  */
 export async function admitMemory(context: Context<AppEnv>): Promise<void> {
-  const { env: { session: { admission, client } }, req, var: { access } } = context;
-  context.set("access", overlay(access, { broker: () => admission.broker(access.broker()) }));
+  const { env: { session: { memoryGate, client } }, req, var: { access } } = context;
+  context.set("access", overlay(access, { broker: () => memoryGate.broker(access.broker()) }));
   if (WORKER_PATH.test(req.path)) return;
   // Read the body first, to keep the reservation order. A JSON body is already read, and lines are streamed.
   const type = mediaTypeOf(req.header("content-type"));
   if (req.raw.body !== null && type !== JSON_TYPE && type !== LINES_TYPE) await req.arrayBuffer();
   const topic = TOPIC_PATH.exec(req.path)?.[1] ?? null;
   const partitions = BATCH_PATH.test(req.path) ? 1 : client.budgets.partitionCount(topic);
-  await admission.begin({
+  await memoryGate.begin({
     bytes: PARTITION_STATE_BYTES * partitions,
     mayGrow: req.raw.body === null,
     trafficClass: trafficClassOf(req),

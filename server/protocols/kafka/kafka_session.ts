@@ -17,10 +17,10 @@ import type { HeldRequest } from "../../features/groups/mod.ts";
 import type { DataWait, OrderedAppends } from "../../partitions/mod.ts";
 import {
   type AcceptedClient,
-  Admission,
   DisconnectError,
   LARGE_REQUEST_BYTES_MIN,
   LargeRequest,
+  MemoryGate,
   type OpenSession,
   RetainedBuffer,
   type Session,
@@ -96,7 +96,7 @@ export class KafkaSession implements Session {
   readonly #client: AcceptedClient;
   readonly #deps: KafkaDeps;
   readonly #retained: RetainedBuffer;
-  readonly #admission: Admission;
+  readonly #memoryGate: MemoryGate;
   readonly #reader: FrameReader;
   readonly #largeRequest: LargeRequest;
   readonly #responses: ResponseSender;
@@ -147,8 +147,8 @@ export class KafkaSession implements Session {
     this.#deps = deps;
     const retained = new RetainedBuffer(client.budgets.reads);
     this.#retained = retained;
-    const memory = new Admission(client, { decompresses: false });
-    this.#admission = memory;
+    const memory = new MemoryGate(client, { decompresses: false });
+    this.#memoryGate = memory;
     memory.body = new LargeRequest(client);
     this.#largeRequest = memory.body;
     this.#reader = new FrameReader({
@@ -227,7 +227,7 @@ export class KafkaSession implements Session {
       connection.close();
       this.#responses.discard();
       this.#retained.release();
-      this.#admission.end();
+      this.#memoryGate.end();
       this.#largeRequest.detachReservation()?.();
     }
     if (this.#responses.failure !== null) this.#recordFailure(this.#responses.failure);
@@ -344,7 +344,7 @@ export class KafkaSession implements Session {
           await busy;
           this.#updateFrameLimit();
           this.#largeRequest.detachReservation()?.();
-          const backoff = this.#admission.backoff();
+          const backoff = this.#memoryGate.backoff();
           if (backoff !== undefined) await backoff;
         }
         if (this.#reader.isMidFrame && scheduler.isTimeUp) await scheduler.next("request");
@@ -433,7 +433,7 @@ export class KafkaSession implements Session {
     }
     this.#largeRequest.stopStallTimer();
     const frame = bytes.subarray(start, end);
-    // Throttle before admission, so that a delayed request holds no memory for its response. A large request keeps the
+    // Throttle before the memory gate, so that a delayed request holds no memory for its response. A large request keeps the
     // reservation for its own bytes. The pool evicts it if other clients are waiting for that memory.
     const delay = apiOf(frame)?.isLookup ? connection.awaitLookup(lengthBytes) : undefined;
     const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
@@ -448,15 +448,15 @@ export class KafkaSession implements Session {
     const first = apiOf(frame) === APIS.Produce ? steps.next() : null;
     if (first?.done) return first.value;
     const { access, budgets } = this.#client;
-    // Skip admission for unauthenticated clients. They receive no partition data and must not delay other clients.
+    // Skip the memory gate for unauthenticated clients. They receive no partition data and must not delay other clients.
     const estimate = estimateOf(frame, budgets.partitionCount(null));
-    const admitted = access.mustLogIn ? undefined : this.#admission.begin(estimate);
+    const admitted = access.mustLogIn ? undefined : this.#memoryGate.begin(estimate);
     return admitted?.then(() => this.#runSteps(steps)) ?? this.#runSteps(steps);
   }
 
   #serveDecoded(request: Request | null, lengthBytes: number): Promise<void> | undefined {
     if (request === null) {
-      this.#admission.end();
+      this.#memoryGate.end();
       this.#largeRequest.detachReservation()?.();
       return;
     }
@@ -620,7 +620,7 @@ export class KafkaSession implements Session {
     if (!expectsResponse) this.#client.connection.flow.sender = "fireAndForget";
     const buffers = new ResponseBuffers();
     // Produce requests run concurrently, so each one owns its state reservation.
-    if (isProduce) buffers.reservation = this.#admission.detachState();
+    if (isProduce) buffers.reservation = this.#memoryGate.detachState();
     const { access, connection: { meter } } = this.#client;
     nameClient(meter, request);
     meter.onRequest(access);
@@ -639,7 +639,7 @@ export class KafkaSession implements Session {
       const slices = encoded instanceof Promise ? await encoded : encoded;
       if (!isProduce) {
         const isFetch = api === "Fetch";
-        buffers.reservation = this.#admission.respond(lengthOf(slices), { isFetch });
+        buffers.reservation = this.#memoryGate.respond(lengthOf(slices), { isFetch });
         // The encoder has copied small records. Without this, a stalled client would hold them twice.
         if (isFetch) buffers.keepOnly(new Set(slices.map(({ buffer }) => buffer)));
       }
@@ -652,7 +652,7 @@ export class KafkaSession implements Session {
       if (this.#isLoggedOut && !isBug(error)) return this.finish();
       throw error;
     } finally {
-      if (!isProduce) this.#admission.end();
+      if (!isProduce) this.#memoryGate.end();
     }
   }
 
@@ -674,7 +674,7 @@ export class KafkaSession implements Session {
     return {
       ...this.#shared,
       // Fetch reserves memory per read, so that it can continue with other partitions instead of waiting.
-      broker: api === "Fetch" ? access.broker() : this.#admission.broker(access.broker()),
+      broker: api === "Fetch" ? access.broker() : this.#memoryGate.broker(access.broker()),
       mustLogIn: access.mustLogIn,
       version,
       client: { id: clientId ?? "", host: this.#host },
@@ -691,7 +691,7 @@ export class KafkaSession implements Session {
   #held(payloads: readonly Uint8Array[]): HeldRequest {
     const { end, start } = this.#reader;
     const onCharged = () => {
-      this.#admission.onCharged();
+      this.#memoryGate.onCharged();
       this.#freeFrames();
     };
     // A decoded string may take two bytes per character.

@@ -1,5 +1,5 @@
 /**
- * Classifies a Kafka request before it is decoded: its memory estimate (see `admission.ts`) and how it is throttled.
+ * Classifies a Kafka request before it is decoded: its memory estimate (see `memory_gate.ts`) and how it is throttled.
  *
  * @module
  */
@@ -76,7 +76,7 @@ export function apiOf(bytes: Uint8Array, start = 0): ApiSchema | undefined {
 }
 
 /**
- * Returns the arguments of `Admission.begin()`.
+ * Returns the arguments of `MemoryGate.begin()`.
  *
  * @param partitions Number of partitions in the cluster.
  */

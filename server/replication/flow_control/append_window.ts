@@ -11,7 +11,15 @@
 import { bisect, type Clock, Link, LinkedList } from "../../../world/mod.ts";
 import { DelayLimit, type DelayLimitDeps, type Flight } from "./delay_limit.ts";
 import type { Flow } from "./flow.ts";
-import { ADMISSION_WAIT_MS_MAX, ANTICIPATION_MS, CREDIT_BYTES, LIGHT_FACTOR, OVERDUE, RECENT_MS, SWEEP_MS } from "./limits.ts";
+import {
+  ADMISSION_WAIT_MS_MAX,
+  ANTICIPATION_MS,
+  CREDIT_BYTES,
+  LIGHT_FACTOR,
+  OVERDUE,
+  RECENT_MS,
+  SWEEP_MS,
+} from "./limits.ts";
 
 /** An append is admitted as `light` or `heavy`. A heavy one may become `overdue`. */
 type TicketState =
@@ -127,7 +135,8 @@ export class AppendWindow {
   #mayPass({ finish, flow, lengthBytes, requestedMs }: Ticket): boolean {
     if (requestedMs - flow.slowedMs < RECENT_MS) return false;
     const freeBytes = Math.max(this.#limit.limitBytes, this.#heavyBytes) - this.#lightBytes;
-    return finish <= this.#virtualTime && flow.lightBytes < LIGHT_FACTOR * (freeBytes - lengthBytes);
+    return finish <= this.#virtualTime &&
+      flow.lightBytes < LIGHT_FACTOR * (freeBytes - lengthBytes);
   }
 
   get #hasRoom(): boolean {

@@ -64,7 +64,10 @@ async function connect(
     return () => client.put(`bulk/${index}`, value);
   }
   const http = new HttpConnection(await clock.settle(connectTo(cluster, "n1")), clock);
-  const request = encodeHttpRequest({ line: `POST /v1/topics/bulk/batches?partition=${index}`, body });
+  const request = encodeHttpRequest({
+    line: `POST /v1/topics/bulk/batches?partition=${index}`,
+    body,
+  });
   return async () => {
     const response = await http.exchange(request, { timeoutMs: 30_000 });
     if (response?.status !== 200) throw new Error(`HTTP status ${response?.status}`);
@@ -90,7 +93,10 @@ export async function runFairShares(
   const random = new SeededRandom(`shares ${seed}`);
   const capacity = random.between(4e6, 15e6);
   const disk = { diskBytesPerSecond: [capacity], flushMs: random.between(1, 5) };
-  const cluster = await startCluster({ ...drawOverloadCase(seed), ...disk }, { build, onLine() {} });
+  const cluster = await startCluster({ ...drawOverloadCase(seed), ...disk }, {
+    build,
+    onLine() {},
+  });
   const { clock } = cluster;
   const senders = drawSenders(random, capacity);
   for (const [at, sender] of senders.entries()) {

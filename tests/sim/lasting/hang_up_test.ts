@@ -31,7 +31,9 @@ for (const [sender, count] of [["acks=-1", 0], ["acks=0", 1], ["HTTP", 0]] as co
     connection.close();
     await clock.settle(Promise.all(bulk));
     await clock.runFor(3000);
-    const { json } = await clock.settle(sendHttp(cluster, { line: "GET /v1/topics/light/offsets" }));
+    const { json } = await clock.settle(
+      sendHttp(cluster, { line: "GET /v1/topics/light/offsets" }),
+    );
     assert.equal(json.partitions[0].lastStableOffset, count);
     cluster.finish();
   });

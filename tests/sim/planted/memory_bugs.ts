@@ -6,8 +6,8 @@
 
 import type { Edit, PlantedBug } from "./bugs.ts";
 
-const ADMISSION = "server/protocols/admission.ts";
-const ADMISSION_TEST = "tests/sim/memory/admission_test.ts";
+const ADMISSION = "server/protocols/memory_gate.ts";
+const ADMISSION_TEST = "tests/sim/memory/memory_gate_test.ts";
 const TIGHT_TEST = "tests/sim/memory/tight_memory_test.ts";
 const REUSE_TEST: [string, string] = ["tests/sim/memory/buffer_reuse_test.ts", "only its own"];
 const GROUP_QUOTAS = "server/features/groups/group_quotas.ts";
@@ -24,7 +24,7 @@ function tested(rule: string, [file, filter]: [string, string], edit: Edit): Pla
 /** The planted bugs of this file, by name. */
 export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
   routesNotAdmitted: tested(
-    "Y1: every request passes admission control",
+    "Y1: every request passes the memory gate",
     [ADMISSION_TEST, "loses no delivery attempt"],
     {
       file: "server/protocols/http/app.ts",
@@ -45,7 +45,7 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     [TIGHT_TEST, "Every request"],
     {
       file: "server/protocols/kafka/kafka_session.ts",
-      from: "this.#admission.onCharged();",
+      from: "this.#memoryGate.onCharged();",
       to: "",
     },
   ),

@@ -27,9 +27,9 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     ROTATION_TEST,
     "tokens of a removed node",
   ], {
-    file: "server/cluster/membership/admission.ts",
-    from: " || !hello.isOutdated) return admission;",
-    to: " || !hello.isOutdated || hello.isAuthenticated) return admission;",
+    file: "server/cluster/membership/peer_acceptance.ts",
+    from: " || !hello.isOutdated) return acceptance;",
+    to: " || !hello.isOutdated || hello.isAuthenticated) return acceptance;",
   }),
   oldConnectionStays: bug("a connection authenticates with the new secret, or is closed", [
     ROTATION_TEST,

@@ -31,7 +31,7 @@ export const PLANTED_UPGRADE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "if (false) {",
   }),
   olderNodeIsAdmitted: bug("UP3: peers reject the handshake of a node that is too old", {
-    file: "server/cluster/membership/admission.ts",
+    file: "server/cluster/membership/peer_acceptance.ts",
     from: "if (tooOld !== null) return",
     to: "if (false) return",
     filter: "missed the finalization",

@@ -6,7 +6,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../../../auth/mod.ts";
-import { type AcceptedClient, Admission, type EndOptions, type Session } from "../../mod.ts";
+import { type AcceptedClient, type EndOptions, MemoryGate, type Session } from "../../mod.ts";
 import { ConnectionStream } from "./connection_stream.ts";
 import type { Problem } from "./problems.ts";
 
@@ -45,7 +45,7 @@ export class HttpSession implements Session {
     /** The request's `X-Forwarded-For` header. */
     readonly from: string | null;
   } | null = null;
-  readonly admission: Admission;
+  readonly memoryGate: MemoryGate;
   readonly stream: ConnectionStream;
   readonly #load: () => Promise<SessionServer>;
   readonly #ended = Promise.withResolvers<void>();
@@ -74,7 +74,7 @@ export class HttpSession implements Session {
     client.connection.isThrottledBySession = true; // see `accessOf()`
     this.number = number;
     this.#load = load;
-    this.admission = new Admission(client, { decompresses: true });
+    this.memoryGate = new MemoryGate(client, { decompresses: true });
     this.stream = new ConnectionStream(client);
     // Both listeners run before those of `node:http`.
     this.stream.once("end", client.guard.wrap(() => this.#destroyRequests()));
@@ -180,7 +180,7 @@ export class HttpSession implements Session {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#responded = promise;
     await previousResponse;
-    const backoff = this.admission.backoff();
+    const backoff = this.memoryGate.backoff();
     if (backoff !== undefined) await backoff;
     const { scheduler } = this.client.budgets;
     // Don't schedule the requests of a closed connection. Thousands could wait in a scheduler lane and hold memory.
@@ -188,7 +188,7 @@ export class HttpSession implements Session {
     try {
       if (!this.stream.destroyed) await respond().then(() => closed);
     } finally {
-      this.admission.end();
+      this.memoryGate.end();
       this.bodyBytes = 0;
       resolve();
     }

@@ -37,8 +37,8 @@ export class RequestBody {
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
     const { guard } = session.client;
-    session.admission.body = new LargeRequest(session.client);
-    this.#largeRequest = session.admission.body;
+    session.memoryGate.body = new LargeRequest(session.client);
+    this.#largeRequest = session.memoryGate.body;
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isLineStream = mediaTypeOf(type) === LINES_TYPE;
     this.isLineStream = isLineStream;
@@ -83,7 +83,7 @@ export class RequestBody {
       },
       pull: async () => {
         // Release the state reservation. A line stream can last for days and has no per-partition state.
-        if (isLineStream) session.admission.releaseState();
+        if (isLineStream) session.memoryGate.releaseState();
         const bufferedBytes = isLineStream ? lineBytes : session.bodyBytes;
         const reserving = this.#isReleased ? undefined : this.#largeRequest.begin({
           pendingBytes: expectedBytes(),

@@ -104,7 +104,7 @@ export const BATCH_ROUTES: readonly Route[] = [
       "The base offset or the error of each batch",
     ),
   }, async (call) => {
-    const { broker, context, params: { topic }, query, session: { admission, client } } = call;
+    const { broker, context, params: { topic }, query, session: { memoryGate, client } } = call;
     const partitions = query.partitions.split(",").map(Number);
     await writablePartition(broker, partitionIn(topic, 0));
     const body = new Uint8Array(await context.req.arrayBuffer());
@@ -112,7 +112,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     if (batches.length !== partitions.length) {
       throw invalidRequest(`expected ${partitions.length} record batches: one for each partition`);
     }
-    await admission.begin({
+    await memoryGate.begin({
       bytes: PARTITION_STATE_BYTES * batches.length,
       mayGrow: false,
       trafficClass: REQUEST_CLASSES.other,
@@ -162,7 +162,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
     const { offset, waitMs } = query;
     let { topicId = null } = query;
-    const { responses } = session.admission;
+    const { responses } = session.memoryGate;
     const poll = async () => {
       const maxBytes = responses.reserve(query.maxBytes);
       const found = await readBatches(broker, { ...deps, maxBytes, offset, partition, topicId });
@@ -173,7 +173,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     };
     const { bytes, nextOffset } = await longPoll(poll, {
       clock,
-      memory: session.admission,
+      memory: session.memoryGate,
       waitMs,
       startWait: (targets, leftMs) => broker.waitForData(targets, leftMs),
       wait: (dataWait) => untilAborted(stopSignals, dataWait.done).then(() => dataWait.cancel()),

@@ -72,7 +72,7 @@ export const KEY_ROUTES: readonly Route[] = [
       search: ENCODER.encode(search),
       after: after === undefined ? null : decode("after", after),
       count: limit,
-      bytesMax: session.admission.responses.reserve(PAGE_BYTES_MAX),
+      bytesMax: session.memoryGate.responses.reserve(PAGE_BYTES_MAX),
     };
     let page = await broker.tables.page(params.topic, selection);
     const shown = after === undefined ? await findShownKey(search, call) : null;

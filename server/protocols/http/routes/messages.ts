@@ -150,8 +150,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     query: MessagesQuery,
     response: jsonOf(MessagePage, "Messages in timestamp order"),
   }, async (call) => {
-    const { closed, query, session: { admission, client } } = call;
-    const bytesMax = admission.responses.reserve(PAGE_BYTES_MAX);
+    const { closed, query, session: { memoryGate, client } } = call;
+    const bytesMax = memoryGate.responses.reserve(PAGE_BYTES_MAX);
     const { after, offset, time } = query;
     const isBackward = after === undefined && offset === undefined && time === undefined;
     const reading = await beginReading(call, { query, isBackward, aheadBytesMax: () => bytesMax });
@@ -173,7 +173,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     },
   }, async (call) => {
     const { broker, closed, context, headers: { "last-event-id": lastId }, session } = call;
-    const { responses } = session.admission;
+    const { responses } = session.memoryGate;
     const { reader, selection: { isAllPartitions }, topic } = await beginReading(call, {
       query: { ...call.query, ...(lastId && { after: lastId }) },
       isBackward: false,

@@ -16,7 +16,7 @@ import { type Clock, sleep, untilAborted } from "../../../../world/mod.ts";
 import { errorCodeOf, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import type { DataWait, Readiness } from "../../../partitions/mod.ts";
-import { type Admission, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
+import { type MemoryGate, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
 import { readBatches, WAIT_MS_MAX } from "./batches.ts";
 import { httpCodeOf, STATUSES } from "../common/problems.ts";
 import { BYTES_TYPE } from "../common/request_body.ts";
@@ -83,7 +83,7 @@ export const POLL_ROUTE: Route = route("POST /v1/topics/{topic}/poll", {
   },
 }, async (call) => {
   const { context, json, params, query, session } = call;
-  await session.admission.begin({
+  await session.memoryGate.begin({
     bytes: PARTITION_STATE_BYTES * json.partitions.length,
     mayGrow: true,
     trafficClass: REQUEST_CLASSES.consumer,
@@ -97,7 +97,7 @@ class Poll {
   readonly #call: RouteCall;
   readonly #options: PollOptions;
   readonly #clock: Clock;
-  readonly #memory: Admission;
+  readonly #memory: MemoryGate;
   /** The readiness of each partition, in request order. A read resets it to `idle`. */
   readonly #readiness: Readiness[];
   readonly #found: Map<number, PolledBatches> = new Map();
@@ -116,7 +116,7 @@ class Poll {
     this.#call = call;
     this.#options = options;
     this.#clock = call.session.client.clock;
-    this.#memory = call.session.admission;
+    this.#memory = call.session.memoryGate;
     this.#readiness = options.partitions.map(() => "idle");
     this.#topicId = options.topicId ?? null;
     this.#deadlineMs = this.#clock.nowMs() + options.waitMs;

@@ -253,7 +253,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
       waitMs,
       worker: worker ?? client.connection.remote,
       // Reserve nothing during the wait, because thousands of workers may be waiting.
-      bytesMax: () => session.admission.responses.limitOf(PAGE_BYTES_MAX),
+      bytesMax: () => session.memoryGate.responses.limitOf(PAGE_BYTES_MAX),
       signals: [closed, session.finishing],
     });
     const jobs = acquired.flatMap((messages) => jobsOf(messages, { holder, largeValues }));

@@ -12,7 +12,7 @@ import type { Broker } from "../../../broker/mod.ts";
 import type { HeldRequest } from "../../../features/groups/mod.ts";
 import type { DataWait, OrderedAppends } from "../../../partitions/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
-import type { Admission, SessionBudgets } from "../../mod.ts";
+import type { MemoryGate, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
 import type { FetchSessionSlot } from "./fetch_session.ts";
 import type { Redirects } from "./redirects.ts";
@@ -74,7 +74,7 @@ export interface Call {
   readonly clock: Clock;
   readonly budgets: SessionBudgets;
   /** The memory of this request's reads and waits. */
-  readonly memory: Pick<Admission, "large" | "responses" | "resume" | "suspend">;
+  readonly memory: Pick<MemoryGate, "large" | "responses" | "resume" | "suspend">;
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs(responseBytes: number): number;
   /** Whether the connection supports vectored writes, so that a response in many slices costs no extra copy. */

@@ -5,7 +5,7 @@ import { RealClock } from "../../../../world/real/mod.ts";
 import { addValues, producedBatch } from "../../../../tests/helpers/records/mod.ts";
 import type { FetchedMessages } from "../../../partitions/mod.ts";
 import { MemoryPool } from "../../../common/mod.ts";
-import { Admission } from "../../mod.ts";
+import { MemoryGate } from "../../mod.ts";
 import { idleConnection, testBudgets } from "../../../../tests/helpers/protocols/mod.ts";
 import type { RequestOf } from "../frames.ts";
 import type { Call } from "./api.ts";
@@ -48,7 +48,7 @@ async function response(
     fetchSession: () => ({ resolve: () => null }),
     isFinishing: () => false,
     supportsVectoredWrites: () => supportsVectoredWrites,
-    memory: new Admission({ budgets, clock, connection: idleConnection() }, {
+    memory: new MemoryGate({ budgets, clock, connection: idleConnection() }, {
       decompresses: false,
     }),
     onSent: (release: () => void) => releases.push(release),

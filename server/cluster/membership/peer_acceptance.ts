@@ -6,7 +6,7 @@
 
 import { formatAddress } from "../../../world/mod.ts";
 import {
-  type Admission,
+  type Acceptance,
   ClaimKind,
   type Hello,
   NO_CLUSTER,
@@ -26,7 +26,7 @@ const TOKEN_TEXT =
   "run walrus join-token on the host of a member, and start the new node with --join-token";
 
 /** The local state on which {@link admit} decides. */
-export interface AdmissionView {
+export interface AcceptanceView {
   nodeId: number;
   incarnation: string;
   /** `null` until this node has created or joined a cluster. */
@@ -48,12 +48,12 @@ export interface AdmissionView {
 
 /** Decides from a peer's `hello` whether to accept an inbound or outbound connection. */
 export function admit(
-  view: AdmissionView,
+  view: AcceptanceView,
   hello: Hello,
   side: "incoming" | "outgoing",
-): Admission {
-  const admission = admitByIdentity(view, hello, side);
-  if ("reject" in admission || !hello.isOutdated) return admission;
+): Acceptance {
+  const acceptance = admitByIdentity(view, hello, side);
+  if ("reject" in acceptance || !hello.isOutdated) return acceptance;
   // Check this last, so that a removed or rolled-back node receives the rejection that stops it.
   return {
     reject:
@@ -63,10 +63,10 @@ export function admit(
 }
 
 function admitByIdentity(
-  view: AdmissionView,
+  view: AcceptanceView,
   hello: Hello,
   side: "incoming" | "outgoing",
-): Admission {
+): Acceptance {
   const rejection = side === "outgoing"
     ? rejectionOfWelcome(hello)
     : rejectionOfUnknownNode(view, hello);
@@ -132,7 +132,7 @@ function admitByIdentity(
 }
 
 /** ⛔ A node with a key connects only to authenticated peers. A non-member could use the address of a stopped node. */
-function rejectionOfWelcome({ claim, isAuthenticated, nodeId }: Hello): Admission | null {
+function rejectionOfWelcome({ claim, isAuthenticated, nodeId }: Hello): Acceptance | null {
   if (isAuthenticated || claim.kind === ClaimKind.nothing) return null;
   return { reject: `node ${nodeId} at this address failed to authenticate as a cluster member` };
 }
@@ -141,7 +141,7 @@ function rejectionOfWelcome({ claim, isAuthenticated, nodeId }: Hello): Admissio
  * ⛔ This is the only place that admits a peer that is unauthenticated or has only a join token. Such a peer can call
  * only the RPCs that `authorizeNonMember()` (rpc/dispatcher.ts) allows.
  */
-function rejectionOfUnknownNode(view: AdmissionView, hello: Hello): Admission | null {
+function rejectionOfUnknownNode(view: AcceptanceView, hello: Hello): Acceptance | null {
   const { claim: { kind }, clusterId, isAuthenticated, nodeId } = hello;
   const isNew = clusterId === NO_CLUSTER && hello.purpose === "visit";
   if (isAuthenticated && (kind !== ClaimKind.token || isNew)) return null;
@@ -168,7 +168,7 @@ function rejectionOfUnknownNode(view: AdmissionView, hello: Hello): Admission | 
 /** Ends each rejection for different cluster passwords. Such a rejection has no code of its own. */
 export const PASSWORD_ADVICE = "give both nodes the same --cluster-password-file";
 
-function passwordText({ needsPassword }: AdmissionView, { claim, nodeId }: Hello): string {
+function passwordText({ needsPassword }: AcceptanceView, { claim, nodeId }: Hello): string {
   if (!needsPassword) {
     return `node ${nodeId} has a password, but its peer has none: ${PASSWORD_ADVICE}`;
   }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ClaimKind, type Hello, NO_CLUSTER, RejectionCode } from "../../rpc/mod.ts";
 import type { NodeInfo } from "../../metadata/mod.ts";
-import { type AdmissionView, admit, RejectionTracker } from "./admission.ts";
+import { type AcceptanceView, admit, RejectionTracker } from "./peer_acceptance.ts";
 
 const view = {
   hasContactedMajority: false,
@@ -77,7 +77,7 @@ const member: Hello = {
   pastNodeEpochs: { confirmed: runOf(1), pending: [] },
   rollbackCounter: 7,
 };
-const node1: AdmissionView = {
+const node1: AcceptanceView = {
   nodeId: 1,
   incarnation: "own",
   clusterId: CLUSTER,
@@ -110,11 +110,11 @@ function admitRun(
 function replyTo(
   claim: keyof typeof ClaimKind,
   hello: Partial<Hello>,
-  view: Partial<AdmissionView> = {},
+  view: Partial<AcceptanceView> = {},
 ): string {
   const given = { ...member, isAuthenticated: false, claim: { kind: ClaimKind[claim], endS: 0 } };
-  const admission = admit({ ...node1, ...view }, { ...given, ...hello }, "incoming");
-  return "ok" in admission ? "ok" : `${admission.code ?? 0} ${admission.reject}`;
+  const acceptance = admit({ ...node1, ...view }, { ...given, ...hello }, "incoming");
+  return "ok" in acceptance ? "ok" : `${acceptance.code ?? 0} ${acceptance.reject}`;
 }
 
 Deno.test("admit() trusts nothing in the hello of an unauthenticated node", () => {
@@ -183,26 +183,26 @@ Deno.test("admit() accepts no substitute for the password, and includes advice i
 });
 
 Deno.test("admit() rejects a second process of a node while the registered one is connected", () => {
-  const admission = admitRun(runOf(2), true);
-  assert.ok("reject" in admission);
-  assert.equal(admission.code, RejectionCode.alreadyRunning);
-  assert.match(admission.reject, /directory of node 2 is running at n2:6002/);
+  const acceptance = admitRun(runOf(2), true);
+  assert.ok("reject" in acceptance);
+  assert.equal(acceptance.code, RejectionCode.alreadyRunning);
+  assert.match(acceptance.reject, /directory of node 2 is running at n2:6002/);
 });
 
 Deno.test("admit() rejects a directory with a lower rollback counter than the node has reported", () => {
-  const admission = admitRun(runOf(2), false, { isRolledBack: true });
-  assert.ok("reject" in admission);
-  assert.equal(admission.code, RejectionCode.rolledBackCopy);
+  const acceptance = admitRun(runOf(2), false, { isRolledBack: true });
+  assert.ok("reject" in acceptance);
+  assert.equal(acceptance.code, RejectionCode.rolledBackCopy);
   assert.match(
-    admission.reject,
+    acceptance.reject,
     /node 2 was rolled back: .* Move the data directory aside and keep it/,
   );
 });
 
 Deno.test("admit() distinguishes a node of another cluster from a joining node", () => {
   const texts = [runOf(3), NO_CLUSTER].map((clusterId) => {
-    const admission = admitRun(runOf(1), false, { clusterId });
-    return "reject" in admission ? admission.reject : "";
+    const acceptance = admitRun(runOf(1), false, { clusterId });
+    return "reject" in acceptance ? acceptance.reject : "";
   });
   assert.deepEqual(texts, [
     `node 2 belongs to cluster ${runOf(3)}, node 1 to ${CLUSTER}`,
@@ -216,13 +216,13 @@ Deno.test("admit() accepts a restarted node, and a reconnect in the registered e
 });
 
 Deno.test("admit() permanently rejects a node that does not support the metadata version", () => {
-  const admission = admitRun(runOf(1), false, { metadataFormat: 4 });
-  assert.ok("reject" in admission);
-  assert.match(admission.reject, /node 2 supports metadata up to .* upgrade node 2$/);
-  const inContact = { reason: admission.reject, code: admission.code!, isAuthenticated: true };
+  const acceptance = admitRun(runOf(1), false, { metadataFormat: 4 });
+  assert.ok("reject" in acceptance);
+  assert.match(acceptance.reject, /node 2 supports metadata up to .* upgrade node 2$/);
+  const inContact = { reason: acceptance.reject, code: acceptance.code!, isAuthenticated: true };
   assert.equal(
     new RejectionTracker(2000).record(1, inContact, { ...view, isServing: true }),
-    admission.reject,
+    acceptance.reject,
   );
 });
 

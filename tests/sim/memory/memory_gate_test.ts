@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { STALL_MS_MAX, UnavailableError } from "../../../server/common/mod.ts";
-import { Admission, ClientConnection, overlay } from "../../../server/protocols/mod.ts";
+import { ClientConnection, MemoryGate, overlay } from "../../../server/protocols/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { testBudgets } from "../../helpers/protocols/mod.ts";
 import { connectedEnds } from "../../helpers/world/connected_ends.ts";
@@ -92,7 +92,7 @@ Deno.test("A large queue message stays leased if the attempt to return it is rej
   const pool = memory.pool("largeMessages");
   const connection = new ClientConnection(connectedEnds()[0]);
   const budgets = { ...testBudgets(clock), memory, largeMessages: pool };
-  const admission = new Admission({ budgets, clock, connection }, { decompresses: true });
+  const memoryGate = new MemoryGate({ budgets, clock, connection }, { decompresses: true });
   let returns = 0;
   const giveBack = () => {
     returns++;
@@ -100,7 +100,7 @@ Deno.test("A large queue message stays leased if the attempt to return it is rej
   };
   const broker = overlay(node.broker, { queues: overlay(node.broker.queues, { giveBack }) });
   const other = pool.charge(pool.capacityBytes, { owner: "other" });
-  const taken = admission.broker(broker).queues.take({
+  const taken = memoryGate.broker(broker).queues.take({
     queue: "q",
     topics: [{ topic: "busy", partitions: null }],
     holder: node.broker.queues.newLeaseHolder(),

@@ -1,15 +1,15 @@
 /**
- * Memory admission control for HTTP and Kafka requests. Sessions apply it to every request, so handlers need no
+ * Memory the memory gate for HTTP and Kafka requests. Sessions apply it to every request, so handlers need no
  * memory accounting of their own. docs/internals/memory.md defines the pools and the rules. A request passes these steps:
  *
  * | step | memory pool | reserves |
  * | ---- | ----------- | -------- |
  * | its body is read (large_request.ts) | `largeRequests` | the bytes that have arrived |
- * | {@link Admission.begin} | `requestState` | an estimate for each partition and item that it may touch |
+ * | {@link MemoryGate.begin} | `requestState` | an estimate for each partition and item that it may touch |
  * | its handler reads records (response_memory.ts) | `responses` | the read's size limit |
- * | its handler calls {@link Admission.broker} | `largeMessages` | a message above 1 MiB, decompressed |
- * | {@link Admission.suspend} | `connections` | what it retains while it waits, instead of all the above |
- * | {@link Admission.respond} | the last pool that it used | the response's size, until the client has read it |
+ * | its handler calls {@link MemoryGate.broker} | `largeMessages` | a message above 1 MiB, decompressed |
+ * | {@link MemoryGate.suspend} | `connections` | what it retains while it waits, instead of all the above |
+ * | {@link MemoryGate.respond} | the last pool that it used | the response's size, until the client has read it |
  *
  * Y2: to prevent deadlock, a request waits for the pools only in this order. No request waits for `responses` or
  * `connections`.
@@ -74,7 +74,7 @@ export interface Estimate {
 const NO_ESTIMATE: Estimate = { bytes: 0, mayGrow: false, trafficClass: REQUEST_CLASSES.other };
 
 /** Owns the memory reservations of one connection. Only one request at a time may use it. */
-export class Admission implements PollMemory {
+export class MemoryGate implements PollMemory {
   /** The reservation of the current request's body. The session sets and releases it. */
   body: LargeRequest | null = null;
   readonly responses: ResponseMemory;
