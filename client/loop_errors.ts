@@ -78,7 +78,7 @@ export class LoopErrors {
   readonly report = (error: Error): void => {
     const { fail, onError = warn } = this.#options;
     try {
-      onError(error);
+      Promise.resolve(onError(error)).catch(fail); // It may be an async function.
     } catch (thrown) {
       fail(thrown);
     }
