@@ -23,7 +23,7 @@ const FAILURE_LOG_MS = 60_000;
 export const CONNECTION_STEP_MS = 0.25;
 
 /**
- * Admission control for accepting a connection, handling its first request, or closing it. See `Scheduler.admit()`.
+ * Waits for a turn before accepting a connection, handling its first request, or closing it. See `Scheduler.admit()`.
  *
  * Accepts share a scheduler lane with first requests, so they cannot outpace them. Connections that wait for their
  * first request are unauthenticated, and the number of those is limited.

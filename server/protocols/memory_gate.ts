@@ -1,5 +1,5 @@
 /**
- * Memory the memory gate for HTTP and Kafka requests. Sessions apply it to every request, so handlers need no
+ * The memory gate for HTTP and Kafka requests. Sessions apply it to every request, so handlers need no
  * memory accounting of their own. docs/internals/memory.md defines the pools and the rules. A request passes these steps:
  *
  * | step | memory pool | reserves |

@@ -70,7 +70,7 @@ export class StorageAccount {
     return Math.max(0, this.#limit.waitMs(nowMs) - (priority === "finish" ? OVERDRAFT_MS : 0));
   }
 
-  /** Resolves with true on admission, or false after `waitMsMax`. Returns `undefined` if admitted immediately. */
+  /** Resolves with true on entry, or false after `waitMsMax`. Returns `undefined` if admitted immediately. */
   enter(priority: Priority, waitMsMax: number): Promise<boolean> | undefined {
     const waiting = this.#waiting[priority];
     if (waiting.size === 0 && this.delayMs(priority) === 0) return undefined;

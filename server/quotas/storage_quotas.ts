@@ -54,13 +54,13 @@ export class ThrottledError extends UnavailableError {}
 /** How a call waits for the `state` account, and what it is charged. */
 export interface CallCost {
   readonly priority: Priority;
-  /** Maximum time to wait for admission before the call fails, in milliseconds. */
+  /** Maximum time to wait for entry before the call fails, in milliseconds. */
   readonly waitMsMax: number;
   /** Whether the call proceeds after `waitMsMax` instead of failing. */
   readonly isNeverRejected?: boolean;
   /** An estimate of the later charge in bytes, for calls that may exceed {@link RESERVED_BYTES}. */
   readonly expectedBytes?: number;
-  /** Bytes to charge on admission, for writes that no other component charges. */
+  /** Bytes to charge on entry, for writes that no other component charges. */
   readonly bytes: number;
 }
 
@@ -140,7 +140,7 @@ export class StorageQuotas {
   /**
    * Runs a call that may store state, once the user's account admits it.
    *
-   * @throws {ThrottledError} asynchronously, if admission times out. The call did not run.
+   * @throws {ThrottledError} asynchronously, if entry times out. The call did not run.
    */
   run<T>(user: string, cost: CallCost, call: () => Promise<T>): Promise<T> {
     const account = this.#accountOf(user, "state");
@@ -149,10 +149,10 @@ export class StorageQuotas {
       this.charge(user, "state", cost.bytes);
       return this.#runCall(account, call, Math.max(RESERVED_BYTES, cost.expectedBytes ?? 0));
     };
-    const admission = account.enter(cost.priority, cost.waitMsMax);
-    if (admission === undefined) return begin();
+    const entry = account.enter(cost.priority, cost.waitMsMax);
+    if (entry === undefined) return begin();
     this.throttledCalls++;
-    return admission.then((isAdmitted) => {
+    return entry.then((isAdmitted) => {
       if (isAdmitted || cost.isNeverRejected) return begin();
       throw new ThrottledError(
         `user ${user} has exceeded its quota of ${this.#deps.rateOf(user)} bytes per second ` +

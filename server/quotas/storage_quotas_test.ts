@@ -21,8 +21,8 @@ function setUp() {
   );
   const [here, there] = nodes as [StorageQuotas, StorageQuotas];
   /** Returns the time at which the call started. */
-  const call = (admission: CallCost, user = "ann") =>
-    here.run(user, admission, () => Promise.resolve(clock.nowMs()));
+  const call = (entry: CallCost, user = "ann") =>
+    here.run(user, entry, () => Promise.resolve(clock.nowMs()));
   return { call, clock, here, rates, there };
 }
 

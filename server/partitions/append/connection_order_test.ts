@@ -18,6 +18,7 @@ import { ConnectionAppends } from "./connection_appends.ts";
 import { APPEND_RPC } from "./forward.ts";
 import { PutProducer } from "./put_producer.ts";
 import type { Routes } from "../routing/routes.ts";
+import { Flow } from "../../replication/mod.ts";
 import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 
 const CONNECTIONS = 3;
@@ -200,6 +201,7 @@ function ownLeader() {
   const told: unknown[] = [];
   const put = (partition: string, ...lengths: number[]) =>
     puts.put(routes.partitionNow(partition)!, lengths.map((length) => new Uint8Array(length)), {
+      flow: new Flow(),
       resolve: (offset) => told.push(offset),
       reject: (error) => told.push(errorCodeOf(error)),
     });

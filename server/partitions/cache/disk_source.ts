@@ -107,8 +107,8 @@ async function takePrefetched(
 
 async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promise<LocatedMessages> {
   const { count, log, maxBytes, offset } = requested;
-  const memoryGate = buffers.begin(count);
-  if (memoryGate !== undefined) await memoryGate;
+  const slot = buffers.begin(count);
+  if (slot !== undefined) await slot;
   try {
     const lease = buffers.take(maxBytes);
     const limits = lease === undefined ? { maxBytes } : { maxBytes, window: lease.bytes };

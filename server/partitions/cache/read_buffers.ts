@@ -1,5 +1,5 @@
 /**
- * Provides the buffers of reads, and bounds their number by the memory gate.
+ * Provides the buffers of reads, and bounds their number with read slots.
  *
  * @module
  */
@@ -55,7 +55,7 @@ export class ReadBuffers {
 
   /**
    * Admits a read of `count` messages. Returns `undefined` if it can start now, or else a promise to await.
-   * Without the memory gate, 1,000 concurrent fetches of 1 MB would block all other clients for seconds.
+   * Without read slots, 1,000 concurrent fetches of 1 MB would block all other clients for seconds.
    */
   begin(count: number): Promise<void> | undefined {
     const lane = laneOf(count);

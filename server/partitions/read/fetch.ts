@@ -48,7 +48,7 @@ import {
 } from "./segment_reads.ts";
 
 const NO_BYTES = new Uint8Array(0);
-/** Maximum size of a read that needs no the memory gate by `ReadBuffers`, in bytes. */
+/** Maximum size of a read that needs no slot of `ReadBuffers`, in bytes. */
 const TAIL_BYTES_MAX = 128 * 1024;
 
 /** `"stale"` means that the segment was sealed or compacted during the read, so the fetch must be retried. */

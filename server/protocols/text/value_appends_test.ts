@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { ResponseWriter } from "../../../client/wire/mod.ts";
 import { DiskFullError } from "../../../storage/mod.ts";
+import { Flow } from "../../partitions/mod.ts";
+import { ClientMeter } from "../client_meter.ts";
 import { ValueAppends } from "./value_appends.ts";
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
@@ -32,7 +34,10 @@ Deno.test("ValueAppends makes one append per partition and responds to each requ
           if (partition === full) return Promise.reject(new DiskFullError("no room"));
           return Promise.resolve(100);
         };
-        await appends.finish({ put }, writer);
+        await appends.finish({ put }, writer, {
+          flow: new Flow(),
+          meter: new ClientMeter(undefined),
+        });
         assert.deepEqual(writer.bytes, expected.bytes);
         assert.deepEqual(calls, [...partitions]);
         assert.equal(appends.isEmpty, true);

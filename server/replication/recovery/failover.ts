@@ -250,10 +250,10 @@ export class Failover {
     if (!this.#deps.isRaftLeader()) this.#due = [];
     while (this.#startableCount > 0 && !this.#awaitsScheduler) {
       const count = Math.min(this.#startableCount, RECOVERY_BATCH_SIZE_MAX);
-      const admission = this.#deps.clock.scheduler.admit("takeover", count * START_COST_MS);
-      this.#awaitsScheduler = admission !== undefined;
-      if (admission === undefined) this.#start(count);
-      admission?.then(() => {
+      const turn = this.#deps.clock.scheduler.admit("takeover", count * START_COST_MS);
+      this.#awaitsScheduler = turn !== undefined;
+      if (turn === undefined) this.#start(count);
+      turn?.then(() => {
         this.#awaitsScheduler = false;
         if (this.#deps.isRaftLeader()) this.#start(count);
         this.#startDue();
