@@ -5,6 +5,7 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
 import { joinBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
@@ -16,7 +17,8 @@ const BODY_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 64 * 1024;
 /** A large request is written in chunks of this size. Each chunk counts as progress for the timeout. */
 const WRITE_BYTES = 256 * 1024;
-const LINE_FEED = 0x0a;
+/** The search for the end of the headers decodes this much at a time. */
+const SCAN_BYTES = 512;
 const STATUS_LINE = /^HTTP\/1\.([01]) (\d{3})\b/;
 const STATUSES_WITHOUT_BODY: readonly number[] = [204, 304];
 
@@ -39,10 +41,9 @@ export interface ExchangeOptions {
 export class HttpConnection {
   readonly #connection: Connection;
   readonly #clock: Clock;
-  readonly #decoder = new TextDecoder();
-  readonly #buffer = new Uint8Array(READ_BYTES);
+  readonly #buffer = Buffer.alloc(READ_BYTES);
   /** The received but unparsed slice of the buffer. */
-  #unread: Uint8Array = this.#buffer.subarray(0, 0);
+  #unread: Buffer = this.#buffer.subarray(0, 0);
   /** The read that is pending while the connection is idle. It detects a close by the node. */
   #idleRead: Promise<boolean> | null = null;
   #progressMs = 0;
@@ -130,7 +131,7 @@ export class HttpConnection {
     const idleRead = this.#idleRead;
     this.#idleRead = null;
     if (idleRead !== null && !await idleRead) throw new Error("The connection is closed.");
-    const head = await this.#readUntil(/\n\r?\n$/);
+    const head = await this.#readUntil(/\n\r?\n/);
     const [, minorVersion, code] = STATUS_LINE.exec(head) ?? [];
     if (code === undefined) throw new Error("The response is not HTTP.");
     const status = Number(code);
@@ -157,22 +158,25 @@ export class HttpConnection {
   async #readChunks(): Promise<Uint8Array[]> {
     const chunks: Uint8Array[] = [];
     for (let capacity = BODY_BYTES_MAX;; capacity -= chunks.at(-1)!.length) {
-      const length = parseInt(await this.#readUntil(/\n$/), 16);
+      const length = parseInt(await this.#readUntil(/\n/), 16);
       if (length === 0) break;
       chunks.push(await this.#readBytes(length, capacity));
-      await this.#readUntil(/\n$/);
+      await this.#readUntil(/\n/);
     }
-    await this.#readUntil(/(^|\n)\r?\n$/); // trailers
+    await this.#readUntil(/(^|\n)\r?\n/); // trailers
     return chunks;
   }
 
-  /** Reads complete lines until the accumulated text matches `end`. */
+  /** Reads text up to the end of the first match of `end`. */
   async #readUntil(end: RegExp): Promise<string> {
     for (let text = ""; text.length <= HEAD_BYTES_MAX;) {
       if (this.#unread.length === 0) await this.#receiveOrThrow();
-      const length = this.#unread.indexOf(LINE_FEED) + 1 || this.#unread.length;
-      text += this.#decoder.decode(this.#consume(length));
-      if (end.test(text)) return text;
+      const scanned = text + this.#unread.toString("latin1", 0, SCAN_BYTES);
+      const match = end.exec(scanned);
+      const length = match === null ? scanned.length : match.index + match[0].length;
+      this.#consume(length - text.length);
+      text = scanned.slice(0, length);
+      if (match !== null) return text;
     }
     throw new Error("The response headers are too large.");
   }

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { concatBytes } from "../world/bytes.ts";
+import { Buffer } from "node:buffer";
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { formatAddress, type Network } from "../world/network.ts";
@@ -44,6 +44,7 @@ const LOST_RESPONSE_STATUSES: readonly number[] = [502, 504];
 const PROXY_WAIT_MS_MAX = 45_000;
 /** A long poll may always wait this long, so that an expiring token causes no busy loop. */
 const TOKEN_WAIT_MS_MIN = 500;
+const DECODER = new TextDecoder();
 const WAIT_MS = /(?<=[?&]waitMs=)\d{1,6}(?=&|$)/;
 
 /**
@@ -407,7 +408,7 @@ function limitWait(request: HttpRequest, waitMsMax: number): HttpRequest {
 }
 
 function jsonOf({ body }: HttpResponse): unknown {
-  return body.length === 0 ? undefined : JSON.parse(new TextDecoder().decode(body));
+  return body.length === 0 ? undefined : JSON.parse(DECODER.decode(body));
 }
 
 /** Returns `null` if the response is malformed. */
@@ -430,9 +431,8 @@ function encodeRequest(
   { url }: Endpoint,
   { body, headers }: { body?: unknown; headers?: Readonly<Record<string, string>> },
 ): Uint8Array {
-  const encoder = new TextEncoder();
   const isBytes = body instanceof Uint8Array;
-  const content = isBytes ? body : encoder.encode(JSON.stringify(body));
+  const content = isBytes ? body : Buffer.from(JSON.stringify(body) ?? "");
   const fields = Object.entries({
     // A cluster without authentication accepts only known `Host` values. `localhost` is always accepted.
     // A proxy routes by its own name. A node accepts that from a client that is no web page.
@@ -449,5 +449,5 @@ function encodeRequest(
       `${JSON.stringify(request)} has a line break in its path or in a header: percent-encode it.`,
     );
   }
-  return concatBytes([encoder.encode(`${lines.join("\r\n")}\r\n\r\n`), content]);
+  return Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`), content]);
 }

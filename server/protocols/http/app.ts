@@ -5,6 +5,7 @@
  */
 
 import type { Context, HonoRequest } from "hono";
+import { matchedRoutes } from "hono/route";
 import type { RouterRoute } from "hono/types";
 import { UnauthenticatedError } from "../../common/mod.ts";
 import {
@@ -49,13 +50,14 @@ import {
   mediaTypeOf,
   newApp,
   parametersOf,
+  problemOf,
   problemResponse,
   type Route,
 } from "./common/mod.ts";
 import { rejectionOf } from "./common/request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
 import { allowedOriginOf, preflightResponse, shareWith } from "./common/cors.ts";
-import { recordError } from "./common/routes.ts";
+import { hasBody } from "./common/exchange.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
   "Errors use the media type `application/problem+json` and have a stable `code`. " +
@@ -91,13 +93,13 @@ const SESSION_PATH = "/v1/session";
 const METRICS_PATH = "/metrics";
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 /** Default response headers, from OWASP's REST Security Cheat Sheet. A route can override them. */
-const HEADERS = {
+const HEADERS: readonly [string, string][] = Object.entries({
   "cache-control": "no-store",
   "content-security-policy": "default-src 'none'; frame-ancestors 'none'",
   "cross-origin-resource-policy": "same-origin",
   "referrer-policy": "no-referrer",
   "x-content-type-options": "nosniff",
-};
+});
 
 /** Creates the node's HTTP application. */
 export function makeApp(deps: HttpDeps): App {
@@ -132,8 +134,9 @@ export function makeApp(deps: HttpDeps): App {
     }
   };
   /** Rejects unknown query parameters. Ignoring a misspelled `dryRun` would change what the request does. */
-  const unknownParameterOf = (request: HonoRequest): HttpError | null => {
-    const [route] = routesOf(app, request.method, request.path);
+  const unknownParameterOf = (context: Context<AppEnv>): HttpError | null => {
+    const request = context.req;
+    const route = matchedRoutes(context).find(({ method }) => method === request.method);
     const valid = parameters.get(`${route?.method} ${route?.path}`);
     const unknown = Object.keys(request.query()).filter((name) => valid?.includes(name) === false);
     if (valid === undefined || unknown.length === 0) return null;
@@ -152,7 +155,7 @@ export function makeApp(deps: HttpDeps): App {
     }
     // ⛔ A browser sends the console's cookie from other ports and subdomains too.
     if (origin !== null) req.raw.headers.delete("cookie");
-    const rejection = await admit(context, origin !== null) ?? unknownParameterOf(req) ??
+    const rejection = await admit(context, origin !== null) ?? unknownParameterOf(context) ??
       rejectionOfEncoding(req) ??
       rejectionOfLines(req) ??
       (isServed ? await rejectionOfJson(req) : null);
@@ -165,7 +168,7 @@ export function makeApp(deps: HttpDeps): App {
     if (rejection === null) await next();
     else context.res = failureResponse(rejection, context);
     if (origin !== null) shareWith(origin, context.res);
-    for (const [name, value] of Object.entries(HEADERS)) {
+    for (const [name, value] of HEADERS) {
       // Avoid `context.header`, which creates a new response.
       if (!context.res.headers.has(name)) context.res.headers.set(name, value);
     }
@@ -214,7 +217,11 @@ export function makeApp(deps: HttpDeps): App {
 /** Maps an error from any route to a response. A bug fails only its own request, with status 500. */
 function failureResponse(error: unknown, context: Context<AppEnv>): Response {
   context.env.session.client.guard.reportIfBug(error);
-  recordError(error, context);
+  const { code, detail, status } = problemOf(error);
+  // These are answers, and would hide the client's last real error in the list of clients.
+  if (code !== "unknownKey" && code !== "topicExists") {
+    context.env.session.client.connection.meter.onError(`${status}: ${detail}`);
+  }
   const response = problemResponse(error);
   if (response.status === 401 && BEARER.test(context.req.header("authorization") ?? "")) {
     response.headers.set("www-authenticate", 'Bearer error="invalid_token"');
@@ -236,14 +243,14 @@ export function openApiOf(app: App): ReturnType<App["getOpenAPI31Document"]> {
 function rejectionOfEncoding(request: HonoRequest): HttpError | null {
   const encoding = request.header("content-encoding") ?? "";
   const isPlain = encoding === "" || encoding.toLowerCase() === "identity";
-  if (isPlain || request.raw.body === null) return null;
+  if (isPlain || !hasBody(request)) return null;
   const detail = `unsupported Content-Encoding ${encoding}: send the body uncompressed`;
   return new HttpError(415, "unsupportedEncoding", detail);
 }
 
 /** Rejects line streams on other routes. A stream has no size limit, so buffering it could exhaust memory. */
 function rejectionOfLines(request: HonoRequest): HttpError | null {
-  const hasLines = request.raw.body !== null &&
+  const hasLines = hasBody(request) &&
     mediaTypeOf(request.header("content-type")) === LINES_TYPE;
   if (!hasLines || LINE_STREAM_PATH.test(request.path)) return null;
   const detail =

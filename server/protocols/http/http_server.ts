@@ -28,15 +28,13 @@ import type { HttpSession, SessionServer } from "./common/http_session.ts";
 import { LargeValues } from "./large_values.ts";
 import type { HttpDeps } from "./common/http_deps.ts";
 import type { App } from "./common/routes.ts";
+import { BufferedResponse, HeaderFields, LazyRequest } from "./common/exchange.ts";
 import { shareWith } from "./common/cors.ts";
 
 /** Maximum size of the request line and headers, in bytes. */
 const HEAD_BYTES_MAX = 16 * 1024;
 /** Media type of server-sent events. */
 const EVENT_STREAM = "text/event-stream";
-
-/** The shared abort reason of requests. Without it, each abort would create an error with a stack trace. */
-const REQUEST_ENDED = Object.freeze(new DOMException("The request has ended.", "AbortError"));
 
 /** Owns the node's `node:http` server and the application. Each `HttpSession` passes its stream to it. */
 export class HttpServer implements SessionServer {
@@ -108,20 +106,16 @@ export class HttpServer implements SessionServer {
     { closed, outgoing }: { closed: Promise<void>; outgoing: ServerResponse },
   ): Promise<void> {
     const { guard } = session.client;
-    const ended = new AbortController();
     const body = new RequestBody(incoming, session, bodyBytesMaxOf(incoming, this.#bodyBytesMax));
+    const request = requestOf(incoming, body);
     // The connection may have closed while the request was queued.
-    guard.detach(closed.then(() => {
-      ended.abort(REQUEST_ENDED);
-      body.abort();
-    }));
-    const request = requestOf(incoming, { body: body.stream, signal: ended.signal });
-    const largeValues = new LargeValues(session.client.budgets.scheduler, ended.signal);
+    guard.detach(closed.then(() => request.end()));
+    const largeValues = new LargeValues(session.client.budgets.scheduler, request);
     let handled: Response;
     try {
-      handled = request instanceof HttpError
-        ? problemResponse(request)
-        : await this.#app.fetch(request, { session, largeValues });
+      handled = request.url === ""
+        ? problemResponse(invalidRequest("the request path and Host header form no valid URL"))
+        : await this.#app.fetch(request.asRequest(), { session, largeValues });
     } finally {
       // Y5: release the body only after the handler returns. The handler holds it even if the client disconnects.
       guard.detach(closed.then(() => body.release()));
@@ -133,34 +127,36 @@ export class HttpServer implements SessionServer {
     if (origin !== null) shareWith(origin, response);
     if (!incoming.complete) session.stream.mustLinger = true;
     if (!incoming.complete || session.finishing.aborted) outgoing.shouldKeepAlive = false;
-    for (const [name, value] of response.headers) {
-      if (name !== "set-cookie") outgoing.setHeader(name, value);
-    }
-    const cookies = response.headers.getSetCookie();
-    if (cookies.length > 0) outgoing.setHeader("set-cookie", cookies);
+    const { status } = response;
+    const fields = fieldsOf(response);
     // `node:http` would read the real clock, so a simulation could not be replayed.
-    outgoing.setHeader("Date", new Date(session.client.clock.wallMs()).toUTCString());
-    outgoing.statusCode = response.status;
+    fields.Date = new Date(session.client.clock.wallMs()).toUTCString();
     // Omit Content-Length. These statuses don't allow it, and for HEAD the body's size is unknown.
-    if (incoming.method === "HEAD" || response.status === 204 || response.status === 304) {
-      outgoing.end();
+    if (incoming.method === "HEAD" || status === 204 || status === 304) {
+      outgoing.writeHead(status, fields).end();
       return;
     }
     if (response.headers.get("content-type")?.startsWith(EVENT_STREAM)) {
+      outgoing.writeHead(status, fields);
       return await sendEvents(response.body!, { largeValues, outgoing, session });
     }
     // All other bodies are already in memory, so Content-Length is known.
-    const bytes = await response.bytes();
+    const bytes = response instanceof BufferedResponse ? response.content : await response.bytes();
     const chunks = largeValues.isEmpty ? [bytes] : await largeValues.expand(bytes);
     const lengthBytes = chunks.reduce((sum, { length }) => sum + length, 0);
     const reservation = session.memoryGate.respond(lengthBytes);
     if (reservation !== null) guard.detach(closed.then(reservation.release));
-    // A trailing newline makes the output readable in a terminal.
-    const end = response.headers.get("content-type") === "application/json" ? "\n" : "";
-    outgoing.setHeader("content-length", lengthBytes + end.length);
+    fields["content-length"] = `${lengthBytes}`;
+    outgoing.writeHead(status, fields);
+    const last = chunks.pop();
     for (const chunk of chunks) outgoing.write(chunk);
-    outgoing.end(end);
+    outgoing.end(last);
   }
+}
+
+function fieldsOf({ headers }: Response): HeaderFields["fields"] {
+  if (headers instanceof HeaderFields) return headers.fields;
+  return { ...Object.fromEntries(headers), "set-cookie": headers.getSetCookie() };
 }
 
 /** Streams events with backpressure, because there may be a thousand slow clients. */
@@ -209,27 +205,13 @@ function bodyBytesMaxOf({ headers, url = "/" }: IncomingMessage, frameBytesMax: 
   return hasMessages && isJson ? Math.ceil(frameBytesMax * 4 / 3) : frameBytesMax;
 }
 
-/** Converts the request to a `Request`. Returns an error if its URL is invalid. */
-function requestOf(
-  incoming: IncomingMessage,
-  { body, signal }: { body: ReadableStream<Uint8Array>; signal: AbortSignal },
-): HttpError | Request {
+/** Converts the request. Its URL is empty if it is invalid. */
+function requestOf(incoming: IncomingMessage, body: RequestBody): LazyRequest {
   const { headers, method = "GET", url = "/" } = incoming;
-  const hasBody = method !== "GET" && method !== "HEAD";
   // ⛔ Don't resolve the path against a base URL. A page of any origin could spoof the host with the path `//localhost/`.
   const address = URL.parse(
     url.startsWith("/") ? `http://${headers.host ?? "localhost"}${url}` : url,
   );
-  if (address === null) {
-    return invalidRequest("the request path and Host header form no valid URL");
-  }
-  return new Request(address, {
-    // `Request` forbids TRACE. The substitute matches no route either.
-    method: method === "TRACE" ? "X-TRACE" : method,
-    headers: Object.entries({ ...headers, ...bodyTypeOf(incoming) }).flatMap(([name, value]) =>
-      [value ?? []].flat().map((each): [string, string] => [name, each])
-    ),
-    signal,
-    ...(hasBody && { body }),
-  });
+  const fields = new HeaderFields(Object.assign(headers, bodyTypeOf(incoming)));
+  return new LazyRequest(body, { method, url: address?.href ?? "", headers: fields });
 }

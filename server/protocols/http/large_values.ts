@@ -40,13 +40,13 @@ const ESCAPED_LENGTHS = Uint8Array.from(ESCAPED, ({ length }) => length);
 /** Holds the large values of one response until `HttpServer` expands their placeholders. */
 export class LargeValues {
   readonly #scheduler: Scheduler;
-  readonly #closed: AbortSignal;
+  readonly #closed: Pick<AbortSignal, "aborted">;
   /** Values by placeholder number. */
   readonly #values: Map<number, Uint8Array<ArrayBuffer>> = new Map();
   #lastNumber = 0;
 
   /** @param closed Aborts when the client disconnects. Encoding then stops, because the reservation is released. */
-  constructor(scheduler: Scheduler, closed: AbortSignal) {
+  constructor(scheduler: Scheduler, closed: Pick<AbortSignal, "aborted">) {
     this.#scheduler = scheduler;
     this.#closed = closed;
   }

@@ -6,6 +6,7 @@
 
 import type { Context } from "hono";
 import { overlay, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../mod.ts";
+import { hasBody } from "./common/exchange.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./common/request_body.ts";
 import type { AppEnv } from "./common/routes.ts";
 
@@ -24,17 +25,18 @@ const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|poll|produce|producers)$/;
  * @throws {UnavailableError} if the reservation times out.
  */
 export async function admitMemory(context: Context<AppEnv>): Promise<void> {
-  const { env: { session: { memoryGate, client } }, req, var: { access } } = context;
+  const { env: { session: { memoryGate, client } }, req } = context;
+  const access = context.get("access");
   context.set("access", overlay(access, { broker: () => memoryGate.broker(access.broker()) }));
   if (WORKER_PATH.test(req.path)) return;
   // Read the body first, to keep the reservation order. A JSON body is already read, and lines are streamed.
   const type = mediaTypeOf(req.header("content-type"));
-  if (req.raw.body !== null && type !== JSON_TYPE && type !== LINES_TYPE) await req.arrayBuffer();
+  if (hasBody(req) && type !== JSON_TYPE && type !== LINES_TYPE) await req.arrayBuffer();
   const topic = TOPIC_PATH.exec(req.path)?.[1] ?? null;
   const partitions = BATCH_PATH.test(req.path) ? 1 : client.budgets.partitionCount(topic);
   await memoryGate.begin({
     bytes: PARTITION_STATE_BYTES * partitions,
-    mayGrow: req.raw.body === null,
+    mayGrow: !hasBody(req),
     trafficClass: trafficClassOf(req),
   });
 }

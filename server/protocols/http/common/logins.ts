@@ -152,8 +152,9 @@ export function loginOriginOf(request: Request): string | null {
 }
 
 function cookieIn(request: Request): { token: string; origin: string } {
+  const cookies = request.headers.get("cookie")?.split(/; */);
+  if (cookies === undefined) return { token: "", origin: "" };
   const start = `${cookieName(request)}=`;
-  const cookies = request.headers.get("cookie")?.split(/; */) ?? [];
   const value = cookies.find((cookie) => cookie.startsWith(start))?.slice(start.length) ?? "";
   const [token = "", origin = ""] = value.split(ORIGIN_SEPARATOR);
   return { token, origin };

@@ -5,6 +5,6 @@
  * @module
  */
 
-export { HttpError, invalidRequest, problemResponse } from "./problems.ts";
+export { HttpError, invalidRequest, problemOf, problemResponse } from "./problems.ts";
 export { LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 export { type App, type AppEnv, newApp, parametersOf, type Route } from "./routes.ts";

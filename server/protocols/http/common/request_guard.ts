@@ -60,7 +60,8 @@ export function rejectionOf(
   request: Pick<Request, "headers" | "method" | "url">,
   { isAllowedOrigin, isOpen, loginOrigin, ...names }: GuardOptions,
 ): HttpError | null {
-  const { host, hostname } = new URL(request.url);
+  const url = new URL(request.url);
+  const { host, hostname } = url;
   const isOwnName = (name: string) => isNodeName(name, names);
   // Check the host only for anonymous access, because a DNS rebinding page has no credentials.
   // ⛔ The exempting header must start with `Sec-`: the Fetch standard forbids pages to set those.
@@ -74,7 +75,7 @@ export function rejectionOf(
   }
   if (isAllowedOrigin || SAFE_METHODS.includes(request.method)) return null;
   const origin = request.headers.get("origin");
-  const page = URL.parse(origin ?? request.url);
+  const page = origin === null ? url : URL.parse(origin);
   const site = request.headers.get("sec-fetch-site");
   if (page?.host === host && (site === null || site === "none")) return null;
   // ⛔ If a proxy has rewritten `Host`, only `Origin` reveals DNS rebinding against the proxy.

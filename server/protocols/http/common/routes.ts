@@ -6,14 +6,15 @@
  */
 
 import { OpenAPIHono, type RouteConfig, z } from "@hono/zod-openapi";
-import type { Context } from "hono";
+import type { Context, HonoRequest } from "hono";
 import type { Access } from "../../../auth/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
+import { BufferedResponse } from "./exchange.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
 import type { HttpDeps } from "./http_deps.ts";
-import { invalidRequest, Problem, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.ts";
-import { BYTES_TYPE } from "./request_body.ts";
+import { invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
+import { BYTES_TYPE, JSON_TYPE } from "./request_body.ts";
 import { UNSTABLE } from "./schemas.ts";
 
 /** The context of a handler. */
@@ -37,6 +38,8 @@ export interface RouteCall {
   readonly broker: Broker;
   /** Aborts when the response is sent or the client disconnects. */
   readonly closed: AbortSignal;
+  /** The headers of a successful response, in lower case. A handler may add some. */
+  readonly responseHeaders: Record<string, string>;
 }
 
 /** The documentation and the schemas of a route. */
@@ -55,16 +58,16 @@ interface RouteSpec {
   readonly response: { status: 200 | 201 | 202 | 204; description: string };
 }
 
-type UntypedInput = { out: Record<"param" | "query" | "header" | "json", never> };
+type UntypedInput = { out: Record<"json", never> };
 
 type InputOf<Spec extends RouteSpec> = {
   readonly [Part in "params" | "query" | "headers" | "json"]: z.output<Spec[Part]>;
 };
 
-/** A handler returns the value of a JSON response, and a `Response` for other media types. */
+/** A handler returns the value of a JSON response, bytes, or a `Response` with a stream. */
 type ResultOf<Spec> = Spec extends JsonContent<infer Schema> ? z.output<Schema>
   : Spec extends { status: 204 } ? unknown
-  : Response;
+  : Uint8Array | Response;
 
 /** Registers a route in the application. `tag` is its section in the OpenAPI document. */
 export type Route = (app: App, options: { deps: HttpDeps; tag: string }) => void;
@@ -90,17 +93,30 @@ export function route<Spec extends RouteSpec>(
     request: { ...request, ...body && { body } },
     responses: { [status]: response, ...PROBLEMS },
   };
-  return (app, { deps, tag }) =>
-    app.openapi<RouteConfig>({ tags: [tag], ...config }, async (context: Context<AppEnv>) => {
-      const result = await handle(callOf(context, deps) as RouteCall & InputOf<Spec>);
-      if (status === 204) return context.body(null, status);
-      return result instanceof Response ? result : context.json(result, status);
-    });
+  const respond = async (context: Context<AppEnv>, deps: HttpDeps): Promise<Response> => {
+    const call = callOf(context, { deps, spec });
+    const result = await handle(call as RouteCall & InputOf<Spec>);
+    if (result instanceof Response) return result;
+    const headers = call.responseHeaders;
+    const isBytes = result instanceof Uint8Array;
+    if (status !== 204) headers["content-type"] = isBytes ? BYTES_TYPE : JSON_TYPE;
+    // A trailing newline makes the output readable in a terminal.
+    const content = isBytes
+      ? result
+      : Buffer.from(status === 204 ? "" : `${JSON.stringify(result)}\n`);
+    return new BufferedResponse(content, { headers, status }).asResponse();
+  };
+  return (app, { deps, tag }) => {
+    app.openAPIRegistry.registerPath({ tags: [tag], ...config });
+    // Hono validates only the body. Its validators are asynchronous, which is slower.
+    const served = { ...config, hide: true, request: { ...body && { body } } };
+    app.openapi<RouteConfig>(served, (context: Context<AppEnv>) => respond(context, deps));
+  };
 }
 
 function callOf(
   context: Context<AppEnv, string, UntypedInput>,
-  deps: HttpDeps,
+  { deps, spec }: { deps: HttpDeps; spec: RouteSpec },
 ): RouteCall & InputOf<RouteSpec> {
   const { env: { largeValues, session }, req } = context;
   const access = context.get("access");
@@ -111,34 +127,46 @@ function callOf(
     largeValues,
     access,
     broker: access.broker(),
-    closed: req.raw.signal,
-    params: req.valid("param"),
-    query: req.valid("query"),
-    headers: req.valid("header"),
+    responseHeaders: {},
+    query: spec.query && validate(spec.query, queryOf(req)),
+    params: spec.params && validate(spec.params, req.param()),
+    headers: spec.headers && validate(spec.headers, headersOf(req, spec.headers)),
     json: req.valid("json"),
+    get closed() {
+      return req.raw.signal;
+    },
   };
+}
+
+/** A repeated parameter is an array. */
+function queryOf(request: HonoRequest): Record<string, unknown> {
+  const query: Record<string, string | string[]> = request.queries();
+  for (const name in query) if (query[name]!.length === 1) query[name] = query[name]![0]!;
+  return query;
+}
+
+function headersOf(request: HonoRequest, { shape }: z.ZodObject): Record<string, unknown> {
+  return Object.fromEntries(Object.keys(shape).map((name) => [name, request.header(name)]));
+}
+
+/** @throws {HttpError} */
+function validate<T>(schema: z.ZodType<T>, input: unknown): T {
+  const result = schema.safeParse(input);
+  if (result.success) return result.data;
+  throw errorOfIssues(result.error);
+}
+
+function errorOfIssues({ issues }: z.ZodError): Error {
+  return invalidRequest([...new Set(issues.map(issueText))].join("; "));
 }
 
 /** Creates an application without routes. */
 export function newApp(): App {
   return new OpenAPIHono<AppEnv>({
-    defaultHook: (result, context) => {
-      if (result.success) return;
-      const detail = [...new Set(result.error.issues.map(issueText))].join("; ");
-      const error = invalidRequest(detail);
-      recordError(error, context);
-      return problemResponse(error);
+    defaultHook: (result) => {
+      if (!result.success) throw errorOfIssues(result.error);
     },
   });
-}
-
-/** Shows an error in the list of clients. */
-export function recordError(error: unknown, { env }: Context<AppEnv>): void {
-  const { code, detail, status } = problemOf(error);
-  // These are answers, and would hide the client's last real error.
-  if (code !== "unknownKey" && code !== "topicExists") {
-    env.session.client.connection.meter.onError(`${status}: ${detail}`);
-  }
 }
 
 function issueText(issue: z.core.$ZodIssue): string {

@@ -6,11 +6,12 @@ import type { HttpDeps } from "./http_deps.ts";
 import { newApp, noContent, route } from "./routes.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { AppendQuery } from "../routes/messages.ts";
-import { ClientMeter } from "../../mod.ts";
+import { problemResponse } from "./problems.ts";
 
 /** Returns the API's error detail for a request with this query and body. */
 async function detailOf(query: string, body: unknown): Promise<string> {
   const app = newApp();
+  app.onError((error) => problemResponse(error));
   app.use((context, next) => {
     context.set("access", testAccess({}));
     return next();
@@ -27,7 +28,7 @@ async function detailOf(query: string, body: unknown): Promise<string> {
     method: "POST",
     headers,
     body: JSON.stringify(body),
-  }, { session: { client: { connection: { meter: new ClientMeter(undefined) } } } });
+  }, {});
   return response.status === 204 ? "" : (await response.json()).detail;
 }
 

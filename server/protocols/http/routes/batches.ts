@@ -24,7 +24,6 @@ import { DELIVER_AFTER } from "../../../features/queues/mod.ts";
 import { checkBatchSize, validateHeaders } from "../common/appends.ts";
 import type { HttpDeps } from "../common/http_deps.ts";
 import { invalidRequest, Problem, problemOf } from "../common/problems.ts";
-import { BYTES_TYPE } from "../common/request_body.ts";
 import { BINARY_CONTENT, jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";
 import {
   count,
@@ -155,7 +154,7 @@ export const BATCH_ROUTES: readonly Route[] = [
         "walrus-partition-count": count,
       }),
     },
-  }, async ({ broker, closed, context, params: { topic }, deps, query, session }) => {
+  }, async ({ broker, closed, params: { topic }, deps, query, responseHeaders, session }) => {
     const { client } = session;
     const { budgets, clock } = client;
     const stopSignals = [session.finishing, closed];
@@ -179,12 +178,12 @@ export const BATCH_ROUTES: readonly Route[] = [
       wait: (dataWait) => untilAborted(stopSignals, dataWait.done).then(() => dataWait.cancel()),
       shouldStop: () => stopSignals.some(({ aborted }) => aborted),
     });
-    return context.body(bytes as Uint8Array<ArrayBuffer>, 200, {
-      "content-type": BYTES_TYPE,
+    Object.assign(responseHeaders, {
       "walrus-next-offset": `${nextOffset}`,
       "walrus-topic-id": topicId!,
       "walrus-partition-count": `${budgets.partitionCount(topic)}`,
     });
+    return bytes;
   }),
 ];
 

@@ -19,7 +19,6 @@ import type { DataWait, Readiness } from "../../../partitions/mod.ts";
 import { type MemoryGate, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
 import { readBatches, WAIT_MS_MAX } from "./batches.ts";
 import { httpCodeOf, STATUSES } from "../common/problems.ts";
-import { BYTES_TYPE } from "../common/request_body.ts";
 import { BINARY_CONTENT, type Route, route, type RouteCall } from "../common/routes.ts";
 import { integer, only, PARTITION_MAX, TopicPath } from "../common/schemas.ts";
 
@@ -82,14 +81,13 @@ export const POLL_ROUTE: Route = route("POST /v1/topics/{topic}/poll", {
     content: BINARY_CONTENT,
   },
 }, async (call) => {
-  const { context, json, params, query, session } = call;
+  const { json, params, query, session } = call;
   await session.memoryGate.begin({
     bytes: PARTITION_STATE_BYTES * json.partitions.length,
     mayGrow: true,
     trafficClass: REQUEST_CLASSES.consumer,
   });
-  const body = encodePollResponse(await new Poll(call, { ...json, ...params, ...query }).run());
-  return context.body(body as Uint8Array<ArrayBuffer>, 200, { "content-type": BYTES_TYPE });
+  return encodePollResponse(await new Poll(call, { ...json, ...params, ...query }).run());
 });
 
 /** Owns the state of one request. It reads one partition at a time, so that one reservation covers all reads. */

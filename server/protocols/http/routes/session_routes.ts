@@ -5,6 +5,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
+import type { MiddlewareHandler } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import { type Access, CLUSTER_OWNER, LOCAL_OWNER } from "../../../auth/mod.ts";
 import { deletedCookie, logIn } from "../common/logins.ts";
@@ -19,7 +20,15 @@ import { TOKEN_USER } from "../../../common/mod.ts";
 const BODY_BYTES_MAX = 16 * 1024;
 
 /** Middleware that enforces {@link BODY_BYTES_MAX}. */
-export const sessionBodyLimit = bodyLimit({
+export const sessionBodyLimit: MiddlewareHandler = (context, next) => {
+  // Hono's middleware needs a real `Request`.
+  const { body, headers, method, url } = context.req.raw;
+  if (method !== "POST") return next();
+  context.req.raw = new Request(url, { body, headers, method });
+  return limitBody(context, next);
+};
+
+const limitBody = bodyLimit({
   maxSize: BODY_BYTES_MAX,
   onError: () => {
     throw new HttpError(413, "tooLarge", `the body exceeds ${BODY_BYTES_MAX} bytes`);
@@ -83,11 +92,11 @@ export const SESSION_ROUTES: readonly Route[] = [
     description: "For browsers. Other clients send `Authorization: Basic` with each request.",
     json: Login,
     response: jsonOf(Session, "The logged-in user and its ACLs"),
-  }, async ({ context, json, deps, session }) => {
+  }, async ({ context, json, deps, responseHeaders, session }) => {
     // Behind a TLS-terminating proxy, only `Origin` shows that the browser uses HTTPS.
     const isSecure = deps.isEncrypted || /^https:/.test(context.req.header("origin") ?? "");
     const { access, cookie } = await logIn(context.req.raw, { session, isSecure, ...json });
-    context.header("set-cookie", cookie);
+    responseHeaders["set-cookie"] = cookie;
     return sessionOf(access, deps);
   }),
 
@@ -95,7 +104,9 @@ export const SESSION_ROUTES: readonly Route[] = [
     summary: "Log out",
     isUnstable: true,
     response: noContent("The session cookie is cleared"),
-  }, ({ context }) => context.header("set-cookie", deletedCookie(context.req.raw))),
+  }, ({ context, responseHeaders }) => {
+    responseHeaders["set-cookie"] = deletedCookie(context.req.raw);
+  }),
 ];
 
 function sessionOf(

@@ -207,11 +207,11 @@ export const TOPIC_ROUTES: readonly Route[] = [
       "The topic, or only its name if the caller is not authorized to describe it",
       201,
     ),
-  }, async ({ access, broker, context, json }) => {
+  }, async ({ access, broker, json, responseHeaders }) => {
     const { name } = json;
     await broker.createTopic(name, topicSpecOf(json));
     // Use a relative URL, because a proxy may serve the node under a path prefix.
-    context.header("location", `topics/${name}`);
+    responseHeaders.location = `topics/${name}`;
     return access.may("describe", "topic", name) ? await detailsOf(broker, name) : { name };
   }),
 

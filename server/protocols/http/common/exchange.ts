@@ -1,0 +1,118 @@
+/**
+ * Cheap substitutes for `Request`, `Response` and `Headers`, with the members that Hono and the routes
+ * use. `@hono/node-server` has the same idea,
+ * but replaces the global classes, and reads bodies without a memory reservation.
+ *
+ * @module
+ */
+
+import type { RequestBody } from "./request_body.ts";
+
+/** The shared abort reason. Without it, each abort would create an error with a stack trace. */
+const REQUEST_ENDED = Object.freeze(new DOMException("The request has ended.", "AbortError"));
+const DECODER = new TextDecoder();
+
+/** Header fields. Only `get` takes a name that is not in lower case. */
+export class HeaderFields {
+  constructor(readonly fields: Record<string, string | string[] | undefined>) {}
+
+  get(name: string): string | null {
+    return this.fields[name.toLowerCase()]?.toString() ?? null;
+  }
+
+  has(name: string): boolean {
+    return this.fields[name] !== undefined;
+  }
+
+  set(name: string, value: string): void {
+    this.fields[name] = value;
+  }
+
+  append(name: string, value: string): void {
+    this.set(name, this.has(name) ? `${this.get(name)}, ${value}` : value);
+  }
+
+  delete(name: string): void {
+    delete this.fields[name];
+  }
+
+  forEach(visit: (value: string, name: string) => void): void {
+    for (const [name, value] of this) visit(value, name);
+  }
+
+  *[Symbol.iterator](): Iterator<[string, string]> {
+    for (const name in this.fields) yield [name, `${this.fields[name]}`];
+  }
+}
+
+/** A request. It creates its signal and its stream only on demand. */
+export class LazyRequest {
+  readonly method: string;
+  readonly url: string;
+  readonly headers: HeaderFields;
+  readonly #body: RequestBody;
+  #ending: AbortController | null = null;
+  /** Like that of `signal`. */
+  aborted = false;
+
+  constructor(body: RequestBody, head: Pick<LazyRequest, "headers" | "method" | "url">) {
+    this.method = head.method;
+    this.url = head.url;
+    this.headers = head.headers;
+    this.#body = body;
+  }
+
+  get signal(): AbortSignal {
+    this.#ending ??= new AbortController();
+    if (this.aborted) this.#ending.abort(REQUEST_ENDED);
+    return this.#ending.signal;
+  }
+
+  get body(): ReadableStream<Uint8Array> | null {
+    return hasBody(this) ? this.#body.stream : null;
+  }
+
+  async arrayBuffer(): Promise<ArrayBuffer> {
+    return hasBody(this) ? (await this.#body.readAll()).buffer : new ArrayBuffer(0);
+  }
+
+  async text(): Promise<string> {
+    return hasBody(this) ? DECODER.decode(await this.#body.readAll()) : "";
+  }
+
+  /** Called when the response is sent, or the client has disconnected. */
+  end(): void {
+    this.aborted = true;
+    this.#ending?.abort(REQUEST_ENDED);
+    this.#body.abort();
+  }
+
+  asRequest(): Request {
+    // Unchecked cast: Hono uses only these members.
+    return this as unknown as Request;
+  }
+}
+
+/** A response whose body is in memory. */
+export class BufferedResponse {
+  readonly status: number;
+  readonly headers: HeaderFields;
+
+  constructor(
+    readonly content: Uint8Array,
+    { headers, status = 200 }: { headers: Record<string, string>; status?: number },
+  ) {
+    this.status = status;
+    this.headers = new HeaderFields(headers);
+  }
+
+  asResponse(): Response {
+    // Unchecked cast: Hono only passes it on to `http_server.ts`.
+    return this as unknown as Response;
+  }
+}
+
+/** Whether the request can have a body. Unlike a check of `body`, it creates no stream. */
+export function hasBody({ method }: { method: string }): boolean {
+  return method !== "GET" && method !== "HEAD";
+}
