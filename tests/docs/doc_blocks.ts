@@ -7,6 +7,7 @@
  * | `sh not-run: REASON` | does not run |
  * | `sh run-by: PATH` | does not run here, since that file runs the same `deno` command |
  * | `sh systemd: NAME` | does not run here; `tests/release/systemd_test.ts` runs it by its name |
+ * | `sh engine: NAME` | does not run here; a test in `tests/engines/` runs it by its name |
  * | `sh terminal: TEXT` | runs in another terminal, which must show TEXT |
  * | `sh ctrl-c` | like `sh`, after Ctrl-C in all other terminals |
  * | `sh prompt` | its first line runs; the others are the input after `walrus> `, and the responses |
@@ -23,6 +24,7 @@ export type BlockKind =
   | "not-run"
   | "run-by"
   | "systemd"
+  | "engine"
   | "terminal"
   | "ctrl-c"
   | "prompt"
@@ -48,6 +50,7 @@ const NEEDS_DETAIL: ReadonlySet<BlockKind> = new Set([
   "not-run",
   "run-by",
   "systemd",
+  "engine",
   "terminal",
   "file",
 ]);
@@ -80,6 +83,7 @@ function kindNamed(language: string, name: string): BlockKind | null {
       "not-run",
       "run-by",
       "systemd",
+      "engine",
       "terminal",
       "ctrl-c",
       "prompt",

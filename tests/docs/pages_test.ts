@@ -22,7 +22,7 @@ Deno.test("Each page with commands is run by a test", () => {
   const run = [...KAFKA_PAGES, ...[...SESSIONS, ...GUIDE_SESSIONS].flatMap(({ pages }) => pages)];
   const hasCommands = (text: string) =>
     blocksOf(text).some(({ kind }) =>
-      !["other", "not-run", "run-by", "systemd", "file"].includes(kind)
+      !["other", "not-run", "run-by", "systemd", "engine", "file"].includes(kind)
     );
   const left = PAGES.entries().filter(([path, text]) => hasCommands(text) && !run.includes(path));
   assert.deepEqual(left.map(([path]) => path).toArray(), []);

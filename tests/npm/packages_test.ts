@@ -232,28 +232,27 @@ for (const command of [SERVE, NPX_SERVE, `npx --script-shell=bash --no ${SERVE}`
   }
 }
 
-for (const file of ["start_process.js", "start_container.js"]) {
-  Deno.test(`A Kafka client uses only the address that the guide's ${file} returns`, async () => {
-    const { text } = blocksIn("docs/guides/integration-tests.md").find(({ detail }) =>
-      detail === file
-    )!;
-    project.write(
-      file,
-      `${text.replace('"testcontainers"', '"./fake_testcontainers.js"')}
+Deno.test("A Kafka client uses only the address that the guide's start_process.js returns", async () => {
+  const file = "start_process.js";
+  const { text } = blocksIn("docs/guides/integration-tests.md").find(({ detail }) =>
+    detail === file
+  )!;
+  project.write(
+    file,
+    `${text}
       const { address, stop } = await startWalrus();
       process.once("SIGTERM", stop);
       console.log("started at", address);`,
-    );
-    await using program = project.start(`node ${file}`);
-    const address = await program.waitFor(/started at (\S+)\n/);
-    const kcat = `kcat -b ${address}`;
-    assert.deepEqual(JSON.parse(await project.run(`${kcat} -LJ`)).brokers, [{
-      id: 1,
-      name: address,
-    }]);
-    await project.run(`echo hello | ${kcat} -P -t logs`);
-    assert.equal(await project.run(`${kcat} -G tests -o beginning -c 1 logs`), "hello");
-    Deno.kill(program.pid, "SIGTERM");
-    assert.equal(await program.ended(), 0);
-  });
-}
+  );
+  await using program = project.start(`node ${file}`);
+  const address = await program.waitFor(/started at (\S+)\n/);
+  const kcat = `kcat -b ${address}`;
+  assert.deepEqual(JSON.parse(await project.run(`${kcat} -LJ`)).brokers, [{
+    id: 1,
+    name: address,
+  }]);
+  await project.run(`echo hello | ${kcat} -P -t logs`);
+  assert.equal(await project.run(`${kcat} -G tests -o beginning -c 1 logs`), "hello");
+  Deno.kill(program.pid, "SIGTERM");
+  assert.equal(await program.ended(), 0);
+});

@@ -299,7 +299,7 @@ Deno.test("The chart's pods survive the loss of their volumes", (t) =>
 
 /** Plays the page's `kubectl` commands. Like the kubelet, it restarts pod 1 whenever it exits. */
 async function playLostVolume({ pods }: Site): Promise<void> {
-  const { text } = PAGE.find(({ detail }) => detail.includes("chart_pods_test"))!;
+  const { text } = PAGE.find(({ detail }) => detail === "lost volume")!;
   let restarting: Promise<void> | undefined;
   for (const line of text.trim().split("\n")) {
     if (line.startsWith("kubectl delete pvc data-walrus-1 ")) await pods.wipe(1);

@@ -181,8 +181,18 @@ export const PARTS: Readonly<Record<string, Part>> = {
     )],
   },
   dockerfile: {
-    summary: "the Dockerfile and compose.yaml, with buildah and stand-ins for the base images",
+    summary: "the Dockerfile's downloads, with buildah and a minimal stand-in for the base image",
     phases: () => [oneByOne(fileStep("tests/release/dockerfile_test.ts"))],
+  },
+  docker: {
+    ...filePart("the image and the Compose files on Docker", ["tests/engines/docker_test.ts"]),
+    allowsSkips: true,
+  },
+  kubernetes: {
+    ...filePart("the chart on Kubernetes, with an upgrade under load", [
+      "tests/engines/kubernetes_test.ts",
+    ]),
+    allowsSkips: true,
   },
   systemd: {
     summary: "the emergency procedures, on three hosts with systemd and the .deb",

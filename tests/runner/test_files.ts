@@ -11,6 +11,7 @@ const MULTI_PROCESS = [
   "tests/cluster",
   "tests/conformance/certificates",
   "tests/console",
+  "tests/engines",
   "tests/npm",
   "tests/release",
   "tests/soak/soak_test.ts",
