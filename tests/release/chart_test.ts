@@ -289,21 +289,27 @@ Deno.test("An API server accepts the chart under the restricted pod security lev
     await t.step("but not a decrease that loses the quorum", async () => {
       const args = ["upgrade", "minimal", CHART, "--kubeconfig=config"];
       const scale = (replicas: number) => helm(folder, { args, values: { ...MINIMAL, replicas } });
+      const claim = (id: number) =>
+        create({
+          apiVersion: "v1",
+          kind: "PersistentVolumeClaim",
+          metadata: { name: `data-minimal-walrus-${id}` },
+          spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+        });
       await scale(5);
-      await assert.rejects(scale(3), /nodes remove 4/);
-      await kubectl("scale statefulset minimal-walrus --replicas=3");
+      for (const id of [4, 5]) {
+        await claim(id);
+        await assert.rejects(scale(3), new RegExp(`nodes remove ${id}`));
+        await kubectl(`delete pvc data-minimal-walrus-${id} --wait=false`);
+      }
       await scale(3);
       await assert.rejects(scale(1), /no quorum/);
       await scale(0);
-      await create({
-        apiVersion: "v1",
-        kind: "PersistentVolumeClaim",
-        metadata: { name: "data-minimal-walrus-2" },
-        spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
-      });
+      await claim(2);
       await assert.rejects(scale(1), /no quorum/);
       await scale(3);
-      await kubectl("delete pvc data-minimal-walrus-2 --wait=false");
+      await claim(3);
+      await kubectl("delete pvc data-minimal-walrus-2 data-minimal-walrus-3 --wait=false");
       await scale(1);
     });
     await t.step("but not without a seccomp profile", async () => {
