@@ -61,7 +61,10 @@ export class Accumulator {
     { flow, isSequenced, lengthBytes }: { flow: Flow; isSequenced: boolean; lengthBytes: number },
   ): PendingAppend {
     const open = this.#openAppends(isSequenced).get(partition);
-    if (open?.accepts(lengthBytes, null) && this.mayShare(open.flow, flow)) {
+    if (
+      open?.accepts(lengthBytes, null) &&
+      this.mayShare(open.flow, flow, open.lengthBytes + lengthBytes)
+    ) {
       open.isShared ||= open.flow !== flow;
       return open;
     }
@@ -71,8 +74,8 @@ export class Accumulator {
   }
 
   /** See `FlowControl.mayShare`. */
-  mayShare(first: Flow, second: Flow): boolean {
-    return this.#context.flowControl.mayShare(first, second);
+  mayShare(first: Flow, second: Flow, sharedBytes: number): boolean {
+    return this.#context.flowControl.mayShare(first, second, sharedBytes);
   }
 
   /** Returns an empty append that is not sent until {@link submit} is called. */
@@ -94,7 +97,7 @@ export class Accumulator {
     const open = this.#openAppends(isSequenced).get(partition);
     if (
       lengthBytes <= MERGED_BYTES_MAX && open?.accepts(lengthBytes, null) &&
-      this.mayShare(open.flow, append.flow)
+      this.mayShare(open.flow, append.flow, open.lengthBytes + lengthBytes)
     ) {
       open.merge(append);
       return open;

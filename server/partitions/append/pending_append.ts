@@ -31,13 +31,14 @@ import {
   type ValueBatches,
 } from "../../records/mod.ts";
 import { openSegmentOf, type TopicInfo } from "../../metadata/mod.ts";
-import type {
-  BatchesWaiter,
-  BatchResult,
+import {
+  type BatchesWaiter,
+  type BatchResult,
   Flow,
-  FlowControl,
-  OpenSegment,
-  Ticket,
+  type FlowControl,
+  type OpenSegment,
+  SMALL_BYTES_MAX,
+  type Ticket,
 } from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
 import { BatchChecks } from "./batch_checks.ts";
@@ -244,7 +245,9 @@ export class PendingAppend implements BatchesWaiter {
     const window = flowControl.windowOf(
       info === undefined ? NO_LEADER : openSegmentOf(info).leader,
     );
-    this.#ticket = window.request(this.flow, {
+    // The first of many senders must not pay for all of them.
+    const payer = this.isShared && this.lengthBytes > SMALL_BYTES_MAX ? new Flow() : this.flow;
+    this.#ticket = window.request(payer, {
       key: this.producer?.key ?? this.partition,
       lengthBytes: this.lengthBytes,
     });

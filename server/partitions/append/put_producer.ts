@@ -95,7 +95,7 @@ export class PutProducer {
     let puts = this.#open.get(partition);
     if (
       puts === undefined || puts.lengthBytes + lengthBytes > APPEND_TARGET_BYTES ||
-      !this.#accumulator.mayShare(puts.flow, waiter.flow)
+      !this.#accumulator.mayShare(puts.flow, waiter.flow, puts.lengthBytes + lengthBytes)
     ) {
       puts = new Puts(partition, waiter.flow);
       this.#open.set(partition, puts);

@@ -9,7 +9,7 @@ import type { ClientWork } from "../../common/mod.ts";
 import { defineLatency, type Metrics } from "../../metrics/mod.ts";
 import { AppendWindow, type AppendWindowDeps } from "./append_window.ts";
 import type { Flow } from "./flow.ts";
-import { RECENT_MS } from "./limits.ts";
+import { RECENT_MS, SMALL_BYTES_MAX } from "./limits.ts";
 
 /** Owns the windows, and measures the waits of producers and mirrors. */
 export class FlowControl {
@@ -78,12 +78,13 @@ export class FlowControl {
 
   /**
    * Whether two flows may share an append, which is charged to the first. One that may have to wait
-   * belongs to one flow, so that it is charged and dropped alone.
+   * belongs to one flow, so that it is charged and dropped alone. Light flows still share a small one.
+   * Without that limit, a flow that always joins another would never become heavy.
    */
-  mayShare(first: Flow, second: Flow): boolean {
+  mayShare(first: Flow, second: Flow, sharedBytes: number): boolean {
     if (first === second) return true;
     if (first.isGone || second.isGone) return false;
-    if (!first.isHeavy && !second.isHeavy) return true;
+    if (!first.isHeavy && !second.isHeavy && sharedBytes <= SMALL_BYTES_MAX) return true;
     return this.#deps.clock.nowMs() - this.#saturation.lastMs > RECENT_MS;
   }
 
