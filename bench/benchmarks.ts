@@ -40,6 +40,10 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "unavailability at failovers and rollovers",
     program: new URL("cluster/failover.ts", import.meta.url),
   },
+  application: {
+    summary: "a Node.js application, on Walrus, NATS and BullMQ",
+    program: new URL("application/main.ts", import.meta.url),
+  },
   partitions: {
     summary: "10,000 partitions: memory, restart, failover",
     program: new URL("scaling/partitions.ts", import.meta.url),

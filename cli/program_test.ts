@@ -7,6 +7,9 @@ import { HELP_COLUMNS, type Output, painterFor, pathOf, withSubcommands } from "
 import { findFreePorts } from "../tools/local/mod.ts";
 import { makeProgram, runProgram } from "./program.ts";
 import { offsetsTable } from "./shell/group_commands.ts";
+import { fake } from "../tests/helpers/fake.ts";
+import type { ShellDeps } from "./shell/parts.ts";
+import { shellCommands } from "./shell/shell_commands.ts";
 
 /** Runs a command line and returns its output. */
 async function run(...args: string[]): Promise<{ code: number; out: string; error: string }> {
@@ -203,7 +206,7 @@ Deno.test("walrus reports a usage error in one line, and returns 2", async () =>
     [["repl"], /Did you mean walrus cli, without a command\?/],
     [["cli", "add-user", "bob"], /Did you mean users add\?/],
     [["cli", "topics", "descibe", "t"], /Did you mean describe\?/],
-    [["cli", "groups", "describe", "g"], /Did you mean walrus cli groups \[group\]\?/],
+    [["cli", "topics", "orders"], /Did you mean walrus cli topics describe orders\?/],
     [["cli", "queues", "take", "t", "q"], /Did you mean acquire\?/],
     [["cli", "topics", "alter", "t"], /at least one of/],
     [["cli", "tail", "t", "--format", "%x"], /Unknown placeholder %x/],
@@ -596,23 +599,23 @@ Deno.test("walrus cli --wait chooses the address of a node that is ready", async
 // The guesses for the interactive shell are in `shell/script_test.ts`.
 Deno.test("walrus shows its equivalent of an rpk, nats, kcat or redis-cli command", async () => {
   const guesses = [
-    ["topic list", "topics"],
+    ["topic list", "topics list"],
     ["topic create orders -p 3", "topics create <topic>"],
     ["topic produce logs", "put <topic> <message>"],
     ["topic consume logs -n 1", "tail <topic> --from earliest"],
     ["cli topic describe logs", "topics describe <topic>"],
     ["cli topic delete old", "topics delete <topic>"],
-    ["cli group list", "groups"],
-    ["cli group describe billing", "groups [group]"],
+    ["cli group list", "groups list"],
+    ["cli group describe billing", "groups describe <group>"],
     ["cluster info", "nodes"],
     ["cli acl user list", "users"],
     ["pub logs hello", "put <topic> <message>"],
     ["sub logs", "tail <topic>"],
-    ["stream ls", "topics"],
+    ["stream ls", "topics list"],
     ["cli stream add orders", "topics create <topic>"],
     ["cli stream info logs", "topics describe <topic>"],
     ["cli stream purge logs", "topics trim <topic> <before>"],
-    ["cli consumer ls logs", "groups"],
+    ["cli consumer ls logs", "groups list"],
     ["cli consumer next logs billing", "tail <topic> --group <group> -n 1"],
     ["server list", "nodes"],
     ["cli publish logs hello", "put <topic> <message>"],
@@ -643,27 +646,24 @@ Deno.test("walrus shows its equivalent of an rpk, nats, kcat or redis-cli comman
   }
 });
 
-testCli("walrus cli accepts list and ls after each noun that lists", async (cli) => {
+testCli("walrus cli accepts list and describe after each noun", async (cli) => {
   await cli("register", "list");
   await cli("groups", "reset", "list", "list", "--to", "earliest");
   await cli("queues", "set", "list", "ls");
-  for (
-    const noun of [
-      "topics",
-      "groups",
-      "queues",
-      "transactions",
-      "nodes",
-      "damage",
-      "upgrade",
-      "mirror",
-      "users",
-    ]
-  ) {
+  const nouns = shellCommands(fake<ShellDeps>({ prefix: "" }))
+    .filter(({ commands }) => commands.length > 0).map((command) => command.name());
+  strictEqual(nouns.length >= 9, true);
+  // A cluster has only one of each.
+  for (const noun of nouns.filter((each) => each !== "backup" && each !== "upgrade")) {
+    match((await cli(noun, "--help")).out, /^Usage: .* \[options\] \[command\]\n[^]*^ +describe/m);
+    const { code, error } = await cli(noun, "describe", noun === "nodes" ? "1" : "list");
+    const isAbsent = ["mirror", "transactions", "users"].includes(noun);
+    strictEqual(code, isAbsent ? 1 : 0, `${noun}: ${error}`);
     const keysOf = async (...words: string[]) =>
       Object.keys(JSON.parse((await cli(noun, ...words, "--json")).out));
     for (const word of ["list", "ls"]) deepStrictEqual(await keysOf(word), await keysOf(), noun);
   }
+  strictEqual(JSON.parse((await cli("queues", "describe", "ls", "--json")).out).topic, "list");
   strictEqual(JSON.parse((await cli("groups", "list", "list", "--json")).out).name, "list");
   strictEqual(JSON.parse((await cli("queues", "list", "list", "ls", "--json")).out).name, "ls");
 });

@@ -5,7 +5,6 @@
  * @module
  */
 
-import { Buffer } from "node:buffer";
 import { joinBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";

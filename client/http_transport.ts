@@ -5,7 +5,6 @@
  * @module
  */
 
-import { Buffer } from "node:buffer";
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { formatAddress, type Network } from "../world/network.ts";

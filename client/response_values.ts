@@ -42,7 +42,10 @@ export function readJson<T>(response: Response): { value: T } | null {
 
 /** Creates the error for an `ERR` response. The message prefix selects the class, and the remainder is free text. */
 export function errorFrom(message: string): ServerError | OutcomeUnknownError {
-  if (message.startsWith("unknown topic")) return new UnknownTopicError(message);
+  if (message.startsWith("unknown topic")) {
+    const advice = /(?<=create it with )"walrus cli [a-z ]+ ([\w.-]+)".*/;
+    return new UnknownTopicError(message.replace(advice, 'client.createTopic("$1")'));
+  }
   if (message.startsWith("outcome unknown")) return new OutcomeUnknownError(message);
   if (message.startsWith("partition required")) return new PartitionRequiredError(message);
   if (message.startsWith("offset mismatch")) return new OffsetMismatchError(message);

@@ -101,7 +101,8 @@ export function describeError(error: unknown, options: { withStack: boolean }): 
 
 function textOf(error: unknown, options: { withStack: boolean }): string {
   if (!(error instanceof Error)) return `internal error: ${String(error)}`;
-  const line = error.message.replace(/\s*[\r\n]+\s*/g, " ").replaceAll(LOGIN_NEEDED, LOGIN_HINT);
+  const line = error.message.replace(/\s*[\r\n]+\s*/g, " ").replaceAll(LOGIN_NEEDED, LOGIN_HINT)
+    .replace(/client\.createTopic\("(.+?)"\)/, '"walrus cli topics create $1"');
   if (error instanceof FailureWithStepsError) return [line, ...error.steps].join("\n");
   const isUserError = USER_ERRORS.some((type) => error instanceof type) ||
     USER_ERROR_NAMES.has(error.name);

@@ -6,7 +6,7 @@
  */
 
 import type { ClusterProblem } from "../../server/protocols/http/api.ts";
-import { type Address, formatAddress, isLoopback } from "../../world/mod.ts";
+import { type Address, formatAddress, isLoopback, parseAddress } from "../../world/mod.ts";
 import { address, OWNER_SOCKET_ADDRESS } from "../common/mod.ts";
 
 const CONNECT_TIMEOUT_MS = 2000;
@@ -35,7 +35,7 @@ export async function advertisedAddressNote(
   if (!reached || reached.includes("://") || nodes.length === 0) return null;
   if (reached === formatAddress(OWNER_SOCKET_ADDRESS)) return null;
   const used = address(reached);
-  const advertised = nodes.map((node) => address(node.address));
+  const advertised = nodes.flatMap((node) => parseAddress(node.address) ?? []);
   if (advertised.some((each) => isSame(each, used))) return null;
   const isLocalOnly = advertised.every(({ host }) => isLoopback(host));
   // Beside a node, as with `docker exec`, the CLI doesn't have the view of its clients.

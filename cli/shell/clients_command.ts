@@ -10,7 +10,7 @@ import { printableText } from "../../world/mod.ts";
 import { bytesText, grouped } from "../../world/units.ts";
 import { positiveInteger } from "../common/mod.ts";
 import { isoTimeText, NONE } from "./cluster_view.ts";
-import { type JsonFlag, printTable, shellCommand, type ShellDeps, topicName } from "./parts.ts";
+import { type NounFlags, printTable, shellCommand, type ShellDeps, topicName } from "./parts.ts";
 import { alignedTable } from "./table.ts";
 
 /** Creates the `clients` command. */
@@ -20,15 +20,20 @@ export function clientsCommand(deps: ShellDeps): Command {
     summary: "Show who is connected, busiest first.",
     note:
       'Rates cover the last 10 to 20 seconds. "share" is that of all produced\nmessages. Requires alter on the cluster.',
-    examples: ["clients", "clients --topic orders"],
+    examples: ["clients list", "clients list --topic orders"],
   }).option("--topic <name>", "only the writers of this topic", topicName)
     .option("--search <text>", "only this client id, user, address or software")
     .option("-n, --limit <n>", "number of clients, up to 500", positiveInteger, 20)
     .option("--json", "print JSON with more details")
+    .addDescribeCommand({
+      summary: "Show the clients with this id, user or address.",
+      usage: "<name>",
+      example: "billing",
+    })
     .clientAction(
       async (
         client,
-        { json, limit, search = "", topic }: JsonFlag & {
+        { json, limit, name = "", search = name, topic }: NounFlags & {
           limit: number;
           search?: string;
           topic?: string;

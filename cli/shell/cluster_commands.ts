@@ -14,6 +14,7 @@ import { nodesTable } from "./cluster_view.ts";
 import { printList } from "./lists.ts";
 import {
   type JsonFlag,
+  type NounFlags,
   partitionOrTopic,
   printOk,
   requireConfirmation,
@@ -77,9 +78,10 @@ function nodesCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "nodes",
     summary: "List nodes, with leader and replica counts.",
-    examples: ["nodes", "nodes --json"],
+    examples: ["nodes list", "nodes describe 1"],
   }).option("--json", "print JSON with more details")
-    .action((flags: JsonFlag) =>
+    .addDescribeCommand({ summary: "Show one node.", usage: "<id>", example: "1" })
+    .action((flags: NounFlags) =>
       printList(deps, flags, "nodes", (nodes) => nodesTable(nodes, deps.output))
     )
     .addCommand(removeNodeCommand(deps))

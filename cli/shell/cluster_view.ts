@@ -83,7 +83,7 @@ function screenTopicsTable(topics: readonly Topic[], columns: number): string[] 
 
 /** Returns the table of topics. */
 export function topicsTable(topics: readonly Topic[], columns?: number): string[] {
-  const counts = ["partitions", "segments", "messages", "unread", "MB", "replicas"];
+  const counts = ["partitions", "segments", "messages", "get lag", "MB", "replicas"];
   const head = ["topic", "leader", ...counts, "fsync"];
   const rows = topics.map((topic) => [
     topic.name,

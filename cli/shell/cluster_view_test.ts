@@ -104,10 +104,10 @@ Deno.test("nodesTable() and topicsTable() align their columns", () => {
       topic("web", { ...led, leaders: [1, 2], partitionCount: 3 }),
     ]),
     [
-      "topic  leader   partitions  segments  messages  unread   MB  replicas  fsync",
-      "logs   node 1            1         3     1,500      10  2.5         3  default",
-      "new    node 1            1         3         -       -  2.5         3  default",
-      "web    2 nodes           3         3     1,500      10  2.5         3  default",
+      "topic  leader   partitions  segments  messages  get lag   MB  replicas  fsync",
+      "logs   node 1            1         3     1,500       10  2.5         3  default",
+      "new    node 1            1         3         -        -  2.5         3  default",
+      "web    2 nodes           3         3     1,500       10  2.5         3  default",
     ],
   );
 });

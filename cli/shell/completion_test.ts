@@ -39,7 +39,14 @@ Deno.test("complete() offers commands, then topics or nodes, and then nothing", 
     ["register ", "revoke "],
     "re",
   ]);
-  deepStrictEqual(candidates("users "), ["add ", "delete ", "password ", "quota ", "list "]);
+  deepStrictEqual(candidates("users "), [
+    "describe ",
+    "add ",
+    "delete ",
+    "password ",
+    "quota ",
+    "list ",
+  ]);
   deepStrictEqual(candidates("users quota --pr"), ["--producer-byte-rate "]);
   deepStrictEqual(complete("GE", COMMANDS, KNOWN), [["get "], "GE"]);
   deepStrictEqual(candidates("get lo"), ["logs ", "lost "]);

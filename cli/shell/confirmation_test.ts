@@ -14,12 +14,13 @@ async function questionOf(client: WalrusClient, line: string): Promise<string> {
   const commands = shellCommands(fake<ShellDeps>({
     output: fake<Output>({ out() {}, paint: painterFor(false) }),
     prefix: "",
+    warn: (text) => asked += `${text} `,
     standardInput: null,
     withClient: async (action) => {
       await action(client);
     },
     confirm(question) {
-      asked = question;
+      asked += question;
       return Promise.resolve(false);
     },
   }));
@@ -46,7 +47,15 @@ Deno.test("walrus cli says how many messages a command would delete, and asks fi
   assert.match(await ask("register t --config cleanup.policy=compact"), /up to 3 messages/);
   assert.match(await ask("topics alter t --config retention.ms=7"), /delete up to 3 messages/);
   assert.match(await ask("register t --partitions 2"), /increases to 2/);
-  assert.equal(await ask("topics trim t 2"), "Delete 2 messages of t?");
+  assert.equal(
+    await ask("topics trim t 2"),
+    "The queue q loses up to 2 unfinished messages. Delete 2 messages of t?",
+  );
+  await client.http("POST /v1/groups/g/reset", { topic: "t", offset: 2 });
+  assert.doesNotMatch(await ask("topics trim t 2"), /group/);
+  for (const line of ["trim t latest", "delete t", "alter t --config retention.ms=7"]) {
+    assert.match(await ask(`topics ${line}`), /group g loses up to 1 .* queue q loses up to 3 /);
+  }
   assert.match(await ask("queues purge t q"), /Discard 3 available/);
   assert.match(await ask("queues seek t q --to 2"), /skips up to 2 messages/);
   assert.match(await ask("queues delete t q"), /with 3 unacknowledged/);
@@ -54,7 +63,7 @@ Deno.test("walrus cli says how many messages a command would delete, and asks fi
   const { messageCount, partitionCount, retention } = await client.http<Topic>("GET /v1/topics/t");
   assert.deepEqual([messageCount, partitionCount, retention.ms], [3, 1, 86_400_000]);
 
-  assert.equal(await ask("topics trim t 1 --yes"), "");
+  assert.match(await ask("topics trim t 1 --yes"), /^The queue q [^?]*$/);
   assert.equal(await ask("register t --partitions 2 --yes"), "");
   assert.match(await ask("topics trim t/0 2"), /Delete 1 message /);
 });

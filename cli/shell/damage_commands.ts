@@ -18,7 +18,7 @@ import type { Damage } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import {
-  type JsonFlag,
+  type NounFlags,
   printOk,
   printTable,
   requireConfirmation,
@@ -41,11 +41,18 @@ export function damageCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "damage",
     summary: "List messages that have no intact copy.",
-    examples: ["damage", "damage accept"],
+    examples: ["damage list", "damage accept"],
   }).option("--json", "print JSON")
-    .clientAction(async (client, { json }: JsonFlag) =>
-      printTable(deps, await client.http<Damage>("GET /v1/damage"), { json, table })
-    )
+    .addDescribeCommand({
+      summary: "Show the damage of one topic.",
+      usage: "<topic>",
+      example: "logs",
+    })
+    .clientAction(async (client, { json, name }: NounFlags) => {
+      const damage = await client.http<Damage>("GET /v1/damage");
+      const segments = damage.segments.filter(({ topic }) => topic === (name ?? topic));
+      printTable(deps, { ...damage, segments }, { json, table });
+    })
     .addCommand(acceptCommand(deps));
 }
 

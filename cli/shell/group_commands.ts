@@ -40,10 +40,15 @@ export function groupsCommand(deps: ShellDeps): Command {
     note: '"lag" is the number of messages that the group has not consumed yet.\n' +
       "Without a committed offset, all retained messages of a partition count.\n" +
       '"age" is the age of the first of them.',
-    examples: ["groups", "groups billing"],
-  }).argument("[group]", "show the offsets and members of this group")
+    examples: ["groups list", "groups describe billing"],
+  }).hiddenArguments(1)
+    .addDescribeCommand({
+      summary: "Show a group's offsets, and why it lags.",
+      usage: "<group>",
+      example: "billing",
+    })
     .option("--json", "print JSON with more details")
-    .clientAction(async (client, group: string | undefined, { json }: JsonFlag) => {
+    .clientAction(async (client, { json }: JsonFlag, { args: [group] }: Command) => {
       if (group === undefined) {
         const groups = await listOf(client, "groups", { hasTrend: true });
         return printTable(deps, { groups }, {
@@ -122,7 +127,7 @@ function resetCommand(deps: ShellDeps): Command {
     .argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
     .option("--to <target>", "where the group resumes consuming", parseTarget)
     .addOption(
-      new Option("--shift-by <count>", "move by this many offsets; negative moves back").argParser(
+      new Option("--shift-by <count>", "skip this many messages; negative moves back").argParser(
         parseShift,
       ).conflicts("to"),
     )
@@ -144,7 +149,7 @@ function resetCommand(deps: ShellDeps): Command {
         });
         if (changes.every(({ from }) => from === null)) {
           deps.warn(
-            `${group} had no committed offsets in ${name}. Check the group name with ${deps.prefix}groups`,
+            `${group} had no committed offsets in ${name}. Check the group name with ${deps.prefix}groups list`,
           );
         }
         if (!json && !dryRun) printOk(deps.output);

@@ -15,7 +15,7 @@ import type {
   User,
 } from "../../server/protocols/http/api.ts";
 import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
-import { type JsonFlag, printTable, type ShellDeps } from "./parts.ts";
+import { type NounFlags, printTable, selected, type ShellDeps } from "./parts.ts";
 
 interface Lists {
   groups: Group;
@@ -53,15 +53,16 @@ export async function listOf<Name extends keyof Lists>(
 /** Prints a list. Warns if the queried node's storage has failed, because the list may then be stale. */
 export function printList<Name extends "nodes" | "topics">(
   deps: ShellDeps,
-  { json, order }: JsonFlag & { order?: (a: Lists[Name], b: Lists[Name]) => number },
+  { json, name: id, order }: NounFlags & { order?: (a: Lists[Name], b: Lists[Name]) => number },
   name: Name,
   table: (items: Lists[Name][], columns?: number) => string[],
 ): Promise<void> {
   return deps.withClient(async (client) => {
-    const [items, nodeMetrics] = await Promise.all([
+    const [all, nodeMetrics] = await Promise.all([
       listOf(client, name),
       ifAuthorized(client.http<LocalNode>("GET /v1/node")),
     ]);
+    const items = selected(all, { deps, name: id, namesOf: (each) => [each.id], noun: name });
     if (order) items.sort(order);
     const failure = nodeMetrics && storageFailureOf(nodeMetrics);
     if (failure !== null) deps.warn(problemLine(failure));

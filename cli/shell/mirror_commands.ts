@@ -63,6 +63,7 @@ export function mirrorCommand(deps: ShellDeps): Command {
     .clientAction((client, flags: JsonFlag) => printStatus(deps, client, flags))
     .addCommand(startCommand(deps))
     .addCommand(statusCommand(deps))
+    .addDescribeCommand({ summary: "Show one mirror.", usage: "<name>", example: "default" })
     .addCommand(stateCommand(deps, { name: "pause", summary: "Pause a mirror." }))
     .addCommand(stateCommand(deps, { name: "resume", summary: "Resume a paused mirror." }))
     .addCommand(skipCommand(deps))

@@ -26,6 +26,7 @@ const VERBS: ReadonlyMap<string, string> = new Map([
   ["create", "add"],
   ["edit", "alter"],
   ["info", "describe"],
+  ["ls", "list"],
   ["purge", "trim"],
   ["rm", "delete"],
   ["seek", "reset"],
@@ -72,7 +73,6 @@ export function equivalentOf(
   const noun = find(commands, first) ?? find(commands, NOUNS.get(first) ?? `${first}s`);
   const phrase = PHRASES.get(`${noun?.name() ?? first} ${verb}`) ?? PHRASES.get(first);
   if (phrase !== undefined || noun === undefined) return phrase;
-  if (verb === "list" || verb === "ls") return noun.name();
   const subcommand = find(noun.commands, verb) ?? find(noun.commands, VERBS.get(verb));
   return subcommand === undefined ? usageOf(noun) : `${noun.name()} ${usageOf(subcommand)}`;
 }

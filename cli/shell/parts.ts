@@ -74,23 +74,41 @@ export class ShellCommand extends SuggestingCommand {
     return super.action(action);
   }
 
+  /** Adds `describe`, which runs the noun's action with its arguments, and the flag `name`. */
+  addDescribeCommand(
+    { example, summary, usage }: { example: string; summary: string; usage: string },
+  ): this {
+    const line = `${this.name()} describe ${example}`;
+    const describe = shellCommand(this.#deps, {
+      name: "describe",
+      summary,
+      examples: [line, `${line} --json`],
+    }).arguments(usage).option("--json", "print JSON with more details");
+    return this.addCommand(
+      describe.action((name) => this.#runFor(describe, { ...describe.opts(), name })),
+    );
+  }
+
   /**
-   * Adds `list` and `ls` to a noun that has both subcommands and an action of its own. They run that action with the
-   * same arguments, so `groups list list` shows the group that is named `list`.
+   * Adds `list` and `ls` to a noun that has both subcommands and an action of its own. The older
+   * forms `groups NAME` and `groups list NAME` still work, but the help omits them.
    */
   maybeAddListCommand(): void {
-    const action = this.#action;
-    if (action === null || this.commands.length === 0) return;
+    if (this.#action === null || this.commands.length === 0) return;
     const noun = this.name();
     const list = shellCommand(this.#deps, {
       name: "list",
-      summary: `Same as ${noun} without a command.`,
-      examples: [`${noun} list`, `${noun} ls`],
+      summary: "List them all. This is the default command.",
+      examples: [`${noun} list`, `${noun} list --json`],
     }).aliases(["ls", "LS"]);
-    for (const argument of this.registeredArguments) list.addArgument(argument);
     for (const option of this.options) list.addOption(option);
-    // The noun consumes its flags, even if they follow the subcommand.
-    this.addCommand(list.action(() => action.call(this, ...list.processedArgs, this.opts(), this)));
+    list.hiddenArguments(this.hiddenArgumentCount);
+    this.addCommand(list.action(() => this.#runFor(list, {})));
+  }
+
+  /** The noun consumes its flags, even if they follow the subcommand. */
+  #runFor(subcommand: Command, flags: object): void | Promise<void> {
+    return this.#action!.call(this, { ...this.opts(), ...flags }, subcommand);
   }
 
   /** Like `action()`, but connects first, and passes the client before the arguments and flags. */
@@ -105,6 +123,8 @@ export class ShellCommand extends SuggestingCommand {
 
 /** The parsed `--json` flag. */
 export type JsonFlag = { json?: boolean };
+/** The flags of a noun's action. `name` is the argument of `describe`. */
+export type NounFlags = JsonFlag & { name?: string };
 /** The parsed `--yes` flag. */
 export type YesFlag = { yes?: boolean | undefined };
 
@@ -127,6 +147,22 @@ export function printTable<T>(
 ): void {
   const lines = json ? [printableJson(response)] : table(response, output.columns);
   output.out(lines.map((line) => `${line}\n`).join(""));
+}
+
+/** Returns the items that `describe` names, or all for `list`. @throws {FailureError} if there is none. */
+export function selected<T>(
+  items: T[],
+  { deps, name, namesOf, noun }: {
+    deps: ShellDeps;
+    name: string | undefined;
+    namesOf: (item: T) => readonly unknown[];
+    noun: string;
+  },
+): T[] {
+  if (name === undefined) return items;
+  const found = items.filter((item) => namesOf(item).map(String).includes(name));
+  if (found.length > 0) return found;
+  throw new FailureError(`${JSON.stringify(name)} was not found. See ${deps.prefix}${noun} list`);
 }
 
 /** Prints `OK`, followed by optional details. */

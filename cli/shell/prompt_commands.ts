@@ -31,7 +31,7 @@ export function promptCommands(
     name: "help",
     summary: "List the commands, or show help for one command.",
     examples: ["help", "help put"],
-  }).argument("[command]").action((name: string | undefined) => {
+  }).alias("?").argument("[command]").action((name: string | undefined) => {
     if (name === undefined) return deps.output.out(listOf(commands, deps.output));
     requireCommand(commands, [name]).outputHelp();
   });

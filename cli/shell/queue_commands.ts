@@ -23,16 +23,18 @@ import type {
 } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { configOption } from "../common/mod.ts";
-import { isoTimeText } from "./cluster_view.ts";
+import { countText, isoTimeText } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { jobCommands, queuePath } from "./job_commands.ts";
 import { listOf } from "./lists.ts";
 import {
   type JsonFlag,
+  type NounFlags,
   partitionOrTopic,
   printOk,
   printTable,
   requireConfirmation,
+  selected,
   shellCommand,
   type ShellDeps,
   type YesFlag,
@@ -50,21 +52,29 @@ export function queuesCommand(deps: ShellDeps): Command {
     summary: "Show queues, their backlog and their workers.",
     note: '"retried" and "lost" are totals since the queue was created. "lost" counts\n' +
       "messages that were deleted from the topic before they were acknowledged.",
-    examples: ["queues", "queues mails senders"],
-  }).argument("[topic]", "list only the queues of this topic")
-    .argument("[queue]", "show the workers and settings of this queue")
+    examples: ["queues list", "queues describe mails senders"],
+  }).hiddenArguments(2)
+    .addDescribeCommand({
+      summary: "Show a queue. One name suffices if it is unique.",
+      usage: "<topic> [queue]",
+      example: "mails senders",
+    })
     .option("--json", "print JSON with more details")
-    .clientAction(
-      async (client, topic: string | undefined, queue: string | undefined, { json }: JsonFlag) => {
-        if (queue !== undefined) {
-          const details = await client.http<QueueDetails>(`GET ${queuePath(topic!, queue)}`);
-          return printTable(deps, details, { json, table: detailsTables });
-        }
-        const all = await listOf(client, "queues");
-        const queues = all.filter((each) => each.topic === (topic ?? each.topic));
-        printTable(deps, { queues }, { json, table: (_, columns) => queuesTable(queues, columns) });
-      },
-    )
+    .clientAction(async (client, { json, name }: NounFlags, { args: [first, second] }: Command) => {
+      const describe = async (topic: string, queue: string) => {
+        const details = await client.http<QueueDetails>(`GET ${queuePath(topic, queue)}`);
+        printTable(deps, details, { json, table: detailsTables });
+      };
+      if (second !== undefined) return await describe(first!, second);
+      const namesOf = (queue: Queue) => [queue.topic, queue.name];
+      const all = selected(await listOf(client, "queues"), { deps, name, namesOf, noun: "queues" });
+      if (name !== undefined && all.length === 1) {
+        return await describe(all[0]!.topic, all[0]!.name);
+      }
+      const ofTopic = all.filter((each) => each.topic === (first ?? each.topic));
+      const queues = ofTopic.length > 0 ? ofTopic : all.filter((each) => each.name === first);
+      printTable(deps, { queues }, { json, table: (_, columns) => queuesTable(queues, columns) });
+    })
     .addCommand(setCommand(deps))
     .addCommand(purgeCommand(deps))
     .addCommand(seekCommand(deps))
@@ -116,6 +126,8 @@ function detailsTables(details: QueueDetails, columns?: number): string[] {
   ) => [name, value, description]);
   return [
     ...queuesTable([details], columns),
+    "",
+    `Finished (accepted or skipped): ${countText(details.finished ?? null)}`,
     ...workers.length === 0
       ? []
       : ["", ...alignedTable(["worker", "in flight"], workers, { columns, right: ["in flight"] })],

@@ -27,7 +27,7 @@ import {
   type YesFlag,
 } from "./parts.ts";
 import { replicationCommand } from "./replication_command.ts";
-import { trimCommand } from "./trim_command.ts";
+import { trimCommand, warnOfUnfinished } from "./trim_command.ts";
 
 interface CreateFlags extends TopicOptions {
   config?: Record<string, string>;
@@ -46,9 +46,9 @@ export function topicsCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "topics",
     summary: "List, create, describe, alter and delete topics.",
-    note: '"unread" is the number of messages that get has not returned yet. For consumer\n' +
-      "group lag, see groups.",
-    examples: ["topics", "topics describe orders"],
+    note: '"get lag" is the number of messages that get has not returned yet. For consumer\n' +
+      "group lag, see groups list.",
+    examples: ["topics list", "topics describe orders"],
   }).option("--json", "print JSON with more details")
     .option("--settings", "list the topic settings, with defaults and descriptions")
     .option("--by-size", "list the largest topics first")
@@ -114,7 +114,7 @@ function maybeWarnOfCompression({ warn }: ShellDeps, codec: string | undefined):
 
 function withCreateFlags(command: ShellCommand): ShellCommand {
   return command.argument("<topic>", "", topicName)
-    .option("--partitions <n>", "number of partitions", partitionCount)
+    .option("-p, --partitions <n>", "number of partitions", partitionCount)
     .option(
       "--replication-factor <n>",
       "number of replicas",
@@ -182,7 +182,7 @@ function describeCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "describe",
     summary: "Show a topic's partitions and settings.",
-    note: "Lists only the settings that differ from their defaults.",
+    note: "Lists the retention, and the settings that differ from their defaults.",
     examples: ["topics describe orders", "topics describe orders --json"],
   }).argument("<topic>", "", topicName)
     .option("--json", "print JSON with all settings")
@@ -208,15 +208,16 @@ function detailsTables(details: TopicDetails, columns?: number): string[] {
     countText(each.logStartOffset),
     countText(each.endOffset),
   ]);
-  const settings = details.settings.filter((each) => each.value !== each.default)
+  const settings = details.settings.filter((each) =>
+    each.value !== each.default || each.name === "retention.ms"
+  )
     .map((each) => [each.name, each.value, each.default]);
   return [
     ...topicsTable([details], columns),
     "",
     ...alignedTable(head, partitions, { columns, right }),
-    ...settings.length === 0
-      ? []
-      : ["", ...alignedTable(["setting", "value", "default"], settings, { columns })],
+    "",
+    ...alignedTable(["setting", "value", "default"], settings, { columns }),
   ];
 }
 
@@ -231,7 +232,7 @@ function alterCommand(deps: ShellDeps): Command {
       "topics alter orders --partitions 12 --delete-config retention.ms",
     ],
   }).argument("<topic>", "", topicName)
-    .option("--partitions <n>", "new number of partitions; can't be decreased", partitionCount)
+    .option("-p, --partitions <n>", "new number of partitions; can't be decreased", partitionCount)
     .addOption(configOption("set a topic setting; can be repeated"))
     .option(
       "--delete-config <name>",
@@ -269,6 +270,7 @@ function deleteCommand(deps: ShellDeps): Command {
       );
       // The message count is unknown if a partition has no leader, but the topic can still be deleted.
       const count = messageCountText({ count: messageCount, isUpperBound: isCompacted });
+      await warnOfUnfinished(client, { deps, name: topic, target: { to: "latest" } });
       const question = `Delete ${topic} with ${count}?`;
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       // Pass the topic id, so that a re-created topic with the same name isn't deleted.

@@ -11,10 +11,11 @@ import { FailureError } from "../common/mod.ts";
 import { NONE } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import {
-  type JsonFlag,
+  type NounFlags,
   printOk,
   printTable,
   requireConfirmation,
+  selected,
   shellCommand,
   type ShellDeps,
   type YesFlag,
@@ -28,10 +29,21 @@ export function transactionsCommand(deps: ShellDeps): Command {
     summary: "Show open transactions and blocked groups.",
     note: "read_committed consumers stop at the first message of the oldest open\n" +
       'transaction. "unstable" is the number of messages from that offset on.',
-    examples: ["transactions", "transactions --json"],
+    examples: ["transactions list", "transactions list --json"],
   }).option("--json", "print JSON with more details")
-    .clientAction(async (client, { json }: JsonFlag) => {
+    .addDescribeCommand({
+      summary: "Show one open transaction.",
+      usage: "<id>",
+      example: "importer",
+    })
+    .clientAction(async (client, { json, name }: NounFlags) => {
       const list = await client.http<TransactionList>("GET /v1/transactions");
+      list.transactions = selected(list.transactions, {
+        deps,
+        name,
+        namesOf: (each) => [each.transactionalId, each.producerId],
+        noun: "transactions",
+      });
       printTable(deps, list, { json, table: transactionsTable });
     })
     .addCommand(abortCommand(deps));

@@ -5,6 +5,7 @@
  */
 
 import { type Command, InvalidArgumentError } from "commander";
+import { isRetriable } from "../../client/http_transport.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../client/wire/mod.ts";
 import { messageCountText } from "../../server/common/message_count.ts";
@@ -31,6 +32,7 @@ interface Trim extends YesFlag {
   dryRun?: boolean;
 }
 
+const CHECK_MS_MAX = 3000;
 const CANCELED = "Nothing was deleted.";
 
 /** Creates the `trim` command. */
@@ -73,7 +75,11 @@ async function trimWithPreview(
   const { id: topicId, isCompacted } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
   const send = (body: object) =>
     client.http<TrimChanges>(`POST /v1/topics/${topic}/trim`, { ...body, topicId });
-  const { changes } = await send({ ...target, partition: partition ?? undefined, dryRun: true });
+  const { changes, warnings = [] } = await send({
+    ...target,
+    partition: partition ?? undefined,
+    dryRun: true,
+  });
   const counts = ["start", "new start", "to delete"];
   const rows = changes.map((
     { from, partition, to },
@@ -82,6 +88,7 @@ async function trimWithPreview(
     json: false,
     table: (_, columns) => alignedTable(["partition", ...counts], rows, { columns, right: counts }),
   });
+  for (const warning of warnings) deps.warn(warning);
   if (dryRun) return;
   const count = changes.reduce((sum, { from, to }) => sum + (to - from), 0);
   const messages = messageCountText({ count, isUpperBound: isCompacted });
@@ -100,6 +107,25 @@ async function trimWithPreview(
     });
   }
   printOk(deps.output, ` ${messages} deleted`);
+}
+
+/** Names the groups and queues that a deletion would harm. It never prevents the deletion. */
+export async function warnOfUnfinished(
+  client: Pick<WalrusClient, "http">,
+  { deps, name, target }: Trim,
+): Promise<void> {
+  const { partition, topic } = splitPartition(name)!;
+  const body = { ...target, partition: partition ?? undefined, dryRun: true };
+  try {
+    const options = { timeoutMs: CHECK_MS_MAX };
+    const preview = await client.http<TrimChanges>(`POST /v1/topics/${topic}/trim`, body, options);
+    for (const warning of preview.warnings ?? []) deps.warn(warning);
+  } catch (error) {
+    // The deletion reports any other error itself.
+    if (isRetriable(error)) {
+      deps.warn("Groups and queues could not be checked for unfinished messages.");
+    }
+  }
 }
 
 /** Unlike a preview, this needs no leader. It therefore also works if all disks are full. */
@@ -121,6 +147,7 @@ async function trimAtOffset(
       count: offset - before,
       isUpperBound: details.isCompacted || offset > end,
     });
+    await warnOfUnfinished(client, { deps, name, target: { offset } });
     await requireConfirmation(deps, {
       question: `Delete ${count} of ${name}?`,
       cancelMessage: CANCELED,

@@ -5,7 +5,7 @@
  */
 
 import { Command, type ErrorOptions, type HelpContext } from "commander";
-import { formatArgument, nearest, pathOf, UsageError } from "../common/mod.ts";
+import { nearest, pathOf, UsageError } from "../common/mod.ts";
 import { equivalentOf } from "./other_tools.ts";
 
 /** Maps the command names of other tools to their equivalents. The first one that exists at that level applies. */
@@ -28,11 +28,19 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   take: ["queues acquire", "acquire"],
 };
 
-/** Subcommands of other tools that are the parent command itself here: `groups describe` is `groups`. */
-const DESCRIBING_WORDS = ["describe", "info"];
-
 /** A command that reports an unknown subcommand. The parser would report excess arguments or an unknown option. */
 export class SuggestingCommand extends Command {
+  hiddenArgumentCount = 0;
+
+  /** Accepts arguments that the help omits. The action finds them in `command.args`. */
+  hiddenArguments(count: number): this {
+    this.hiddenArgumentCount = count;
+    if (count === 0) return this;
+    return this.allowExcessArguments().hook("preAction", (_, command) => {
+      if (command === this && this.args.length > count) this.error("error: too many arguments");
+    });
+  }
+
   override error(message: string, options?: ErrorOptions): never {
     const { args: [word], commands, registeredArguments } = this;
     const isUnexpected = registeredArguments.length === 0 ||
@@ -40,8 +48,8 @@ export class SuggestingCommand extends Command {
     if (commands.length === 0 || word === undefined || word.startsWith("-") || !isUnexpected) {
       return super.error(message, options);
     }
-    const usage = [pathOf(this), ...registeredArguments.map(formatArgument)].join(" ");
-    const fallback = DESCRIBING_WORDS.includes(word) ? usage : undefined;
+    const isName = this.args.length === 1 && commands.some((each) => each.name() === "describe");
+    const fallback = isName ? `${pathOf(this)} describe ${word}` : undefined;
     throw unknownCommandError(word, { commands, fallback, helpHint: `${pathOf(this)} --help` });
   }
 }

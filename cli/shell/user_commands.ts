@@ -12,10 +12,11 @@ import { NONE } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { listOf } from "./lists.ts";
 import {
-  type JsonFlag,
+  type NounFlags,
   printOk,
   printTable,
   requireConfirmation,
+  selected,
   type ShellCommand,
   shellCommand,
   type ShellDeps,
@@ -80,8 +81,9 @@ function usersCommand(deps: ShellDeps): Command {
     note:
       `Without a command, lists all users. The ACLs of "${EVERYONE}" apply to all authenticated\n` +
       `clients, and those of "${ANONYMOUS}" only to unauthenticated ones.`,
-    examples: ["users", "users add alice"],
-  }).option("--json", "print the list as JSON");
+    examples: ["users list", "users add alice"],
+  }).option("--json", "print the list as JSON")
+    .addDescribeCommand({ summary: "Show one user.", usage: "<user>", example: "alice" });
   const commands = [
     addCommand(deps),
     deleteCommand(deps),
@@ -89,8 +91,9 @@ function usersCommand(deps: ShellDeps): Command {
     quotaCommand(deps),
   ];
   for (const command of commands) users.addCommand(command);
-  return users.clientAction(async (client, { json }: JsonFlag) => {
-    const list = await listOf(client, "users");
+  return users.clientAction(async (client, { json, name }: NounFlags) => {
+    const all = await listOf(client, "users");
+    const list = selected(all, { deps, name, namesOf: (user) => [user.name], noun: "users" });
     const session = await client.http<Session>("GET /v1/session");
     if (list.length === 0 && session.isClusterOpen) {
       deps.warn("No users exist, so all clients that can connect have the same access.");

@@ -41,10 +41,10 @@ export function Partitions({ group: { members, offsets } }: { group: GroupDetail
 function Lag({ lag, ratio }: { lag: number | null; ratio: number }): JSX.Element {
   return (
     <>
-      {count(lag)}
       <span class="lag-bar" aria-hidden="true">
         <i style={{ width: `${100 * ratio}%` }} />
       </span>
+      {count(lag)}
     </>
   );
 }

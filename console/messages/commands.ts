@@ -1,11 +1,12 @@
 /**
  * Builds the `curl` and `kcat` commands for a message or a search.
  *
- * ⛔ Producers control a message, and the author of a link controls a search. Every such word must pass {@link quote}.
+ * ⛔ Producers control a message, and the author of a link controls a search. Every such word must pass `quoteForShell`.
  *
  * @module
  */
 
+import { quoteForShell } from "../../world/printable.ts";
 import { apiPath, type Message } from "../api/mod.ts";
 import { firstPageQuery, type View } from "./message_window.ts";
 import { TEXT_CHARACTERS_MAX } from "./values.ts";
@@ -27,12 +28,6 @@ export type Commands = Record<string, string>;
 
 const PASSWORD = '"$WALRUS_PASSWORD"';
 
-/** Quotes a shell word. Fish treats `\\` and `\'` as escapes even in single quotes, so those backslashes go outside. */
-export function quote(word: string): string {
-  if (/^\w[\w.:/@=-]*$/.test(word)) return word;
-  return `'${word.replace(/'|\\(?=['\\]|$)/g, "'\\$&'")}'`;
-}
-
 /** Returns the commands that read a message and send a copy of it. */
 export function messageCommands(
   connection: Connection,
@@ -49,7 +44,7 @@ export function messageCommands(
       kcat(connection, topic)
     } -p ${partition} -o ${offset} -c 1 -f %s`,
     ...body.length < TEXT_CHARACTERS_MAX && {
-      "Send a copy with curl": `printf %s ${quote(body)} |\n  ${
+      "Send a copy with curl": `printf %s ${quoteForShell(body)} |\n  ${
         curl(connection, apiPath(path))
       } -H 'Content-Type: application/json' -d @-`,
     },
@@ -85,8 +80,8 @@ export function searchCommands(connection: Connection, view: View): Commands {
 }
 
 function curl({ loginName, pageUrl }: Connection, path: string): string {
-  const login = loginName === null ? "" : ` -u ${quote(`${loginName}:`)}${PASSWORD}`;
-  return `curl -fsS${login} ${quote(new URL(path, pageUrl).href)}`;
+  const login = loginName === null ? "" : ` -u ${quoteForShell(`${loginName}:`)}${PASSWORD}`;
+  return `curl -fsS${login} ${quoteForShell(new URL(path, pageUrl).href)}`;
 }
 
 function kcat({ broker, isEncrypted, loginName }: Connection, topic: string): string {
@@ -94,8 +89,10 @@ function kcat({ broker, isEncrypted, loginName }: Connection, topic: string): st
     `security.protocol=SASL_${isEncrypted ? "SSL" : "PLAINTEXT"}`,
     `sasl.mechanism=${loginName === "@token" ? "PLAIN" : "SCRAM-SHA-512"}`,
     // Kafka clients can't use the cluster password.
-    `sasl.username=${loginName === "" ? '"$WALRUS_USER"' : quote(loginName)}`,
+    `sasl.username=${loginName === "" ? '"$WALRUS_USER"' : quoteForShell(loginName)}`,
     `sasl.password=${PASSWORD}`,
   ];
-  return [`kcat -C -q -e -b ${quote(broker)} -t ${quote(topic)}`, ...settings].join(" -X ");
+  return [`kcat -C -q -e -b ${quoteForShell(broker)} -t ${quoteForShell(topic)}`, ...settings].join(
+    " -X ",
+  );
 }

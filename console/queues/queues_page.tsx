@@ -127,6 +127,7 @@ export const COUNT_COLUMNS: readonly Column<Queue>[] = [
     ({ deadLetters, deadLettersPending }) => count(deadLetters + deadLettersPending),
     "number",
   ],
+  ["Finished", ({ finished }) => count(finished), "number"],
 ];
 
 function columnsOf(may: May, choose: (choice: Choice) => void): Column<Queue>[] {

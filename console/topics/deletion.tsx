@@ -8,7 +8,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { messageCountText } from "../../server/common/message_count.ts";
 import { apiPath, request, type TopicDetails, type TrimChanges } from "../api/mod.ts";
-import { Dialog, Field, go, Input, linkTo, Notice, useOffsetReset } from "../ui/mod.ts";
+import { Dialog, Field, go, Input, linkTo, Notice, useDryRun, useOffsetReset } from "../ui/mod.ts";
 
 /** Props of both dialogs. */
 export interface DeletionProps {
@@ -54,9 +54,10 @@ export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JS
       {count !== undefined && (
         <Notice>
           {`This deletes ${messageCountText({ count, isUpperBound: isCompacted })}. `}
-          {count > 0 && "Groups and queues skip those that they haven't read. New messages remain."}
+          {count > 0 && "New messages remain."}
         </Notice>
       )}
+      <Unfinished warnings={preview.value?.warnings} />
       {confirmation}
     </Dialog>
   );
@@ -68,6 +69,7 @@ export function DeleteTopicDialog(props: DeletionProps): JSX.Element {
   const count = messageCountText({ count: messageCount, isUpperBound: isCompacted });
   const { confirmation, isConfirmed } = useConfirmation(props);
   const [id] = useState(currentId);
+  const preview = useDryRun<TrimChanges>(apiPath(["topics", name, "trim"]), { to: "latest" });
   return (
     <Dialog
       title={`Delete ${name}?`}
@@ -81,9 +83,14 @@ export function DeleteTopicDialog(props: DeletionProps): JSX.Element {
       }}
     >
       <p>This deletes the topic with {count}.</p>
+      <Unfinished warnings={preview.value?.warnings} />
       {confirmation}
     </Dialog>
   );
+}
+
+function Unfinished({ warnings }: { warnings: readonly string[] | undefined }): JSX.Element | null {
+  return warnings ? <Notice isWarning>{warnings.join(" ")}</Notice> : null;
 }
 
 /** Says whether a deletion can be undone, and asks for the topic's name. */

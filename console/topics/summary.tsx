@@ -37,7 +37,11 @@ export function replicasText({ replicaCount, replicationFactor }: Topic): string
 
 /** Shows a topic's size, rate and retention. @param perSecond Appended messages; `null` until it is known. */
 export function Summary(
-  { perSecond, topic }: { topic: TopicDetails; perSecond: number | null },
+  { isSingleNode, perSecond, topic }: {
+    isSingleNode: boolean;
+    topic: TopicDetails;
+    perSecond: number | null;
+  },
 ): JSX.Element {
   const { bytes, isCompacted, messageCount, offloadedBytes } = topic;
   const facts = {
@@ -52,7 +56,8 @@ export function Summary(
     "On disk": bytesText(bytes - offloadedBytes),
     ...offloadedBytes > 0 && { "Only in the bucket": bytesText(offloadedBytes) },
     "Partitions": count(topic.partitionCount),
-    "Replicas": replicasText(topic) + (topic.replicaCount === 1 ? " (only one copy)" : ""),
+    ...!isSingleNode &&
+      { "Replicas": replicasText(topic) + (topic.replicaCount === 1 ? " (only one copy)" : "") },
   };
   return (
     <div class="topic-summary">

@@ -79,7 +79,7 @@ export function TopicPage(
     <ItemPage name={name} polled={polled} list="topics" actions={actions}>
       {(topic) => (
         <>
-          <Summary topic={topic} perSecond={perSecond} />
+          <Summary isSingleNode={cluster?.nodes.length === 1} topic={topic} perSecond={perSecond} />
           <nav class="tabs" aria-label="Topic tabs">
             {tabs.map(([segment, label]) => (
               <a

@@ -50,7 +50,7 @@ export function TopicsPage(
         ["Rate", ({ name }) => <Rate perSecond={history.rateOf(`topic ${name}`)} />, "number"],
         ["Size", ({ bytes }) => bytesText(bytes), "number"],
         ["Partitions", ({ partitionCount }) => partitionCount, "number"],
-        ["Replicas", replicasText, "number"],
+        ["Replicas", (topic) => nodeCount === 1 ? 1 : replicasText(topic), "number"],
         ["Retention", retentionText],
       ]}
       badges={({ isRecovering, mirror, replicaCount, underReplicatedSegments }) => (
@@ -58,7 +58,7 @@ export function TopicsPage(
           {mirror && <span class="badge">mirrored</span>}
           {isRecovering && <span class="badge bad">no leader</span>}
           {underReplicatedSegments > 0 && <span class="badge">under-replicated</span>}
-          {replicaCount === 1 && <span class="badge">one copy</span>}
+          {replicaCount === 1 && nodeCount !== 1 && <span class="badge">one copy</span>}
         </>
       )}
       button={may("create", "topic") &&

@@ -99,10 +99,10 @@ export function useOffsetReset<Changes>(
 }
 
 /** The result of a dry run. Both fields are `null` until the response arrives. */
-type DryRun<T> = { value: T | null; problem: string | null };
+export type DryRun<T> = { value: T | null; problem: string | null };
 
 /** Posts the body with `dryRun` whenever it changes. */
-function useDryRun<T>(path: string, body: object | null): DryRun<T> {
+export function useDryRun<T>(path: string, body: object | null): DryRun<T> {
   const [state, setState] = useState<DryRun<T> & { key: string } | null>(null);
   const key = JSON.stringify([path, body]);
   useEffect(() => {

@@ -269,7 +269,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} lags by {{ $value | humanize }} messages in {{ $labels.topic }}"
           description: >-
-            The lag has grown for 30 minutes. `walrus cli groups {{ $labels.group }}` shows whether the consumers are
+            The lag has grown for 30 minutes. `walrus cli groups describe {{ $labels.group }}` shows whether the consumers are
             down, too slow, or stuck at one offset.
           runbook_url: docs/operating/runbooks/consumer-lag-growing.md
 
@@ -282,7 +282,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
-          description: "`walrus cli groups {{ $labels.group }}` shows whether the consumers are down, too slow, or stuck."
+          description: "`walrus cli groups describe {{ $labels.group }}` shows whether the consumers are down, too slow, or stuck."
           runbook_url: docs/operating/runbooks/consumer-lag-old.md
 
       - alert: WalrusConsumerMissedMessages
@@ -303,7 +303,7 @@ groups:
         annotations:
           summary: "A transaction in {{ $labels.topic }} has been open for {{ $value | humanizeDuration }}"
           description: >-
-            It holds back the last stable offset, which blocks read_committed consumers. `walrus cli transactions` shows
+            It holds back the last stable offset, which blocks read_committed consumers. `walrus cli transactions list` shows
             its producer and the blocked groups. If the producer is down or the transaction is hanging, abort it.
           runbook_url: docs/operating/runbooks/long-running-transaction.md
 
@@ -314,7 +314,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Messages in {{ $labels.topic }} have waited {{ $value | humanizeDuration }} in queue {{ $labels.queue }}"
-          description: "The queue's workers are down, or there are too few. `walrus cli queues` shows the workers."
+          description: "The queue's workers are down, or there are too few. `walrus cli queues list` shows the workers."
           runbook_url: docs/operating/runbooks/queue-backlog.md
 
       - alert: WalrusQueueBlocked
@@ -340,7 +340,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Queue messages were deleted before they were acknowledged"
-          description: "`walrus cli queues` shows the affected queues. Increase the topic's retention, or add workers."
+          description: "`walrus cli queues list` shows the affected queues. Increase the topic's retention, or add workers."
           runbook_url: docs/operating/runbooks/queue-lost-messages.md
 
       - alert: WalrusBackgroundJobFailing

@@ -41,9 +41,9 @@ import type {
 import type { ConsumedEntries, LeadershipCheck } from "../replication/mod.ts";
 import type { DescribedGroup, GroupApi } from "../features/groups/mod.ts";
 import type {
+  DeletedMessages,
   DescribedSetting,
   GroupReport,
-  MessageCount,
   NodeReport,
   OffsetChange,
   Owned,
@@ -189,7 +189,7 @@ export interface Broker {
   /** Replaces the given topic settings. */
   changeSettings(topic: string, settings: SettingChanges, options?: ChangeOptions): Promise<void>;
   /** Validates changes to topic settings without applying them, and counts the messages that they would delete. */
-  previewSettings(name: string, changes: SettingChanges): Promise<Required<MessageCount>>;
+  previewSettings(name: string, changes: SettingChanges): Promise<DeletedMessages>;
   /** Changes the topic's replication factor or replica assignment. See {@link startReassignment}. */
   reassign(topic: string, target: ReassignmentTarget): Promise<void>;
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */

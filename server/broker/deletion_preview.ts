@@ -4,7 +4,12 @@
  * @module
  */
 
-import { type MessageCount, type SettingValues, valueOf } from "../common/mod.ts";
+import {
+  type DeletedMessages,
+  type DeletedRange,
+  type SettingValues,
+  valueOf,
+} from "../common/mod.ts";
 import {
   isCompacted,
   isFolded,
@@ -35,14 +40,15 @@ export interface DeletionView {
 }
 
 /** Returns the number of messages that the settings would delete. ⛔ An unknown number is never 0. */
-export function deletedCountOf(topic: TopicInfo, view: DeletionView): Required<MessageCount> {
+export function deletedCountOf(topic: TopicInfo, view: DeletionView): DeletedMessages {
   const retention = loweredLimitsOf(topic, view);
   const compacts = compactsMore(topic, view);
-  const total = { count: 0, isUpperBound: false };
+  const ranges: DeletedRange[] = [];
+  const total = { count: 0, isUpperBound: false, ranges };
   if (!compacts && Object.values(retention).every((limit) => limit === null)) return total;
   for (const partition of topic.partitions) {
     const end = view.ends.get(partition.name);
-    if (end === undefined) return { count: null, isUpperBound: false };
+    if (end === undefined) return { count: null, isUpperBound: false, ranges };
     // Only a scan could count the superseded values. After a concurrent roll, the report describes another segment.
     const { isUpperBound, offset } = compacts || end.segment !== openSegmentOf(partition).number
       ? { offset: end.next, isUpperBound: true }
@@ -50,6 +56,7 @@ export function deletedCountOf(topic: TopicInfo, view: DeletionView): Required<M
     const count = offset - logStartOffsetOf(partition);
     if (count <= 0) continue;
     total.count += count;
+    ranges.push({ partition: partition.index, from: offset - count, to: offset });
     // Compaction leaves gaps in the offsets.
     total.isUpperBound ||= isUpperBound || isCompacted(topic) ||
       partition.compaction.cleanedBefore > 0;

@@ -29,7 +29,7 @@ export class UnknownTopicError extends Error {
   constructor(readonly topic: string, advice?: string) {
     const hint = topic.includes("/")
       ? "the topic or partition does not exist"
-      : `create it with "walrus cli register ${topic}", or list the topics with "walrus cli topics"`;
+      : `create it with "walrus cli topics create ${topic}", or see "walrus cli topics list"`;
     super(`unknown topic ${topic}: ${advice ?? hint}`);
   }
 }

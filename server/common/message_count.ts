@@ -13,6 +13,18 @@ export interface MessageCount {
   readonly isUpperBound?: boolean;
 }
 
+/** The offsets to delete from one partition. `to` is exclusive. */
+export interface DeletedRange {
+  readonly partition: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The messages that new topic settings would delete. */
+export interface DeletedMessages extends Required<MessageCount> {
+  readonly ranges: readonly DeletedRange[];
+}
+
 /** Formats a count: `2 messages`, `up to 2 messages`, or `an unknown number of messages`. */
 export function messageCountText({ count, isUpperBound }: MessageCount, noun = "message"): string {
   if (count === null) return `an unknown number of ${noun}s (a partition is unavailable)`;

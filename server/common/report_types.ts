@@ -79,6 +79,8 @@ export interface GroupReport {
   type: "classic" | "consumer" | "share" | null;
   /** `joining` and `syncing` are phases of a rebalance. In `reconciling`, members keep consuming while it runs. */
   state: "empty" | "joining" | "syncing" | "stable" | "reconciling";
+  /** The assignor of a classic group. */
+  assignor?: string;
   members: readonly GroupMember[];
   /** The partitions that have a committed offset or a member. A single group's report has all partitions of its topics. */
   positions: readonly GroupOffset[];

@@ -7,12 +7,13 @@
  * @module
  */
 
-import type { BackgroundJob, GroupOffset, GroupReport } from "../common/mod.ts";
+import type { BackgroundJob, GroupReport } from "../common/mod.ts";
 import type { NodeContext } from "../features/mod.ts";
 import { type RebalanceEvent, type RebalanceLog, REBALANCES_MAX } from "../features/groups/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../features/groups/offsets/mod.ts";
 import type { QueueName, Queues } from "../features/queues/mod.ts";
 import { defineService, type LocalEndpoint, rpc, serve } from "../rpc/mod.ts";
+import { CRASH_LOOP, type Stall, stallsOf } from "./group_verdict.ts";
 import {
   SAMPLE_MS,
   SampledSeries,
@@ -25,9 +26,8 @@ import {
 /** Maximum number of (group, topic) pairs, and of queues, with a history. */
 const LAG_SERIES_MAX = 5000;
 const QUEUES_MAX = 1000;
-/** Maximum number of lagging partitions whose progress is tracked, in total and per group. */
+/** Maximum number of lagging partitions whose progress is tracked. */
 const STALLS_MAX = 20_000;
-const GROUP_STALLS_MAX = 200;
 /** Bounds of the stalls that a node returns for all groups together. */
 const LISTED_STALLS = { groups: 500, perGroup: 4 };
 /** Sampling skips one interval for each such number of committed offsets, which bounds its share of the CPU. */
@@ -35,12 +35,6 @@ const OFFSETS_PER_INTERVAL = 100_000;
 /** Maximum time to wait for another node's records, in milliseconds. */
 const TIMEOUT_MS = 500;
 const HISTORY_MS = SAMPLES_MAX * SAMPLE_MS;
-
-/** A partition that has lagged since `sinceMs` (Unix time), with the same committed offset and the same member. */
-export interface Stall
-  extends Pick<GroupOffset, "committedOffset" | "member" | "partition" | "topic"> {
-  readonly sinceMs: number;
-}
 
 /** What the nodes have recorded about a group. */
 export interface GroupEvents {
@@ -93,7 +87,7 @@ export class ConsumerHistory {
     stalls: (beforeMs) =>
       this.#stalls.entries().map(([group, stalls]): [string, Stall[]] => [
         group,
-        stalls.filter(({ sinceMs }) => sinceMs <= beforeMs).slice(0, LISTED_STALLS.perGroup),
+        stalls.filter(({ firstMs }) => firstMs <= beforeMs).slice(0, LISTED_STALLS.perGroup),
       ]).filter(([, stalls]) => stalls.length > 0).take(LISTED_STALLS.groups).toArray(),
     events: (group) => (
       { stalls: this.#stalls.get(group) ?? [], rebalances: this.#deps.rebalances.of(group) }
@@ -141,11 +135,11 @@ export class ConsumerHistory {
     };
   }
 
-  /** Returns some stalls of each group that are older than two samples. They may be outdated. */
+  /** Returns some stalls of each group that are old enough for a verdict. They may be outdated. */
   async stalls(): Promise<Map<string, Stall[]>> {
     const all = await this.#askAll(
       this.endpoints.stalls,
-      this.#deps.clock.wallMs() - 2 * SAMPLE_MS,
+      this.#deps.clock.wallMs() - CRASH_LOOP.msMin,
     );
     const byGroup = new Map<string, Stall[]>();
     for (const [group, stalls] of all.flat()) byGroup.getOrInsert(group, []).push(...stalls);
@@ -177,7 +171,7 @@ export class ConsumerHistory {
   }
 
   async #sampleGroups(): Promise<void> {
-    const { clock, reports, routes } = this.#deps;
+    const { clock, rebalances, reports, routes } = this.#deps;
     const isCoordinator = routes.segments.leaderSegment(INTERNAL_OFFSETS_TOPIC) !== undefined;
     if (this.#intervalsToSkip-- > 0 || !isCoordinator) return;
     const all = await reports();
@@ -188,10 +182,12 @@ export class ConsumerHistory {
     // Groups with little lag come last, so they are the ones that exceed the limit.
     await clock.scheduler.forEach(
       all.toSorted((a, b) => (b.lag ?? 1) - (a.lag ?? 1)),
-      ({ group, positions }) => {
+      (report) => {
+        const { group, positions } = report;
         offsetCount += positions.length;
         if (stallCount >= STALLS_MAX) return;
-        const found = stallsOf(positions, { atMs, before: this.#stalls.get(group) ?? [] });
+        const before = this.#stalls.get(group) ?? [];
+        const found = stallsOf(report, { atMs, before, rebalances: rebalances.of(group) });
         if (found.length > 0) stalls.set(group, found);
         stallCount += found.length;
       },
@@ -219,34 +215,6 @@ export class ConsumerHistory {
       this.#queues[count].add(atMs, readings);
     }
   }
-}
-
-/** Returns a function that finds when a partition's current stall was first seen. */
-export function stallStarts(
-  stalls: readonly Stall[],
-): (position: GroupOffset) => number | undefined {
-  const keyOf = ({ committedOffset, member, partition, topic }: Omit<Stall, "sinceMs">) =>
-    `${topic} ${partition} ${committedOffset} ${member}`;
-  const oldestLast = stalls.toSorted((a, b) => b.sinceMs - a.sinceMs);
-  const starts = new Map(oldestLast.map((stall) => [keyOf(stall), stall.sinceMs]));
-  return (position) => starts.get(keyOf(position));
-}
-
-/** The commit time can't reveal a stall: Java's consumer commits an unchanged offset again and again. */
-function stallsOf(
-  positions: readonly GroupOffset[],
-  { atMs, before }: { atMs: number; before: readonly Stall[] },
-): Stall[] {
-  const startOf = stallStarts(before);
-  return positions
-    .filter((each) =>
-      each.member !== null && (each.lag === null ? startOf(each) !== undefined : each.lag > 0)
-    )
-    .sort((a, b) => (b.lag ?? 1) - (a.lag ?? 1)).slice(0, GROUP_STALLS_MAX)
-    .map((position) => {
-      const { committedOffset, member, partition, topic } = position;
-      return { topic, partition, committedOffset, member, sinceMs: startOf(position) ?? atMs };
-    });
 }
 
 function byCount<T>(make: (count: typeof QUEUE_COUNTS[number]) => T): QueueCounts<T> {

@@ -14,17 +14,15 @@ import {
 import type { NodeContext } from "../features/mod.ts";
 import type { RebalanceEvent } from "../features/groups/mod.ts";
 import { logStartOffsetOf, partitionName } from "../metadata/mod.ts";
-import { fetchPartition, TransactionRouter } from "../partitions/mod.ts";
-import { MessageReader } from "../records/mod.ts";
-import { type ConsumerHistory, stallStarts } from "./consumer_history.ts";
+import { findNextMessage, TransactionRouter } from "../partitions/mod.ts";
+import type { ConsumerHistory } from "./consumer_history.ts";
+import { type Stall, stallFinder, type Verdict, verdictOf } from "./group_verdict.ts";
 
 /** Maximum number of partitions that one request reads. Those with the largest lag are chosen. */
 const INSPECTED_MAX = 100;
 /** Maximum number of concurrent reads of one request, and of the node. */
 const READ_LIMIT = { concurrency: 4 };
 const READS_MAX = 8;
-/** Size of a read. It covers several offsets, because the first ones may be markers or aborted messages. */
-const READ = { count: 1000, maxBytes: 16 * 1024 };
 /** Maximum time that a request waits for its reads, in milliseconds. Late results serve the next request. */
 const WAIT_MS_MAX = 400;
 const CACHED_MAX = 2000;
@@ -35,8 +33,9 @@ export interface InspectedOffset extends GroupOffset {
   nextOffset: number | null;
   /** Age of that message, by its timestamp. */
   lagMs: number | null;
-  /** Time for which the member has lagged without advancing the committed offset. */
+  /** Time for which the partition has lagged while its owners committed nothing. */
   stalledMs: number | null;
+  verdict: Verdict | null;
   /** Age of the open transaction that the next message belongs to. */
   blockedMs: number | null;
 }
@@ -82,9 +81,9 @@ export class GroupInspector {
       this.#findAll(lagging.slice(0, INSPECTED_MAX)),
     ]);
     const nowMs = clock.wallMs();
-    const startOf = stallStarts(stalls);
+    const stallOf = stallFinder(report, stalls);
     const positions = report.positions.map((each) =>
-      inspected(each, { next: found.get(each), nowMs, stalledAtMs: startOf(each) })
+      inspected(each, { next: found.get(each), nowMs, stall: stallOf(each) })
     );
     return { ...report, positions, rebalances, nowMs };
   }
@@ -94,18 +93,18 @@ export class GroupInspector {
     const { clock, history } = this.#deps;
     if (reports.every(({ lag }) => lag === 0)) return reports;
     const stalls = await history.stalls();
-    const stalled = new Map<GroupOffset, number>();
+    const stalled = new Map<GroupOffset, Stall>();
     const largest: GroupOffset[] = [];
-    await clock.scheduler.forEach(reports, ({ group, positions }) => {
-      const startOf = stallStarts(stalls.get(group) ?? []);
+    await clock.scheduler.forEach(reports, (report) => {
+      const stallOf = stallFinder(report, stalls.get(report.group) ?? []);
       const byTopic = new Map<string, GroupOffset>();
-      for (const position of positions) {
+      for (const position of report.positions) {
         if (!position.lag || position.committedOffset === null) continue;
         if (position.lag > (byTopic.get(position.topic)?.lag ?? 0)) {
           byTopic.set(position.topic, position);
         }
-        const startMs = stalls.has(group) ? startOf(position) : undefined;
-        if (startMs !== undefined) stalled.set(position, startMs);
+        const stall = stallOf(position);
+        if (stall !== undefined) stalled.set(position, stall);
       }
       for (const position of byTopic.values()) largest.push(position);
     });
@@ -121,7 +120,7 @@ export class GroupInspector {
       ...report,
       positions: report.positions.map((each) =>
         found.has(each)
-          ? inspected(each, { next: found.get(each), nowMs, stalledAtMs: stalled.get(each) })
+          ? inspected(each, { next: found.get(each), nowMs, stall: stalled.get(each) })
           : each
       ),
     }));
@@ -173,7 +172,10 @@ export class GroupInspector {
     if (cached !== undefined || this.#readCount >= READS_MAX) return cached ?? null;
     this.#readCount++;
     try {
-      const message = await this.#read(name, { offset, isUncommitted: false });
+      const message = await findNextMessage(this.#deps.routes, name, {
+        offset,
+        isUncommitted: false,
+      });
       if (message !== null) this.#messages.set(key, message);
       return message ?? await this.#readUnstable(name, offset);
     } catch {
@@ -193,48 +195,30 @@ export class GroupInspector {
     const first = logStartOffsetOf(await this.#deps.routes.mustFindPartition(name));
     const stable = Math.max(first, oldest.openFrom!);
     const offset = Math.max(from, stable);
-    const message = await this.#read(name, { offset, isUncommitted: true });
+    const message = await findNextMessage(this.#deps.routes, name, { offset, isUncommitted: true });
     // A group past the last stable offset uses `read_uncommitted`, and isn't blocked.
     if (message === null || from > stable) return message;
     return { ...message, blockedMs: Math.round(oldest.openMs) };
-  }
-
-  async #read(
-    name: string,
-    from: { offset: number; isUncommitted: boolean },
-  ): Promise<NextMessage | null> {
-    const { routes, routes: { decompression } } = this.#deps;
-    const { offset } = from;
-    const fetched = await decompression.readInTurn(() =>
-      fetchPartition(routes, name, { ...from, ...READ })
-    );
-    try {
-      const { bytes, firstOffset = offset } = fetched;
-      if (decompression.mustWait(bytes.length)) await decompression.next();
-      const reader = new MessageReader({ bytes, firstOffset }, { offset, decompression });
-      return reader.next()
-        ? { offset: reader.offset, timestampMs: reader.message().timestampMs }
-        : null;
-    } finally {
-      fetched.release?.();
-    }
   }
 }
 
 function inspected(
   position: GroupOffset,
-  { next, nowMs, stalledAtMs }: {
+  { next, nowMs, stall }: {
     next: NextMessage | null | undefined;
     nowMs: number;
-    stalledAtMs: number | undefined;
+    stall: Stall | undefined;
   },
 ): InspectedOffset {
   const ageOf = (atMs = -1) => atMs < 0 ? null : Math.max(0, Math.round(nowMs - atMs));
+  const lagMs = position.lag === 0 ? 0 : ageOf(next?.timestampMs);
+  const isReadable = next && next.blockedMs === undefined;
   return {
     ...position,
     nextOffset: next?.offset ?? null,
-    lagMs: position.lag === 0 ? 0 : ageOf(next?.timestampMs),
-    stalledMs: position.lag ? ageOf(stalledAtMs) : null,
+    lagMs,
+    stalledMs: position.lag ? ageOf(stall?.firstMs) : null,
+    verdict: stall && isReadable ? verdictOf({ ...position, lagMs, nowMs, stall }) : null,
     blockedMs: next?.blockedMs ?? null,
   };
 }

@@ -4,17 +4,15 @@
  * @module
  */
 
+import { quoteForShell } from "../../world/mod.ts";
 import { counted, durationText } from "../../world/units.ts";
 import type { InspectedGroup, InspectedOffset, SampledGroup } from "./group_inspector.ts";
+import { CRASH_LOOP, restartsOf, STUCK_MS } from "./group_verdict.ts";
 import type { Trend } from "./sampled_series.ts";
 import { OLD_TRANSACTION_MS } from "./transactions_report.ts";
 
-/** Time without progress after which a consumer is stuck, in milliseconds. Kafka Connect commits only every 60 s. */
-export const STUCK_MS = 75_000;
 /** The samples in which a lag must grow. Each is compared with the one a minute earlier, which spans a commit. */
 const GROWTH = { seconds: 180, samplesMin: 4 };
-/** A group is unstable if it lost the same client this often within this time. */
-const UNSTABLE = { count: 3, withinMs: 1_200_000 };
 /** Maximum number of partitions to name for each kind of cause. */
 const PARTITIONS_MAX = 3;
 
@@ -69,33 +67,38 @@ export function lagProblemOf(
   return members.length > 0 && isOld && isGrowing ? "fallingBehind" : null;
 }
 
-/** The message must be old, too. An idle consumer can lag by a transaction marker for hours before it arrives. */
-function isStuck({ blockedMs, lagMs, nextOffset, stalledMs }: Partial<InspectedOffset>): boolean {
-  return nextOffset !== null && blockedMs === null &&
-    Math.min(stalledMs ?? 0, lagMs ?? Infinity) >= STUCK_MS;
+function isStuck({ committedOffset, verdict }: Partial<InspectedOffset>): boolean {
+  return !!verdict && verdict !== "silent" && committedOffset !== null;
 }
 
-function stuckConsumers({ members, positions }: InspectedGroup): LagCause[] {
-  const stuck = positions.filter(isStuck);
-  const textOf = (row: InspectedOffset) => {
-    const { clientId, host } = members.find(({ id }) => id === row.member)!;
-    const who = `Consumer ${clientId} at ${host}`;
-    const time = durationText(row.stalledMs!);
-    return row.committedOffset === null
-      ? `${who} has committed nothing in ${
-        nameOf(row)
-      } for ${time}. It is stuck, doesn't commit, or started at the end.`
-      : `${who} is stuck at offset ${row.nextOffset} of ${nameOf(row)}: ` +
-        `its committed offset hasn't moved for ${time}. Check its log. Restart it, or skip the message.`;
-  };
-  const { note = [], warning = [] } = Object.groupBy(
-    stuck,
-    (row) => row.committedOffset === null ? "note" : "warning",
-  );
+function stuckConsumers(group: InspectedGroup): LagCause[] {
+  const judged = group.positions.filter(({ verdict }) => verdict !== null);
+  const textOf = (row: InspectedOffset) => stallText(group, row);
+  const unclear = judged.filter((row) => !isStuck(row));
   return [
-    ...largestOf(warning, { kind: "stuckConsumer", severity: "warning", textOf }),
-    ...largestOf(note, { kind: "noCommit", severity: "note", textOf }),
+    ...largestOf(judged.filter(isStuck), { kind: "stuckConsumer", severity: "warning", textOf }),
+    ...largestOf(unclear, { kind: "noCommit", severity: "note", textOf }),
   ];
+}
+
+function stallText({ group, members }: InspectedGroup, row: InspectedOffset): string {
+  const member = members.find(({ id }) => id === row.member);
+  const who = member ? `Consumer ${member.clientId} at ${member.host}` : "The group";
+  const time = durationText(row.stalledMs!);
+  if (!isStuck(row)) {
+    const reasons = row.committedOffset === null
+      ? "It is stuck, doesn't commit, or started at the end"
+      : "It works on a long batch, or hangs";
+    return `${who} has committed nothing in ${nameOf(row)} for ${time}. ${reasons}.`;
+  }
+  const symptom = row.verdict === "crashing" ? "restarts again and again, and has" : "has";
+  // By default, librdkafka has already committed the message at which it hangs.
+  const step = row.verdict === "crashing" ? "Check its log" : "Restart it, and check its log";
+  // The faulty message may be a later one of its batch, or in another partition. Only the log tells.
+  return `${who} is stuck at offset ${row.nextOffset} of ${nameOf(row)}: ` +
+    `it ${symptom} committed nothing for ${time}. ${step}. ` +
+    "Only if it fails on this message, stop the consumers and skip it: " +
+    `walrus cli groups reset ${quoteForShell(group)} ${nameOf(row)} --to ${row.nextOffset! + 1}`;
 }
 
 function openTransactions({ positions }: InspectedGroup): LagCause[] {
@@ -129,22 +132,12 @@ function missingMembers({ lag, members, type }: InspectedGroup): LagCause[] {
 }
 
 function frequentRebalances({ nowMs, rebalances }: InspectedGroup): LagCause[] {
-  const recent = rebalances.filter(({ atMs }) => nowMs - atMs <= UNSTABLE.withinMs);
-  const byClient = Map.groupBy(recent, ({ clientId, host }) => `${clientId} at ${host}`);
-  return [...byClient].flatMap(([client, events]): LagCause[] => {
-    // Consumers may share a client id. Count only a loss that is followed by a join, so that one restart counts once.
-    const { length } = events.filter(({ reason }, i) =>
-      ["left", "sessionTimeout", "rebalanceTimeout"].includes(reason) &&
-      events[i - 1]?.reason === "joined"
-    );
-    const text =
-      `Consumer ${client} has left and joined ${length} times in ${
-        durationText(UNSTABLE.withinMs)
-      }. ` +
-      "Check whether it crashes, or exceeds max.poll.interval.ms.";
-    return length < UNSTABLE.count
-      ? []
-      : [{ kind: "frequentRebalances", severity: "warning", text, position: null }];
+  const { restarts, withinMs } = CRASH_LOOP;
+  const recent = rebalances.filter(({ atMs }) => nowMs - atMs <= withinMs);
+  return [...restartsOf(recent)].filter(([, count]) => count >= restarts).map(([client, count]) => {
+    const text = `Consumer ${client} has left and joined ${count} times in ` +
+      `${durationText(withinMs)}. Check whether it crashes, or exceeds max.poll.interval.ms.`;
+    return { kind: "frequentRebalances", severity: "warning", text, position: null };
   });
 }
 
@@ -171,11 +164,11 @@ function largestOf(
     (row, i) => {
       const { nextOffset: offset, partition, topic } = row;
       const more = omitted > 0 && i === PARTITIONS_MAX - 1
-        ? ` The same applies to ${counted(omitted, "more partition")}.`
+        ? `As in ${counted(omitted, "more partition")}: `
         : "";
       return {
         ...cause,
-        text: textOf(row) + more,
+        text: more + textOf(row),
         position: offset === null ? null : { topic, partition, offset },
       };
     },

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import type { RebalanceReason } from "../features/groups/mod.ts";
 import type { InspectedOffset } from "./group_inspector.ts";
-import { lagCausesOf, STUCK_MS } from "./lag_causes.ts";
+import { STUCK_MS } from "./group_verdict.ts";
+import { lagCausesOf } from "./lag_causes.ts";
 
 const MEMBER = { id: "m", clientId: "app", host: "::1" };
 const STUCK: InspectedOffset = {
@@ -16,6 +17,7 @@ const STUCK: InspectedOffset = {
   lagMs: STUCK_MS,
   stalledMs: STUCK_MS,
   blockedMs: null,
+  verdict: "hung",
 };
 
 function kindsOf(change: Partial<InspectedOffset>, reasons: RebalanceReason[] = []): string[] {
@@ -34,16 +36,16 @@ function kindsOf(change: Partial<InspectedOffset>, reasons: RebalanceReason[] = 
 
 Deno.test("lagCausesOf() blames a consumer only if nothing else explains the stall", () => {
   assert.deepEqual(kindsOf({}), ["stuckConsumer"]);
-  assert.deepEqual(kindsOf({ lagMs: 100 }), []);
-  assert.deepEqual(kindsOf({ nextOffset: null }), []);
-  assert.deepEqual(kindsOf({ blockedMs: 100 }), []);
-  assert.deepEqual(kindsOf({ blockedMs: 60_000 }), ["openTransaction"]);
+  assert.deepEqual(kindsOf({ member: null, verdict: "crashing" }), ["stuckConsumer"]);
+  assert.deepEqual(kindsOf({ verdict: "silent" }), ["noCommit"]);
+  assert.deepEqual(kindsOf({ blockedMs: 100, verdict: null }), []);
+  assert.deepEqual(kindsOf({ blockedMs: 60_000, verdict: null }), ["openTransaction"]);
   assert.deepEqual(kindsOf({ committedOffset: null }), ["noCommit", "noCommit"]);
-  assert.deepEqual(kindsOf({ endOffset: null, lag: null, nextOffset: null }), ["noLeader"]);
+  assert.deepEqual(kindsOf({ endOffset: null, lag: null, verdict: null }), ["noLeader"]);
 });
 
 Deno.test("lagCausesOf() tells a crash loop from one restart of several consumers", () => {
-  const after = (...reasons: RebalanceReason[]) => kindsOf({ stalledMs: 0 }, reasons);
+  const after = (...reasons: RebalanceReason[]) => kindsOf({ verdict: null }, reasons);
   assert.deepEqual(after("left", "left", "left", "joined", "joined", "joined"), []);
   assert.deepEqual(after("left", "joined", "sessionTimeout", "joined", "left", "joined"), [
     "frequentRebalances",

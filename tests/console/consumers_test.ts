@@ -138,11 +138,12 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await assertUsable(page, "queues");
   },
 
-  "names a stuck consumer, and links to its message": async (scene) => {
+  "names a silent consumer, and links to its message": async (scene) => {
     const { page } = scene;
     await open(scene, "groups/billing");
-    await page.getByText(/billing-2 at \S+ is stuck at offset 40 of orders\/1/).waitFor();
-    assert.equal(await page.getByRole("alert").count(), 1);
+    await page.getByText(/billing-2 at \S+ has committed nothing in orders\/1/).waitFor();
+    // It may still be working on a batch of its backlog.
+    assert.equal(await page.getByRole("alert").count(), 0);
     await page.reload();
     await row(page, /billing-1 at \S+ Joined/).waitFor();
     await assertUsable(page, "stuck-consumer");

@@ -12,7 +12,7 @@ also after a stop or an uninstallation. */}}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $id) }}
 {{- $isRemoved := dig "metadata" "deletionTimestamp" "" $claim }}
 {{- if and $replicas (or (ge $current $id) $claim) (not $isRemoved) }}
-{{- fail (printf "replicas is %d, but node %d may still be a member, which can leave no quorum: first run `walrus cli nodes remove %d`, wait until `walrus cli nodes` no longer lists it, and run `kubectl delete pvc data-%s-%d --wait=false`. If no new pod has ever started, use `helm rollback`, and then delete their claims" $replicas $id $id $name $id) }}
+{{- fail (printf "replicas is %d, but node %d may still be a member, which can leave no quorum: first run `walrus cli nodes remove %d`, wait until `walrus cli nodes list` no longer lists it, and run `kubectl delete pvc data-%s-%d --wait=false`. If no new pod has ever started, use `helm rollback`, and then delete their claims" $replicas $id $id $name $id) }}
 {{- end }}
 {{- end }}
 {{- if and .tls.extraDnsNames (not .tls.issuerRef) }}

@@ -15,7 +15,7 @@ import {
 } from "../../common/mod.ts";
 import { APPEND_BATCH_MESSAGES, type OffsetCommit } from "./offsets/mod.ts";
 import { type PartitionInfo, partitionName, topicOfPartition } from "../../metadata/mod.ts";
-import { routeOffsetAt } from "../../partitions/mod.ts";
+import { findNextMessage, routeOffsetAt } from "../../partitions/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
 import type { ConsumerHeartbeat, HeartbeatResult } from "./consumer_heartbeat.ts";
 import type {
@@ -260,7 +260,14 @@ export class GroupCalls implements Forwarding {
     if (to === "latest") return next;
     if ("shiftBy" in to) {
       const clamp = (offset: number) => Math.min(next, Math.max(first, offset));
-      return clamp(clamp(from) + to.shiftBy);
+      const offset = clamp(from);
+      if (to.shiftBy <= 0 || offset === next) return clamp(offset + to.shiftBy);
+      // Pass markers and gaps first. Aborted messages count, because some consumers receive them.
+      // An unreadable batch may be the reason for the shift.
+      const message = await findNextMessage(routes, name, { offset, isUncommitted: true }).catch(
+        () => null,
+      );
+      return clamp((message?.offset ?? offset) + to.shiftBy);
     }
     if ("time" in to) return (await routeOffsetAt(routes, name, to.time))?.offset ?? next;
     if (to.offset >= first && to.offset <= next) return to.offset;

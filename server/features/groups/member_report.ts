@@ -19,7 +19,7 @@ const MEMBERS_CHARS_MAX = 4 * 1024 * 1024;
 const LISTED_MAX = 5;
 
 /** A group's state and members, without committed offsets. The member list of a very large group may be truncated. */
-export interface MembersReport extends Pick<GroupReport, "group" | "type" | "state"> {
+export interface MembersReport extends Pick<GroupReport, "assignor" | "group" | "type" | "state"> {
   readonly members: readonly MemberReport[];
 }
 
@@ -34,12 +34,14 @@ export interface MemberReport {
 /** Converts a group description to a report. */
 export function membersReport(
   group: string,
-  { kind, members, state }: DescribedGroup,
+  described: DescribedGroup,
 ): MembersReport {
+  const { kind, members, state } = described;
   return {
     group,
     type: kind,
     state,
+    ...kind === "classic" && described.protocol && { assignor: described.protocol },
     members: members.map(({ clientHost, clientId, id, partitions }) => ({
       id,
       clientId,

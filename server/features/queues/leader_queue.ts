@@ -598,6 +598,7 @@ export class LeaderQueue {
       workers.set(lease.worker, (workers.get(lease.worker) ?? 0) + end - first);
     }
     const oldest = runs.find((run) => isDue(run, at))?.first ?? next;
+    const pending = due + delayed + acquired + archiving + inLists.due + inLists.delayed;
     return {
       id: this.#info.id,
       partition: partition.index,
@@ -607,6 +608,7 @@ export class LeaderQueue {
       delayed: delayed + inLists.delayed,
       acquired,
       deadLettersPending: archiving,
+      finished: Math.max(0, next - pending - pendingCountOf(deadLetterRanges) - lost),
       retriedTotal: retried,
       deadTotal: dead,
       lostTotal: lost,

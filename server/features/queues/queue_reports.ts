@@ -47,6 +47,7 @@ export function queueReport(
     delayed: sum(({ delayed }) => delayed),
     deadLettersPending: sum(({ deadLettersPending }) => deadLettersPending),
     deadLetters: sum(({ deadLetters }) => deadLetters),
+    finished: sum(({ finished = 0 }) => finished),
     retriedTotal: sum(({ retriedTotal }) => retriedTotal),
     deadTotal: sum(({ deadTotal }) => deadTotal),
     lostTotal: sum(({ lostTotal }) => lostTotal),

@@ -29,6 +29,7 @@ export * from "./idle_partitions.ts";
 export * from "./leader_epoch.ts";
 export * from "./leader_reads.ts";
 export * from "./lower_bounds.ts";
+export * from "./next_message.ts";
 export * from "./end_offsets.ts";
 export * from "./time_router.ts";
 export * from "./visible_batches.ts";

@@ -59,6 +59,7 @@ export class AppendMeter {
   /** Adds a history sample if one is due. Called periodically. */
   maybeSample(nowMs: number): void {
     if (nowMs - (this.#history.at(-1)?.atMs ?? -Infinity) < HISTORY_STEP_MS) return;
+    this.#latency.age();
     const p99Ms = this.#latency.quantileMs(0.99);
     this.#history.push({ atMs: nowMs, entries: this.#entries, bytes: this.#bytes, p99Ms });
     if (this.#history.length > HISTORY_MAX) this.#history.shift();

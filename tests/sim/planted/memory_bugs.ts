@@ -91,8 +91,8 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     HANG_UP_TEST,
     {
       file: "server/protocols/http/http_server.ts",
-      from: "body.abort();",
-      to: "body.release();",
+      from: "closed.then(() => request.end())",
+      to: "closed.then(() => body.release())",
     },
   ),
   hangUpFreesConnection: tested("Y5: a disconnect doesn't free its connection slot", HANG_UP_TEST, {

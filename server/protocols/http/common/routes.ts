@@ -140,7 +140,7 @@ function callOf(
 
 /** A repeated parameter is an array. */
 function queryOf(request: HonoRequest): Record<string, unknown> {
-  const query: Record<string, string | string[]> = request.queries();
+  const query: Record<string, string | string[] | undefined> = request.queries();
   for (const name in query) if (query[name]!.length === 1) query[name] = query[name]![0]!;
   return query;
 }

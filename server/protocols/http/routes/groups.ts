@@ -139,6 +139,7 @@ export const GroupReset = z.union([
   only({ ...reset, to: z.enum(["earliest", "latest"]) }),
   only({ ...reset, shiftBy: z.int() }).describe(
     "Move by this many offsets, at most to the start or the end. A negative number moves back. " +
+      "A positive number counts from the next message, past transaction markers. " +
       "Of several partitions, only those with a committed offset move",
   ),
 ]).openapi("GroupReset");

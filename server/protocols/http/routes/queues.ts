@@ -90,6 +90,7 @@ const numbers = {
   delayed: count.describe("Delayed messages, in the range that the queue has scanned"),
   deadLettersPending: count.describe("Failed messages whose dead letters are not written yet"),
   deadLetters: count.describe("Dead letters that have not been redriven"),
+  finished: count.describe("Messages that were accepted or skipped. Transaction markers count too"),
   retriedTotal: count.describe("Total number of failed delivery attempts that were retried"),
   deadTotal: count.describe("Total number of messages that failed permanently"),
   lostTotal: count.describe(
@@ -416,6 +417,7 @@ function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
     delayed: report.delayed,
     deadLettersPending: report.deadLettersPending,
     deadLetters: report.deadLetters,
+    finished: report.finished ?? 0,
     retriedTotal: report.retriedTotal,
     deadTotal: report.deadTotal,
     lostTotal: report.lostTotal,

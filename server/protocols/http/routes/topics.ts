@@ -31,6 +31,7 @@ import {
 } from "../common/schemas.ts";
 import { Setting, SettingChanges, settingsJson } from "../common/settings.ts";
 import { requireTopic } from "../common/topic_lookup.ts";
+import { unfinishedWarnings } from "../common/unfinished.ts";
 
 /** A topic's retention limits. null means unlimited. */
 export const Retention = z.object({
@@ -231,7 +232,12 @@ export const TOPIC_ROUTES: readonly Route[] = [
     // Adding partitions is irreversible, so do it last, after every other step has succeeded.
     if (newCount !== undefined) await broker.addPartitions(topic, newCount, { validateOnly: true });
     if (query.dryRun === "true") {
-      return previewOf(await broker.previewSettings(topic, changes), newCount);
+      const deleted = await broker.previewSettings(topic, changes);
+      const preview = previewOf(deleted, newCount);
+      preview.warnings.push(
+        ...await unfinishedWarnings({ broker, session }, { ...deleted, topic }),
+      );
+      return preview;
     }
     if (settings !== undefined) {
       await broker.changeSettings(topic, changes, { client: session.stream.remoteAddress });

@@ -15,6 +15,7 @@ import {
 import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
 import { jsonOf, type Route, route } from "../common/routes.ts";
 import { count, listOf, only, PARTITION_MAX, partitionIn, TopicPath } from "../common/schemas.ts";
+import { unfinishedWarnings } from "../common/unfinished.ts";
 
 const PARTITION_LIMIT = { concurrency: 64 };
 
@@ -45,6 +46,9 @@ type PartitionTrim = Exclude<TopicTrim, { offsets: unknown }>;
 /** The log start offsets that a trim changes. */
 export const TrimChanges = z.object({
   changes: z.array(z.object({ partition: count, from: count, to: count })),
+  warnings: z.array(z.string()).optional().describe(
+    "Only in a dry run: the groups and queues that have not finished these messages",
+  ),
 }).openapi("TrimChanges");
 export type TrimChanges = z.infer<typeof TrimChanges>;
 
@@ -56,7 +60,7 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
   params: TopicPath,
   json: TopicTrim,
   response: jsonOf(TrimChanges, "The old and new log start offsets"),
-}, async ({ access, broker, json, params: { topic } }) => {
+}, async ({ access, broker, json, params: { topic }, session }) => {
   access.must("delete", "topic", topic);
   // Look up all offsets first, so that an unavailable partition fails the request before it deletes anything.
   const ranges = await mapConcurrently(
@@ -69,11 +73,12 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
     ({ name, to, topicId }) => broker.deleteRecords(name, to, topicId),
     PARTITION_LIMIT,
   );
-  return {
-    changes: ranges.map(({ from, name, to }) => (
-      { partition: parsePartitionName(name).index, from, to }
-    )),
-  };
+  const changes = ranges.map(({ from, name, to }) => (
+    { partition: parsePartitionName(name).index, from, to }
+  ));
+  if (!json.dryRun) return { changes };
+  const warnings = await unfinishedWarnings({ broker, session }, { ranges: changes, topic });
+  return { changes, ...warnings.length > 0 && { warnings } };
 });
 
 /** Splits a request by partition name. */
