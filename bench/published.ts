@@ -86,20 +86,16 @@ export function workloadsTable(results: readonly Recorded[]): string {
   ]);
 }
 
-/** Formats the README's table. It is generated, so that it always states where Walrus is worse. */
-function ratiosTable(workloads: readonly Workload[]): string {
-  const peers = SERVERS.slice(1);
+/** Formats the README's table. It is generated, so that it keeps the rows in which Walrus is worse. */
+function valuesTable(workloads: readonly Workload[]): string {
   const cell = ({ metric, servers }: Workload, id: string) => {
-    const own = spreadOf(servers.walrus!, metric.name);
-    const peer = spreadOf(servers[id]!, metric.name);
-    const ratio = own.value / peer.value;
-    const verdict = (ratio > 1) === (metric.better === "higher") ? "better" : "worse";
-    const overlap = own.min <= peer.max && peer.min <= own.max ? ", but the ranges overlap" : "";
-    return `${+ratio.toPrecision(2)}× (${ratio === 1 ? "equal" : verdict + overlap})`;
+    const valueOf = (name: string) => rounded(spreadOf(servers[id]!, name).value);
+    if (metric.better === "higher") return `${valueOf(metric.name)}/s`;
+    return `${valueOf(VALUES.overallP50)} / ${valueOf(metric.name)} ms`;
   };
   return table([
-    ["Walrus compared with", ...peers.map(({ label }) => label)],
-    ...workloads.map((one) => [one.result, ...peers.map(({ id }) => cell(one, id))]),
+    ["Workload", ...SERVERS.map(({ label }) => label)],
+    ...workloads.map((one) => [one.result, ...SERVERS.map(({ id }) => cell(one, id))]),
   ]);
 }
 
@@ -118,7 +114,7 @@ export function publishedFiles(measured: readonly Recorded[] = []): Map<URL, str
     [RESULTS_FILE, `${JSON.stringify(recorded, null, 2)}\n`],
     [CHART_FILE, renderReadmeChart(all, notes)],
     withSection(PAGE_FILE, `${workloadsTable(all)}\n\n${list}`),
-    withSection(README_FILE, ratiosTable(all)),
+    withSection(README_FILE, valuesTable(all)),
   ]);
 }
 

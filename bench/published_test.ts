@@ -48,8 +48,8 @@ Deno.test("The published p99 covers all messages, and has the range of the turns
   assert.match(chart!, /width="108".*\n<path d="M152 [^"]*H260[^"]*".*\n.*>90</);
 });
 
-Deno.test("The README states where Walrus is better and where it is worse", () => {
+Deno.test("The README gives the values of all servers, and p50 beside p99", () => {
   const [, , , readme] = filesOf({ everyday: RESULTS, "fixed-rate": RESULTS });
-  assert.match(readme!, /Throughput.*\| 4× \(better\) +\| 0.25× \(worse, but the ranges overlap\)/);
-  assert.match(readme!, /p99.*\| 11× \(worse\) +\| 0.5× \(better, but the ranges overlap\)/);
+  assert.match(readme!, /Throughput.*\| 20\/s +\| 5\/s +\| 80\/s/);
+  assert.match(readme!, /p99.*\| 20 \/ 90 ms +\| 5 \/ 8.1 ms/);
 });

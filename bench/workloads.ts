@@ -58,7 +58,7 @@ export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
   title: "Fixed rate",
   shape: "5,000 messages per second, 100 partitions, 4 producers, 4 consumers",
   metric: P99,
-  result: "p99 latency at a fixed rate",
+  result: "p50 / p99 at a fixed rate",
 }, {
   row: "replay",
   title: "Replay",
@@ -76,7 +76,7 @@ export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
   title: "Light client",
   shape: "200 messages per second, while other clients run at the full rate",
   metric: P99,
-  result: "p99 latency beside a bulk load",
+  result: "p50 / p99 beside a bulk load",
 }];
 
 /** Returns the median and the range of the turns. The overall p99 is one value, with the range of the turns' p99. */

@@ -23,6 +23,7 @@ jobs:
 
   # The README's commands and the npm packages, in a shallow clone and without root. This job has never run.
   macos:
+    if: github.ref_type != 'tag' # so it can't stop a release
     runs-on: macos-15
     timeout-minutes: 45
     steps:

@@ -5,15 +5,36 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
-  workflow_call:
 
 permissions:
   contents: read
 
 jobs:
-  nightly:
+  parts:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 10
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: denoland/setup-deno@v2
+        with:
+          deno-version: 2.9.6
+      - id: list
+        shell: bash
+        run: |
+          names=$(deno task -q nightly --list | jq -Rnc '[inputs | split(" ")[0]]')
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  # Each part has a runner and a disk of its own, and draws a new seed.
+  nightly:
+    needs: parts
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
     # The part `release` requires Debian 12. Tests mount file systems and create namespaces.
     container:
       image: node:20-bookworm
@@ -28,7 +49,9 @@ jobs:
         with:
           task: nightly
       - run: curl -fsSL -o "$TLA2TOOLS_JAR" https://github.com/tlaplus/tlaplus/releases/latest/download/tla2tools.jar
-      - run: deno task nightly
+      - run: deno task nightly "$PART"
+        env:
+          PART: ${{ matrix.part }}
 
   advisories:
     runs-on: ubuntu-24.04

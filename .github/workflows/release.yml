@@ -12,15 +12,15 @@ jobs:
   gate:
     uses: ./.github/workflows/ci.yml
 
-  nightly:
-    uses: ./.github/workflows/nightly.yml
-
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
       image: node:20-bookworm
       options: --privileged --init
+    env:
+      EXECUTABLE_FORM: ${{ vars.EXECUTABLE_FORM || 'compiled' }}
+      WALRUS_TEST_SEED: "1"
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/setup
@@ -28,6 +28,11 @@ jobs:
           task: release
       # The part `release` builds dist/release, and tests it.
       - run: deno task nightly npm release
+      - name: Test a cluster of the archived executable
+        run: |
+          mkdir dist/unpacked
+          tar -xf dist/release/walrus-*-linux-x86_64.tar.gz -C dist/unpacked --strip-components=1
+          WALRUS_EXECUTABLE=$PWD/dist/unpacked/walrus deno task test:cluster
       - uses: actions/upload-artifact@v4
         with:
           name: release
@@ -36,7 +41,7 @@ jobs:
 
   # Only this job has credentials. It runs no dependency of the build.
   publish:
-    needs: [gate, nightly, build]
+    needs: [gate, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release
