@@ -71,7 +71,7 @@ export class Membership {
     }
   }
 
-  /** Takes the assigned partitions, and gives up the others. ⛔ Commit first. */
+  /** Takes the assigned partitions, and gives up the others. Commit first. */
   acceptAssignment(): readonly number[] {
     if (this.#held.length > 0) this.#pause.abort();
     this.#held = this.assigned ?? [];
@@ -100,7 +100,7 @@ export class Membership {
   async #send({ isFirst }: { isFirst: boolean }): Promise<number> {
     const { clock, consumer, group, onAssigned, request } = this.#options;
     const sentMs = clock.nowMs();
-    // ⛔ Include the whole assignment. The loop may accept it while this request is in flight.
+    // Include the whole assignment. The loop may accept it while this request is in flight.
     const owned = [...new Set([...this.#held, ...this.assigned ?? []])];
     const { epoch, heartbeatMs, partitions, sessionMs } = await consumer.heartbeat(
       group,

@@ -124,7 +124,7 @@ export class RunningNode implements Node {
   readonly #startAbort = new AbortController();
   #isServing = false;
   /**
-   * Whether local metadata includes everything that was committed before this start. ⛔ It stays true after this node's
+   * Whether local metadata includes everything that was committed before this start. It stays true after this node's
    * removal. Otherwise requests in progress would lose their rights, and clients treat that error as fatal.
    */
   #isUpToDate = false;

@@ -87,7 +87,7 @@ function outputNames(): string[] {
 
 async function main(): Promise<number> {
   try {
-    // ⛔ Always request a form. Otherwise a network failure would change what is released.
+    // Always request a form. Otherwise a network failure would change what is released.
     await buildRelease(requestedForm("release") ?? "compiled");
     for (const name of outputNames()) {
       print(`Built dist/release/${name} (${megabytes(Deno.statSync(`${OUTPUT}/${name}`).size)}).`);

@@ -1,7 +1,7 @@
 /**
  * The cost of each broker call against the caller's storage quota (`quotas/storage_quotas.ts`).
  *
- * ⛔ An unlisted call is throttled and charged as {@link COMMAND}, so a new call cannot bypass the quota.
+ * An unlisted call is throttled and charged as {@link COMMAND}, so a new call cannot bypass the quota.
  * List a call as {@link FREE} if it stores nothing, or only the messages in its request.
  *
  * docs/internals/quotas.md defines rule L3.

@@ -186,7 +186,7 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   /**
-   * ⛔ False until the node can determine whether authentication is enabled. Clients treat an authentication error as
+   * False until the node can determine whether authentication is enabled. Clients treat an authentication error as
    * fatal, so Kafka producers would drop their messages because of a transient state.
    */
   get mustLogIn(): boolean {
@@ -194,7 +194,7 @@ export class AnonymousCaller extends BrokerCaller {
     return !isOpen() && !isOpenUnknown() && (!areUsersKnown() || this.granted.hasNoAcls);
   }
 
-  /** ⛔ Fail with a retriable error until the users are loaded. Kafka clients treat an authorization error as fatal. */
+  /** Fail with a retriable error until the users are loaded. Kafka clients treat an authorization error as fatal. */
   override view(broker: Broker): Broker {
     if (this.#deps.isRemoved?.()) return this.#unavailableBroker;
     return this.#deps.isOpen() || this.#deps.areUsersKnown()

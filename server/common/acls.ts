@@ -79,7 +79,7 @@ export const EVERYONE = "*";
 /** The principals that stand for a class of clients. Nobody can log in with these names. */
 export const RESERVED_PRINCIPALS: readonly string[] = [EVERYONE, ANONYMOUS];
 
-/** ⛔ Unlike in Kafka, `describe` and `alter` include the settings. Stored ACLs rely on that. */
+/** Unlike in Kafka, `describe` and `alter` include the settings. Stored ACLs rely on that. */
 const ALLOWED: Readonly<Record<Operation, readonly Operation[]>> = {
   all: OPERATIONS,
   read: ["read", "describe", "describeConfigs"],

@@ -105,7 +105,7 @@ export type ConnectionCounts = Record<Protocol | "unknown", number>;
 interface ServedSession {
   /** Ends the session if its token has expired, its user has changed, or authentication was enabled. */
   endIfLoggedOut: () => void;
-  /** The user whose quota the connection counts for. ⛔ An HTTP connection outlives its login. */
+  /** The user whose quota the connection counts for. An HTTP connection outlives its login. */
   owner: () => string;
   /** Completed reads and writes at the last sweep. */
   progress: number;

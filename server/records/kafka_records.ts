@@ -8,7 +8,7 @@
  * Kafka also sends aborted batches to `read_committed` consumers, with a list for filtering them. Several clients
  * filter incorrectly or not at all, so aborted batches are omitted here. Clients treat that as an offset gap.
  *
- * ⛔ MR13. Gap markers are omitted too, because some clients pass every marker to the application.
+ * MR13. Gap markers are omitted too, because some clients pass every marker to the application.
  *
  * @module
  */

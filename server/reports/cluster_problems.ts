@@ -58,7 +58,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
   const others = statuses.filter(({ id }) => id !== queriedNode.id);
   const all = [queriedNode, ...others];
   // Without a majority no node catches up, and most background jobs fail. That would obscure the cause.
-  // ⛔ Use the snapshot that reports the cause. The status may predate an election, and `check` would pass.
+  // Use the snapshot that reports the cause. The status may predate an election, and `check` would pass.
   const showsEffects = hasRaftLeader(nodes);
   const sources: [runbook: string, problems: ClusterProblem[]][] = [
     ["runbooks/disk-full.md", diskProblems([queriedNode])],

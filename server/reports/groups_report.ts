@@ -25,7 +25,7 @@ export interface GroupsView {
   readonly partitionNow: (name: string) => PartitionInfo | undefined;
   /** High watermarks of the partitions whose leaders responded. */
   readonly ends: ReadonlyMap<string, { readonly next: number }>;
-  /** Whether partitions with neither a commit nor a member get rows. ⛔ For all groups, no quota would bound them. */
+  /** Whether partitions with neither a commit nor a member get rows. For all groups, no quota would bound them. */
   readonly hasAllPartitions?: boolean;
   /** Called periodically to yield to the event loop. */
   readonly maybeYield: () => Promise<void> | undefined;

@@ -96,7 +96,7 @@ function authoritiesOf({ authorities, verifiesHost }: TlsOptions): readonly stri
     ? defaultAuthorities()
     : usableAuthorities.getOrInsertComputed(authorities, () =>
       certificatesIn(authorities).map(String));
-  // ⛔ Without a CA, the runtime may panic.
+  // Without a CA, the runtime may panic.
   if (usable.some((pem) => pem.includes("BEGIN CERTIFICATE"))) return usable;
   throw new Error('no CA is trusted: specify a PEM file with a valid "BEGIN CERTIFICATE" block');
 }

@@ -81,7 +81,7 @@ export function certificatesIn(texts: readonly string[]): X509Certificate[] {
   });
 }
 
-/** ⛔ Deno's `node:tls` parses the peer's chain in an event handler, so a malformed certificate would end the process. */
+/** Deno's `node:tls` parses the peer's chain in an event handler, so a malformed certificate would end the process. */
 export function tolerateMalformedChains(socket: Pick<TLSSocket, "getPeerCertificate">): void {
   const original: (isDetailed?: boolean) => object = socket.getPeerCertificate;
   function getOrEmpty(this: TLSSocket, isDetailed?: boolean): object {

@@ -14,7 +14,7 @@ import { blameLinks } from "./link_blame.ts";
 
 /** Appends stall if their latency reaches `share` of a tick, in `count` of the last `ticks`. */
 export const STALL = { share: 0.4, count: 3, ticks: 15 } as const;
-/** ⛔ Busy is not broken: a node with this much client traffic does its work, in bytes per millisecond. */
+/** Busy is not broken: a node with this much client traffic does its work, in bytes per millisecond. */
 const BUSY_BYTES_PER_MS = 1000;
 /** A commit is slow if it takes longer than one of these latencies, and writes less than its rate. */
 const SLOW_COMMITS = [{ ms: 100, bytesPerMs: 2000 }, { ms: 300, bytesPerMs: 20_000 }] as const;
@@ -181,7 +181,7 @@ function diskHarm({ commits }: Samples, others: readonly HealthReport[]): Harm |
   };
 }
 
-/** ⛔ Only new harm extends a verdict. A relapse counts as one for the longest pause after the verdict's end. */
+/** Only new harm extends a verdict. A relapse counts as one for the longest pause after the verdict's end. */
 function withHarm(episode: Episode | null, harm: Harm): Episode {
   if (episode === null || harm.tick > endOf(episode) + PAUSE_TICKS.max) {
     return { since: harm.tick, harm, relapses: 0 };

@@ -171,7 +171,7 @@ export class Link {
     this.received = { report, tick: this.#deps.tick() };
   }
 
-  /** ⛔ Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */
+  /** Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */
   async #echo(bytes: number, timeoutMs: number): Promise<boolean> {
     const { isRunning, peers } = this.#deps;
     const address = peers.addressOf(this.#peer);

@@ -318,7 +318,7 @@ export class ConsumerGroup implements Group {
     const member = epoch === JOIN_EPOCH ? this.#join(request) : this.#members.mustFind(request);
     // A forwarded join may arrive again much later. It must not revoke what the member has received since.
     const isCurrent = epoch === JOIN_EPOCH ? !member.isHttp : this.#validateEpoch(member, request);
-    // ⛔ Each JoinGroup is persisted, because the next coordinator accepts only a classic member's exact epoch.
+    // Each JoinGroup is persisted, because the next coordinator accepts only a classic member's exact epoch.
     if (classic !== null || member.classic !== null) {
       member.classic = classic;
       if (!member.isRevoking) member.revokeByMs = Infinity;

@@ -294,7 +294,7 @@ export class GroupCoordinator implements GroupApi {
   /** Converts a classic group for a joining member of the consumer protocol. @throws {GroupError} */
   #upgrade(group: ClassicGroup, joining: ConsumerHeartbeat): ConsumerGroup {
     if (joining.epoch !== JOIN_EPOCH) {
-      // The group was downgraded without this member. ⛔ It may rejoin, unless another instance has fenced it.
+      // The group was downgraded without this member. It may rejoin, unless another instance has fenced it.
       group.mustContain(joining);
       throw unknownMember(group.id, joining.memberId);
     }

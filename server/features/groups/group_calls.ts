@@ -222,7 +222,7 @@ export class GroupCalls implements Forwarding {
     }
     const previousOffsets = await committedOffsets.fetchOffsets(group, null);
     if (typeof to === "object" && "shiftBy" in to && requested.length > 1) {
-      // ⛔ A first commit near the log start would make a consumer with `auto.offset.reset=latest` replay everything.
+      // A first commit near the log start would make a consumer with `auto.offset.reset=latest` replay everything.
       requested = requested.filter(({ name }) => previousOffsets.has(name));
       if (requested.length === 0) {
         throw new PartitionRequiredError(topic, info.topic.partitions.length);

@@ -92,7 +92,7 @@ export function upgradeGroup(
   const budget = { elementsLeft: ELEMENTS_MAX.upgrade };
   const decoded = group.exportMembers().map((member) => decodeMember(member, { budget, group }));
 
-  // ⛔ A cooperative member consumes a partition until it has revoked it. Meanwhile the partition is in no assignment,
+  // A cooperative member consumes a partition until it has revoked it. Meanwhile the partition is in no assignment,
   // but still in that member's subscription.
   const owners = new Map<PartitionId, MigratingMember>();
   for (const { assigned, member } of decoded) {
@@ -220,7 +220,7 @@ export class ClassicAdapter implements ClassicProtocol {
   /**
    * Returns the id with which the member joins.
    *
-   * ⛔ A cooperative member must learn that it was removed. Otherwise it could get a partition back, and continue at
+   * A cooperative member must learn that it was removed. Otherwise it could get a partition back, and continue at
    * its old position. So an unknown member that owns partitions needs an id from the current group epoch.
    */
   #requireMemberId(request: JoinRequest, owned: TopicPartitions): string {
@@ -264,7 +264,7 @@ function decodeMember(
     const reason = `it uses the custom assignor ${assignor}. Change to a default one first`;
     throw notConvertible(group, reason);
   }
-  // The target assignment would reveal a topic that the member may not describe. ⛔ Its current partitions aren't
+  // The target assignment would reveal a topic that the member may not describe. Its current partitions aren't
   // filtered, because the filter of an expired login matches nothing.
   const topics = subscription.topics.filter((topic) => member.isVisible?.(topic) ?? true);
   return { member, topics, owned: subscription.owned, assigned: assignment.partitions };

@@ -104,7 +104,7 @@ export function explain(error: string): string {
   return isUnknownTopic(error) ? `${error}: the source no longer has this topic` : error;
 }
 
-/** ⛔ Ends a sentence with all names, which may be a stranger's input. Only a view shortens it (`shortenList`). */
+/** Ends a sentence with all names, which may be a stranger's input. Only a view shortens it (`shortenList`). */
 export function listing(
   sentence: string,
   all: Iterable<string>,

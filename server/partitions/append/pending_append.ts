@@ -237,7 +237,7 @@ export class PendingAppend implements BatchesWaiter {
     for (const listener of this.#listeners) listener.maybeSendEarly();
   }
 
-  /** ⛔ Call it only when all predecessors are admitted. Otherwise this append could fill the window that they need. */
+  /** Call it only when all predecessors are admitted. Otherwise this append could fill the window that they need. */
   #requestAdmission(): Ticket {
     if (this.#ticket !== null) return this.#ticket;
     const { flowControl, routes } = this.#context;

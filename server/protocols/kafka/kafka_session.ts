@@ -277,7 +277,7 @@ export class KafkaSession implements Session {
   }
 
   /**
-   * Whether the client's authentication was revoked. ⛔ If so, disconnect instead of returning errors. Most clients treat
+   * Whether the client's authentication was revoked. If so, disconnect instead of returning errors. Most clients treat
    * authorization errors as fatal and drop their messages. After a disconnect, they reauthenticate and resend them.
    */
   get #isLoggedOut(): boolean {

@@ -223,7 +223,7 @@ export class Failover {
       if (this.#running.has(partition)) continue;
       const open = openSegmentOf(info);
       const isLost = state.declaredLost.has(open.leader) && !isAlive(open.leader);
-      // ⛔ An impaired leader may still work. Stop it only if the other replicas can recover without its help.
+      // An impaired leader may still work. Stop it only if the other replicas can recover without its help.
       const mustMove = yielding.has(open.leader) &&
         open.replicas.filter((id) => id !== open.leader && isAlive(id)).length >=
           neededResponses(open.replicas.length);

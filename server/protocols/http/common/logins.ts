@@ -82,7 +82,7 @@ function isFromCertificateHolder({ headers, url }: Request): boolean {
     URL.parse(headers.get("origin") ?? url)?.host === new URL(url).host;
 }
 
-/** ⛔ Clears the cached login, because the connection is charged to the most recently opened `Access`. */
+/** Clears the cached login, because the connection is charged to the most recently opened `Access`. */
 function openAccess(request: Request, session: HttpSession): Access {
   session.lastLogin = null;
   return session.client.openAccess(forwardedFor(request));

@@ -116,7 +116,7 @@ export class FetchSession {
     const isAuthorized = this.#byTopic.keys().every((topic) => may("read", "topic", topic));
     if (!isAuthorized || request.isolationLevel !== this.#isolationLevel) this.unparkAll();
     this.#isolationLevel = request.isolationLevel;
-    // ⛔ FS4. At least one partition is checked.
+    // FS4. At least one partition is checked.
     while (true) {
       const oldest = this.#parked.first;
       if (oldest === null) break;
@@ -161,7 +161,7 @@ export class FetchSession {
     const changed = results.map(({ partitions, topic }) => (
       { topic, partitions: partitions.filter((result) => isNews(topic, result)) }
     ));
-    // ⛔ FS4. The cause, such as a lost lease, may affect the parked partitions too.
+    // FS4. The cause, such as a lost lease, may affect the parked partitions too.
     if (hasError) this.unparkAll();
     return changed.filter(({ partitions }) => partitions.length > 0);
   }
@@ -197,7 +197,7 @@ export class FetchSession {
     if (entries.size === 0) this.#byTopic.delete(topic);
   }
 
-  /** ⛔ FS1. No `await` may separate the check from the start of the wait. */
+  /** FS1. No `await` may separate the check from the start of the wait. */
   #maybePark(entry: Entry, { call, request }: { call: SessionCall; request: FetchRequest }): void {
     const position = positionOf(entry.name, entry, request);
     const idle = idleAtLeader(call.broker, position);

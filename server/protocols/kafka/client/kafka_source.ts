@@ -260,7 +260,7 @@ class KafkaSource implements Source {
       return "all";
     }
     const body = { groups: [PROBED_GROUP], includeAuthorizedOperations: true };
-    // Only the coordinator reports the operations. ⛔ MR5: FindCoordinator could create a topic.
+    // Only the coordinator reports the operations. MR5: FindCoordinator could create a topic.
     for (const address of new Set((await this.#brokers.metadata([])).brokers.map(addressText))) {
       const response = await this.#brokers.ask(address, { api: "DescribeGroups", body }).catch(
         ifUnsupported,
@@ -348,7 +348,7 @@ class KafkaSource implements Source {
     this.#brokers.close();
   }
 
-  /** ⛔ MR5: it sends nothing without groups, because the first FindCoordinator creates `__consumer_offsets`. */
+  /** MR5: it sends nothing without groups, because the first FindCoordinator creates `__consumer_offsets`. */
   #coordinators(groups: readonly string[]): Promise<(string | Failure)[]> {
     const allocate = callBudget();
     const send = async (chunk: string[]) => {

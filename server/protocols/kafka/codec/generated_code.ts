@@ -38,7 +38,7 @@ export class Scope {
   }
 }
 
-/** Returns a cache of the functions whose source `generate` returns. ⛔ Check a client's version before the lookup. */
+/** Returns a cache of the functions whose source `generate` returns. Check a client's version before the lookup. */
 export function generatedFunctions<Generated>(
   generate: (layout: Layout, scope: Scope) => string,
 ): (fields: Fields, version: MessageVersion) => Generated {
