@@ -30,7 +30,6 @@ export interface ParserOutput {
 export function prepare(command: Command, { output, printError }: ParserOutput): void {
   command
     .exitOverride()
-    .allowExcessArguments(false)
     .showSuggestionAfterError(true)
     .configureHelp({
       formatItem,

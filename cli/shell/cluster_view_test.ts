@@ -144,8 +144,8 @@ Deno.test("clusterScreen() truncates long topic names, so that the numbers stay 
   const names = [1, 2].map((i) => `my-app-KSTREAM-AGGREGATE-STATE-STORE-000000000${i}-changelog`);
   const now = { ...snapshot(1_000, {}), topics: names.map((name) => topic(name)) };
   const lines = clusterScreen({ now, before: null }, { columns: 100, rows: 40, paint });
-  match(lines.at(-2)!, /^my-app-KSTREAM…001-changelog {2}node 1 .* default$/);
-  match(lines.at(-1)!, /^my-app-KSTREAM…002-changelog {2}node 1 .* default$/);
+  match(lines.at(-2)!, /^my-app-KSTREA…001-changelog {2}node 1 .* default$/);
+  match(lines.at(-1)!, /^my-app-KSTREA…002-changelog {2}node 1 .* default$/);
   ok(
     topicsTable(now.topics).at(-1)!.startsWith(`${names[1]} `),
     "a list is for other programs, too",

@@ -58,6 +58,7 @@ type Action = Parameters<Command["action"]>[0];
 export class ShellCommand extends SuggestingCommand {
   readonly #deps: ShellDeps;
   #action: Action | null = null;
+  #hiddenArgumentCount = 0;
 
   constructor(name: string, deps: ShellDeps) {
     super(name);
@@ -72,6 +73,14 @@ export class ShellCommand extends SuggestingCommand {
   override action(action: Action): this {
     this.#action = action;
     return super.action(action);
+  }
+
+  /** Accepts arguments that the help omits. The action finds them in `command.args`. */
+  hiddenArguments(count: number): this {
+    this.#hiddenArgumentCount = count;
+    return this.allowExcessArguments(count > 0).hook("preAction", (_, command) => {
+      if (command === this && this.args.length > count) this.error("error: too many arguments");
+    });
   }
 
   /** Adds `describe`, which runs the noun's action with its arguments, and the flag `name`. */
@@ -98,11 +107,11 @@ export class ShellCommand extends SuggestingCommand {
     const noun = this.name();
     const list = shellCommand(this.#deps, {
       name: "list",
-      summary: "List them all. This is the default command.",
+      summary: "Show the overview. This is the default command.",
       examples: [`${noun} list`, `${noun} list --json`],
     }).aliases(["ls", "LS"]);
     for (const option of this.options) list.addOption(option);
-    list.hiddenArguments(this.hiddenArgumentCount);
+    list.hiddenArguments(this.#hiddenArgumentCount);
     this.addCommand(list.action(() => this.#runFor(list, {})));
   }
 

@@ -30,17 +30,6 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
 
 /** A command that reports an unknown subcommand. The parser would report excess arguments or an unknown option. */
 export class SuggestingCommand extends Command {
-  hiddenArgumentCount = 0;
-
-  /** Accepts arguments that the help omits. The action finds them in `command.args`. */
-  hiddenArguments(count: number): this {
-    this.hiddenArgumentCount = count;
-    if (count === 0) return this;
-    return this.allowExcessArguments().hook("preAction", (_, command) => {
-      if (command === this && this.args.length > count) this.error("error: too many arguments");
-    });
-  }
-
   override error(message: string, options?: ErrorOptions): never {
     const { args: [word], commands, registeredArguments } = this;
     const isUnexpected = registeredArguments.length === 0 ||

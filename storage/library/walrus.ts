@@ -228,7 +228,8 @@ export class Walrus implements AsyncDisposable {
    * import assert from "node:assert/strict";
    *
    * await using walrus = await Walrus.open({ dataDir: await Deno.makeTempDir() });
-   * const offsets = await Promise.all(["a", "b"].map((text) => walrus.appendForTopic("log", text)));
+   * const appends = ["a", "b"].map((text) => walrus.appendForTopic("log", text));
+   * const offsets = await Promise.all(appends);
    * assert.deepEqual(offsets, [0, 1]);
    * ```
    */

@@ -79,7 +79,7 @@ export class ClientAuthorities {
     const { fingerprint256: fingerprint, issuerCertificate: issuer = leaf } = leaf;
     const { expiriesMs } = this.#verified;
     if (this.#isResumed(socket)) return expiriesMs.get(fingerprint) ?? 0;
-    // Unchecked cast: the handle is internal. If it changes, this throws, and the certificate is refused.
+    // Unchecked cast: the handle is internal. If it changes, the certificate is refused.
     const error = (socket as unknown as { _handle: { verifyError(): unknown } })._handle
       .verifyError();
     if (this.#fingerprints.has(fingerprint)) {

@@ -71,8 +71,8 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     "share group member",
   ], {
     file: "server/protocols/kafka/apis/share_fetch.ts",
-    from: "no records instead.\n  isQuotaExempt: true,",
-    to: "no messages.",
+    from: "instead.\n  isQuotaExempt: true,",
+    to: "instead.",
   }),
   heartbeatEvadesQuota: bug("L3: other requests don't bypass the throttle", [
     SIMULATION,
