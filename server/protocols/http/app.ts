@@ -198,8 +198,11 @@ export function makeApp(deps: HttpDeps): App {
   app.route("/", metricRoutes(deps));
   app.route("/", healthRoutes(deps));
   // Cache the document. It requires no authentication and takes up to 100 ms to generate.
-  let document: ReturnType<typeof openApiOf> | null = null;
-  app.get("/openapi.json", (context) => context.json(document ??= openApiOf(app)));
+  let document: string | null = null;
+  app.get("/openapi.json", (context) => {
+    document ??= `${JSON.stringify(openApiOf(app))}\n`;
+    return context.body(document, 200, { "content-type": "application/json" });
+  });
   app.openAPIRegistry.registerComponent("securitySchemes", "basic", {
     type: "http",
     scheme: "basic",

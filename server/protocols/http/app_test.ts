@@ -32,7 +32,9 @@ Deno.test("makeApp() generates the OpenAPI document only once for unauthenticate
   };
   for (let i = 0; i < 3; i++) {
     const response = await app.request("/openapi.json", {}, fake<AppEnv["Bindings"]>(env));
-    assert.equal((await response.json()).openapi, "3.1.0");
+    const text = await response.text();
+    assert.equal(JSON.parse(text).openapi, "3.1.0");
+    assert.equal(text.at(-1), "\n");
   }
   assert.equal(made, 1);
 });
