@@ -11,6 +11,8 @@ export interface Benchmark {
   readonly program: URL;
   /** Whether the program handles `--help` itself. */
   readonly hasHelp?: boolean;
+  /** Whether the program accepts `--dir`, which `--disk` needs. */
+  readonly hasDir?: boolean;
 }
 
 /** All benchmarks, keyed by their name in `deno task benchmarks NAME`. */
@@ -18,11 +20,13 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   compare: {
     summary: "this version compared with Kafka, Redis and another version",
     program: new URL("peers/main.ts", import.meta.url),
+    hasDir: true,
     hasHelp: true,
   },
   "compare-storage": {
     summary: "the storage engine compared with other engines",
     program: new URL("peers/storage.ts", import.meta.url),
+    hasDir: true,
   },
   "compare-workers": {
     summary: "failing share consumers, on Walrus and on Kafka",
@@ -31,6 +35,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   storage: {
     summary: "the storage engine",
     program: new URL("storage/main.ts", import.meta.url),
+    hasDir: true,
   },
   backup: {
     summary: "the backup's bucket requests per day",

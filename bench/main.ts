@@ -8,7 +8,8 @@
 // deno-lint-ignore-file no-console
 
 import { fileURLToPath } from "node:url";
-import { BENCHMARKS } from "./benchmarks.ts";
+import { type Benchmark, BENCHMARKS } from "./benchmarks.ts";
+import { DISK_NAMES, mountDisk } from "./disks/volume.ts";
 
 const HELP_FLAGS: readonly string[] = ["--help", "-h"];
 
@@ -17,6 +18,7 @@ function usage(): string {
   return [
     "Usage: deno task benchmarks NAME [ARGUMENT…]",
     "       deno task benchmarks NAME --help",
+    `       deno task benchmarks NAME --disk ${DISK_NAMES.join("|")} [ARGUMENT…]`,
     "",
     ...Object.entries(BENCHMARKS).map(([name, { summary }]) =>
       `  ${name.padEnd(width)}  ${summary}`
@@ -41,6 +43,23 @@ async function run(program: URL, args: readonly string[]): Promise<number> {
   return (await child.status).code;
 }
 
+/** Replaces `--disk NAME` with the directory of a modeled disk. */
+async function runOnDisk({ hasDir, program }: Benchmark, args: readonly string[]): Promise<number> {
+  const at = args.indexOf("--disk");
+  if (at < 0) return await run(program, args);
+  const disk = args[at + 1] ?? "";
+  if (!DISK_NAMES.includes(disk)) {
+    console.error(`Unknown disk "${disk}". Use one of: ${DISK_NAMES.join(", ")}.`);
+    return 2;
+  }
+  if (!hasDir || args.some((arg) => /^--(dir|record)\b/.test(arg))) {
+    console.error("Use --disk only in place of a benchmark's --dir, and without --record.");
+    return 2;
+  }
+  await using volume = await mountDisk(disk);
+  return await run(program, args.toSpliced(at, 2, "--dir", volume.directory));
+}
+
 async function main([name, ...args]: readonly string[]): Promise<number> {
   if (name === undefined || HELP_FLAGS.includes(name)) {
     console.log(usage());
@@ -51,7 +70,9 @@ async function main([name, ...args]: readonly string[]): Promise<number> {
     return 2;
   }
   const { hasHelp, program } = BENCHMARKS[name]!;
-  if (!args.some((arg) => HELP_FLAGS.includes(arg))) return await run(program, args);
+  if (!args.some((arg) => HELP_FLAGS.includes(arg))) {
+    return await runOnDisk(BENCHMARKS[name]!, args);
+  }
   if (hasHelp) return await run(program, ["--help"]);
   console.log(moduleCommentOf(program));
   return 0;
