@@ -155,6 +155,11 @@ export class Extent implements ExtentFields {
   isFreed = false;
   /** Number of bytes from the extent's start that have been written at least once since preallocation. */
   zeroedBytes: number;
+  /**
+   * End of the zeroes written ahead of the frames. Unlike `zeroedBytes`, it assumes nothing about
+   * reused space, which may have been a hole.
+   */
+  prefilledBytes = 0;
 
   constructor(fields: ExtentFields) {
     this.file = fields.file;

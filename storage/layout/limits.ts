@@ -101,6 +101,12 @@ export interface StorageLimits {
   recoveryProbeBytes: number;
   /** Maximum amount of never-written space that is zero-filled ahead of small frames. 0 disables this. */
   zeroAheadBytes: number;
+  /** Maximum size of the zeroes that a commit writes ahead of busy logs (`writing/prefill.ts`). */
+  prefillBytesMax: number;
+  /** Minimum size of that commit's frames. For smaller ones, `zeroAheadBytes` is enough. */
+  prefillCycleBytesMin: number;
+  /** A disk that commits to new space within this many milliseconds gets no such zeroes. */
+  prefillCommitMsMin: number;
   /** Interval of the check for a stalled commit, in milliseconds. A stall is detected after one to two intervals. */
   stallMs: number;
 }
@@ -150,6 +156,9 @@ export const DEFAULT_LIMITS: StorageLimits = {
   coldDeadBytesMin: MIB,
   recoveryProbeBytes: 4 * KIB,
   zeroAheadBytes: MIB,
+  prefillBytesMax: 2 * MIB,
+  prefillCycleBytesMin: 8 * KIB,
+  prefillCommitMsMin: 1,
   stallMs: 1000,
 };
 

@@ -23,6 +23,23 @@ const SKIP_COUNT_MAX = 512;
  * late. Delaying therefore pays off only if nine in ten delays succeed.
  */
 const SKIP_COUNT_DECAY = 15 / 16;
+/** From this duration on, in milliseconds, even smaller commits of busy logs gain from a delay. */
+const SLOW_COMMIT_MS_MIN = 1;
+/** Their minimum size, as a fraction of the usual one. It admits five batches of 16 KiB. */
+const SLOW_COMMIT_FRACTION = 1 / 4;
+/** Their backoff is milder, because a late timer costs little compared with a slow commit. */
+const SLOW_SKIP_COUNT_MAX = 32;
+const SLOW_SKIP_COUNT_DECAY = 3 / 4;
+
+/** A completed commit that synced. */
+interface SyncedCommit {
+  /** Size of its appends, and of those that wait for the next commit. */
+  bytes: number;
+  startMs: number;
+  endMs: number;
+  /** Whether all of its logs bypassed the journal. */
+  hasOnlyBusyLogs: boolean;
+}
 
 /** Decides whether the next commit waits for more appends. Owned by the group commit. */
 export class CommitDelay {
@@ -43,9 +60,11 @@ export class CommitDelay {
     this.#bytesMin = delayedCycleBytesMin;
   }
 
-  /** Called after each commit that synced. `bytes` counts its appends and those waiting for the next commit. */
-  recordCommit({ bytes, endMs, startMs }: { bytes: number; startMs: number; endMs: number }): void {
-    this.#targetBytes = bytes < this.#bytesMin ? 0 : TARGET_FRACTION * bytes;
+  /** Called after each commit that synced. */
+  recordCommit({ bytes, endMs, hasOnlyBusyLogs, startMs }: SyncedCommit): void {
+    const isSlow = hasOnlyBusyLogs && endMs - startMs >= SLOW_COMMIT_MS_MIN;
+    const bytesMin = isSlow ? SLOW_COMMIT_FRACTION * this.#bytesMin : this.#bytesMin;
+    this.#targetBytes = bytes < bytesMin ? 0 : TARGET_FRACTION * bytes;
     this.#deadlineMs = endMs + Math.min(DELAY_MS_MAX, endMs - startMs);
   }
 
@@ -66,9 +85,10 @@ export class CommitDelay {
 
   #end({ hasSucceeded }: { hasSucceeded: boolean }): void {
     const { resolve, timer } = this.#waiting!;
+    const isSmall = this.#targetBytes < TARGET_FRACTION * this.#bytesMin;
     this.#backOff = hasSucceeded
-      ? SKIP_COUNT_DECAY * this.#backOff
-      : Math.min(SKIP_COUNT_MAX, 2 * this.#backOff + 1);
+      ? (isSmall ? SLOW_SKIP_COUNT_DECAY : SKIP_COUNT_DECAY) * this.#backOff
+      : Math.min(isSmall ? SLOW_SKIP_COUNT_MAX : SKIP_COUNT_MAX, 2 * this.#backOff + 1);
     this.#commitsToSkip = hasSucceeded ? 0 : this.#backOff;
     this.#targetBytes = 0;
     this.#waiting = null;

@@ -10,7 +10,13 @@ const CLIENTS = 5;
 const APPENDS = 100;
 
 /** Runs clients that append again some time after each response. Returns the commit count and mean latency. */
-async function run({ bytes, thinkMs }: { bytes: number; thinkMs: (client: number) => number }) {
+async function run(
+  { bytes, isBusy, thinkMs }: {
+    bytes: number;
+    isBusy?: boolean;
+    thinkMs: (client: number) => number;
+  },
+) {
   const clock = new SimClock();
   const random = new SeededRandom(1);
   const plain = new SimDrive({ clock, random }).mount();
@@ -19,6 +25,7 @@ async function run({ bytes, thinkMs }: { bytes: number; thinkMs: (client: number
   const disk = withMethods(plain, { commit });
   const limits = {
     delayedCycleBytesMin: 2 * KIB,
+    singleLogBytesMin: isBusy ? 1 : 64 * KIB,
     fileBytesMin: 1024 * KIB,
     extentBytesMax: 512 * KIB,
   };
@@ -43,6 +50,11 @@ const soon = (client: number) => 0.1 * (client + 1);
 Deno.test("LogStore batches large appends into one commit if their clients append again quickly", async () => {
   assert((await run({ bytes: KIB, thinkMs: soon })).commits < 1.1 * APPENDS);
   assert((await run({ bytes: 10, thinkMs: soon })).commits > 1.9 * APPENDS, "not short ones");
+});
+
+Deno.test("LogStore delays smaller commits on a slow disk only for busy logs", async () => {
+  assert((await run({ bytes: 120, isBusy: true, thinkMs: soon })).commits < 1.1 * APPENDS);
+  assert((await run({ bytes: 120, thinkMs: soon })).commits > 1.9 * APPENDS);
 });
 
 Deno.test("LogStore stops waiting for slow clients", async () => {

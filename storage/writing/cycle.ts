@@ -18,6 +18,7 @@ import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
 import type { Journal, JournalData } from "./journal.ts";
 import { JournalBypass } from "./journal_bypass.ts";
 import type { LogState } from "./log_state.ts";
+import { Prefill } from "./prefill.ts";
 import { SingleLogWrites } from "./single_log_writes.ts";
 import {
   bodyBytesOf,
@@ -30,6 +31,13 @@ import {
 } from "./staging.ts";
 import type { StoreDeps } from "./store_parts.ts";
 import type { WriteList } from "./write_list.ts";
+
+/**
+ * Number of smaller cycles that count as busy after one of `bypassCycleBytesMin`. A producer's
+ * requests in flight split into small and large cycles. If they took turns between journal and
+ * extents, each large cycle would write both.
+ */
+const BUSY_GRACE_CYCLES = 8;
 
 /** The appends, catalog records and waiters of one commit cycle. The group commit fills, commits and reuses it. */
 export class Cycle {
@@ -243,6 +251,7 @@ export class CycleLayout {
   /** The in-memory frame number of each item in `data`. */
   journaled: number[] = [];
   journalMoved = false;
+  readonly prefill: Prefill;
   readonly #store: StoreDeps;
   readonly #placer: ExtentPlacer;
   readonly #journal: Journal;
@@ -251,6 +260,7 @@ export class CycleLayout {
   #isSingleLog = false;
   readonly #bypass: JournalBypass;
   #busyCount = 0;
+  #graceCycles = 0;
   /** Number of catalog records in the cycle before the layout added its own. */
   #originalRecordCount = 0;
 
@@ -259,6 +269,7 @@ export class CycleLayout {
     this.#journal = journal;
     this.#placer = placer;
     this.#singleLog = new SingleLogWrites(store.limits);
+    this.prefill = new Prefill(store.disk, store.limits);
     this.#bypass = new JournalBypass(store.limits.bypassSampleCommits);
   }
 
@@ -303,7 +314,9 @@ export class CycleLayout {
   #countBusyLogs(cycle: Cycle): number {
     const { bypassCycleBytesMin, bypassLogBytesMin } = this.#store.limits;
     const { dirty, isAnySynced, pendingBytes } = cycle;
-    if (this.#isSingleLog || !isAnySynced || pendingBytes < bypassCycleBytesMin) return 0;
+    const bytesMin = this.#graceCycles > 0 ? 0 : bypassCycleBytesMin;
+    if (this.#graceCycles > 0) this.#graceCycles--;
+    if (this.#isSingleLog || !isAnySynced || pendingBytes < bytesMin) return 0;
     let count = 0;
     let busyBytes = 0;
     for (let index = 0; index < dirty.length; index++) {
@@ -312,7 +325,8 @@ export class CycleLayout {
       count++;
       busyBytes += bytes;
     }
-    return busyBytes >= bypassCycleBytesMin ? count : 0;
+    if (busyBytes >= bypassCycleBytesMin) this.#graceCycles = BUSY_GRACE_CYCLES;
+    return busyBytes >= bytesMin ? count : 0;
   }
 
   /** Whether a log writes to its extents through the tail cache. */
@@ -339,6 +353,8 @@ export class CycleLayout {
     const isOnlyWrite = cycle.dirty.length === 1 && this.data.length === 0 &&
       this.bypassingCount === 0;
     if (isOnlyWrite) this.#singleLog.widen(cycle.dirty[0]!, this.list.writes);
+    const hasWaited = first > 0;
+    if (cycle.isAnySynced && !hasWaited) this.prefill.maybeAdd(this.placements, this.list);
     return this.layOutJournal(cycle);
   }
 
@@ -377,6 +393,7 @@ export class CycleLayout {
   /** Resets the layout for a new cycle. */
   begin(): void {
     this.#placer.begin();
+    this.prefill.begin();
     this.data = [];
     this.journaled = [];
     this.journalMoved = false;

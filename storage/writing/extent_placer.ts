@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert, DIRECT_BLOCK_BYTES, DiskError } from "../../world/mod.ts";
+import { assert, DIRECT_BLOCK_BYTES, DiskError, type DiskWrite } from "../../world/mod.ts";
 import {
   alignExtent,
   type CatalogRecord,
@@ -44,6 +44,12 @@ export interface ExtentPlacement {
   sizeBytes: number;
   /** Whether the tail extent was empty and was removed. */
   wasPopped: boolean;
+  /** Total size of the new frames. */
+  frameBytes: number;
+  /** The write that contains the end of the last frame. */
+  lastWrite: DiskWrite;
+  /** Whether the frames end beyond the zeroes of earlier commits. */
+  isNewSpace: boolean;
 }
 
 /** Allocates extent frames and builds their writes. The commit cycle and the record mover each own one instance. */
@@ -164,6 +170,7 @@ export class ExtentPlacer {
     const placed: PlacedFrame[] = [];
     let rest = 0;
     for (const staged of stagedFrames) rest += frameBytes(staged.bodyBytes);
+    const totalBytes = rest;
     try {
       for (const staged of stagedFrames) {
         const bytes = frameBytes(staged.bodyBytes);
@@ -176,8 +183,21 @@ export class ExtentPlacer {
       throw error;
     }
     for (const record of extentRecords) records.push(record);
-    this.placements.push({ log, tail, sizeBytes, wasPopped: tail?.isFreed ?? false });
-    if (isCached && this.#store.tails.maybeAdd(log, { frames: placed, list: this.list })) return;
+    const isListed = isCached &&
+      this.#store.tails.maybeAdd(log, { frames: placed, list: this.list });
+    if (!isListed) this.#listWrites(placed);
+    this.placements.push({
+      log,
+      tail,
+      sizeBytes,
+      wasPopped: tail?.isFreed ?? false,
+      frameBytes: totalBytes,
+      lastWrite: this.list.writes.at(-1)!,
+      isNewSpace: log.tail!.laidOutBytes > log.tail!.prefilledBytes,
+    });
+  }
+
+  #listWrites(placed: readonly PlacedFrame[]): void {
     for (const { extent, staged, location } of placed) {
       this.list.add(extent.file, {
         fileOffset: extent.start + location,
@@ -188,7 +208,8 @@ export class ExtentPlacer {
         throughCache: staged.ownsBlock,
       });
     }
-    this.#terminate(log.tail!, stagedFrames.at(-1)!);
+    const { extent, staged } = placed.at(-1)!;
+    this.#terminate(extent, staged);
   }
 
   #extentFor(

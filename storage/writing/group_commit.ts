@@ -481,7 +481,9 @@ export class GroupCommit {
     const endMs = this.#store.clock.nowMs();
     const bytes = cycle.pendingBytes + this.#filling.pendingBytes;
     this.latency.add(endMs - startMs);
-    if (cycle.isAnySynced) this.#delay.recordCommit({ bytes, startMs, endMs });
+    this.#layout.prefill.record(endMs - startMs);
+    const hasOnlyBusyLogs = this.#layout.data.length === 0;
+    if (cycle.isAnySynced) this.#delay.recordCommit({ bytes, startMs, endMs, hasOnlyBusyLogs });
     this.counts.commits++;
     this.counts.syncs += this.#filesToSync.length;
   }

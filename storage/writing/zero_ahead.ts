@@ -35,4 +35,5 @@ export function zeroAhead(extent: Extent, write: DiskWrite, bytesMax: number): v
   buffer.fill(0, from, from + zeroes);
   write.length += zeroes;
   extent.zeroedBytes = endBytes + zeroes;
+  extent.prefilledBytes = extent.zeroedBytes;
 }

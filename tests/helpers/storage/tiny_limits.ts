@@ -51,6 +51,9 @@ export const TINY_LIMITS: StorageLimits = {
   coldDeadBytesMin: 128,
   recoveryProbeBytes: 256,
   zeroAheadBytes: 8 * KIB,
+  prefillBytesMax: 0,
+  prefillCycleBytesMin: 1,
+  prefillCommitMsMin: 0,
   stallMs: 1000,
 };
 

@@ -110,7 +110,8 @@ export class StoreSimulation {
       ? { singleLogBytesMin: 320, zeroAheadBytes: 2 ** 18, delayedCycleBytesMin: 1000 }
       : {};
     const bypass = options.isPlain ? {} : bypassLimits(this.random.fork("bypass"));
-    this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...bypass, ...options.limits };
+    const prefill = options.isPlain ? {} : { prefillBytesMax: 2 ** 16 };
+    this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...bypass, ...prefill, ...options.limits };
     this.#moves = this.random.fork("moves");
     this.#absences = this.random.fork("absences");
     this.#coldCorruption = options.withSeals

@@ -1,0 +1,156 @@
+/**
+ * Spends spare disk bandwidth to save round trips.
+ *
+ * A busy log writes to new space. The sync must then also commit the file system's journal, which
+ * takes two more writes in a row, or a second flush. So a commit that reaches new space also writes
+ * zeroes after the ends of its logs, and the next commits only overwrite them.
+ *
+ * That doubles the bytes written, so it must pay for itself. A few commits to new space give the
+ * baseline. Later commits earn the time by which they beat it, and a fill risks about as much as
+ * has been earned. A loss pauses the fills.
+ *
+ * @module
+ */
+
+import { assert, type Disk } from "../../world/mod.ts";
+import type { StorageLimits } from "../layout/mod.ts";
+import type { ExtentPlacement } from "./extent_placer.ts";
+import { alignBlock } from "./staging.ts";
+import type { WriteList } from "./write_list.ts";
+
+/** Number of commits that measure the baseline. The slowest one is ignored. */
+const SAMPLE_COMMITS = 8;
+/** Number of commits after which the baseline is measured again. The load may have changed. */
+const BASELINE_COMMITS_MAX = 1024;
+/** Fraction of the baseline that commits must beat. A smaller gain is not worth the disk's wear. */
+const TARGET_FRACTION = 0.85;
+/** Maximum credit, in commits. It absorbs stalls, and bounds the loss if the disk slows down. */
+const CREDIT_COMMITS_MAX = 64;
+/** Commit time without fills per unit of lost time. */
+const PAUSE_PER_LOSS = 32;
+/** Maximum commit time without fills, in milliseconds. The loss may have been a stall. */
+const PAUSE_MS_MAX = 30_000;
+/** Bounds of a fill's size, as a multiple of the commit's size. */
+const ZEROES_PER_BYTE = { min: 4, max: 32 } as const;
+/** The largest fill must cover this many commits. Larger commits need the bandwidth themselves. */
+const COMMITS_PER_FILL_MIN = 8;
+
+/** Decides from the durations of commits whether to fill, and how much. */
+export class PrefillBudget {
+  readonly #commitMsMin: number;
+  #samplesMs: number[] = [];
+  #targetMs = 0;
+  /** Number of commits until the next baseline. 0 while there is none. */
+  #commitsLeft = 0;
+  #creditMs = 0;
+  #pauseMs = 0;
+
+  /** @param commitMsMin See `StorageLimits.prefillCommitMsMin`. */
+  constructor(commitMsMin: number) {
+    this.#commitMsMin = commitMsMin;
+  }
+
+  /** Called when a commit reaches new space. Returns the number of zeroes per byte, or 0. */
+  nextFill(): number {
+    if (this.#creditMs < 0) {
+      this.#pauseMs = Math.min(PAUSE_MS_MAX, -this.#creditMs * PAUSE_PER_LOSS);
+      this.#creditMs = 0;
+      this.#commitsLeft = 0;
+    }
+    if (this.#commitsLeft === 0) return 0;
+    const { max, min } = ZEROES_PER_BYTE;
+    return Math.min(max, min + this.#creditMs / this.#targetMs);
+  }
+
+  record(durationMs: number, { isNewSpace }: { isNewSpace: boolean }): void {
+    if (this.#commitsLeft > 0) {
+      this.#commitsLeft--;
+      // A fill's commit has waited for the zeroes, so a slow overwrite has another cause.
+      const costMs = isNewSpace ? durationMs : Math.min(durationMs, this.#targetMs);
+      const creditMs = this.#creditMs + this.#targetMs - costMs;
+      this.#creditMs = Math.min(CREDIT_COMMITS_MAX * this.#targetMs, creditMs);
+    } else if (this.#pauseMs > 0) this.#pauseMs -= durationMs;
+    else if (isNewSpace) this.#sample(durationMs);
+  }
+
+  #sample(durationMs: number): void {
+    if (this.#samplesMs.push(durationMs) < SAMPLE_COMMITS) return;
+    const samplesMs = this.#samplesMs.sort((a, b) => a - b).slice(0, -1);
+    this.#samplesMs = [];
+    if (samplesMs[0]! <= this.#commitMsMin) return;
+    this.#targetMs = TARGET_FRACTION * samplesMs.reduce((sum, ms) => sum + ms) / samplesMs.length;
+    this.#commitsLeft = BASELINE_COMMITS_MAX;
+  }
+}
+
+/** Adds the writes of zeroes to commits. Owned by the cycle layout. */
+export class Prefill {
+  readonly #disk: Pick<Disk, "newBuffer">;
+  readonly #limits: StorageLimits;
+  readonly #budget: PrefillBudget;
+  #zeroes: Uint8Array | null = null;
+  /** The space that the current commit writes to. `null` if the commit is not eligible. */
+  #space: "new" | "filled" | null = null;
+
+  constructor(disk: Pick<Disk, "newBuffer">, limits: StorageLimits) {
+    this.#disk = disk;
+    this.#limits = limits;
+    this.#budget = new PrefillBudget(limits.prefillCommitMsMin);
+  }
+
+  /** Must be called at the start of a cycle. */
+  begin(): void {
+    this.#space = null;
+  }
+
+  /**
+   * Fills for all logs of a synced commit at once, so that they share the file system's commit.
+   * ⛔ Call it synchronously after the placements, when their writes are final. After a wait, a log
+   * may no longer own the rest of its extent.
+   */
+  maybeAdd(placements: readonly ExtentPlacement[], list: WriteList): void {
+    const { prefillBytesMax, prefillCycleBytesMin } = this.#limits;
+    let bytes = 0;
+    for (const { frameBytes } of placements) bytes += frameBytes;
+    if (bytes < prefillCycleBytesMin || COMMITS_PER_FILL_MIN * bytes > prefillBytesMax) return;
+    this.#space = placements.some(({ isNewSpace }) => isNewSpace) ? "new" : "filled";
+    if (this.#space === "filled") return;
+    const zeroesPerByte = Math.min(this.#budget.nextFill(), prefillBytesMax / bytes);
+    if (zeroesPerByte === 0) return;
+    for (const placement of placements) this.#fill(placement, { list, zeroesPerByte });
+  }
+
+  /** Called when the commit's writes and syncs have completed. */
+  record(durationMs: number): void {
+    if (this.#space === null) return;
+    this.#budget.record(durationMs, { isNewSpace: this.#space === "new" });
+  }
+
+  #fill(
+    { frameBytes, lastWrite, log }: ExtentPlacement,
+    { list, zeroesPerByte }: { list: WriteList; zeroesPerByte: number },
+  ): void {
+    const extent = log.tail!;
+    // The writes of a commit run in parallel, so they must not share a block.
+    const endBytes = alignBlock(lastWrite.fileOffset + lastWrite.length - extent.start);
+    const from = Math.max(endBytes, extent.prefilledBytes);
+    const wantedBytes = alignBlock(Math.floor(zeroesPerByte * frameBytes));
+    const to = Math.min(extent.range.length, endBytes + wantedBytes);
+    extent.prefilledBytes = Math.max(from, to);
+    if (to <= from) return;
+    assert(
+      lastWrite.file === extent.file.disk && from >= extent.laidOutBytes && !extent.isFreed,
+      "W1: zeroes follow the last frame, in an extent that the log owns",
+    );
+    this.#zeroes ??= this.#disk.newBuffer(alignBlock(this.#limits.prefillBytesMax));
+    list.add(extent.file, {
+      fileOffset: extent.start + from,
+      buffer: this.#zeroes,
+      bufferOffset: 0,
+      length: to - from,
+      // A cached write to a part of an uncached block would first read it from the disk.
+      throughCache: lastWrite.throughCache === true,
+    });
+    extent.zeroedBytes = Math.max(extent.zeroedBytes, to);
+  }
+}
