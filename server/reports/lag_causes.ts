@@ -81,7 +81,7 @@ function stuckConsumers(group: InspectedGroup): LagCause[] {
   ];
 }
 
-function stallText({ group, members }: InspectedGroup, row: InspectedOffset): string {
+function stallText({ group, members, positions }: InspectedGroup, row: InspectedOffset): string {
   const member = members.find(({ id }) => id === row.member);
   const who = member ? `Consumer ${member.clientId} at ${member.host}` : "The group";
   const time = durationText(row.stalledMs!);
@@ -95,9 +95,12 @@ function stallText({ group, members }: InspectedGroup, row: InspectedOffset): st
   // By default, librdkafka has already committed the message at which it hangs.
   const step = row.verdict === "crashing" ? "Check its log" : "Restart it, and check its log";
   // The faulty message may be a later one of its batch, or in another partition. Only the log tells.
-  return `${who} is stuck at offset ${row.nextOffset} of ${nameOf(row)}: ` +
+  const { length } = positions.filter((each) => each.member === row.member && isStuck(each));
+  const message = `offset ${row.nextOffset} of ${nameOf(row)}`;
+  const where = length === 1 ? `at ${message}` : `in one of ${length} partitions`;
+  return `${who} is stuck ${where}: ` +
     `it ${symptom} committed nothing for ${time}. ${step}. ` +
-    "Only if it fails on this message, stop the consumers and skip it: " +
+    `Only if the log blames ${message}, stop the consumers and skip it: ` +
     `walrus cli groups reset ${quoteForShell(group)} ${nameOf(row)} --to ${row.nextOffset! + 1}`;
 }
 
