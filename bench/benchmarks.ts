@@ -48,6 +48,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   application: {
     summary: "a Node.js application, on Walrus, NATS and BullMQ",
     program: new URL("application/main.ts", import.meta.url),
+    hasDir: true,
   },
   partitions: {
     summary: "10,000 partitions: memory, restart, failover",

@@ -5,6 +5,9 @@
  * arrive for a partition in one event loop turn become one append, across connections
  * (server/partitions/append/accumulator.ts).
  *
+ * Without it, a node needed 1.5 times the CPU per message under `walrus bench`, with the defaults and
+ * with `-c 256 -d 1` (medians of five turns).
+ *
  * @module
  */
 

@@ -93,6 +93,9 @@ export async function runOnWalrus(run: Run): Promise<void> {
     await pause(Math.max(REST_MS_MIN, endMs - Date.now()));
     findings.progress(`  peak MiB: ${[...peaks].map((each) => each.join(": ")).sort().join(", ")}`);
     peaks.clear();
+    await findings.attempt("group verdicts", async () => {
+      assert.doesNotMatch(await primary.cli("groups list"), /STUCK/);
+    });
   }
   findings.beginPhase("final checks");
   await load.finish(primary);
