@@ -1,5 +1,6 @@
 /**
- * The program's entry point: `walrus serve`, `walrus cli`, `walrus bench`, `walrus verify`, `walrus version`.
+ * The program's entry point: `walrus serve`, `walrus cli`, `walrus bench`, `walrus verify`,
+ * `walrus version`.
  *
  * @module
  */

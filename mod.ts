@@ -1,8 +1,8 @@
 /**
  * Walrus as a library: a write-ahead log with many topics in one directory.
  *
- * Start with {@linkcode Walrus.open}. An append is durable when its promise resolves. Concurrent appends share one
- * fsync, so keep many in flight for high throughput.
+ * Start with {@linkcode Walrus.open}. An append is durable when its promise resolves. Concurrent
+ * appends share one fsync, so keep many in flight for high throughput.
  *
  * @example
  * ```ts

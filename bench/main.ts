@@ -1,6 +1,6 @@
 /**
- * The entry point of all benchmarks: `deno task benchmarks [NAME [ARGUMENT…]]`. Lists the benchmarks, prints the help
- * of one, or runs one in a child process.
+ * The entry point of all benchmarks: `deno task benchmarks [NAME [ARGUMENT…]]`. Lists the
+ * benchmarks, prints the help of one, or runs one in a child process.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * The published results. `deno task benchmarks compare --record` stores them in `results.json`, and generates the
- * README's chart and table, and the table of the performance page. `deno task readme:speed` generates them
- * again without measuring.
+ * The published results. `deno task benchmarks compare --record` stores them in `results.json`, and
+ * generates the README's chart and table, and the table of the performance page.
+ * `deno task readme:speed` generates them again without measuring.
  *
  * @module
  */
@@ -37,7 +37,10 @@ const COLUMNS = [
   { title: "JIT, %", name: VALUES.compiler },
 ];
 
-/** Returns the published workloads of these rows. It omits a workload unless all {@link SERVERS} ran it. */
+/**
+ * Returns the published workloads of these rows. It omits a workload unless all {@link SERVERS} ran
+ * it.
+ */
 export function workloadsOf(rows: ReadonlyMap<string, Results>, conditions: string): Recorded[] {
   return WORKLOADS.flatMap(({ row }) => {
     const all = rows.get(row)?.servers;
@@ -86,7 +89,9 @@ export function workloadsTable(results: readonly Recorded[]): string {
   ]);
 }
 
-/** Formats the README's table. It is generated, so that it keeps the rows in which Walrus is worse. */
+/**
+ * Formats the README's table. It is generated, so that it keeps the rows in which Walrus is worse.
+ */
 function valuesTable(workloads: readonly Workload[]): string {
   const cell = ({ metric, servers }: Workload, id: string) => {
     const valueOf = (name: string) => rounded(spreadOf(servers[id]!, name).value);
@@ -103,7 +108,9 @@ function withSection(file: URL, section: string): [URL, string] {
   return [file, Deno.readTextFileSync(file).replace(SECTION, `\n${section}\n\n`)];
 }
 
-/** Returns the text of each generated file. The `measured` workloads replace their recorded results. */
+/**
+ * Returns the text of each generated file. The `measured` workloads replace their recorded results.
+ */
 export function publishedFiles(measured: readonly Recorded[] = []): Map<URL, string> {
   const all = described([...measured, ...readRecorded()]);
   const recorded = all.map(({ conditions, row, servers }) => ({ row, conditions, servers }));

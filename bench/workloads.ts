@@ -79,7 +79,10 @@ export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
   result: "p50 / p99 beside a bulk load",
 }];
 
-/** Returns the median and the range of the turns. The overall p99 is one value, with the range of the turns' p99. */
+/**
+ * Returns the median and the range of the turns. The overall p99 is one value, with the range of
+ * the turns' p99.
+ */
 export function spreadOf(turns: Turns, name: string): { value: number; min: number; max: number } {
   const each = turns[name === VALUES.overallP99 ? VALUES.p99 : name]!;
   return { value: median(turns[name]!), min: Math.min(...each), max: Math.max(...each) };

@@ -12,7 +12,9 @@ export const SHELLS: readonly string[] = ["bash", "zsh"];
 
 /** A command or subcommand, and its possible completions. */
 interface CommandWords {
-  /** The space-separated words after `walrus` that identify the command. Empty for the root command. */
+  /**
+   * The space-separated words after `walrus` that identify the command. Empty for the root command.
+   */
   path: string;
   /** Possible next words: subcommands, flags and argument choices. */
   words: string[];

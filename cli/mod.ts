@@ -1,6 +1,6 @@
 /**
- * The `walrus` command line. It may use every other component. Only `main.ts` and the scripts in `tools/` depend on
- * it.
+ * The `walrus` command line. It may use every other component. Only `main.ts` and the scripts in
+ * `tools/` depend on it.
  *
  * | part | responsibility |
  * | ---- | -------------- |

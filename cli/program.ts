@@ -1,7 +1,8 @@
 /**
- * Defines the top-level commands. Each implementation is imported only when its command runs, so `walrus cli` doesn't
- * load the server, and `walrus serve` doesn't load the line editor. Commands should respond within 0.1 s, so this file
- * keeps its static imports small (`start_test.ts` checks this).
+ * Defines the top-level commands. Each implementation is imported only when its command runs, so
+ * `walrus cli` doesn't load the server, and `walrus serve` doesn't load the line editor. Commands
+ * should respond within 0.1 s, so this file keeps its static imports small (`start_test.ts` checks
+ * this).
  *
  * @module
  */
@@ -47,7 +48,10 @@ export interface ProgramOptions {
   worker?: WorkerSource;
 }
 
-/** Runs one command line and returns the exit code. Never throws: an error becomes one line on stderr. */
+/**
+ * Runs one command line and returns the exit code. Never throws: an error becomes one line on
+ * stderr.
+ */
 export async function runProgram(
   args: readonly string[],
   { output = processOutput(), ...options }: ProgramOptions = {},
@@ -76,7 +80,9 @@ function isTopLevelCommand([word, next]: readonly string[], program: Command): b
   return isHelp || program.commands.some((command) => command.name() === word);
 }
 
-/** @throws {UsageError} that shows the right command, if `walrus cli` has an equivalent of `args`. */
+/**
+ * @throws {UsageError} that shows the right command, if `walrus cli` has an equivalent of `args`.
+ */
 async function rejectClientCommand(args: readonly string[], deps: ProgramDeps): Promise<void> {
   const { rejectGuess } = await import("./shell/mod.ts");
   const { commands } = await makeProgram(deps, (name) => name === "cli");

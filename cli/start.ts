@@ -1,6 +1,6 @@
 /**
- * The program's entry function. It handles `walrus --version` directly, because loading the parser and all commands
- * takes longer than starting the runtime.
+ * The program's entry function. It handles `walrus --version` directly, because loading the parser
+ * and all commands takes longer than starting the runtime.
  *
  * @module
  */
@@ -13,7 +13,10 @@ import { VERSION } from "./common/version.ts";
 import { maybeRestartWithV8Flags } from "./process/v8_flags.ts";
 import { SANDBOX_COMMAND, workerInSource } from "./workers/mod.ts";
 
-/** Runs one command line and returns the exit code. Never throws: an error becomes one line on stderr. */
+/**
+ * Runs one command line and returns the exit code. Never throws: an error becomes one line on
+ * stderr.
+ */
 export async function start(
   args: readonly string[],
   options: ProgramOptions = {},

@@ -1,13 +1,16 @@
 /**
- * Startup is fast only if the program loads few modules. Timings vary between hosts, so these tests check which
- * modules are loaded before a command runs.
+ * Startup is fast only if the program loads few modules. Timings vary between hosts, so these tests
+ * check which modules are loaded before a command runs.
  */
 
 import { deepStrictEqual, doesNotMatch } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 
 const ROOT = new URL("..", import.meta.url);
-/** Allowed packages. Any other would take longer to load than all the Walrus modules that are loaded here. */
+/**
+ * Allowed packages. Any other would take longer to load than all the Walrus modules that are loaded
+ * here.
+ */
 const PACKAGES = /^(npm:commander@.*|node:(path|url|util))$/;
 interface Graph {
   roots: string[];

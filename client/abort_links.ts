@@ -1,6 +1,6 @@
 /**
- * Combines abort signals. On Node.js 20 and 22, `AbortSignal.any` leaks memory for as long as one of
- * its signals lives. A listener for each request would cause a `MaxListenersExceededWarning`.
+ * Combines abort signals. On Node.js 20 and 22, `AbortSignal.any` leaks memory for as long as one
+ * of its signals lives. A listener for each request would cause a `MaxListenersExceededWarning`.
  *
  * @module
  */

@@ -1,8 +1,10 @@
 /**
- * Sends job results in batches, and retries them until a node confirms them. Every result is counted in the worker's
- * report, and any result that is lost or unconfirmed is reported to the application as an error.
+ * Sends job results in batches, and retries them until a node confirms them. Every result is
+ * counted in the worker's report, and any result that is lost or unconfirmed is reported to the
+ * application as an error.
  *
- * Results that arrive while a request is in flight are sent together in the next request, as in a group commit.
+ * Results that arrive while a request is in flight are sent together in the next request, as in a
+ * group commit.
  *
  * @module
  */
@@ -18,7 +20,10 @@ import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests
 /** Maximum time that a result waits for earlier requests to complete. */
 const LINGER_MS = 50;
 const REQUESTS_IN_FLIGHT_MAX = 16;
-/** Minimum retry period for a result, as a multiple of the request timeout. It leaves time for a failover. */
+/**
+ * Minimum retry period for a result, as a multiple of the request timeout. It leaves time for a
+ * failover.
+ */
 const RETRY_TIMEOUT_FACTOR = 3;
 
 /** Dependencies of an {@link Acknowledger}. */
@@ -28,7 +33,9 @@ export interface AcknowledgerDeps {
   /** The client's request timeout. */
   readonly timeoutMs: number;
   readonly isStopping: () => boolean;
-  /** Called when jobs reach their final state. `error` is `null` if their results were confirmed. */
+  /**
+   * Called when jobs reach their final state. `error` is `null` if their results were confirmed.
+   */
   readonly onSettled: (kind: keyof WorkerReport, count: number, error: JobError | null) => void;
   /** Called when a request fails with a non-retriable error. */
   readonly onRejected: (error: unknown) => void;
@@ -132,7 +139,10 @@ export class Acknowledger {
     return toRetry;
   }
 
-  /** Returns the retry deadline. A stopping worker doesn't wait for lease expiry, which may be hours away. */
+  /**
+   * Returns the retry deadline. A stopping worker doesn't wait for lease expiry, which may be hours
+   * away.
+   */
   #deadlineMsOf({ finishedMs, taken }: Entry): number {
     const { isStopping, timeoutMs } = this.#deps;
     return Math.max(

@@ -1,6 +1,7 @@
 /**
- * Sends a producer's record batches over a few connections. Like a Kafka producer, it combines only batches with the
- * same leader, so that an unavailable node doesn't delay the partitions of the others.
+ * Sends a producer's record batches over a few connections. Like a Kafka producer, it combines only
+ * batches with the same leader, so that an unavailable node doesn't delay the partitions of the
+ * others.
  *
  * @module
  */
@@ -27,7 +28,10 @@ export interface BatchSenderDeps {
 export interface BatchAttempt {
   readonly topic: string;
   readonly partition: number;
-  /** The last known leader. `null` if it is unknown or the previous attempt failed: such batches have their own queue. */
+  /**
+   * The last known leader. `null` if it is unknown or the previous attempt failed: such batches
+   * have their own queue.
+   */
   readonly leader: number | null;
   readonly bytes: Uint8Array;
 }
@@ -44,7 +48,10 @@ interface Queue {
   inFlight: number;
 }
 
-/** Owns the queued batches and the produce requests of a `Producer`, which is responsible for retries. */
+/**
+ * Owns the queued batches and the produce requests of a `Producer`, which is responsible for
+ * retries.
+ */
 export class BatchSender {
   readonly #deps: BatchSenderDeps;
   readonly #queues: Map<string, Queue> = new Map();

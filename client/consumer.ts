@@ -1,5 +1,6 @@
 /**
- * A consumer's HTTP requests: fetch, poll, list offsets, heartbeat and commit. Callers are responsible for retries.
+ * A consumer's HTTP requests: fetch, poll, list offsets, heartbeat and commit. Callers are
+ * responsible for retries.
  *
  * @module
  */
@@ -16,11 +17,17 @@ import type { ReceivedMessage } from "./received_message.ts";
 
 /** Options of `WalrusClient.fetch`. */
 export interface FetchOptions {
-  /** Maximum response size in bytes. The first batch is returned even if it is larger. Default and maximum: 1 MiB. */
+  /**
+   * Maximum response size in bytes. The first batch is returned even if it is larger. Default and
+   * maximum: 1 MiB.
+   */
   maxBytes?: number;
   /** Maximum time to wait for a message, in milliseconds. Default: 0. Maximum: 60,000. */
   waitMs?: number;
-  /** Expected topic id. If the topic has been re-created, the call rejects with `TopicRecreatedError`. */
+  /**
+   * Expected topic id. If the topic has been re-created, the call rejects with
+   * `TopicRecreatedError`.
+   */
   topicId?: string;
   /** Cancels the fetch, which then rejects with the signal's reason. */
   signal?: AbortSignal;
@@ -53,7 +60,10 @@ export interface PartitionOffsets {
   topicId: string;
 }
 
-/** Like {@link PartitionOffsets}, but `lastStableOffset` is `null` if the partition leader is unavailable. */
+/**
+ * Like {@link PartitionOffsets}, but `lastStableOffset` is `null` if the partition leader is
+ * unavailable.
+ */
 export type ListedOffsets = Omit<PartitionOffsets, "lastStableOffset"> & {
   lastStableOffset: number | null;
   /** Whether a transaction is about to change `committedOffset`. */
@@ -100,7 +110,10 @@ const FENCED_CODES: readonly (string | null)[] = [
   "illegalGeneration",
 ];
 
-/** Sends a client's consumer requests. When `closed` aborts, new requests and pending reads are rejected. */
+/**
+ * Sends a client's consumer requests. When `closed` aborts, new requests and pending reads are
+ * rejected.
+ */
 export class Consumer {
   readonly #transport: Pick<HttpTransport, "send">;
   readonly closed: AbortSignal;
@@ -188,7 +201,10 @@ export class Consumer {
   }
 }
 
-/** Rethrows the error of a member's request. @throws {PartitionLostError} if the member was fenced. */
+/**
+ * Rethrows the error of a member's request.
+ * @throws {PartitionLostError} if the member was fenced.
+ */
 export function rethrowFenced(error: unknown): never {
   if (!(error instanceof ServerError) || !FENCED_CODES.includes(error.code)) throw error;
   throw Object.assign(new PartitionLostError(error.message), { code: error.code });

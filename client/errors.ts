@@ -13,8 +13,9 @@ export class ClientError extends Error {
 }
 
 /**
- * The node rejected the request, and it had no effect. `message` comes from the node. (Exception: after `disk full`
- * from a topic's only replica, the write can survive if the node is killed before space is freed; `docs/reference/text-protocol.md`.)
+ * The node rejected the request, and it had no effect. `message` comes from the node. (Exception:
+ * after `disk full` from a topic's only replica, the write can survive if the node is killed before
+ * space is freed; `docs/reference/text-protocol.md`.)
  */
 export class ServerError extends ClientError {
   override readonly name: string = "ServerError";
@@ -33,43 +34,50 @@ export class UnknownTopicError extends ServerError {
 }
 
 /**
- * The node is unavailable: it is starting, stopping or isolated, or its disk has failed. The request had no effect. Any
- * other configured nodes were also unavailable, or there was no time left to try them.
+ * The node is unavailable: it is starting, stopping or isolated, or its disk has failed. The
+ * request had no effect. Any other configured nodes were also unavailable, or there was no time
+ * left to try them.
  */
 export class UnavailableError extends ServerError {
   override readonly name: string = "UnavailableError";
 }
 
 /**
- * The offset is beyond the end of the partition or below its log start offset. Retrying doesn't help. `message` states
- * the valid range.
+ * The offset is beyond the end of the partition or below its log start offset. Retrying doesn't
+ * help. `message` states the valid range.
  */
 export class OffsetOutOfRangeError extends ServerError {
   override readonly name: string = "OffsetOutOfRangeError";
 }
 
 /**
- * The topic was deleted and re-created, and the offset refers to the old topic. Nothing was read or committed. To
- * continue with the new topic, call `offsets()` and start from there.
+ * The topic was deleted and re-created, and the offset refers to the old topic. Nothing was read or
+ * committed. To continue with the new topic, call `offsets()` and start from there.
  */
 export class TopicRecreatedError extends OffsetOutOfRangeError {
   override readonly name: string = "TopicRecreatedError";
 }
 
 /**
- * The topic has several partitions, and the request didn't specify one. Use a partition name such as `logs/3`.
- * `WalrusClient.offsets` lists the partitions.
+ * The topic has several partitions, and the request didn't specify one. Use a partition name such
+ * as `logs/3`. `WalrusClient.offsets` lists the partitions.
  */
 export class PartitionRequiredError extends ServerError {
   override readonly name: string = "PartitionRequiredError";
 }
 
-/** Another client changed the group's committed offsets after the transaction read them. Nothing was written. */
+/**
+ * Another client changed the group's committed offsets after the transaction read them. Nothing was
+ * written.
+ */
 export class OffsetMismatchError extends ServerError {
   override readonly name: string = "OffsetMismatchError";
 }
 
-/** The member no longer owns the partition, so nothing was committed. The new owner receives its messages again. */
+/**
+ * The member no longer owns the partition, so nothing was committed. The new owner receives its
+ * messages again.
+ */
 export class PartitionLostError extends OffsetMismatchError {
   override readonly name: string = "PartitionLostError";
 }
@@ -85,20 +93,27 @@ export class RequestTimeoutError extends ClientError {
 }
 
 /**
- * The request was sent but its response was lost, so it may or may not have taken effect. A node also reports this if
- * it loses the response to a forwarded request (`ERR outcome unknown …`).
+ * The request was sent but its response was lost, so it may or may not have taken effect. A node
+ * also reports this if it loses the response to a forwarded request (`ERR outcome unknown …`).
  *
- * The client never retries `put`, `get` or `http` in this case: `put` could create a duplicate, and `get` could skip a
- * message. It does retry `produce`, `commit` and transactions, which reject with this error only after a timeout.
+ * The client never retries `put`, `get` or `http` in this case: `put` could create a duplicate, and
+ * `get` could skip a message. It does retry `produce`, `commit` and transactions, which reject with
+ * this error only after a timeout.
  */
 export class OutcomeUnknownError extends ClientError {
   override readonly name: string = "OutcomeUnknownError";
 }
 
-/** Some messages of a `produceMany` call failed. Repeating the whole call would write the others twice. */
+/**
+ * Some messages of a `produceMany` call failed. Repeating the whole call would write the others
+ * twice.
+ */
 export class PartialProduceError extends OutcomeUnknownError {
   override readonly name: string = "PartialProduceError";
-  /** The position or the error of each message, in call order. Resending only the failed ones can reorder a key. */
+  /**
+   * The position or the error of each message, in call order. Resending only the failed ones can
+   * reorder a key.
+   */
   readonly results: readonly (MessagePosition | Error)[];
 
   constructor(results: readonly (MessagePosition | Error)[]) {
@@ -113,7 +128,10 @@ export class ClientClosedError extends ClientError {
   override readonly name: string = "ClientClosedError";
 }
 
-/** The request was not sent because `maxWaiting` requests are already queued. Await some of them first. */
+/**
+ * The request was not sent because `maxWaiting` requests are already queued. Await some of them
+ * first.
+ */
 export class BufferFullError extends ClientError {
   override readonly name: string = "BufferFullError";
   constructor(maxWaiting: number) {
@@ -123,7 +141,9 @@ export class BufferFullError extends ClientError {
   }
 }
 
-/** An argument is invalid, such as a malformed topic name or an oversized message. Nothing was sent. */
+/**
+ * An argument is invalid, such as a malformed topic name or an oversized message. Nothing was sent.
+ */
 export class InvalidRequestError extends ClientError {
   override readonly name: string = "InvalidRequestError";
 }
@@ -131,8 +151,10 @@ export class InvalidRequestError extends ClientError {
 /**
  * Reports a problem with jobs to a worker's `onError`. `outcome` is one of:
  *
- * - `failed`: the handler threw `cause` or timed out, or the loop exited during the job. This counts as a delivery attempt.
- * - `lost`: the lease was lost, so the result was discarded. Another worker may process the job again.
+ * - `failed`: the handler threw `cause` or timed out, or the loop exited during the job. This
+ *   counts as a delivery attempt.
+ * - `lost`: the lease was lost, so the result was discarded. Another worker may process the job
+ *   again.
  * - `unconfirmed`: no node confirmed the result in time. It may or may not have been recorded.
  * - `running`: the handler runs unusually long, or `close()` timed out waiting for it.
  */

@@ -20,7 +20,9 @@ export interface FetchedRange {
   readonly receivedMs: number;
 }
 
-/** Advances the positions as their messages are taken. Dropping a buffer therefore skips nothing. */
+/**
+ * Advances the positions as their messages are taken. Dropping a buffer therefore skips nothing.
+ */
 export class FetchBuffer {
   readonly #maxMessages: number;
   /** Oldest first. The first range always has a message left. */

@@ -30,7 +30,10 @@ import type { Message, MessagePosition } from "./message_types.ts";
 
 /** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
 const COMMIT_INTERVAL_MS = 1000;
-/** A loop yields after this time, because timers can't fire between two messages that are already fetched. */
+/**
+ * A loop yields after this time, because timers can't fire between two messages that are already
+ * fetched.
+ */
 const BUSY_MS_MAX = 100;
 /** A member that has blocked the event loop this long needs a long session. */
 const LONG_BLOCK_MS = 5000;
@@ -119,12 +122,15 @@ export class GroupConsumer {
     for (const partition of [...assigned ?? committed.keys()].filter(isAdded)) {
       this.#offsets.adopt(positionOf(partition), committed.get(partition) ?? null);
     }
-    // ⛔ Commit the start now. Otherwise a new group that starts at the end would miss messages if it restarts early.
+    // ⛔ Commit the start now. Otherwise a new group that starts at the end would miss messages if
+    // it restarts early.
     await this.#retry(() => this.#commit());
     return { positions: [...owned.values()], changed };
   }
 
-  /** Gives up the revoked partitions. Returns the assigned ones, or `null` for a fixed partition. */
+  /**
+   * Gives up the revoked partitions. Returns the assigned ones, or `null` for a fixed partition.
+   */
   #acceptAssignment(): ReadonlySet<number> | null {
     const { owned } = this.#offsets;
     this.#changed = new AbortController();
@@ -176,7 +182,9 @@ export class GroupConsumer {
     return this.#membership?.validUntilMs ?? Infinity;
   }
 
-  /** Resolves when the other partitions have reached their end offsets, or belong to live members. */
+  /**
+   * Resolves when the other partitions have reached their end offsets, or belong to live members.
+   */
   async awaitOthers(signal: AbortSignal): Promise<void> {
     const { clock, group, onError, positionOf } = this.#options;
     const isDone = ({ committedOffset, partition }: ListedOffsets) => {
@@ -214,7 +222,9 @@ export class GroupConsumer {
     return this.#options.fixedPartition === null;
   }
 
-  /** Whether the loop commits for this group. `topic` and `topicId` must match if they are given. */
+  /**
+   * Whether the loop commits for this group. `topic` and `topicId` must match if they are given.
+   */
   commitsFor(other: { group?: string; topic?: string; topicId?: string }): boolean {
     const { group, topic, topicId } = this.#options;
     return other.group === group && (other.topic ?? topic) === topic &&
@@ -262,7 +272,9 @@ export class GroupConsumer {
     return false;
   }
 
-  /** After the loop has left, the coordinator accepts its commit only if the group has no members. */
+  /**
+   * After the loop has left, the coordinator accepts its commit only if the group has no members.
+   */
   async #sendMessages(messages: readonly MessagePosition[]): Promise<void> {
     const membership = this.#membership;
     const owned = this.#state.name === "left" ? this.#state.lastOwned : this.#offsets.owned;
@@ -300,7 +312,8 @@ export class GroupConsumer {
             advance(position, to);
             position.committedOffset = to;
           } catch (error) {
-            // ⛔ If the caller catches the error, the loop must not commit the message without its output.
+            // ⛔ If the caller catches the error, the loop must not commit the message without its
+            // output.
             if (error instanceof OffsetMismatchError || isRetriedIn("transaction", error)) {
               this.#rewindTo(message);
             }

@@ -33,7 +33,9 @@ export interface GroupOffsetsOptions {
 
 /** Owns the processed and committed offsets of one loop. `GroupConsumer` calls it. */
 export class GroupOffsets {
-  /** Serializes commits, transactions and revocations. A transaction names the offset it replaces. */
+  /**
+   * Serializes commits, transactions and revocations. A transaction names the offset it replaces.
+   */
   readonly lock: Semaphore = new Semaphore(1);
   /** By partition. */
   readonly owned: Map<number, Position> = new Map();
@@ -63,7 +65,9 @@ export class GroupOffsets {
     this.owned.set(position.partition, position);
   }
 
-  /** With automatic commits, marks all that the caller has received, except its current messages. */
+  /**
+   * With automatic commits, marks all that the caller has received, except its current messages.
+   */
   markProcessed(current: readonly MessagePosition[]): void {
     if (!this.isAutomatic) return;
     const firstOffsets = new Map(current.toReversed().map((each) => [each.partition, each.offset]));
@@ -72,7 +76,9 @@ export class GroupOffsets {
     }
   }
 
-  /** ⛔ A caller that commits by itself probably buffers. An automatic commit would pass its buffer. */
+  /**
+   * ⛔ A caller that commits by itself probably buffers. An automatic commit would pass its buffer.
+   */
   onCallerCommit(): void {
     if (this.#committer !== "loop") return;
     const { autoCommit, group, onError, topic } = this.#options;
@@ -109,7 +115,9 @@ export class GroupOffsets {
   }
 }
 
-/** Marks the messages before `offset` as processed. The loop skips those that it has not yielded. */
+/**
+ * Marks the messages before `offset` as processed. The loop skips those that it has not yielded.
+ */
 export function advance(position: Position, offset: number): void {
   position.processedOffset = Math.max(position.processedOffset, offset);
   position.offset = Math.max(position.offset, offset);

@@ -1,6 +1,6 @@
 /**
- * The client side of a persistent HTTP/1.1 connection (RFC 9112). It works over any `Connection`: TCP, TLS or
- * simulated. Only one request is in flight at a time.
+ * The client side of a persistent HTTP/1.1 connection (RFC 9112). It works over any `Connection`:
+ * TCP, TLS or simulated. Only one request is in flight at a time.
  *
  * @module
  */
@@ -14,7 +14,9 @@ import { PROCESS_PAUSED_MS } from "./dispatcher.ts";
 const HEAD_BYTES_MAX = 64 * 1024;
 const BODY_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 64 * 1024;
-/** A large request is written in chunks of this size. Each chunk counts as progress for the timeout. */
+/**
+ * A large request is written in chunks of this size. Each chunk counts as progress for the timeout.
+ */
 const WRITE_BYTES = 256 * 1024;
 /** The search for the end of the headers decodes this much at a time. */
 const SCAN_BYTES = 512;
@@ -36,7 +38,10 @@ export interface ExchangeOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Sends requests and parses responses on one connection. `HttpTransport` owns and pools these connections. */
+/**
+ * Sends requests and parses responses on one connection. `HttpTransport` owns and pools these
+ * connections.
+ */
 export class HttpConnection {
   readonly #connection: Connection;
   readonly #clock: Clock;
@@ -64,7 +69,9 @@ export class HttpConnection {
     return this.#progressMs;
   }
 
-  /** Sends a request. Returns `null`, and closes the connection, if no complete response arrives. */
+  /**
+   * Sends a request. Returns `null`, and closes the connection, if no complete response arrives.
+   */
   async exchange(
     request: Uint8Array,
     { signal, timeoutMs }: ExchangeOptions,
@@ -73,7 +80,8 @@ export class HttpConnection {
     signal?.addEventListener("abort", close);
     this.#progressMs = this.#clock.nowMs();
     this.#armTimeout(timeoutMs);
-    // Read the response concurrently, because a node may reject a large request before reading all of it.
+    // Read the response concurrently, because a node may reject a large request before reading all
+    // of it.
     let isWritten = false;
     this.#write(request).then(() => isWritten = true, () => {});
     const response = await this.#readResponse().catch(() => null);
@@ -96,7 +104,8 @@ export class HttpConnection {
     const atMs = sinceMs + timeoutMs;
     const expire = () => this.#progressMs === sinceMs ? this.close() : this.#armTimeout(timeoutMs);
     this.#timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => {
-      // A late timer means that this process was blocked, for example by a handler. Check for a response first.
+      // A late timer means that this process was blocked, for example by a handler. Check for a
+      // response first.
       if (clock.nowMs() - atMs <= PROCESS_PAUSED_MS) expire();
       else this.#timer = clock.after(PROCESS_PAUSED_MS, expire);
     });
@@ -140,7 +149,10 @@ export class HttpConnection {
     return { status, head, body: joinBytes(body) };
   }
 
-  /** Reads the body. Nodes always send `Content-Length`, but proxies may send chunked or close-delimited bodies. */
+  /**
+   * Reads the body. Nodes always send `Content-Length`, but proxies may send chunked or
+   * close-delimited bodies.
+   */
   async #readBody(head: string): Promise<Uint8Array[]> {
     if (/^transfer-encoding:.*chunked/im.test(head)) return this.#readChunks();
     const [, length] = /^content-length:[ \t]*(\d+)/im.exec(head) ?? [];

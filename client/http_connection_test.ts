@@ -6,7 +6,10 @@ import { HttpConnection } from "./http_connection.ts";
 const OK = "HTTP/1.1 200 OK\r\n";
 const TIMEOUT_MS = 1000;
 
-/** A connection whose peer the test controls. `timerDelayMs` delays its timers, as in a blocked process. */
+/**
+ * A connection whose peer the test controls. `timerDelayMs` delays its timers, as in a blocked
+ * process.
+ */
 async function connected(timerDelayMs = 0) {
   const clock = new SimClock();
   const network = new SimNetwork(clock, new SeededRandom("http"));

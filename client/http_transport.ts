@@ -1,6 +1,7 @@
 /**
- * Sends all HTTP requests of a client (docs/reference/http-api.md), for producers, consumers, workers and `client.http()`. It pools
- * connections and fails over between nodes. A non-idempotent request is executed at most once.
+ * Sends all HTTP requests of a client (docs/reference/http-api.md), for producers, consumers,
+ * workers and `client.http()`. It pools connections and fails over between nodes. A non-idempotent
+ * request is executed at most once.
  *
  * @module
  */
@@ -26,16 +27,25 @@ import type { TokenSource } from "./token_source.ts";
 
 /** Maximum number of pooled idle connections per node. */
 const IDLE_CONNECTIONS_MAX = 64;
-/** Maximum number of bulk requests in flight. Each needs a connection, and a topic may have 10,000 partitions. */
+/**
+ * Maximum number of bulk requests in flight. Each needs a connection, and a topic may have 10,000
+ * partitions.
+ */
 const BULK_REQUESTS_MAX = 1024;
-/** Maximum number of bulk requests that are not stalled. With a healthy cluster, this limits the connection count. */
+/**
+ * Maximum number of bulk requests that are not stalled. With a healthy cluster, this limits the
+ * connection count.
+ */
 const ACTIVE_BULK_REQUESTS_MAX = 128;
 /**
- * A bulk request counts as stalled after this time. A request for an offline partition waits for seconds. If it
- * stayed active, such requests would starve those for healthy partitions.
+ * A bulk request counts as stalled after this time. A request for an offline partition waits for
+ * seconds. If it stayed active, such requests would starve those for healthy partitions.
  */
 const STALL_THRESHOLD_MS = 250;
-/** Statuses after which the request had no effect and can go to another node. 408 means an idle timeout. */
+/**
+ * Statuses after which the request had no effect and can go to another node. 408 means an idle
+ * timeout.
+ */
 const FAILOVER_STATUSES: readonly number[] = [408, 429, 503];
 /** Statuses that mean a proxy received no response from the node. */
 const LOST_RESPONSE_STATUSES: readonly number[] = [502, 504];
@@ -70,18 +80,29 @@ export interface HttpOptions {
 export interface SendOptions<T> extends HttpOptions {
   /** Sent as JSON, unless it is a `Uint8Array`. */
   body?: unknown;
-  /** Whether the request can be retried on the next node if its response is lost. Default: true only for `GET`. */
+  /**
+   * Whether the request can be retried on the next node if its response is lost. Default: true only
+   * for `GET`.
+   */
   isIdempotent?: boolean;
-  /** Limits concurrency, for requests that the caller may send once per partition. Don't set it for long polls. */
+  /**
+   * Limits concurrency, for requests that the caller may send once per partition. Don't set it for
+   * long polls.
+   */
   isBulk?: boolean;
   /**
-   * Changes the preferred node only if another node serves the request. Otherwise the retries for an offline partition
-   * would direct all requests to each node in turn, including the dead one.
+   * Changes the preferred node only if another node serves the request. Otherwise the retries for
+   * an offline partition would direct all requests to each node in turn, including the dead one.
    */
   isProbe?: boolean;
-  /** Decodes a successful response. If it throws, the response counts as lost. Default: parses JSON. */
+  /**
+   * Decodes a successful response. If it throws, the response counts as lost. Default: parses JSON.
+   */
   decode?: (response: HttpResponse) => T;
-  /** Returns whether a successful response reports per-item failures. If so, the next request goes to another node. */
+  /**
+   * Returns whether a successful response reports per-item failures. If so, the next request goes
+   * to another node.
+   */
   isPartialFailure?: (json: T) => boolean;
 }
 
@@ -130,8 +151,8 @@ export class HttpTransport {
   }
 
   /**
-   * Tries the nodes in order until one serves the request. Returns the decoded response, or `undefined` if it has no
-   * body. A `waitMs` query parameter extends the timeout.
+   * Tries the nodes in order until one serves the request. Returns the decoded response, or
+   * `undefined` if it has no body. A `waitMs` query parameter extends the timeout.
    *
    * @throws {OutcomeUnknownError} if the response is lost, unless the request is idempotent.
    * @throws {UnavailableError} if all responding nodes are unavailable.
@@ -157,7 +178,10 @@ export class HttpTransport {
     return reason === null ? null : `Can't connect to ${urls}: ${reason}`;
   }
 
-  /** Closes idle connections and disables pooling. Resolves when all mutating requests have completed. */
+  /**
+   * Closes idle connections and disables pooling. Resolves when all mutating requests have
+   * completed.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#sweep?.cancel();
@@ -169,7 +193,8 @@ export class HttpTransport {
     const { clock, timeoutMs } = this.#options;
     const startMs = clock.nowMs();
     const send = async () => {
-      // Count the time in the queue. Otherwise, if no node responds, each queued request would wait a full timeout.
+      // Count the time in the queue. Otherwise, if no node responds, each queued request would wait
+      // a full timeout.
       if (clock.nowMs() - startMs < timeoutMs) return await this.#send(request, options);
       throw new RequestTimeoutError(
         `${request} was not sent: timed out after ${timeoutMs} ms waiting for earlier requests.`,
@@ -191,13 +216,16 @@ export class HttpTransport {
       : this.#sendWithToken(request, options);
   }
 
-  /** A request whose token is refused has no effect, so it is retried once if there is a new token. */
+  /**
+   * A request whose token is refused has no effect, so it is retried once if there is a new token.
+   */
   async #sendWithToken<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const tokens = this.#options.tokens!;
     for (let isRetry = false;; isRetry = true) {
       const token = tokens.current() ?? await tokens.get();
       const headers = { authorization: `Bearer ${token}`, ...options.headers };
-      // End a long poll before the token expires. Otherwise its response, which may contain leased jobs, could be lost.
+      // End a long poll before the token expires. Otherwise its response, which may contain leased
+      // jobs, could be lost.
       const waitMsMax = Math.max(TOKEN_WAIT_MS_MIN, Math.floor(tokens.remainingMs / 2));
       try {
         return await this.#sendToAny(limitWait(request, waitMsMax), { ...options, headers });
@@ -219,8 +247,8 @@ export class HttpTransport {
     const failures: string[] = [];
     let rejection: UnavailableError | null = null;
     for (const node of candidates) {
-      // Skip the probe for the last node if no other node responded. The network may just be slow, so this node gets
-      // the full request timeout.
+      // Skip the probe for the last node if no other node responded. The network may just be slow,
+      // so this node gets the full request timeout.
       const shouldProbe: boolean = node !== candidates.at(-1) || rejection !== null;
       const limited = node.url === null ? request : limitWait(request, PROXY_WAIT_MS_MAX);
       const outcome: Outcome = await this.#sendTo(node, encodeRequest(limited, node, content), {
@@ -267,7 +295,8 @@ export class HttpTransport {
     try {
       options.signal?.throwIfAborted();
       const response = await connection.exchange(request, options);
-      // The node may have just closed a pooled connection. Retry an idempotent request on another connection.
+      // The node may have just closed a pooled connection. Retry an idempotent request on another
+      // connection.
       const isStale = response === null && idle !== null &&
         clock.nowMs() - startMs < options.timeoutMs;
       if (isStale && options.isIdempotent && !options.signal?.aborted) {
@@ -281,8 +310,8 @@ export class HttpTransport {
   }
 
   /**
-   * Opens a connection. The kernel accepts connections even for a hung process, so `shouldProbe` first checks that the
-   * node responds, before a real request can be lost.
+   * Opens a connection. The kernel accepts connections even for a hung process, so `shouldProbe`
+   * first checks that the node responds, before a real request can be lost.
    */
   async #connect(
     node: NodeState,
@@ -310,7 +339,10 @@ export class HttpTransport {
     return null;
   }
 
-  /** Excludes long-idle connections. Load balancers drop them silently, which would cause unknown outcomes. */
+  /**
+   * Excludes long-idle connections. Load balancers drop them silently, which would cause unknown
+   * outcomes.
+   */
   #isUsable(node: NodeState, { isOpen, progressMs }: HttpConnection): boolean {
     return isOpen && !this.#isClosed &&
       this.#options.clock.nowMs() - progressMs < CONNECTION_IDLE_MS &&
@@ -339,7 +371,8 @@ export class HttpTransport {
 }
 
 /**
- * Returns whether a retry may succeed. After {@link OutcomeUnknownError}, retry only idempotent requests.
+ * Returns whether a retry may succeed. After {@link OutcomeUnknownError}, retry only idempotent
+ * requests.
  */
 export function isRetriable(error: unknown): boolean {
   return error instanceof OutcomeUnknownError || error instanceof RequestTimeoutError ||
@@ -433,8 +466,9 @@ function encodeRequest(
   const isBytes = body instanceof Uint8Array;
   const content = isBytes ? body : Buffer.from(JSON.stringify(body) ?? "");
   const fields = Object.entries({
-    // A cluster without authentication accepts only known `Host` values. `localhost` is always accepted.
-    // A proxy routes by its own name. A node accepts that from a client that is no web page.
+    // A cluster without authentication accepts only known `Host` values. `localhost` is always
+    // accepted. A proxy routes by its own name. A node accepts that from a client that is no web
+    // page.
     ...url === null ? { host: "localhost" } : { host: url.host, "sec-walrus-client": "1" },
     "content-type": isBytes ? "application/octet-stream" : "application/json",
     "content-length": `${content.length}`,
@@ -442,7 +476,8 @@ function encodeRequest(
   }).map(([name, value]) => `${name}: ${value}`);
   const prefix = url?.pathname.replace(/\/+$/, "") ?? "";
   const lines = [`${request.replace(" ", () => ` ${prefix}`)} HTTP/1.1`, ...fields];
-  // ⛔ A line break could inject a second request, whose response would go to the connection's next user.
+  // ⛔ A line break could inject a second request, whose response would go to the connection's next
+  // user.
   if (lines.some((line) => /[\r\n]/.test(line))) {
     throw new InvalidRequestError(
       `${JSON.stringify(request)} has a line break in its path or in a header: percent-encode it.`,

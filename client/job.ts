@@ -8,11 +8,12 @@ import { JOB } from "./signatures.ts";
 import { type MessageJson, messageOfJson, ReceivedMessage } from "./received_message.ts";
 
 /**
- * A message that this worker has acquired. No other worker receives it while this worker holds the lease.
+ * A message that this worker has acquired. No other worker receives it while this worker holds the
+ * lease.
  *
- * Only the first call to `accept`, `release` or `reject` takes effect. Each resolves to whether a node
- * confirmed the result. They never reject: errors go to `QueueOptions.onError`. An argument of the wrong type throws a
- * `TypeError` synchronously, and sends no result.
+ * Only the first call to `accept`, `release` or `reject` takes effect. Each resolves to whether a
+ * node confirmed the result. They never reject: errors go to `QueueOptions.onError`. An argument of
+ * the wrong type throws a `TypeError` synchronously, and sends no result.
  */
 export interface Job extends ReceivedMessage {
   readonly topic: string;
@@ -20,14 +21,18 @@ export interface Job extends ReceivedMessage {
   readonly attempt: number;
   /** Whether the job becomes a dead letter if this attempt fails. */
   readonly isLastAttempt: boolean;
-  /** Aborts if the lease is lost, the time limit is exceeded, or the result is unconfirmed. Another worker may then process the job again. */
+  /**
+   * Aborts if the lease is lost, the time limit is exceeded, or the result is unconfirmed. Another
+   * worker may then process the job again.
+   */
   readonly lost: AbortSignal;
   /** Acknowledges the job as successfully processed. */
   accept(): Promise<boolean>;
   /**
    * Marks this attempt as failed. `delayMs` overrides the queue's backoff before the next attempt.
    *
-   * With `started: false`, returns an unstarted job instead. No delivery attempt is counted, and no backoff applies.
+   * With `started: false`, returns an unstarted job instead. No delivery attempt is counted, and no
+   * backoff applies.
    */
   release(options?: { delayMs?: number; reason?: string; started?: boolean }): Promise<boolean>;
   /** Dead-letters the job. */
@@ -82,7 +87,10 @@ export class AcquiredJob {
   /** Time at which the lease was granted or last renewed. */
   leasedMs: number;
   #result: Promise<boolean> | null = null;
-  /** Created lazily, because an `AbortController` is more expensive to create than the rest of the job. */
+  /**
+   * Created lazily, because an `AbortController` is more expensive to create than the rest of the
+   * job.
+   */
   #lost: AbortController | null = null;
 
   constructor(json: JobJson, delivery: Delivery) {
@@ -101,7 +109,9 @@ export class AcquiredJob {
     return this.job.attempt > 1;
   }
 
-  /** Whether this is a last attempt after a possible crash. An exception is no reason to isolate. */
+  /**
+   * Whether this is a last attempt after a possible crash. An exception is no reason to isolate.
+   */
   get needsIsolation(): boolean {
     return this.isRetry && this.isLastAttempt && this.delivery.afterExpiry;
   }

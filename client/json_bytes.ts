@@ -1,5 +1,6 @@
 /**
- * The HTTP API's JSON encoding of bytes: a string, or `{ base64 }`. Avoids `toBase64()`, which Node 20 lacks.
+ * The HTTP API's JSON encoding of bytes: a string, or `{ base64 }`. Avoids `toBase64()`, which Node
+ * 20 lacks.
  *
  * @module
  */
@@ -8,13 +9,18 @@ import type { Bytes } from "./message_types.ts";
 
 /** Maximum number of arguments per `String.fromCharCode` call. */
 const CHARS_PER_STEP = 8192;
-/** Strings of at least this length are sent as Base64 if JSON escaping would make them larger than Base64. */
+/**
+ * Strings of at least this length are sent as Base64 if JSON escaping would make them larger than
+ * Base64.
+ */
 const LONG_TEXT_CHARS = 1024;
 
 /** A key, a value or a header value. */
 export type JsonBytes = string | { base64: string } | null;
 
-/** Encodes bytes for JSON. Nodes allow a size increase of 4/3, which only short strings can exceed. */
+/**
+ * Encodes bytes for JSON. Nodes allow a size increase of 4/3, which only short strings can exceed.
+ */
 export function encodeJsonBytes(bytes: Bytes | null): JsonBytes {
   if (bytes === null) return null;
   if (typeof bytes === "string") {

@@ -11,11 +11,14 @@ import { type AcquiredJob, describeJobs } from "./job.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
 
 /**
- * A lease is renewed after this fraction of its duration. The same request also renews all other leases that have
- * reached half of this fraction.
+ * A lease is renewed after this fraction of its duration. The same request also renews all other
+ * leases that have reached half of this fraction.
  */
 const RENEWAL_RATIO = 1 / 3;
-/** Per-node renewal timeout, as a fraction of the lease duration. It leaves time to try another node. */
+/**
+ * Per-node renewal timeout, as a fraction of the lease duration. It leaves time to try another
+ * node.
+ */
 const TIMEOUT_FRACTION = 1 / 4;
 const TIMEOUT_MS_MIN = 500;
 
@@ -111,8 +114,8 @@ export class LeaseRenewer {
   }
 
   /**
-   * Notifies the handler that its lease has expired. Renewals continue unless the node returned `leaseLost`, because a
-   * late renewal succeeds if no other worker has acquired the job.
+   * Notifies the handler that its lease has expired. Renewals continue unless the node returned
+   * `leaseLost`, because a late renewal succeeds if no other worker has acquired the job.
    */
   #notifyExpired(taken: AcquiredJob, code: string | undefined): void {
     if (!this.#jobs.has(taken)) return;

@@ -74,7 +74,9 @@ export class LoopErrors {
     this.#options = options;
   }
 
-  /** Reports an event that the loop outlasts. If `onError` throws, the loop ends with that error. */
+  /**
+   * Reports an event that the loop outlasts. If `onError` throws, the loop ends with that error.
+   */
   readonly report = (error: Error): void => {
     const { fail, onError = warn } = this.#options;
     try {

@@ -1,5 +1,6 @@
 /**
- * The heartbeats of a group member (KIP-848). They run in the background, so a slow handler keeps its membership.
+ * The heartbeats of a group member (KIP-848). They run in the background, so a slow handler keeps
+ * its membership.
  *
  * @module
  */
@@ -8,9 +9,14 @@ import { type Clock, sleep } from "../world/clock.ts";
 import type { Consumer, Heartbeat, Member } from "./consumer.ts";
 import type { Retry } from "./topic_poller.ts";
 
-/** Timeout of a heartbeat on each node, so that a hung one can't use up the session. Afterwards, retries get longer. */
+/**
+ * Timeout of a heartbeat on each node, so that a hung one can't use up the session. Afterwards,
+ * retries get longer.
+ */
 const SHORT_TIMEOUT_MS = 2500;
-/** The part of the session in which the member consumes. The rest allows for the current message. */
+/**
+ * The part of the session in which the member consumes. The rest allows for the current message.
+ */
 const USABLE_SESSION = 0.8;
 const LEAVE_EPOCH = -1;
 
@@ -54,7 +60,10 @@ export class Membership {
     return { id: this.#options.request.id, epoch: this.#epoch };
   }
 
-  /** Sends heartbeats until {@link leave}. @throws {PartitionLostError} if the member was removed. */
+  /**
+   * Sends heartbeats until {@link leave}.
+   * @throws {PartitionLostError} if the member was removed.
+   */
   async run(): Promise<void> {
     const { clock, retry } = this.#options;
     const { signal } = this.#ended;

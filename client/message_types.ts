@@ -10,7 +10,10 @@ export interface Message {
   partition: number;
   /** Offset within the partition, starting at 0. */
   offset: number;
-  /** Timestamp in milliseconds since the Unix epoch, or `null` if the producer set no valid timestamp. */
+  /**
+   * Timestamp in milliseconds since the Unix epoch, or `null` if the producer set no valid
+   * timestamp.
+   */
   timestampMs: number | null;
   key: Uint8Array | null;
   /** Headers in their original order. Names may repeat. */
@@ -35,7 +38,10 @@ export interface NewRecord {
 /** Bytes, or a string to send as UTF-8. */
 export type Bytes = Uint8Array | string;
 
-/** A message to produce, with an optional key, headers and timestamp. A {@link Message} is also accepted. */
+/**
+ * A message to produce, with an optional key, headers and timestamp. A {@link Message} is also
+ * accepted.
+ */
 export interface NewMessage {
   /** `null` is a tombstone. `undefined` is an error. */
   value: Bytes | null;
@@ -48,10 +54,16 @@ export interface NewMessage {
 
 /** A {@link NewMessage} that may have a JSON value, headers by name, and a delay. */
 export interface MessageInput extends Omit<NewMessage, "headers" | "value"> {
-  /** Bytes and strings are sent as they are, and `null` is a tombstone. Anything else goes through `JSON.stringify()`. */
+  /**
+   * Bytes and strings are sent as they are, and `null` is a tombstone. Anything else goes through
+   * `JSON.stringify()`.
+   */
   value: Bytes | null | object | number | boolean;
   headers?: Required<NewMessage>["headers"] | Readonly<Record<string, Bytes | null>>;
-  /** Queues deliver the message this much later, by this host's clock, in milliseconds. Other consumers don't wait. */
+  /**
+   * Queues deliver the message this much later, by this host's clock, in milliseconds. Other
+   * consumers don't wait.
+   */
   delayMs?: number | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Selects the node for the next request. All connections of a client share one selector, so a failure detected through
- * either protocol causes both to fail over.
+ * Selects the node for the next request. All connections of a client share one selector, so a
+ * failure detected through either protocol causes both to fail over.
  *
  * @module
  */
@@ -35,7 +35,10 @@ export class NodeSelector {
     return [...this.#nodes.slice(this.#preferred), ...this.#nodes.slice(0, this.#preferred)];
   }
 
-  /** Records that a node is unreachable, unresponsive or unavailable. Repeated reports cause only one failover. */
+  /**
+   * Records that a node is unreachable, unresponsive or unavailable. Repeated reports cause only
+   * one failover.
+   */
   onFailure(node: NodeState): void {
     node.failedMs = this.#clock.nowMs();
     if (node === this.#nodes[this.#preferred]) this.#preferred = (this.#preferred + 1) % this.count;

@@ -33,24 +33,34 @@ export interface PendingRequest {
   rejectionCount: number;
   /** Encodes the request. Called for each attempt. */
   write(writer: RequestWriter): void;
-  /** Handles the response. Throws {@link ProtocolError} if it is not a valid response to this command. */
+  /**
+   * Handles the response. Throws {@link ProtocolError} if it is not a valid response to this
+   * command.
+   */
   onResponse(response: Response): void;
   fail(error: Error): void;
 }
 
 /** Callbacks of a pipeline. */
 export interface PipelineEvents {
-  /** Called before a response is delivered. Returns true if the request will be retried on another node instead. */
+  /**
+   * Called before a response is delivered. Returns true if the request will be retried on another
+   * node instead.
+   */
   maybeRetryElsewhere(request: PendingRequest, response: Response): boolean;
   /** Called when a request receives its response. */
   onResponded(): void;
   /** Called when bytes arrive, which shows that the node is alive. */
   onReceived(): void;
-  /** Called after responses arrive or a write completes, when there may be capacity for more requests. */
+  /**
+   * Called after responses arrive or a write completes, when there may be capacity for more
+   * requests.
+   */
   onCapacity(): void;
   /**
-   * Called when the connection closes. The second argument lists, in order, the requests that were at least partly sent
-   * but got no response. If the third is true, the node announced the close, so those requests had no effect.
+   * Called when the connection closes. The second argument lists, in order, the requests that were
+   * at least partly sent but got no response. If the third is true, the node announced the close,
+   * so those requests had no effect.
    */
   onEnd(reason: Error, pendingRequests: PendingRequest[], isRemainderUnprocessed: boolean): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Sizes a worker's prefetch to the number of jobs that its handlers complete in 100 ms. Fast handlers get large
- * batches, and slow handlers leave jobs for other workers.
+ * Sizes a worker's prefetch to the number of jobs that its handlers complete in 100 ms. Fast
+ * handlers get large batches, and slow handlers leave jobs for other workers.
  *
  * @module
  */
@@ -8,8 +8,8 @@
 /** Target processing time of one batch. */
 const BATCH_WORK_MS = 100;
 /**
- * Maximum ratio of the prefetch count to the number of measured jobs. The prefetch therefore grows with each batch, as
- * in TCP slow start.
+ * Maximum ratio of the prefetch count to the number of measured jobs. The prefetch therefore grows
+ * with each batch, as in TCP slow start.
  */
 const GROWTH = 4;
 /** Weight of the latest job in the moving average of the processing time. */
@@ -40,7 +40,10 @@ export class Prefetch {
     this.#averageMs += weight * (durationMs - this.#averageMs);
   }
 
-  /** Discards the estimate. Called when prefetched jobs waited too long because the handlers slowed down. */
+  /**
+   * Discards the estimate. Called when prefetched jobs waited too long because the handlers slowed
+   * down.
+   */
   reset(): void {
     this.#samples = 0;
   }

@@ -1,6 +1,7 @@
 /**
- * An idempotent producer over HTTP. Like a Kafka producer, it selects partitions, accumulates messages while a batch is
- * in flight, and assigns sequence numbers. It can therefore safely retry a batch whose response was lost.
+ * An idempotent producer over HTTP. Like a Kafka producer, it selects partitions, accumulates
+ * messages while a batch is in flight, and assigns sequence numbers. It can therefore safely retry
+ * a batch whose response was lost.
  *
  * @module
  */
@@ -32,7 +33,9 @@ const IDLE_PARTITIONS_MAX = 10_000;
 const SEQUENCE_MODULUS = 2 ** 31;
 /** Highest epoch that a client may use. The next one is reserved for the server. */
 const EPOCH_MAX = 32_766;
-/** Errors that a single call or the total batch size can cause. The batch is then split and retried. */
+/**
+ * Errors that a single call or the total batch size can cause. The batch is then split and retried.
+ */
 const SPLITTABLE_ERROR_CODES: readonly (string | null)[] = [
   "invalidRequest",
   "conflict",
@@ -49,7 +52,10 @@ interface TopicMetadata {
   readonly response: Promise<
     { producerId: string; partitionCount: number; leaders?: (number | null)[] }
   >;
-  /** Infinite while the request is in flight. With a second request, later calls could overtake earlier calls. */
+  /**
+   * Infinite while the request is in flight. With a second request, later calls could overtake
+   * earlier calls.
+   */
   expiresMs: number;
 }
 
@@ -206,7 +212,8 @@ export class Producer {
       }
     }
     if (chosen !== null) return chosen;
-    // Seed with the random producer id, so that short-lived clients don't all start with partition 0.
+    // Seed with the random producer id, so that short-lived clients don't all start with
+    // partition 0.
     this.#keylessBytes ||= STICKY_BYTES * Number(producerId.slice(-6));
     const stickyIndex = Math.floor(this.#keylessBytes / STICKY_BYTES);
     this.#keylessBytes += Math.min(lengthBytes, STICKY_BYTES);
@@ -264,7 +271,10 @@ class PartitionProducer {
     this.#isSending = false;
   }
 
-  /** Sends a batch and settles its calls. @throws if the partition is unavailable. Unsettled calls were not sent. */
+  /**
+   * Sends a batch and settles its calls.
+   * @throws if the partition is unavailable. Unsettled calls were not sent.
+   */
   async #send(calls: readonly Call[]): Promise<void> {
     const records = calls.flatMap(({ records }) => records);
     const next = this.#next;
@@ -294,8 +304,9 @@ class PartitionProducer {
   }
 
   /**
-   * ⛔ Bump the epoch after every failure (KIP-360). The failed batch may still have been written. If the next batch
-   * reused its sequence number, the leader would acknowledge it as a duplicate without writing it.
+   * ⛔ Bump the epoch after every failure (KIP-360). The failed batch may still have been written.
+   * If the next batch reused its sequence number, the leader would acknowledge it as a duplicate
+   * without writing it.
    */
   #bumpEpoch(): void {
     const next = this.#next;

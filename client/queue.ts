@@ -1,8 +1,10 @@
 /**
- * The queue API: an async iterator over jobs, or a handler that is called for each job (docs/guides/queues.md).
+ * The queue API: an async iterator over jobs, or a handler that is called for each job
+ * (docs/guides/queues.md).
  *
- * Each loop runs one `QueueWorker`, which acquires jobs in batches sized by `Prefetch`. `LeaseRenewer` renews their
- * leases, and `Acknowledger` sends their results. All requests use the client's `HttpTransport`.
+ * Each loop runs one `QueueWorker`, which acquires jobs in batches sized by `Prefetch`.
+ * `LeaseRenewer` renews their leases, and `Acknowledger` sends their results. All requests use the
+ * client's `HttpTransport`.
  *
  * @module
  */
@@ -38,7 +40,9 @@ const LOOP_EXIT_REASON =
 /** Dependencies of a {@link Queue}. */
 export interface QueueDeps {
   readonly transport: HttpTransport;
-  /** Sends an administrative request. Unlike the transport, it rejects after the client is closed. */
+  /**
+   * Sends an administrative request. Unlike the transport, it rejects after the client is closed.
+   */
   readonly http: <T>(request: HttpRequest, body?: unknown) => Promise<T>;
   readonly workers: RunningWorkers;
   readonly clock: Clock;
@@ -47,12 +51,12 @@ export interface QueueDeps {
 }
 
 /**
- * Iterates over the jobs of a queue. A job is accepted when the loop requests the next one, and its lease is renewed
- * until then. If processing is fast, jobs are acquired and acknowledged in batches. Delivery is at least once: a job is
- * redelivered if, for example, its worker crashes.
+ * Iterates over the jobs of a queue. A job is accepted when the loop requests the next one, and its
+ * lease is renewed until then. If processing is fast, jobs are acquired and acknowledged in
+ * batches. Delivery is at least once: a job is redelivered if, for example, its worker crashes.
  *
- * An iterator can't distinguish `break` from an exception, so both release the current job as failed. Call
- * `job.accept()` before `break`.
+ * An iterator can't distinguish `break` from an exception, so both release the current job as
+ * failed. Call `job.accept()` before `break`.
  */
 export class Queue implements AsyncIterable<Job> {
   readonly #topic: string;
@@ -75,7 +79,10 @@ export class Queue implements AsyncIterable<Job> {
     this.#requests = new QueueRequests(deps.transport, options);
   }
 
-  /** Job outcomes so far, across all loops on this object. The counts are final once the loops have ended. */
+  /**
+   * Job outcomes so far, across all loops on this object. The counts are final once the loops have
+   * ended.
+   */
   get report(): WorkerReport {
     return { ...this.#total };
   }
@@ -84,7 +91,8 @@ export class Queue implements AsyncIterable<Job> {
    * Yields jobs, and keeps retrying while no node is reachable, or the topic doesn't exist yet.
    * Ends after a graceful stop, when all results are final.
    *
-   * @throws {ServerError} if a node rejects the worker's requests, for example because the topic was deleted.
+   * @throws {ServerError} if a node rejects the worker's requests, for example because the topic
+   * was deleted.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     const worker = this.#startWorker(1);
@@ -106,11 +114,12 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Calls `handle` for each job, with up to `concurrency` calls at a time. If it throws, the job is released with the
-   * error as the reason, and processing continues.
+   * Calls `handle` for each job, with up to `concurrency` calls at a time. If it throws, the job is
+   * released with the error as the reason, and processing continues.
    *
    * @returns The job outcomes, after a graceful stop by `signal` or `client.close()`.
-   * @throws {ServerError} if a node rejects the worker's requests. The worker stops gracefully first.
+   * @throws {ServerError} if a node rejects the worker's requests. The worker stops gracefully
+   * first.
    */
   async each(
     handle: (job: Job) => unknown,
@@ -150,7 +159,8 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Discards all available and delayed jobs, and returns their count. In-flight jobs are not affected.
+   * Discards all available and delayed jobs, and returns their count. In-flight jobs are not
+   * affected.
    *
    * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
    */
@@ -160,8 +170,8 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Resets the queue's offset. Earlier messages count as acknowledged, later ones become available, and all leases are
-   * revoked.
+   * Resets the queue's offset. Earlier messages count as acknowledged, later ones become available,
+   * and all leases are revoked.
    *
    * @throws {ServerError} as for {@link purge}, or if an offset is out of range.
    */
@@ -180,7 +190,8 @@ export class Queue implements AsyncIterable<Job> {
   /**
    * Iterates over the dead letters that have not been redriven, oldest first.
    *
-   * @param options `waitMs` is the maximum time to wait for the queue and its first dead letter. Default: 0.
+   * @param options `waitMs` is the maximum time to wait for the queue and its first dead letter.
+   * Default: 0.
    * @throws {ServerError} as for {@link purge}.
    */
   async *deadLetters(
@@ -261,7 +272,10 @@ export class Queue implements AsyncIterable<Job> {
   }
 }
 
-/** Converts a thrown value to a string. A handler can throw anything, including objects without `toString`. */
+/**
+ * Converts a thrown value to a string. A handler can throw anything, including objects without
+ * `toString`.
+ */
 function reasonOf(thrown: unknown): string {
   try {
     return String(thrown);

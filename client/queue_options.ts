@@ -8,43 +8,56 @@
 export interface RetrySettings {
   /** Number of deliveries, including the first, before a job becomes a dead letter. Default: 5. */
   readonly attempts?: number;
-  /** Delay after the first failure, in milliseconds. It doubles with each further one. Default: 2,000. */
+  /**
+   * Delay after the first failure, in milliseconds. It doubles with each further one. Default:
+   * 2,000.
+   */
   readonly backoffMs?: number;
-  /** Upper bound of that delay, in milliseconds. Default: 60,000, or `backoffMs` if that is more. */
+  /**
+   * Upper bound of that delay, in milliseconds. Default: 60,000, or `backoffMs` if that is more.
+   */
   readonly maxBackoffMs?: number;
 }
 
 /** Options of a queue worker. */
 export interface QueueOptions {
   /**
-   * A starting worker stores those of these settings that nobody has set yet, which needs `alterConfigs` on the queue's
-   * group. It reports a different stored value to `onError`, and keeps it. `Queue.alterRetry` replaces it.
+   * A starting worker stores those of these settings that nobody has set yet, which needs
+   * `alterConfigs` on the queue's group. It reports a different stored value to `onError`, and
+   * keeps it. `Queue.alterRetry` replaces it.
    */
   readonly retry?: RetrySettings;
   /**
-   * Stops the worker gracefully, as `client.close()` does. The worker stops acquiring jobs, returns unstarted jobs, and
-   * waits for its handlers and for the confirmation of their results.
+   * Stops the worker gracefully, as `client.close()` does. The worker stops acquiring jobs, returns
+   * unstarted jobs, and waits for its handlers and for the confirmation of their results.
    */
   readonly signal?: AbortSignal;
-  /** Time until a crashed worker's jobs are redelivered. Default: the queue's `share.record.lock.duration.ms`. */
+  /**
+   * Time until a crashed worker's jobs are redelivered. Default: the queue's
+   * `share.record.lock.duration.ms`.
+   */
   readonly leaseMs?: number;
   /** Name of this worker in queue reports. Default: its address. */
   readonly worker?: string;
-  /** Maximum number of jobs to prefetch, from 0 to 1,000. Default: 250. Slow handlers prefetch fewer. */
+  /**
+   * Maximum number of jobs to prefetch, from 0 to 1,000. Default: 250. Slow handlers prefetch
+   * fewer.
+   */
   readonly maxPrefetch?: number;
   /**
-   * Time limit of a handler, in milliseconds. Then the attempt fails, `job.lost` aborts, and `each()`
-   * starts the next job. Default: none. An unusually long job is only reported.
+   * Time limit of a handler, in milliseconds. Then the attempt fails, `job.lost` aborts, and
+   * `each()` starts the next job. Default: none. An unusually long job is only reported.
    */
   readonly maxProcessingMs?: number;
   /**
-   * Maximum time that `client.close()` waits for this worker, in milliseconds. Default: 30,000. A handler that runs
-   * longer keeps its lease, and its result is still sent.
+   * Maximum time that `client.close()` waits for this worker, in milliseconds. Default: 30,000. A
+   * handler that runs longer keeps its lease, and its result is still sent.
    */
   readonly drainMs?: number;
   /**
-   * Receives non-fatal errors: a `JobError` for failed jobs and for lost or unconfirmed results, and
-   * each outage. If it throws, the worker stops with that error. Default: logs a warning to the console.
+   * Receives non-fatal errors: a `JobError` for failed jobs and for lost or unconfirmed results,
+   * and each outage. If it throws, the worker stops with that error. Default: logs a warning to the
+   * console.
    */
   readonly onError?: (error: Error) => void;
 }

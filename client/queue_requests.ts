@@ -12,7 +12,10 @@ import type { QueueOptions, RetrySettings } from "./queue_options.ts";
 export const REQUEST_JOBS_MAX = 1000;
 /** Backoff after a request that no node served. */
 export const RETRY_MS = 250;
-/** Long-poll time of an `acquire` request. It is short because a stopping worker waits for the response. */
+/**
+ * Long-poll time of an `acquire` request. It is short because a stopping worker waits for the
+ * response.
+ */
 const ACQUIRE_WAIT_MS = 2000;
 
 /** The response to an `acquire` request. */
@@ -49,7 +52,10 @@ export class QueueRequests {
     this.#query = `${query}`;
   }
 
-  /** Creates the queue, and stores the settings that have no value yet. Returns those that differ, as `name=value`. */
+  /**
+   * Creates the queue, and stores the settings that have no value yet. Returns those that differ,
+   * as `name=value`.
+   */
   async initialize(retry: RetrySettings): Promise<string[]> {
     const wanted = settingsOf(retry);
     const put = (settings: object) =>
@@ -69,7 +75,10 @@ export class QueueRequests {
     return kept.map(({ name, value }) => `${name}=${value}`);
   }
 
-  /** Acquires jobs. Never cancel this request: each job in an unread response would use up a delivery attempt. */
+  /**
+   * Acquires jobs. Never cancel this request: each job in an unread response would use up a
+   * delivery attempt.
+   */
   acquire(count: number): Promise<AcquireResponse> {
     return this.#transport.send(`POST ${this.path}/acquire?limit=${count}&${this.#query}`);
   }

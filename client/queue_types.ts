@@ -4,7 +4,10 @@
  * @module
  */
 
-/** The target of a seek. A `Date` selects the first message at or after that time. An offset needs a partition. */
+/**
+ * The target of a seek. A `Date` selects the first message at or after that time. An offset needs a
+ * partition.
+ */
 export type SeekPosition = "earliest" | "latest" | Date | number;
 
 /** Options of `queue.seek()`. */
@@ -38,7 +41,10 @@ export interface DeadLetter {
   readonly reason: string;
   /** Time at which the dead letter was written, in ISO 8601. */
   readonly timestamp: string | null;
-  /** The start of the value. `null` if it has none, or if the user isn't authorized to read the dead-letter topic. */
+  /**
+   * The start of the value. `null` if it has none, or if the user isn't authorized to read the
+   * dead-letter topic.
+   */
   readonly preview: string | null;
 }
 

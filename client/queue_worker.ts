@@ -7,10 +7,12 @@
  *                    └──── stop, or held too long: returned ───┘
  * ```
  *
- * If the process crashes, every acquired job uses up a delivery attempt, and a job on its final attempt is
- * dead-lettered. The worker therefore protects final attempts from crashes that other jobs cause:
+ * If the process crashes, every acquired job uses up a delivery attempt, and a job on its final
+ * attempt is dead-lettered. The worker therefore protects final attempts from crashes that other
+ * jobs cause:
  *
- * - A final attempt is never prefetched, and its handler gets no other job until the result is confirmed.
+ * - A final attempt is never prefetched, and its handler gets no other job until the result is
+ *   confirmed.
  * - A final retry after an expired lease runs in isolation. It waits for recently started jobs to
  *   finish, and no other retry starts while it runs.
  *
@@ -31,7 +33,10 @@ import { type AcquireResponse, type QueueRequests, REQUEST_JOBS_MAX } from "./qu
 
 const PREFETCH_MAX_DEFAULT = 250;
 const DRAIN_MS_DEFAULT = 30_000;
-/** Unstarted prefetched jobs are returned after this time, or after a third of their lease if that is shorter. */
+/**
+ * Unstarted prefetched jobs are returned after this time, or after a third of their lease if that
+ * is shorter.
+ */
 const HOLD_MS_MAX = 1000;
 /** Number of unconfirmed results at which the worker stops acquiring jobs. */
 const UNSETTLED_MAX = 1000;
@@ -57,7 +62,10 @@ export interface QueueWorkerDeps {
 
 /** Owns the acquired jobs of one `Queue` loop, and assigns them to handlers. */
 export class QueueWorker {
-  /** Resolves after a stop, when no request is in flight, no handler is running, and all results are final. */
+  /**
+   * Resolves after a stop, when no request is in flight, no handler is running, and all results are
+   * final.
+   */
   readonly drained: Promise<void>;
   readonly #deps: QueueWorkerDeps;
   readonly #options: QueueOptions;
@@ -132,8 +140,8 @@ export class QueueWorker {
   }
 
   /**
-   * Completes a job after its handler returns. Accepts it, or releases it after a failure, unless it already has a
-   * result. Await the returned promise before the handler starts its next job.
+   * Completes a job after its handler returns. Accepts it, or releases it after a failure, unless
+   * it already has a result. Await the returned promise before the handler starts its next job.
    */
   finish(
     running: RunningJob,
@@ -157,7 +165,8 @@ export class QueueWorker {
       if (this.#pause?.jobs.delete(running) && this.#pause.jobs.size === 0) this.#resume();
       else this.#advance();
     };
-    // Wait for the result. If the next job crashed the process first, this completed job would be dead-lettered.
+    // Wait for the result. If the next job crashed the process first, this completed job would be
+    // dead-lettered.
     if (taken.isLastAttempt) return result.then(remove);
     remove();
   }
@@ -172,7 +181,10 @@ export class QueueWorker {
     return this.#stopped.signal.aborted;
   }
 
-  /** Stops the worker, and returns its report once it has drained. @throws the error that stopped it, if any. */
+  /**
+   * Stops the worker, and returns its report once it has drained.
+   * @throws the error that stopped it, if any.
+   */
   async end(): Promise<WorkerReport> {
     this.stop();
     await this.drained;
@@ -180,7 +192,10 @@ export class QueueWorker {
     return this.#report;
   }
 
-  /** Stops the worker and waits up to `drainMs`. The wait is bounded because the caller may be a handler. */
+  /**
+   * Stops the worker and waits up to `drainMs`. The wait is bounded because the caller may be a
+   * handler.
+   */
   close(): Promise<void> {
     const { drainMs = DRAIN_MS_DEFAULT } = this.#options;
     this.stop();
@@ -211,7 +226,8 @@ export class QueueWorker {
     if (this.#prefetched.length === 0) this.#endHold();
     const isBlocked = this.#isTaking || this.#pause !== null ||
       this.#acknowledger.unsettled >= UNSETTLED_MAX;
-    // Acquire only if a handler is idle, because the response may contain a final attempt, which must start at once.
+    // Acquire only if a handler is idle, because the response may contain a final attempt, which
+    // must start at once.
     if (this.#idle.length > 0 && !isBlocked) this.#acquire();
   }
 
@@ -220,7 +236,8 @@ export class QueueWorker {
     this.#running.add(running);
     this.#leases.add(taken);
     this.#watchdog.add(running);
-    // Isolate a final retry. Its earlier attempts may have failed because a concurrent job crashed the process.
+    // Isolate a final retry. Its earlier attempts may have failed because a concurrent job crashed
+    // the process.
     if (taken.needsIsolation) this.#pauseFor([running]);
   }
 
@@ -293,7 +310,8 @@ export class QueueWorker {
     this.#errors.phase = "running";
     this.#maxAttempts = maxAttempts;
     const all = jobs.map((json) => new AcquiredJob(json, delivery));
-    // There are more final attempts than idle handlers only if `share.delivery.count.limit` was just lowered.
+    // There are more final attempts than idle handlers only if `share.delivery.count.limit` was
+    // just lowered.
     const isLeftOver = (taken: AcquiredJob, at: number) =>
       at >= this.#idle.length && taken.isLastAttempt;
     this.#releaseUnstarted(all.filter(isLeftOver));
@@ -306,8 +324,9 @@ export class QueueWorker {
   }
 
   /**
-   * Keeps final retries isolated, because any job can crash the process. New retries go back to the queue if a final
-   * retry is running, or if they include a final retry and another job has started recently.
+   * Keeps final retries isolated, because any job can crash the process. New retries go back to the
+   * queue if a final retry is running, or if they include a final retry and another job has started
+   * recently.
    */
   #separateRetries(retries: readonly AcquiredJob[]): void {
     if (retries.length === 0) return;

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes uncompressed Kafka record batches (magic 2) for the client. The layout is documented in
- * server/records/record_batch.ts and records.ts.
+ * Encodes and decodes uncompressed Kafka record batches (magic 2) for the client. The layout is
+ * documented in server/records/record_batch.ts and records.ts.
  *
  * @module
  */
@@ -18,9 +18,14 @@ const LENGTH_END = 12;
 const CRC_END = 21;
 const CODEC_BITS = 7;
 const APPEND_TIME_BIT = 8;
-/** Maximum overhead of a record: length, attributes, timestamp delta, offset delta and header count. */
+/**
+ * Maximum overhead of a record: length, attributes, timestamp delta, offset delta and header count.
+ */
 const RECORD_HEAD_BYTES_MAX = 26;
-/** Header limits per record and per batch, as on the nodes. A few kilobytes can decompress to millions of headers. */
+/**
+ * Header limits per record and per batch, as on the nodes. A few kilobytes can decompress to
+ * millions of headers.
+ */
 const HEADERS_MAX = 10_000;
 const BATCH_HEADERS_MAX = 1_000_000;
 const NO_HEADERS: readonly MessageHeader[] = [];
@@ -76,8 +81,9 @@ export function encodeBatch(records: readonly NewRecord[], producer: BatchSequen
 }
 
 /**
- * Decodes the messages at or after `offset`. Their bytes are views of the input. Nodes don't validate every produced
- * record, so a batch may be corrupt. The remainder of such a batch is reported as `unreadable`.
+ * Decodes the messages at or after `offset`. Their bytes are views of the input. Nodes don't
+ * validate every produced record, so a batch may be corrupt. The remainder of such a batch is
+ * reported as `unreadable`.
  */
 export function decodeBatches(
   bytes: Uint8Array,
@@ -123,7 +129,10 @@ class BatchDecoder {
     this.#count = getInt32(bytes, 57);
   }
 
-  /** Returns the next message, or `null` at the end of the batch. @throws {RangeError} if the record is corrupt. */
+  /**
+   * Returns the next message, or `null` at the end of the batch.
+   * @throws {RangeError} if the record is corrupt.
+   */
   next(partition: number): ReceivedMessage | null {
     const bytes = this.#bytes;
     const index = this.#index++;
@@ -136,7 +145,8 @@ class BatchDecoder {
     const value = this.#field();
     const headers = this.#headers();
     if (this.#at !== end || attributes & CODEC_BITS) throw new RangeError("corrupt record");
-    // Use offset deltas only in compacted batches, which have gaps. In other batches the deltas may be unvalidated.
+    // Use offset deltas only in compacted batches, which have gaps. In other batches the deltas may
+    // be unvalidated.
     const offset = this.baseOffset +
       (this.baseOffset + this.#count < this.endOffset ? delta : index);
     const ms = attributes & APPEND_TIME_BIT ? getInt64(bytes, 35) : createTimeMs;

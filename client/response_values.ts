@@ -18,7 +18,9 @@ import {
 } from "./errors.ts";
 import { CLOSING_SUFFIX, type Command, type Response } from "./wire/mod.ts";
 
-/** Extracts the value from a response, or returns `null` if the response is invalid for the command. */
+/**
+ * Extracts the value from a response, or returns `null` if the response is invalid for the command.
+ */
 export type ResponseReader<T> = (response: Response) => { value: T } | null;
 
 export function readOk(response: Response): { value: void } | null {
@@ -40,7 +42,10 @@ export function readJson<T>(response: Response): { value: T } | null {
   }
 }
 
-/** Creates the error for an `ERR` response. The message prefix selects the class, and the remainder is free text. */
+/**
+ * Creates the error for an `ERR` response. The message prefix selects the class, and the remainder
+ * is free text.
+ */
 export function errorFrom(message: string): ServerError | OutcomeUnknownError {
   if (message.startsWith("unknown topic")) {
     const advice = /(?<=create it with )"walrus cli [a-z ]+ ([\w.-]+)".*/;
@@ -63,7 +68,10 @@ export function isUnavailable(message: string): boolean {
   return message.startsWith("unavailable");
 }
 
-/** Returns whether the node closes the connection after this error. If so, later requests on it have no effect. */
+/**
+ * Returns whether the node closes the connection after this error. If so, later requests on it have
+ * no effect.
+ */
 export function closesConnection(message: string): boolean {
   return message.endsWith(CLOSING_SUFFIX);
 }

@@ -38,7 +38,8 @@ export async function retry<T>(send: () => Promise<T>, options: RetryOptions): P
       if (error instanceof OffsetMismatchError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
       const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());
-      // Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had no effect.
+      // Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had
+      // no effect.
       const mayRetry = (options.isRetriable ?? isRetriable)(error);
       const limitMs = typeof timeoutMs === "number" ? timeoutMs : timeoutMs();
       if (!mayRetry || failingMs + backoffMs > limitMs) throw unknown ?? error;

@@ -17,7 +17,9 @@ export interface ScramKeys {
   readonly serverKey: Uint8Array;
 }
 
-/** PBKDF2 iteration count. The Kafka tools use the same value, and Kafka clients reject lower ones. */
+/**
+ * PBKDF2 iteration count. The Kafka tools use the same value, and Kafka clients reject lower ones.
+ */
 export const SCRAM_ITERATIONS = 4096;
 /** Length of a new salt. */
 export const SCRAM_SALT_BYTES = 16;
@@ -42,7 +44,10 @@ export async function saltedPassword(
   return new Uint8Array(await subtle.deriveBits(algorithm, secret, HASH_BITS[hash]));
 }
 
-/** Derives the keys in a few milliseconds on another thread. As in Kafka, the UTF-8 password is not normalized. */
+/**
+ * Derives the keys in a few milliseconds on another thread. As in Kafka, the UTF-8 password is not
+ * normalized.
+ */
 export async function scramKeys(
   mechanism: ScramMechanism,
   password: Uint8Array,

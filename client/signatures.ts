@@ -1,5 +1,6 @@
 /**
- * The signatures of the client's public calls. A range is validated here only if neither the call nor the node does it.
+ * The signatures of the client's public calls. A range is validated here only if neither the call
+ * nor the node does it.
  *
  * @module
  */

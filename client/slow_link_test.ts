@@ -15,7 +15,10 @@ function ofConnection(connection: Connection): Omit<Connection, "read"> {
   };
 }
 
-/** Returns a fixture with these messages in topic `t`, and a client that reads slowly until `link.isStuck` is set. */
+/**
+ * Returns a fixture with these messages in topic `t`, and a client that reads slowly until
+ * `link.isStuck` is set.
+ */
 async function setUp(messages: readonly Uint8Array[]) {
   const bench = await Bench.make();
   const { clock } = bench;

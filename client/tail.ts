@@ -1,5 +1,6 @@
 /**
- * Follows the partitions of a topic. `TopicPoller` fetches them. With a group, `GroupConsumer` selects and commits them.
+ * Follows the partitions of a topic. `TopicPoller` fetches them. With a group, `GroupConsumer`
+ * selects and commits them.
  *
  * @module
  */
@@ -28,28 +29,44 @@ const DRAIN_MS = 30_000;
 /** An outage that is shorter than this is not reported. */
 const FAILOVER_MS = 3000;
 
-/** The start in each partition: an offset, −n for the last n messages, or an array with one offset per partition. */
+/**
+ * The start in each partition: an offset, −n for the last n messages, or an array with one offset
+ * per partition.
+ */
 export type TailStart = "earliest" | "latest" | number | readonly number[];
 
 /** Options of `WalrusClient.tail`. */
 export interface TailOptions {
-  /** Where to start. Ignored if the group has any committed offset in the topic. Default: `"latest"`. */
+  /**
+   * Where to start. Ignored if the group has any committed offset in the topic. Default:
+   * `"latest"`.
+   */
   from?: TailStart;
-  /** The consumer group to join. Its members share the partitions, and resume at its offsets. Default: none. */
+  /**
+   * The consumer group to join. Its members share the partitions, and resume at its offsets.
+   * Default: none.
+   */
   group?: string | undefined;
   /**
-   * If `false`, only {@link ConsumerLoop.commit} marks messages as processed. Streams and buffers need
-   * that. Default: `true`, until the program commits by itself.
+   * If `false`, only {@link ConsumerLoop.commit} marks messages as processed. Streams and buffers
+   * need that. Default: `true`, until the program commits by itself.
    */
   autoCommit?: boolean;
-  /** A member that takes longer for one message or batch gives up its partitions, in milliseconds. Default: 300,000. */
+  /**
+   * A member that takes longer for one message or batch gives up its partitions, in milliseconds.
+   * Default: 300,000.
+   */
   maxProcessingMs?: number;
   /**
    * Receives all that the loop outlasts: an outage, a lost partition, and deleted messages
-   * (`OffsetOutOfRangeError`). If it throws, the loop ends with that error. Default: logs a warning.
+   * (`OffsetOutOfRangeError`). If it throws, the loop ends with that error. Default: logs a
+   * warning.
    */
   onError?: (error: Error) => void;
-  /** If `false`, stops at the current end of the topic, and fails after the request timeout. Default: `true`. */
+  /**
+   * If `false`, stops at the current end of the topic, and fails after the request timeout.
+   * Default: `true`.
+   */
   follow?: boolean;
   /** The offset before which to stop, or one for each partition. It implies `follow: false`. */
   until?: number | readonly number[] | undefined;
@@ -63,7 +80,9 @@ export interface TailOptions {
   onRetry?: (error: Error, failingMs: number) => void;
   /** Called for messages that were deleted before they were read. Default: calls `onError`. */
   onTrimmed?: (range: OffsetRange) => void;
-  /** Called for messages that are skipped because their batch is corrupt. Default: calls `onError`. */
+  /**
+   * Called for messages that are skipped because their batch is corrupt. Default: calls `onError`.
+   */
   onUnreadable?: (range: OffsetRange) => void;
 }
 
@@ -308,7 +327,8 @@ class Tail implements Loop {
     const positions = await this.#retry(async () => {
       const all = await this.#deps.consumer.offsets(name, group);
       this.#topicId = topicId ?? all[0]!.topicId;
-      // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added between two runs.
+      // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added
+      // between two runs.
       const start = all.some((each) => each.committedOffset !== null) ? "earliest" : from;
       return all.map((listed) => {
         const { committedOffset, partition } = listed;

@@ -13,7 +13,10 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { ownUrl } from "../world/own_url.ts";
 
-/** Runs a node until stdin closes, and then deletes its files. The kernel also closes it if the test is killed. */
+/**
+ * Runs a node until stdin closes, and then deletes its files. The kernel also closes it if the test
+ * is killed.
+ */
 const SUPERVISOR = `PATH=$PATH:/usr/bin:/bin
 TMPDIR=$(mktemp -d) || exit; export TMPDIR
 exec 3<&0
@@ -34,7 +37,10 @@ const ERROR_LINES = 5;
 export interface TestNodeOptions {
   /** More flags of `walrus serve --dev`, such as `["--allow-origin", "http://localhost:3000"]`. */
   args?: readonly string[];
-  /** Path of the executable. Default: this checkout, the installed server package, or `walrus` in `PATH`. */
+  /**
+   * Path of the executable. Default: this checkout, the installed server package, or `walrus` in
+   * `PATH`.
+   */
   executable?: string;
 }
 
@@ -47,7 +53,8 @@ export interface TestNode extends AsyncDisposable {
 }
 
 /**
- * Starts an empty node on free ports, and resolves when it is ready. The first message creates its topic.
+ * Starts an empty node on free ports, and resolves when it is ready. The first message creates its
+ * topic.
  *
  * @throws {Error} with the node's last output, if it doesn't start.
  */

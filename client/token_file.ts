@@ -7,7 +7,10 @@
 import { resolve } from "node:path";
 import { readConfigFile } from "../world/real/config_file.ts";
 
-/** Returns a function that reads the file. A later change of the working directory doesn't affect it. */
+/**
+ * Returns a function that reads the file. A later change of the working directory doesn't affect
+ * it.
+ */
 export function tokenFileReader(file: string): () => Promise<string> {
   const path = resolve(file);
   return () =>

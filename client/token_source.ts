@@ -13,7 +13,10 @@ import { tokenFileReader } from "./token_file.ts";
 
 /** Minimum interval between scheduled renewals, and between renewals after a refusal. */
 const RENEWAL_INTERVAL_MS_MIN = 1000;
-/** If the token expires sooner than this, requests wait for a due renewal. Otherwise it runs in the background. */
+/**
+ * If the token expires sooner than this, requests wait for a due renewal. Otherwise it runs in the
+ * background.
+ */
 const EXPIRY_MARGIN_MS = 2000;
 /** The syntax of a bearer token (RFC 6750, §2.1). It excludes the separators of all protocols. */
 const BEARER_TOKEN = /^[\w.~+/-]+=*$/;
@@ -26,8 +29,9 @@ export interface TokenSourceDeps {
 }
 
 /**
- * Owns the token that all connections of a client share. Renewal is due after half of the token's remaining lifetime,
- * and starts at the next use. If it fails, the old token stays in use, because only a node decides whether it is valid.
+ * Owns the token that all connections of a client share. Renewal is due after half of the token's
+ * remaining lifetime, and starts at the next use. If it fails, the old token stays in use, because
+ * only a node decides whether it is valid.
  */
 export class TokenSource {
   readonly #load: () => string | Promise<string>;
@@ -46,7 +50,10 @@ export class TokenSource {
     this.#deps = deps;
   }
 
-  /** Returns `null` if the options have no token. @throws {InvalidRequestError} if they conflict. */
+  /**
+   * Returns `null` if the options have no token.
+   * @throws {InvalidRequestError} if they conflict.
+   */
   static of(
     { password, token, tokenFile }: Pick<ClientOptions, "password" | "token" | "tokenFile">,
     deps: TokenSourceDeps,
@@ -69,7 +76,10 @@ export class TokenSource {
     return this.#expiresMs - this.#deps.clock.wallMs();
   }
 
-  /** Starts a renewal if one is due. Returns the token, or `null` if the caller must wait for `get()`. */
+  /**
+   * Starts a renewal if one is due. Returns the token, or `null` if the caller must wait for
+   * `get()`.
+   */
   current(): string | null {
     if (this.#deps.clock.wallMs() < this.#renewalDueMs) return this.#token;
     this.#startRenewal();
@@ -95,7 +105,10 @@ export class TokenSource {
     return this.#token !== refused;
   }
 
-  /** Waits for a renewal in progress. If the process exited during it, a rotated refresh token would be lost. */
+  /**
+   * Waits for a renewal in progress. If the process exited during it, a rotated refresh token would
+   * be lost.
+   */
   async settled(): Promise<void> {
     await this.#renewal;
   }
@@ -140,7 +153,10 @@ function parseToken(value: unknown): string {
   throw new Error('expected only the token, without "Bearer", quotes or JSON');
 }
 
-/** Reads the unverified expiry of a JWT. A token without one counts as expired, since nodes refuse it. */
+/**
+ * Reads the unverified expiry of a JWT. A token without one counts as expired, since nodes refuse
+ * it.
+ */
 function expiryMsOf(token: string, nowMs: number): number {
   try {
     const claims = atob(token.split(".")[1]!.replaceAll("-", "+").replaceAll("_", "/"));

@@ -1,6 +1,6 @@
 /**
- * Polls a set of partitions. They are divided among a few fetchers, each with one long poll in flight. The next poll
- * runs while the caller processes the previous one.
+ * Polls a set of partitions. They are divided among a few fetchers, each with one long poll in
+ * flight. The next poll runs while the caller processes the previous one.
  *
  * @module
  */
@@ -11,11 +11,14 @@ import { isRetriable } from "./http_transport.ts";
 import type { PolledBatches, PollResponse } from "./wire/poll_response.ts";
 
 /**
- * Duration of a long poll. The client can detect a dead host only after this time. It differs from the 5 s after which
- * a node stops watching a partition that no request is waiting for.
+ * Duration of a long poll. The client can detect a dead host only after this time. It differs from
+ * the 5 s after which a node stops watching a partition that no request is waiting for.
  */
 const WAIT_MS = 4_700;
-/** Number of regular fetchers. Each needs a connection, and the cost of a poll grows with its partition count. */
+/**
+ * Number of regular fetchers. Each needs a connection, and the cost of a poll grows with its
+ * partition count.
+ */
 const FETCHERS = 8;
 /** Maximum number of slow partitions that have a fetcher of their own. */
 const SLOW_FETCHERS_MAX = 4;
@@ -34,13 +37,18 @@ export interface Position {
   /** The offset that a commit may send. See `GroupOffsets`. */
   processedOffset: number;
   committedOffset: number | null;
-  /** A start that is out of range. It is never committed, because it would override a corrected `from`. */
+  /**
+   * A start that is out of range. It is never committed, because it would override a corrected
+   * `from`.
+   */
   readonly invalidOffset?: number;
 }
 
 /** A set of partitions that share one poll. */
 interface Fetcher {
-  /** The positions by partition. The least recently served is first, so that no partition starves. */
+  /**
+   * The positions by partition. The least recently served is first, so that no partition starves.
+   */
   readonly positions: Map<number, Position>;
   /** Cancels the poll. Set until the loop consumes the poll's result. */
   poll: AbortController | null;
@@ -128,8 +136,8 @@ export class TopicPoller {
   }
 
   /**
-   * Returns the results of the next completed poll, or none after at most `waitMs`. Returns `null` if
-   * all partitions have reached their end.
+   * Returns the results of the next completed poll, or none after at most `waitMs`. Returns `null`
+   * if all partitions have reached their end.
    */
   async next(waitMs: number): Promise<Delivery[] | null> {
     this.#signal.throwIfAborted();
@@ -175,7 +183,9 @@ export class TopicPoller {
     return deliveries;
   }
 
-  /** Gives a slow partition its own fetcher. If none is free, moves it behind the other partitions. */
+  /**
+   * Gives a slow partition its own fetcher. If none is free, moves it behind the other partitions.
+   */
   #isolate(fetcher: Fetcher, position: Position): void {
     const { partition } = position;
     if (this.#slowFetchers.size === SLOW_FETCHERS_MAX) return moveToBack(fetcher, partition);
@@ -215,8 +225,9 @@ export class TopicPoller {
   }
 
   /**
-   * Fetches one unavailable partition until a node serves it. This reports the outage, and fails over if only the
-   * current node is affected. The result is discarded, because the partition stays in its poll.
+   * Fetches one unavailable partition until a node serves it. This reports the outage, and fails
+   * over if only the current node is affected. The result is discarded, because the partition stays
+   * in its poll.
    */
   async #maybeProbe(position: Position): Promise<void> {
     if (this.#isProbing) return;

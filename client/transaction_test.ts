@@ -25,7 +25,10 @@ function fetched(offset: number, more: Partial<Message> = {}): ReturnType<Fetch>
   });
 }
 
-/** A cluster with two partitions of one message each. `errors` are the results of successive commits. */
+/**
+ * A cluster with two partitions of one message each. `errors` are the results of successive
+ * commits.
+ */
 function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offset)) {
   const sent: { key: string | null; body: unknown }[] = [];
   const clock = new SimClock();

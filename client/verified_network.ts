@@ -1,6 +1,6 @@
 /**
- * Verifies each new connection with an initial request. A successful connect is not enough, because the kernel accepts
- * connections even if the node's process is hung.
+ * Verifies each new connection with an initial request. A successful connect is not enough, because
+ * the kernel accepts connections even if the node's process is hung.
  *
  * @module
  */
@@ -27,12 +27,16 @@ import {
 /** Maximum size of the response, which is `OK` or an error. */
 const RESPONSE_BYTES_MAX = 4096;
 /**
- * The first request is padded with newlines to this size. A node ignores them, but other servers reject the request
- * immediately instead of waiting for more data. Its length prefix starts with a newline, which ends a line in HTTP and
- * Redis. Kafka reads an invalid length, and TLS reads a complete record header of an unknown type.
+ * The first request is padded with newlines to this size. A node ignores them, but other servers
+ * reject the request immediately instead of waiting for more data. Its length prefix starts with a
+ * newline, which ends a line in HTTP and Redis. Kafka reads an invalid length, and TLS reads a
+ * complete record header of an unknown type.
  */
 const FIRST_REQUEST_BYTES = 10;
-/** A newer connection is never replaced. Otherwise no request would be sent if tokens change faster than a login. */
+/**
+ * A newer connection is never replaced. Otherwise no request would be sent if tokens change faster
+ * than a login.
+ */
 const LOGIN_AGE_MS_MIN = 100;
 
 const TLS_REQUIRED = "The node uses TLS: connect with the tls option, or with --tls-ca <path>.";
@@ -43,7 +47,10 @@ export const HTTP_RESPONSE = "The server uses only HTTP: is this a Walrus client
 
 /** Options of {@link VerifiedNetwork}. */
 export interface VerifiedNetworkOptions {
-  /** The user's password, or the cluster password if there is no user. `undefined` skips authentication. */
+  /**
+   * The user's password, or the cluster password if there is no user. `undefined` skips
+   * authentication.
+   */
   password: string | undefined;
   user?: string | undefined;
   /** Replaces `user` and `password`. */
@@ -75,7 +82,9 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
     this.#options = options;
   }
 
-  /** @throws {NetworkError} if connecting fails, the node doesn't respond, or authentication fails. */
+  /**
+   * @throws {NetworkError} if connecting fails, the node doesn't respond, or authentication fails.
+   */
   async connect(address: Address, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
     const { password, tokens, user } = this.#options;
     if (!tokens) return await this.#connect(address, { password, user, timeoutMs });
@@ -95,7 +104,10 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
     }
   }
 
-  /** Returns whether the connection logged in with a token that has been replaced, or is about to expire. */
+  /**
+   * Returns whether the connection logged in with a token that has been replaced, or is about to
+   * expire.
+   */
   hasOldToken(connection: Connection): boolean {
     const login = this.#tokenLogins.get(connection);
     if (login === undefined || this.#clock.nowMs() - login.atMs < LOGIN_AGE_MS_MIN) return false;
@@ -126,7 +138,8 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
 
   #commandsOf({ password, user }: Login): string[] {
     const { hasOtherAddresses } = this.#options;
-    // `PING` also tells the node that this client can fail over. An empty request just returns an error.
+    // `PING` also tells the node that this client can fail over. An empty request just returns an
+    // error.
     const check = (hasOtherAddresses ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
     if (password === undefined) return [check];
     const login = ["AUTH", user, password].filter((word) => word !== undefined).join(" ");
@@ -135,7 +148,10 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
     return hasOtherAddresses ? [empty, login, check] : [empty, login];
   }
 
-  /** Sends the initial requests. Returns `null` if the node accepts the client, otherwise the reason. */
+  /**
+   * Sends the initial requests. Returns `null` if the node accepts the client, otherwise the
+   * reason.
+   */
   async #handshake(connection: Connection, login: Login): Promise<string | null> {
     const request = new RequestWriter();
     const commands = this.#commandsOf(login);
@@ -171,7 +187,8 @@ async function readRejection(
   const response = parseResponse(reader.bytes, reader.start, reader.end);
   if (response.kind === "ok") return null;
   if (response.kind !== "error") return UNEXPECTED_RESPONSE;
-  // Any other error shows that the node is alive. If a password is required, the client's next request reports that.
+  // Any other error shows that the node is alive. If a password is required, the client's next
+  // request reports that.
   const { message } = response;
   return isLogin || isUnavailable(message) || message.includes(CERTIFICATE_MARKER)
     ? `${message}.`

@@ -1,8 +1,8 @@
 /**
  * Builds the console's static files: an HTML page, a script, a style sheet and the runbooks.
  *
- * `deno task console` runs the build during console development. A node that runs from source builds the files on the
- * first browser request if they are older than the sources.
+ * `deno task console` runs the build during console development. A node that runs from source
+ * builds the files on the first browser request if they are older than the sources.
  *
  * @module
  */
@@ -23,7 +23,10 @@ const STATIC_FILES = ["icon.svg", "index.html"] as const;
 const SCRIPT = "main.js";
 const NAMES = [...STATIC_FILES, "docs.json", "main.css", SCRIPT] as const;
 
-/** Returns the console's files, after rebuilding them if they are stale. Requires the `deno` command. */
+/**
+ * Returns the console's files, after rebuilding them if they are stale. Requires the `deno`
+ * command.
+ */
 export async function loadConsole(): Promise<ConsoleFiles> {
   const modifiedMs = Math.max(await latestModifiedMs(CONSOLE), await latestModifiedMs(DOCS));
   if (modifiedMs > await lastBuildMs()) await build();

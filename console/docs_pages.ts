@@ -1,6 +1,6 @@
 /**
- * Renders the operator's documentation at build time. Problems link to their runbooks, which must be readable without
- * internet access, and must match the node's version.
+ * Renders the operator's documentation at build time. Problems link to their runbooks, which must
+ * be readable without internet access, and must match the node's version.
  *
  * @module
  */
@@ -21,7 +21,9 @@ export function renderDocs(directory: string): Record<string, string> {
   }));
 }
 
-/** Links to `paths` become console routes. Other documents are named by their path in the release. */
+/**
+ * Links to `paths` become console routes. Other documents are named by their path in the release.
+ */
 function rendererOf(path: string, paths: readonly string[]): Marked {
   return new Marked({
     renderer: {

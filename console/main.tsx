@@ -1,5 +1,6 @@
 /**
- * The browser entry point of the web console, a single-page application for monitoring and managing a cluster.
+ * The browser entry point of the web console, a single-page application for monitoring and managing
+ * a cluster.
  *
  * @module
  */
@@ -64,8 +65,8 @@ function Console(): JSX.Element {
   };
   const { acls = [], user = null } = session.value ?? {};
   const isSuperuser = mayOf(acls)("alter", "cluster");
-  // Offer a login to anonymous users with limited access, because the node doesn't ask them to log in. A cluster
-  // without users has no login.
+  // Offer a login to anonymous users with limited access, because the node doesn't ask them to log
+  // in. A cluster without users has no login.
   const canLogIn = session.value !== null && user === null && !isSuperuser;
   return (
     <SessionContext.Provider value={session.value}>

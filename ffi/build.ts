@@ -1,6 +1,7 @@
 /**
- * Builds the native shim with `cc`. liburing is linked statically, so the result depends only on libc. The file name
- * contains a hash of the sources and flags, so any source change produces a new file.
+ * Builds the native shim with `cc`. liburing is linked statically, so the result depends only on
+ * libc. The file name contains a hash of the sources and flags, so any source change produces a new
+ * file.
  *
  * @module
  */
@@ -45,8 +46,8 @@ const HASH_BYTES = 8;
 const encoder = new TextEncoder();
 
 /**
- * Builds the shim from the sources in this directory, unless it already exists. Concurrent builds are safe: each
- * process builds under a temporary name and then renames the file.
+ * Builds the shim from the sources in this directory, unless it already exists. Concurrent builds
+ * are safe: each process builds under a temporary name and then renames the file.
  *
  * @param options.defines Preprocessor definitions for tests, such as `MAX_TRANSFER_BYTES=1000u`.
  * @param options.isRecording Include `tests/helpers/ffi/recorder.h` before each source.
@@ -89,8 +90,8 @@ export async function buildShim(
     return { ok: false, reason: `failed to build the shim: ${errorMessage(error)}` };
   }
   try {
-    // Preprocess the first source, the only one checked for liburing, so that a missing library fails before any
-    // compilation. This matters because tests open many disks.
+    // Preprocess the first source, the only one checked for liburing, so that a missing library
+    // fails before any compilation. This matters because tests open many disks.
     let output = await runCompiler(command, [...flags, "-E", "-o", "/dev/null", paths[0]!]);
     if (output.success) {
       output = await runCompiler(command, [...flags, "-o", temporary, ...paths, ...LIBRARIES]);
@@ -116,7 +117,8 @@ function runCompiler(command: string, args: string[]): Promise<Deno.CommandOutpu
 }
 
 /**
- * Makes the file world-readable and syncs it before the rename, so that a power failure cannot leave an empty file.
+ * Makes the file world-readable and syncs it before the rename, so that a power failure cannot
+ * leave an empty file.
  */
 async function chmodAndSync(path: string): Promise<void> {
   await Deno.chmod(path, 0o755);

@@ -1,5 +1,6 @@
 /**
- * Small synced writes that the main thread submits and reaps. See `durable_writer.c` for the design.
+ * Small synced writes that the main thread submits and reaps. See `durable_writer.c` for the
+ * design.
  *
  * @module
  */
@@ -8,14 +9,16 @@ import { assert, asU32, asU53 } from "../world/mod.ts";
 import type { Transfer } from "./job.ts";
 import type { Library } from "./shim_symbols.ts";
 
-// Result codes of the shim: 0 on success, -errno for a failed write, -errno - SYNC_FAILED for a failed sync.
+// Result codes of the shim: 0 on success, -errno for a failed write, -errno - SYNC_FAILED for a
+// failed sync.
 const SYNC_FAILED = 100_000;
 const RUNNING = -(2 ** 31);
 const REFUSED = RUNNING + 1;
 
 /**
- * The state of a write. `done`: it is durable. `refused`: it was not started, because it is empty or the kernel
- * accepted no request. EAGAIN may also indicate a short write. The sync does not run after a failed write.
+ * The state of a write. `done`: it is durable. `refused`: it was not started, because it is empty
+ * or the kernel accepted no request. EAGAIN may also indicate a short write. The sync does not run
+ * after a failed write.
  */
 export type DurableResult =
   | "running"
@@ -39,8 +42,9 @@ export class DurableWriter {
   }
 
   /**
-   * Starts a write, followed by a sync of `fd`. Block-aligned writes use `directFd` if it is set. Blocks for at most
-   * `waitUs` microseconds, and returns `running` if the write has not completed by then.
+   * Starts a write, followed by a sync of `fd`. Block-aligned writes use `directFd` if it is set.
+   * Blocks for at most `waitUs` microseconds, and returns `running` if the write has not completed
+   * by then.
    */
   start(
     { fd, directFd }: { fd: number; directFd: number | null },

@@ -1,9 +1,10 @@
 /**
  * Raises the limit of unsent bytes for a bounded number of sockets.
  *
- * The kernel normally buffers 256 KiB of unsent data per socket. A larger response needs several system calls, and the
- * node waits between them. If the kernel accepts the entire response, the node can already read the next one.
- * The number of such sockets must be bounded, because a client that stops reading pins the data in kernel memory.
+ * The kernel normally buffers 256 KiB of unsent data per socket. A larger response needs several
+ * system calls, and the node waits between them. If the kernel accepts the entire response, the
+ * node can already read the next one. The number of such sockets must be bounded, because a client
+ * that stops reading pins the data in kernel memory.
  *
  * @module
  */
@@ -16,7 +17,10 @@ export const UNSENT_BYTES_MAX: number = 256 * 1024;
 export const LARGE_UNSENT_BYTES_MAX: number = 2 * 1024 * 1024;
 /** Maximum number of sockets with the raised limit. */
 export const LARGE_SENDS_MAX = 16;
-/** Approximate time for which the kernel retains a closed socket's data if the peer doesn't read, in milliseconds. */
+/**
+ * Approximate time for which the kernel retains a closed socket's data if the peer doesn't read, in
+ * milliseconds.
+ */
 export const CLOSED_LINGER_MS = 300_000;
 
 /** Tracks the sockets that have the raised limit. The reactor owns the process's only instance. */
@@ -33,7 +37,10 @@ export class LargeSends {
     this.#unsentBytesOf = unsentBytesOf;
   }
 
-  /** Returns whether the socket may buffer up to {@link LARGE_UNSENT_BYTES_MAX}, and reserves a slot if so. */
+  /**
+   * Returns whether the socket may buffer up to {@link LARGE_UNSENT_BYTES_MAX}, and reserves a slot
+   * if so.
+   */
   allows(fd: number): boolean {
     if (this.#open.has(fd)) return true;
     if (this.#isFull) this.#releaseDrained();

@@ -1,6 +1,7 @@
 /**
- * Native code: io_uring, sockets and hardware CRC-32C, in one small C library (the native shim). The shim is built on
- * the host if a compiler is available. Without it, Walrus falls back to slower implementations. Uses only `world/`.
+ * Native code: io_uring, sockets and hardware CRC-32C, in one small C library (the native shim).
+ * The shim is built on the host if a compiler is available. Without it, Walrus falls back to slower
+ * implementations. Uses only `world/`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * A TCP connection through the shim. Each read or write is one direct system call that bypasses the runtime.
+ * A TCP connection through the shim. Each read or write is one direct system call that bypasses the
+ * runtime.
  *
  * @module
  */
@@ -44,8 +45,9 @@ interface PendingWrite {
 }
 
 /**
- * Owns one nonblocking socket. A read is deferred to the next event loop turn even if data is available, so that a fast
- * sender cannot starve other clients. A write sends immediately as much as the socket buffer accepts.
+ * Owns one nonblocking socket. A read is deferred to the next event loop turn even if data is
+ * available, so that a fast sender cannot starve other clients. A write sends immediately as much
+ * as the socket buffer accepts.
  */
 export class NativeConnection implements Connection, DirectConnection {
   readonly remote: string;
@@ -55,7 +57,10 @@ export class NativeConnection implements Connection, DirectConnection {
   /** Whether the socket may have unread data. */
   #isReadable = false;
   #hasEnded = false;
-  /** The negative errno of a failed receive, or 0. The kernel reports it only once, possibly to `receiveNow`. */
+  /**
+   * The negative errno of a failed receive, or 0. The kernel reports it only once, possibly to
+   * `receiveNow`.
+   */
   #receiveError = 0;
   #read: PendingRead | null = null;
   #write: PendingWrite | null = null;
@@ -114,7 +119,8 @@ export class NativeConnection implements Connection, DirectConnection {
     let last: ArrayBuffer | null = null;
     let address = 0n;
     for (let index = 0; index < count; index++) {
-      // Take the address from `buffer`. Until it is accessed, V8 keeps a small array on the heap, where it can move.
+      // Take the address from `buffer`. Until it is accessed, V8 keeps a small array on the heap,
+      // where it can move.
       const { buffer, byteOffset, length } = parts[index] as Uint8Array<ArrayBuffer>;
       if (buffer !== last) {
         last = buffer;
@@ -136,8 +142,8 @@ export class NativeConnection implements Connection, DirectConnection {
     if (this.#fd < 0) return Promise.reject(this.#closedError());
     const sent = this.#send(bytes as Uint8Array<ArrayBuffer>, 0);
     if (sent < 0) return Promise.reject(this.#errorFrom(sent));
-    // Only the first write of a turn resolves immediately. This lets later writes be coalesced, and keeps a write loop
-    // to a fast client from starving other clients.
+    // Only the first write of a turn resolves immediately. This lets later writes be coalesced, and
+    // keeps a write loop to a fast client from starving other clients.
     const { turns } = this.#reactor;
     const isFirst = this.#writeTurn !== turns;
     this.#writeTurn = turns;
@@ -164,7 +170,8 @@ export class NativeConnection implements Connection, DirectConnection {
 
   readonly #onReady = (events: number): void => {
     const isEnd = !this.#hasEnded && (events & ~(WRITABLE | READABLE)) !== 0;
-    // Disconnects are throttled, because one client process may close thousands of connections at once.
+    // Disconnects are throttled, because one client process may close thousands of connections at
+    // once.
     const turn = isEnd ? admitConnection(this.#reactor.scheduler) : undefined;
     if (turn === undefined) this.#handle(events);
     else turn.then(this.#handle.bind(this, events));
@@ -191,7 +198,10 @@ export class NativeConnection implements Connection, DirectConnection {
     else read.resolve(count === 0 && read.into.length === 0 ? 0 : null);
   };
 
-  /** Returns the number of bytes received, 0 at the end of the stream, a negative errno, or `null` if it would block. */
+  /**
+   * Returns the number of bytes received, 0 at the end of the stream, a negative errno, or `null`
+   * if it would block.
+   */
   #receiveInto(into: Uint8Array<ArrayBuffer>): number | null {
     if (this.#receiveError < 0) return this.#receiveError;
     const count = this.#reactor.sockets.walrus_receive(this.#fd, into, asInt32(into.length));
@@ -199,7 +209,8 @@ export class NativeConnection implements Connection, DirectConnection {
       this.#isReadable = false;
       return null;
     }
-    // More data can remain only if the buffer was filled. epoll reports end of stream only once, hence `#hasEnded`.
+    // More data can remain only if the buffer was filled. epoll reports end of stream only once,
+    // hence `#hasEnded`.
     this.#isReadable = this.#hasEnded || count === into.length;
     return count;
   }
@@ -215,7 +226,10 @@ export class NativeConnection implements Connection, DirectConnection {
     else write.resolve();
   };
 
-  /** Returns the number of bytes that the kernel accepted, 0 if the socket buffer is full, or a negative errno. */
+  /**
+   * Returns the number of bytes that the kernel accepted, 0 if the socket buffer is full, or a
+   * negative errno.
+   */
   #send(bytes: Uint8Array<ArrayBuffer>, at: number): number {
     if (at === bytes.length) return 0;
     const rest = at === 0 ? bytes : bytes.subarray(at);
@@ -235,7 +249,9 @@ export class NativeConnection implements Connection, DirectConnection {
   }
 }
 
-/** Calls `Reactor.watch`, and closes the socket if that fails, so that the descriptor does not leak. */
+/**
+ * Calls `Reactor.watch`, and closes the socket if that fails, so that the descriptor does not leak.
+ */
 export function watchOrClose(reactor: Reactor, fd: number, onReady: ReadyHandler): () => void {
   try {
     return reactor.watch(fd, onReady, SOCKET_EVENTS);

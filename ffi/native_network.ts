@@ -55,7 +55,8 @@ export class NativeNetwork implements Network {
     let result: number | "late" = found === "late" ? found : found.count;
     for (let index = 0; found !== "late" && index < found.count; index++) {
       const at = index * ADDRESS_BYTES;
-      // Divide the timeout among the addresses. A stale DNS record must leave time to try the others.
+      // Divide the timeout among the addresses. A stale DNS record must leave time to try the
+      // others.
       const limitMs = (deadlineMs - this.#clock.nowMs()) / (found.count - index);
       const next = await this.#connectTo(found.addresses.subarray(at, at + ADDRESS_BYTES), limitMs);
       if (typeof next === "object") return next;
@@ -77,7 +78,10 @@ export class NativeNetwork implements Network {
     }
   }
 
-  /** Resolves a host name on a thread, because DNS may block. `count` is the number of addresses, or an error < 0. */
+  /**
+   * Resolves a host name on a thread, because DNS may block. `count` is the number of addresses, or
+   * an error < 0.
+   */
   async #resolveHost(
     address: Address,
   ): Promise<{ host: Uint8Array; addresses: Uint8Array<ArrayBuffer>; count: number }> {
@@ -85,7 +89,8 @@ export class NativeNetwork implements Network {
     const addresses = new Uint8Array(ADDRESSES_MAX * ADDRESS_BYTES);
     const { walrus_find: find } = this.#reactor.sockets;
     const count = await find(host, address.port, addresses, ADDRESSES_MAX);
-    // Returning both buffers keeps them alive while the thread uses them, even after the caller has timed out.
+    // Returning both buffers keeps them alive while the thread uses them, even after the caller has
+    // timed out.
     return { host, addresses, count };
   }
 
@@ -143,7 +148,8 @@ class NativeListener implements Listener {
       if (fd >= 0) return new NativeConnection(this.#reactor, fd, textOf(this.#remote));
       const error = errnoName(-fd);
       if (error === "EAGAIN") this.#isReady = false;
-      // These errors affect only the new connection, for example if the client has closed it. Keep listening.
+      // These errors affect only the new connection, for example if the client has closed it. Keep
+      // listening.
       else if (!CONNECTION_ERRORS.includes(error)) {
         throw errorFrom(fd, `Can't accept on ${formatAddress(this.address)}`);
       }

@@ -1,4 +1,7 @@
-/** Tests the buffers of accepted TLS connections, which differ between native sockets and the runtime's. */
+/**
+ * Tests the buffers of accepted TLS connections, which differ between native sockets and the
+ * runtime's.
+ */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";

@@ -1,20 +1,25 @@
 /**
- * Polls many descriptors with one shim call per event loop turn, instead of one or more runtime operations for each.
+ * Polls many descriptors with one shim call per event loop turn, instead of one or more runtime
+ * operations for each.
  *
- * While there is traffic, each turn runs as an immediate (`setImmediate`): it polls the descriptors and calls their
- * handlers. The poll may block for up to 1 ms, which saves a busy process the cost of sleeping and waking in the
- * runtime. This does not starve the rest of the process:
+ * While there is traffic, each turn runs as an immediate (`setImmediate`): it polls the descriptors
+ * and calls their handlers. The poll may block for up to 1 ms, which saves a busy process the cost
+ * of sleeping and waking in the runtime. This does not starve the rest of the process:
  *
  * - Timers are delayed by at most 1 ms.
- * - Runtime events (its sockets, signals, child processes and thread pool) end the wait, because the reactor also
- *   watches the runtime's epoll set. It only checks that set for readiness, and never consumes its events.
- * - While immediates are pending, the runtime polls its epoll set only every 61 ticks (tokio's `event_interval`). So
- *   when that set is ready, the reactor starts the next turn through the doorbell instead of an immediate. The doorbell
- *   is a socket that the runtime reads, so it must poll before the turn can run.
- * - The same applies when a runtime thread completes a call. The runtime may consume that event and still delay the
- *   result for 31 ticks (`global_queue_interval`), so the reactor also watches the completion eventfd directly.
+ * - Runtime events (its sockets, signals, child processes and thread pool) end the wait, because
+ *   the reactor also watches the runtime's epoll set. It only checks that set for readiness, and
+ *   never consumes its events.
+ * - While immediates are pending, the runtime polls its epoll set only every 61 ticks (tokio's
+ *   `event_interval`). So when that set is ready, the reactor starts the next turn through the
+ *   doorbell instead of an immediate. The doorbell is a socket that the runtime reads, so it must
+ *   poll before the turn can run.
+ * - The same applies when a runtime thread completes a call. The runtime may consume that event and
+ *   still delay the result for 31 ticks (`global_queue_interval`), so the reactor also watches the
+ *   completion eventfd directly.
  *
- * After a few idle milliseconds the reactor sleeps. A helper thread in the shim rings the doorbell on the next event.
+ * After a few idle milliseconds the reactor sleeps. A helper thread in the shim rings the doorbell
+ * on the next event.
  *
  * @module
  */
@@ -30,12 +35,16 @@ const WAIT_MS = 1;
 const QUIET_MS = 2;
 /** Maximum number of events per wait (EVENTS_MAX in reactor.c). */
 const EVENTS_MAX = 256;
-/** Slot numbers of the runtime's epoll set, and of the eventfd that its threads signal on completion. */
+/**
+ * Slot numbers of the runtime's epoll set, and of the eventfd that its threads signal on
+ * completion.
+ */
 const RUNTIME = 0xffffffff;
 const RUNTIME_THREADS = 0xfffffffe;
 /**
- * Must be 1. After filling the buffer, the runtime reads again, gets EAGAIN, and must then poll its epoll set to
- * receive the next wakeup. With a larger buffer, it would read the next byte without polling.
+ * Must be 1. After filling the buffer, the runtime reads again, gets EAGAIN, and must then poll its
+ * epoll set to receive the next wakeup. With a larger buffer, it would read the next byte without
+ * polling.
  */
 const WAKEUP_BYTES = 1;
 
@@ -74,12 +83,15 @@ const SYMBOLS = {
 type Library = Deno.DynamicLibrary<typeof SYMBOLS>;
 
 /**
- * Called with the ready events when the state of a descriptor changes. Spurious calls are possible, for events of a
- * descriptor that previously had the same slot.
+ * Called with the ready events when the state of a descriptor changes. Spurious calls are possible,
+ * for events of a descriptor that previously had the same slot.
  */
 export type ReadyHandler = (events: number) => void;
 
-/** Owns the epoll set and dispatches its events. A process has one reactor, which is tied to its event loop. */
+/**
+ * Owns the epoll set and dispatches its events. A process has one reactor, which is tied to its
+ * event loop.
+ */
 export class Reactor {
   /** The event loop's scheduler. It runs its tasks in the reactor's turns. */
   readonly scheduler: Scheduler = new Scheduler({
@@ -109,7 +121,10 @@ export class Reactor {
   #wakeupMs = 0;
   /** Whether the runtime has pending events, so that it must poll its epoll set. */
   #mustPoll = false;
-  /** Whether the reactor woke since the last turn. Waking always reports the runtime's eventfd, maybe spuriously. */
+  /**
+   * Whether the reactor woke since the last turn. Waking always reports the runtime's eventfd,
+   * maybe spuriously.
+   */
   #hasWoken = false;
   #turns = 0;
   /** Number of event handlers and tasks in the last turn. */
@@ -166,9 +181,10 @@ export class Reactor {
   }
 
   /**
-   * Calls `onReady` whenever one of `events` occurs on the descriptor, and once if it is already ready. Any descriptor
-   * that epoll supports works: a socket, an eventfd (which need not be read) or an io_uring. Returns a function that
-   * stops watching, which must be called before the descriptor is closed.
+   * Calls `onReady` whenever one of `events` occurs on the descriptor, and once if it is already
+   * ready. Any descriptor that epoll supports works: a socket, an eventfd (which need not be read)
+   * or an io_uring. Returns a function that stops watching, which must be called before the
+   * descriptor is closed.
    *
    * @throws if epoll rejects the descriptor.
    */
@@ -283,8 +299,8 @@ export class Reactor {
 }
 
 /**
- * Finds the runtime's epoll set, which is the one that contains the doorbell (workers have their own). `threads` is its
- * eventfd, or -1. Returns `null` if the set is not found.
+ * Finds the runtime's epoll set, which is the one that contains the doorbell (workers have their
+ * own). `threads` is its eventfd, or -1. Returns `null` if the set is not found.
  */
 function epollWith(bell: number): { set: number; threads: number } | null {
   try {

@@ -1,5 +1,6 @@
 /**
- * Bindings for the native shim. Each `openShim` call loads the library and returns a separate `Shim`.
+ * Bindings for the native shim. Each `openShim` call loads the library and returns a separate
+ * `Shim`.
  *
  * @module
  */
@@ -23,14 +24,19 @@ export class Ring {
     this.#pointer = pointer;
   }
 
-  /** Performs the batch's writes, then its syncs. The caller must check `job.failure()` afterwards. */
+  /**
+   * Performs the batch's writes, then its syncs. The caller must check `job.failure()` afterwards.
+   */
   async commit(job: Job): Promise<void> {
     this.#start(job);
     await this.#library.symbols.walrus_commit(this.#pointer, job.doubles, job.transfers, job.syncs);
     this.#running = null;
   }
 
-  /** Performs the batch's reads. The caller must check `job.failure()` and `job.remaining(i)` afterwards. */
+  /**
+   * Performs the batch's reads. The caller must check `job.failure()` and `job.remaining(i)`
+   * afterwards.
+   */
   async read(job: Job): Promise<void> {
     this.#start(job);
     await this.#library.symbols.walrus_read(this.#pointer, job.doubles, job.transfers);
@@ -50,7 +56,10 @@ export class Ring {
   }
 }
 
-/** The largest base page size of the supported platforms. `madvise` needs an address at a page boundary. */
+/**
+ * The largest base page size of the supported platforms. `madvise` needs an address at a page
+ * boundary.
+ */
 const PAGE_BYTES_MAX = 64 * 1024;
 
 /** Owns the loaded library, and wraps its disk and checksum functions. */
@@ -68,15 +77,18 @@ export class Shim {
   }
 
   /**
-   * Returns the CRC-32C of `bytes[start, end)`, continuing from `seed` (initially 0). Uses the CPU's CRC instruction if
-   * available. This is a bound function, so it can be passed as a value.
+   * Returns the CRC-32C of `bytes[start, end)`, continuing from `seed` (initially 0). Uses the
+   * CPU's CRC instruction if available. This is a bound function, so it can be passed as a value.
    */
   readonly crc32c = (bytes: Uint8Array, start: number, end: number, seed: number): number => {
     this.#check(bytes, start, end);
     return this.#library.symbols.walrus_crc32c(bytes as Uint8Array<ArrayBuffer>, start, end, seed);
   };
 
-  /** Opens a ring of `entries` slots, or returns why the kernel rejected it. A plain ring needs no io_uring. */
+  /**
+   * Opens a ring of `entries` slots, or returns why the kernel rejected it. A plain ring needs no
+   * io_uring.
+   */
   openRing(
     entries: number,
     { isPlain = false }: { isPlain?: boolean } = {},
@@ -100,8 +112,8 @@ export class Shim {
   }
 
   /**
-   * Performs the batch's reads on this thread, from the page cache only. Returns true if all reads completed. Otherwise
-   * the caller must refill the batch and pass it to a ring.
+   * Performs the batch's reads on this thread, from the page cache only. Returns true if all reads
+   * completed. Otherwise the caller must refill the batch and pass it to a ring.
    */
   readCached(job: Job): boolean {
     return this.#library.symbols.walrus_read_cached(job.doubles, job.transfers) === job.transfers;
@@ -150,7 +162,10 @@ export class Shim {
     );
   }
 
-  /** Returns the buffer's address. It is cached, because the lookup is slow and an `ArrayBuffer` never moves. */
+  /**
+   * Returns the buffer's address. It is cached, because the lookup is slow and an `ArrayBuffer`
+   * never moves.
+   */
   #addressOf(buffer: ArrayBufferLike): number {
     let address = this.#addresses.get(buffer);
     if (address === undefined) {
@@ -175,8 +190,9 @@ export function errnoName(errno: number): string {
 export type OpenShimResult = { ok: true; shim: Shim } | { ok: false; reason: string };
 
 /**
- * Loads the prebuilt shim at `path` or `$WALRUS_SHIM`. If neither is set, loads the output of `buildShim`, and builds
- * it first if necessary (this takes less than a second). A previous build that fails to load is rebuilt.
+ * Loads the prebuilt shim at `path` or `$WALRUS_SHIM`. If neither is set, loads the output of
+ * `buildShim`, and builds it first if necessary (this takes less than a second). A previous build
+ * that fails to load is rebuilt.
  */
 export async function openShim(options: { path?: string } = {}): Promise<OpenShimResult> {
   if (!("Deno" in globalThis)) return { ok: false, reason: "the native shim requires Deno" };

@@ -15,7 +15,10 @@ import { mustRun, ROOT } from "./tools.ts";
 import { print } from "../world/real/mod.ts";
 
 const TAR_TIMEOUT_MS = 120_000;
-/** Files and directories of the repository that the archive includes: the documentation, and all that it links to. */
+/**
+ * Files and directories of the repository that the archive includes: the documentation, and all
+ * that it links to.
+ */
 const DOCUMENTS = [
   "examples",
   ...["LICENSE", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "docs"],
@@ -25,7 +28,10 @@ const DOCUMENTS = [
   ...["packaging/files/alerts.yaml", "packaging/files/grafana.json"],
 ];
 
-/** Writes the contents of an archive into `folder`. @throws {BuildError} if a prerequisite is missing. */
+/**
+ * Writes the contents of an archive into `folder`.
+ * @throws {BuildError} if a prerequisite is missing.
+ */
 export async function stageArchive(
   target: Target,
   folder: string,
@@ -47,7 +53,9 @@ export async function stageArchive(
   await mustRun("chmod", { args: ["-R", "u=rwX,go=rX", folder], timeoutMs: TAR_TIMEOUT_MS });
 }
 
-/** Copies the documentation into `folder`. Each file keeps its path, so that relative links work. */
+/**
+ * Copies the documentation into `folder`. Each file keeps its path, so that relative links work.
+ */
 export async function copyDocuments(folder: string): Promise<void> {
   for (const path of DOCUMENTS) {
     await cp(`${ROOT}${path}`, `${folder}/${path}`, { recursive: true });
@@ -55,8 +63,8 @@ export async function copyDocuments(folder: string): Promise<void> {
 }
 
 /**
- * Writes the entries `names` of the directory `from` to a tar file, which is compressed if its name ends with `gz`. The
- * same files always yield the same bytes.
+ * Writes the entries `names` of the directory `from` to a tar file, which is compressed if its name
+ * ends with `gz`. The same files always yield the same bytes.
  */
 export async function writeTar(
   output: string,

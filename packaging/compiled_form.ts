@@ -20,7 +20,10 @@ function tripleOf(arch: Arch): string {
   return `${arch}-unknown-linux-gnu`;
 }
 
-/** Checks whether the runtime for `deno compile` is cached or downloadable. Returns the reason if it isn't. */
+/**
+ * Checks whether the runtime for `deno compile` is cached or downloadable. Returns the reason if it
+ * isn't.
+ */
 export async function findRuntime(
   arch: Arch,
 ): Promise<{ ok: true } | { ok: false; reason: string }> {

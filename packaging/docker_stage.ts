@@ -1,5 +1,6 @@
 /**
- * The build stage of the `Dockerfile`: installs Walrus in the container's `/usr`, and checks it there.
+ * The build stage of the `Dockerfile`: installs Walrus in the container's `/usr`, and checks it
+ * there.
  *
  * @module
  */

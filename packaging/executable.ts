@@ -38,13 +38,18 @@ export interface BuildOptions {
   target?: Target;
 }
 
-/** Builds and checks the executable. @throws {BuildError} if a prerequisite is missing, or the check fails. */
+/**
+ * Builds and checks the executable.
+ * @throws {BuildError} if a prerequisite is missing, or the check fails.
+ */
 export async function buildExecutable(options: BuildOptions = {}): Promise<BuiltExecutable> {
   mustBeLinux();
   return await exclusively(() => build(options));
 }
 
-/** Installs Walrus under `root` as separate files, so that it starts without a writable directory. */
+/**
+ * Installs Walrus under `root` as separate files, so that it starts without a writable directory.
+ */
 export async function buildUnpacked(target: Target, root: string): Promise<void> {
   mustBeLinux();
   await exclusively(async () => {
@@ -60,7 +65,8 @@ export async function buildUnpacked(target: Target, root: string): Promise<void>
 export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
   mustBePinnedDeno();
   await Deno.mkdir(DIST, { recursive: true });
-  // Builds share `dist/build`, so a lock serializes them. Tests may build while CI runs `deno task compile`.
+  // Builds share `dist/build`, so a lock serializes them. Tests may build while CI runs
+  // `deno task compile`.
   using turn = await Deno.open(`${DIST}/build.lock`, { create: true, write: true });
   await turn.lock(true);
   return await work();

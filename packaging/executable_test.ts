@@ -427,7 +427,10 @@ launcherTest("The launcher defers a signal until the node installs its handlers"
   assert.deepEqual({ code, signal }, { code: 0, signal: null });
 });
 
-/** Whether the launcher has executed the runtime, which installs signal handlers a few hundred milliseconds later. */
+/**
+ * Whether the launcher has executed the runtime, which installs signal handlers a few hundred
+ * milliseconds later.
+ */
 function isRuntime(pid: number): boolean {
   return Deno.readTextFileSync(`/proc/${pid}/cmdline`).includes("--cached-only");
 }

@@ -1,5 +1,6 @@
 /**
- * Builds the self-extracting executable: a C launcher, followed by the runtime, the program and the io_uring shim.
+ * Builds the self-extracting executable: a C launcher, followed by the runtime, the program and the
+ * io_uring shim.
  *
  * @module
  */
@@ -29,7 +30,10 @@ export interface LauncherInput {
   codec?: Codec;
 }
 
-/** Writes the executable to `output`. Returns the codec, and a `reason` if the payload is not compressed. */
+/**
+ * Writes the executable to `output`. Returns the codec, and a `reason` if the payload is not
+ * compressed.
+ */
 export async function buildLauncherForm(
   input: LauncherInput,
   output: string,
@@ -47,7 +51,10 @@ export async function buildLauncherForm(
   return { codec, reason };
 }
 
-/** Installs the members under `root`, with a launcher at `/usr/bin/walrus` that starts them in place. */
+/**
+ * Installs the members under `root`, with a launcher at `/usr/bin/walrus` that starts them in
+ * place.
+ */
 export async function buildUnpackedForm(input: LauncherInput, root: string): Promise<void> {
   await Deno.mkdir(`${root}${UNPACKED_FOLDER}`, { recursive: true });
   for (const { bytes, mode, name } of await membersOf(input)) {

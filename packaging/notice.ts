@@ -79,7 +79,10 @@ async function denoInfo<T>(args: readonly string[]): Promise<T> {
   throw new BuildError(`deno info failed to list the program's imports: ${firstLine(stderr)}`);
 }
 
-/** Returns the package directory in the npm cache. The cache has one per registry, and the build uses one registry. */
+/**
+ * Returns the package directory in the npm cache. The cache has one per registry, and the build
+ * uses one registry.
+ */
 async function onlyFolderOf(npmCache: string): Promise<string> {
   for await (const entry of Deno.readDir(npmCache)) {
     if (entry.isDirectory) return `${npmCache}/${entry.name}`;

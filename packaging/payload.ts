@@ -1,6 +1,6 @@
 /**
- * Encodes the payload: the files that are appended to the launcher in the executable. `launcher/payload.h` documents
- * the layout.
+ * Encodes the payload: the files that are appended to the launcher in the executable.
+ * `launcher/payload.h` documents the layout.
  *
  * @module
  */

@@ -21,8 +21,8 @@ export interface ProgramFile {
 }
 
 /**
- * Bundles the program. The first file is the entry point, and loads the others on demand, so `walrus cli --help`
- * doesn't load the server.
+ * Bundles the program. The first file is the entry point, and loads the others on demand, so
+ * `walrus cli --help` doesn't load the server.
  *
  * @param build Build information for `walrus version`.
  * @param options `shimBeside` is the file name of the io_uring shim in the program's directory.
@@ -55,7 +55,8 @@ async function bundle(args: readonly string[]): Promise<void> {
 /** Writes a worker's bundled source as a JSON string, so that the main bundle can embed it. */
 async function writeWorker(folder: string, name: WorkerName): Promise<void> {
   await bundle(["-o", `${folder}/worker.js`, WORKERS[name].href]);
-  // CommonJS packages need `require` for Node's modules. It can't be created for a worker's `blob:` URL.
+  // CommonJS packages need `require` for Node's modules. It can't be created for a worker's `blob:`
+  // URL.
   const text = withoutPaths(await Deno.readTextFile(`${folder}/worker.js`))
     .replace("createRequire(import.meta.url)", 'createRequire("/")');
   mustBeSelfContained(text);
@@ -105,8 +106,8 @@ async function writeConsole(path: string): Promise<void> {
 }
 
 /**
- * Reads the bundler's output. The bundler puts hashes into file names and local paths into comments. Both are
- * normalized here, so that the build is reproducible.
+ * Reads the bundler's output. The bundler puts hashes into file names and local paths into
+ * comments. Both are normalized here, so that the build is reproducible.
  */
 async function readProgram(folder: string): Promise<ProgramFile[]> {
   const names = new Map([["walrus.js", "walrus.js"]]);
@@ -126,7 +127,10 @@ async function readProgram(folder: string): Promise<ProgramFile[]> {
   return files;
 }
 
-/** Checks that the bundle loads no external file, since the executable has none. @throws {BuildError} */
+/**
+ * Checks that the bundle loads no external file, since the executable has none.
+ * @throws {BuildError}
+ */
 function mustBeSelfContained(text: string): void {
   const code = text.replaceAll(/^\s*\*.*$/gm, ""); // ignore examples in comments
   const inside = String.raw`(?:node:|\.\/part\d+\.js")`;

@@ -1,5 +1,6 @@
 /**
- * The last step of a build: runs a node of the executable, and uses each part that depends on the packaging.
+ * The last step of a build: runs a node of the executable, and uses each part that depends on the
+ * packaging.
  *
  * @module
  */
@@ -106,7 +107,10 @@ async function writeCertificate(folder: string): Promise<void> {
   });
 }
 
-/** Owns the node's process. It inherits no variables, so neither the host's settings nor its compiler affect it. */
+/**
+ * Owns the node's process. It inherits no variables, so neither the host's settings nor its
+ * compiler affect it.
+ */
 class CheckedNode implements AsyncDisposable {
   log = "";
   readonly #executable: string;
@@ -171,7 +175,10 @@ class CheckedNode implements AsyncDisposable {
     return Deno.readTextFileSync(`/proc/${this.#child?.pid}/${name}`);
   }
 
-  /** Sends a GET, or a POST of `body`, and returns the response. `fetch` would use the build host's proxy. */
+  /**
+   * Sends a GET, or a POST of `body`, and returns the response. `fetch` would use the build host's
+   * proxy.
+   */
   async request(path: string, body?: object): Promise<string> {
     const response = await new Promise<IncomingMessage>((onResponse, reject) => {
       request(`https://127.0.0.1:${this.#ports[0]}${path}`, {

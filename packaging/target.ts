@@ -36,7 +36,10 @@ export async function hostTarget(): Promise<Target> {
   return { arch, compiler, runtime: Deno.execPath(), shim: await mustBuildShim({ compiler }) };
 }
 
-/** Downloads the pinned tools unless they are cached, and builds each architecture's shim. @throws {BuildError} */
+/**
+ * Downloads the pinned tools unless they are cached, and builds each architecture's shim.
+ * @throws {BuildError}
+ */
 export async function releaseTargets(): Promise<Target[]> {
   await mustRun("bash", {
     args: ["packaging/install_tools.sh", TOOLS, DENO_PINNED],
@@ -50,7 +53,8 @@ async function releaseTarget(arch: Arch): Promise<Target> {
   const usr = `${TOOLS}/${arch}/build/usr`;
   const triple = `${arch}-linux-gnu`;
   const kernelHeaders = `-isystem${usr}/${triple}/include`;
-  // The shim uses the host's glibc, so it is linked against the compiler's old one. Only liburing comes from Debian.
+  // The shim uses the host's glibc, so it is linked against the compiler's old one. Only liburing
+  // comes from Debian.
   const shimFlags = [
     kernelHeaders,
     `-idirafter${usr}/include`,

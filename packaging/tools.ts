@@ -34,7 +34,10 @@ export interface RunOptions {
   cwd?: string;
 }
 
-/** Runs a program to completion. `success` is false if the program is missing or exceeds `timeoutMs`. */
+/**
+ * Runs a program to completion. `success` is false if the program is missing or exceeds
+ * `timeoutMs`.
+ */
 export async function run(
   command: string,
   options: RunOptions,
@@ -58,7 +61,10 @@ export async function run(
   }
 }
 
-/** Omits the variables that `deno compile` would store in the executable: startup modules, and tracing. */
+/**
+ * Omits the variables that `deno compile` would store in the executable: startup modules, and
+ * tracing.
+ */
 function inheritedEnvironment(): Record<string, string> {
   const variables = Object.entries(Deno.env.toObject());
   return Object.fromEntries(variables.filter(([name]) => !/^(NODE_OPTIONS$|OTEL_)/.test(name)));

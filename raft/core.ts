@@ -1,7 +1,7 @@
 /**
- * The Raft core: a deterministic state machine. Its inputs are calls such as `tick`, `step` and `propose`. `takeReady`
- * returns the work for the caller. The core does no I/O, reads no clock and uses no promises. The same inputs and
- * random numbers always produce the same outputs.
+ * The Raft core: a deterministic state machine. Its inputs are calls such as `tick`, `step` and
+ * `propose`. `takeReady` returns the work for the caller. The core does no I/O, reads no clock and
+ * uses no promises. The same inputs and random numbers always produce the same outputs.
  *
  * @module
  */
@@ -59,7 +59,10 @@ export type Proposal =
   | { readonly ok: true; readonly firstIndex: number; readonly term: number }
   | { readonly ok: false; readonly reason: "notLeader" | "transferring" | "tooLarge" | "busy" };
 
-/** Initial state of a new group: one committed entry that lists the voters. It must be identical on all of them. */
+/**
+ * Initial state of a new group: one committed entry that lists the voters. It must be identical on
+ * all of them.
+ */
 export function bootstrapState(voters: readonly number[]): RestoredState {
   return {
     hardState: { term: 1, vote: NO_NODE, committed: 1 },
@@ -80,13 +83,16 @@ export const EMPTY_STATE: RestoredState = {
   entries: [],
 };
 
-/** The protocol state of one group member. It has no side effects: `RaftNode` drives it and performs the I/O. */
+/**
+ * The protocol state of one group member. It has no side effects: `RaftNode` drives it and performs
+ * the I/O.
+ */
 export class RaftCore {
   readonly #state: CoreState;
   #saved: HardState;
   /**
-   * The last pre-vote request from each voter that was ignored during a leader's lease. Handling such a request later
-   * is safe, because it is equivalent to a network delay.
+   * The last pre-vote request from each voter that was ignored during a leader's lease. Handling
+   * such a request later is safe, because it is equivalent to a network delay.
    */
   readonly #ignoredPreVotes = new Map<number, Message>();
 
@@ -121,7 +127,8 @@ export class RaftCore {
   tick(): void {
     const state = this.#state;
     if (state.role !== "leader") return tickElection(state);
-    // Abort a leadership transfer after one election timeout, and accept proposals again (thesis §3.10).
+    // Abort a leadership transfer after one election timeout, and accept proposals again (thesis
+    // §3.10).
     if (++state.transferElapsed >= state.limits.electionTicks) state.transferee = NO_NODE;
     if (++state.electionElapsed >= state.leaderTimeoutTicks) {
       state.electionElapsed = 0;
@@ -135,7 +142,9 @@ export class RaftCore {
     }
   }
 
-  /** Steps down if this node is the leader, and gives the other voters a head start in the election. */
+  /**
+   * Steps down if this node is the leader, and gives the other voters a head start in the election.
+   */
   resign(): void {
     const state = this.#state;
     if (state.role !== "leader") return;
@@ -149,9 +158,9 @@ export class RaftCore {
   }
 
   /**
-   * Reports that the process of node `id` appears to be down. If that node is the leader, this node drops the lease and
-   * handles the pre-votes that it ignored, because their senders may have detected the failure first. Returns whether
-   * `id` was the leader.
+   * Reports that the process of node `id` appears to be down. If that node is the leader, this node
+   * drops the lease and handles the pre-votes that it ignored, because their senders may have
+   * detected the failure first. Returns whether `id` was the leader.
    */
   clearLeader(id: number): boolean {
     const state = this.#state;
@@ -197,12 +206,14 @@ export class RaftCore {
     const state = this.#state;
     const to = message.from;
     if (isFromLeader(message)) {
-      // The sender is a stale leader, or this node raised its term while it was isolated. Send the higher term to the
-      // leader. Otherwise this node could never rejoin, because nodes with a lease ignore its vote requests.
+      // The sender is a stale leader, or this node raised its term while it was isolated. Send the
+      // higher term to the leader. Otherwise this node could never rejoin, because nodes with a
+      // lease ignore its vote requests.
       state.send({ type: "AppendReply", to, rejected: true, index: 0, hintIndex: 0, hintTerm: 0 });
     } else if (message.type === "VoteRequest") {
-      // This reply only reports the higher term. The sender may already be a candidate in that term, and would count
-      // a rejected vote against its election. The reply therefore rejects a pre-vote, which a candidate ignores.
+      // This reply only reports the higher term. The sender may already be a candidate in that
+      // term, and would count a rejected vote against its election. The reply therefore rejects a
+      // pre-vote, which a candidate ignores.
       state.send({ type: "VoteReply", to, preVote: true, granted: false });
     } else if (message.type === "ReadReply") {
       // An index that a former leader confirmed as committed is still committed.
@@ -283,7 +294,8 @@ export class RaftCore {
       entries.push(entry);
       bytes += entryBytes(entry);
     }
-    // If nothing else is uncommitted, accept a batch that exceeds the limit. Otherwise it could never be accepted.
+    // If nothing else is uncommitted, accept a batch that exceeds the limit. Otherwise it could
+    // never be accepted.
     if (
       state.uncommittedBytes > 0 &&
       state.uncommittedBytes + bytes > state.limits.uncommittedBytes
@@ -296,7 +308,10 @@ export class RaftCore {
     return { ok: true, firstIndex, term: state.term };
   }
 
-  /** Leader only: starts a membership change. Returns the index of its entry, or the reason for rejecting it. */
+  /**
+   * Leader only: starts a membership change. Returns the index of its entry, or the reason for
+   * rejecting it.
+   */
   changeMembership(change: MembershipChange): ChangeResult {
     if (this.#state.role !== "leader") {
       return { ok: false, reason: "this node is not the leader", mayRetry: false };
@@ -307,21 +322,28 @@ export class RaftCore {
     return proposeChange(this.#state, change);
   }
 
-  /** Leader only: transfers leadership to voter `to` within one election timeout. Returns an error, or `null`. */
+  /**
+   * Leader only: transfers leadership to voter `to` within one election timeout. Returns an error,
+   * or `null`.
+   */
   transferLeadership(to: number): string | null {
     const state = this.#state;
     if (state.role !== "leader") return "this node is not the leader";
     if (to === state.id) return null;
     if (!state.config.voters.includes(to)) return `node ${to} is not a voter`;
     if (to === state.transferee) return null;
-    // A repeated request must not extend the transfer, which blocks proposals, or delay the quorum check.
+    // A repeated request must not extend the transfer, which blocks proposals, or delay the quorum
+    // check.
     if (state.transferee === NO_NODE) state.transferElapsed = 0;
     state.transferee = to;
     maybeSendTimeoutNow(state);
     return null;
   }
 
-  /** Requests a read index. The result arrives in a later `Ready`. The request can be lost, so the caller retries. */
+  /**
+   * Requests a read index. The result arrives in a later `Ready`. The request can be lost, so the
+   * caller retries.
+   */
   readIndex(requestId: number): boolean {
     const state = this.#state;
     if (state.role === "leader") return handleRead(state, { from: state.id, requestId });
@@ -330,7 +352,10 @@ export class RaftCore {
     return true;
   }
 
-  /** Stores the state machine's snapshot at `index`, which must be applied, and compacts the log before it. */
+  /**
+   * Stores the state machine's snapshot at `index`, which must be applied, and compacts the log
+   * before it.
+   */
   compact(index: number, data: Uint8Array): void {
     const state = this.#state;
     assert(index <= state.log.applied, "a snapshot covers only applied entries");

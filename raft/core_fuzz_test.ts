@@ -94,7 +94,10 @@ function drain(core: RaftCore, isSynced: boolean): void {
   }
 }
 
-/** Makes the core win an election with node 2's vote. Random messages alone would almost never make it leader. */
+/**
+ * Makes the core win an election with node 2's vote. Random messages alone would almost never make
+ * it leader.
+ */
 function win(core: RaftCore): void {
   core.campaign();
   for (const preVote of [true, false]) {

@@ -1,6 +1,7 @@
 /**
- * The state of the Raft core, and the shared operations on it: sending, changing role and appending. The message
- * handlers (election.ts, replication.ts and others) are functions of this state. core.ts has the public interface.
+ * The state of the Raft core, and the shared operations on it: sending, changing role and
+ * appending. The message handlers (election.ts, replication.ts and others) are functions of this
+ * state. core.ts has the public interface.
  *
  * @module
  */
@@ -21,7 +22,10 @@ import type { HardState, Message, ReadGrant, Snapshot } from "./messages.ts";
 import { Progress } from "./progress.ts";
 import { entryBytes, RaftLog } from "./raft_log.ts";
 
-/** A node's role in its term. A `preCandidate` uses pre-votes to check whether it would win an election. */
+/**
+ * A node's role in its term. A `preCandidate` uses pre-votes to check whether it would win an
+ * election.
+ */
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
 /** The election timeout backs off to at most 2^4 times its base value. */
@@ -81,10 +85,15 @@ export class CoreState {
 
   readonly log: RaftLog;
   readonly configs: ConfigHistory;
-  /** The latest snapshot, taken locally or installed. The leader sends it to followers that are too far behind. */
+  /**
+   * The latest snapshot, taken locally or installed. The leader sends it to followers that are too
+   * far behind.
+   */
   snapshot: Snapshot | null;
 
-  /** Ticks since the last message from the leader. On the leader: ticks since the last quorum check. */
+  /**
+   * Ticks since the last message from the leader. On the leader: ticks since the last quorum check.
+   */
   electionElapsed = 0;
   heartbeatElapsed = 0;
   electionTimeout = 0;
@@ -97,7 +106,9 @@ export class CoreState {
 
   /** Leader only: the replication progress of every other member. */
   progress = new Map<number, Progress>();
-  /** Leader only: the target of the leadership transfer. Proposals are rejected during the transfer. */
+  /**
+   * Leader only: the target of the leadership transfer. Proposals are rejected during the transfer.
+   */
   transferee = NO_NODE;
   /** Ticks since the transfer started. */
   transferElapsed = 0;
@@ -148,8 +159,8 @@ export class CoreState {
     );
     assert(this.log.lastTerm <= this.term, "no entry's term exceeds the current term");
     this.resetElectionTimer();
-    // The first timeout is shorter, so that a cluster elects a leader quickly at startup. Pre-votes keep a single
-    // restarted node from disrupting the cluster.
+    // The first timeout is shorter, so that a cluster elects a leader quickly at startup. Pre-votes
+    // keep a single restarted node from disrupting the cluster.
     this.electionTimeout = Math.max(
       this.limits.heartbeatTicks + 1,
       this.electionTimeout - this.limits.electionTicks + 1,
@@ -160,16 +171,20 @@ export class CoreState {
     return this.configs.current;
   }
 
-  /** Minimum number of ticks without contact after which a leader and its followers give up on each other. */
+  /**
+   * Minimum number of ticks without contact after which a leader and its followers give up on each
+   * other.
+   */
   get leaderTimeoutTicks(): number {
     return this.limits.electionTicks + this.limits.leaderGraceTicks;
   }
 
   /**
-   * Whether this node may start elections. It must be a voter in some configuration that may still apply. Checking
-   * only the latest configuration is not enough (thesis §4.2.2):
+   * Whether this node may start elections. It must be a voter in some configuration that may still
+   * apply. Checking only the latest configuration is not enough (thesis §4.2.2):
    *
-   * 1. A leader removes itself. It appends the final configuration, which excludes it, and is then isolated.
+   * 1. A leader removes itself. It appends the final configuration, which excludes it, and is then
+   *    isolated.
    * 2. The other nodes still use the joint configuration, in which they need its vote.
    * 3. It cannot vote for them, because its log is longer. Unless it campaigns, no node can win.
    */
@@ -177,13 +192,18 @@ export class CoreState {
     return this.configs.since(this.log.committed).some((config) => isVoter(config, this.id));
   }
 
-  /** Queues a message for the next `Ready`. Only for messages that do not depend on durable state. */
+  /**
+   * Queues a message for the next `Ready`. Only for messages that do not depend on durable state.
+   */
   send(message: Unsent<Message>): void {
     assert(!needsDurableState(message), "votes and acknowledgements are sent only after a sync");
     this.messages.push({ ...message, from: this.id, term: message.term ?? this.term } as Message);
   }
 
-  /** Queues a message to be sent once all earlier changes are durable. Used for votes and append acknowledgements. */
+  /**
+   * Queues a message to be sent once all earlier changes are durable. Used for votes and append
+   * acknowledgements.
+   */
   sendWhenDurable(message: Unsent<Message>): void {
     this.messagesWhenDurable.push(
       { ...message, from: this.id, term: message.term ?? this.term } as Message,
@@ -244,7 +264,8 @@ export class CoreState {
       this.uncommittedBytes += entryBytes(this.log.entryAt(i)!);
     }
     this.syncProgress();
-    // A leader can commit entries of earlier terms only by committing one of its own term (thesis §6.4).
+    // A leader can commit entries of earlier terms only by committing one of its own term (thesis
+    // §6.4).
     this.appendAsLeader("noop", new Uint8Array(0));
   }
 
@@ -265,8 +286,9 @@ export class CoreState {
   }
 
   /**
-   * Starts a new randomized timeout (thesis §3.4). From the second failed election on, the timeout doubles. Votes count
-   * only once they are durable, so with a fixed timeout and slow disks no node would ever win.
+   * Starts a new randomized timeout (thesis §3.4). From the second failed election on, the timeout
+   * doubles. Votes count only once they are durable, so with a fixed timeout and slow disks no node
+   * would ever win.
    */
   resetElectionTimer(): void {
     const doublings = Math.min(Math.max(this.#elections - 1, 0), ELECTION_DOUBLINGS_MAX);
@@ -335,7 +357,9 @@ export class CoreState {
     }
   }
 
-  /** Leader only: the index of the last entry that is durable on a member, which may be this node. */
+  /**
+   * Leader only: the index of the last entry that is durable on a member, which may be this node.
+   */
   matchOf(id: number): number {
     return id === this.id ? this.log.stable : this.progress.get(id)?.match ?? 0;
   }

@@ -1,13 +1,15 @@
 /**
  * The persistent state of a Raft node, stored in the append-only log `raft/log`.
  *
- * Each `Persist` from the core is one append, and therefore one frame, so it is atomic across crashes. A snapshot that
- * is too large for one append is written first, in chunks. The chunks take effect only with the snapshot marker.
+ * Each `Persist` from the core is one append, and therefore one frame, so it is atomic across
+ * crashes. A snapshot that is too large for one append is written first, in chunks. The chunks take
+ * effect only with the snapshot marker.
  *
  * A record is a 1-byte type (its 1-based index in {@link RECORDS}), followed by its fields.
  *
- * After a snapshot, the log is trimmed up to the snapshot's first chunk or the first retained entry, whichever comes
- * first. A hard state record follows every marker, so trimming never removes the last one.
+ * After a snapshot, the log is trimmed up to the snapshot's first chunk or the first retained
+ * entry, whichever comes first. A hard state record follows every marker, so trimming never removes
+ * the last one.
  *
  * @module
  */
@@ -60,8 +62,8 @@ const RECORDS = {
   /** A chunk of the snapshot at `index`. `offset` 0 starts a new snapshot. */
   chunk: struct({ index: u64, offset: u64, data: REST }),
   /**
-   * Marks the preceding chunks as a complete snapshot. If `installed` is set, the snapshot came from a leader and
-   * invalidates all entries before this record.
+   * Marks the preceding chunks as a complete snapshot. If `installed` is set, the snapshot came
+   * from a leader and invalidates all entries before this record.
    */
   marker: struct({
     installed: bool,
@@ -90,7 +92,10 @@ type PersistData = Omit<Persist, "completion">;
 
 /** One `Persist` that is being written. */
 interface PendingWrite {
-  /** The batches to append, in order. The last one contains the `Persist` itself, and the others snapshot chunks. */
+  /**
+   * The batches to append, in order. The last one contains the `Persist` itself, and the others
+   * snapshot chunks.
+   */
   readonly batches: readonly RecordBatch[];
   readonly persist: PersistData;
   /** Index of the first entry's record in the last batch. */
@@ -99,7 +104,10 @@ interface PendingWrite {
   reject(error: unknown): void;
 }
 
-/** Persists the core's hard state, entries and snapshots for `RaftNode`, and recovers them after a restart. */
+/**
+ * Persists the core's hard state, entries and snapshots for `RaftNode`, and recovers them after a
+ * restart.
+ */
 export class DurableRaftLog {
   readonly #log: Log;
   readonly #clock: Clock;
@@ -109,7 +117,10 @@ export class DurableRaftLog {
   /** Writes that are not yet durable, in order. They are retried after a disk-full error. */
   #pendingWrites: PendingWrite[] = [];
   #retry: Timer | null = null;
-  /** Current attempt number. Each write of an attempt fails separately, possibly after the next attempt started. */
+  /**
+   * Current attempt number. Each write of an attempt fails separately, possibly after the next
+   * attempt started.
+   */
   #attempt = 0;
   #savingSnapshots = 0;
   /** The log's end position after the last write. */
@@ -135,9 +146,10 @@ export class DurableRaftLog {
     options: { clock: Clock; logger: Logger },
   ): Promise<{ log: DurableRaftLog; state: RestoredState | null }> {
     const log = store.get(RAFT_LOG_NAME) ?? store.create(RAFT_LOG_NAME, { durability: "each" });
-    // Check `damage`, not `certain`: a torn tail also makes a log uncertain, and any power loss during a write leaves
-    // one. ⛔ That tail was never acknowledged, provided that the store's `needsProvenEnd` selects this log. Dropping it
-    // lets a group continue after all of its members lost power.
+    // Check `damage`, not `certain`: a torn tail also makes a log uncertain, and any power loss
+    // during a write leaves one. ⛔ That tail was never acknowledged, provided that the store's
+    // `needsProvenEnd` selects this log. Dropping it lets a group continue after all of its members
+    // lost power.
     if (log.damage.length > 0) throw corruptLogError();
     const durable = new DurableRaftLog(log, options);
     try {
@@ -148,14 +160,17 @@ export class DurableRaftLog {
     }
   }
 
-  /** Whether a read has found a corrupt frame. A snapshot of the entries up to that frame removes it. */
+  /**
+   * Whether a read has found a corrupt frame. A snapshot of the entries up to that frame removes
+   * it.
+   */
   get isCorrupt(): boolean {
     return this.#log.damage.length > 0;
   }
 
   /**
-   * Whether a snapshot is still being written. The caller must not take another snapshot meanwhile. Otherwise, on a
-   * full disk, unwritten snapshots would accumulate and exhaust memory.
+   * Whether a snapshot is still being written. The caller must not take another snapshot meanwhile.
+   * Otherwise, on a full disk, unwritten snapshots would accumulate and exhaust memory.
    */
   get isSavingSnapshot(): boolean {
     return this.#savingSnapshots > 0;
@@ -168,8 +183,8 @@ export class DurableRaftLog {
   }
 
   /**
-   * Resolves when `persist` and all earlier writes are durable. Retries while the disk is full. Any other error is
-   * fatal.
+   * Resolves when `persist` and all earlier writes are durable. Retries while the disk is full. Any
+   * other error is fatal.
    *
    * @throws {StoreFailedError | LogClosedError}
    */
@@ -215,8 +230,8 @@ export class DurableRaftLog {
   #write(pending: PendingWrite): void {
     const start = this.#log.endPosition;
     const attempt = this.#attempt;
-    // If the log has shrunk, earlier writes hit a full disk and their failures have not been reported yet. Skip this
-    // write, or it could become durable without them.
+    // If the log has shrunk, earlier writes hit a full disk and their failures have not been
+    // reported yet. Skip this write, or it could become durable without them.
     if (start < this.#endPosition) return;
     // Append all batches without waiting. They become durable in order.
     const appends = pending.batches.map((batch) => this.#log.append(batch));
@@ -242,14 +257,16 @@ export class DurableRaftLog {
   }
 
   /**
-   * Returns the position up to which the log can be trimmed once this write's snapshot is durable. It is computed when
-   * the write is issued, not when it completes. Later writes may replace entries in `#positions`, and the old entries
-   * are still needed if those writes never become durable.
+   * Returns the position up to which the log can be trimmed once this write's snapshot is durable.
+   * It is computed when the write is issued, not when it completes. Later writes may replace
+   * entries in `#positions`, and the old entries are still needed if those writes never become
+   * durable.
    */
   #trimPosition(pending: PendingWrite, snapshotPosition: number): number {
     const { snapshot } = pending.persist;
     if (snapshot === null) return 0;
-    // Recovery ignores the retained entries that the snapshot covers, and they may be the corrupt ones.
+    // Recovery ignores the retained entries that the snapshot covers, and they may be the corrupt
+    // ones.
     const keepFrom = this.isCorrupt ? snapshot.snapshot.index + 1 : snapshot.keepFrom;
     const drop = Math.min(
       Math.max(keepFrom - this.#firstIndex, 0),
@@ -354,8 +371,9 @@ function corruptLogError(options?: ErrorOptions): RaftLogCorruptError {
 }
 
 /**
- * Creates the log of a new group whose state machine starts from `snapshot`. The store must not have a Raft log yet.
- * By default, `id` is the only voter. All `voters` must start from the same snapshot.
+ * Creates the log of a new group whose state machine starts from `snapshot`. The store must not
+ * have a Raft log yet. By default, `id` is the only voter. All `voters` must start from the same
+ * snapshot.
  */
 export async function beginWithSnapshot(
   store: LogStore,
@@ -410,8 +428,8 @@ class DurableReplay {
   #onEntry(entry: Entry, position: number): void {
     const { index } = entry;
     const first = this.#entries[0]?.entry.index;
-    // Remove the entries that the new entry replaces. If the head of the log was trimmed, the new entry's index can be
-    // below that of the first retained entry. It then replaces all entries.
+    // Remove the entries that the new entry replaces. If the head of the log was trimmed, the new
+    // entry's index can be below that of the first retained entry. It then replaces all entries.
     if (first !== undefined) {
       this.#entries.length = Math.min(this.#entries.length, Math.max(0, index - first));
     }
@@ -446,7 +464,10 @@ class DurableReplay {
     this.#snapshot = { index, term, config, data: concatBytes(chunks.data) };
   }
 
-  /** Returns the state, or `null` for an empty log. @throws {RaftLogCorruptError} if records are missing. */
+  /**
+   * Returns the state, or `null` for an empty log.
+   * @throws {RaftLogCorruptError} if records are missing.
+   */
   finish(): RestoredState | null {
     const snapshot = this.#snapshot;
     const base = snapshot?.index ?? 0;
@@ -468,7 +489,10 @@ class DurableReplay {
   }
 }
 
-/** Collects what is left of a damaged log, for a restore. ⛔ No Raft node may continue from the result. */
+/**
+ * Collects what is left of a damaged log, for a restore. ⛔ No Raft node may continue from the
+ * result.
+ */
 export class RaftLogRemains {
   /** The last complete snapshot. */
   snapshot: Snapshot | null = null;

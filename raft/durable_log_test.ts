@@ -214,7 +214,8 @@ Deno.test("DurableRaftLog retries writes in order after a disk-full error", asyn
   write(1, { kind: "conflict", back: 1, count: 2 });
   write(2, { kind: "compact", back: 2, size: 100 });
   memory.rejectPending(new DiskFullError("no room"));
-  // This write comes before the rejection is reported. It must not reach the disk without the earlier ones.
+  // This write comes before the rejection is reported. It must not reach the disk without the
+  // earlier ones.
   write(3, { kind: "append", count: 1, size: 10 });
   memory.syncAll();
   await clock.runFor(100);
@@ -235,8 +236,8 @@ Deno.test("DurableRaftLog ignores a late failure of an earlier attempt", async (
   const memory = store.logs.get(RAFT_LOG_NAME)!;
   const writer = new Writer();
   const writes = [1, 2].map(() => log.persist(writer.next({ kind: "vote" })));
-  // The first write's failure arrives late, since storage first releases its reserve, which may take long on a full
-  // disk.
+  // The first write's failure arrives late, since storage first releases its reserve, which may
+  // take long on a full disk.
   const [first, second] = memory.pending.splice(0);
   memory.records.length = 0;
   second!.reject(new DiskFullError("no room"));

@@ -1,6 +1,6 @@
 /**
- * Elections: timeouts, pre-votes (thesis §9.6), votes (§3.4, §3.6.1), and the lease that protects a healthy leader
- * from disruption (§4.2.3, §6.2).
+ * Elections: timeouts, pre-votes (thesis §9.6), votes (§3.4, §3.6.1), and the lease that protects a
+ * healthy leader from disruption (§4.2.3, §6.2).
  *
  * @module
  */
@@ -18,7 +18,8 @@ export function tickElection(state: CoreState): void {
   state.electionElapsed++;
   const graceTicks = state.leader === NO_NODE ? 0 : state.limits.leaderGraceTicks;
   if (state.electionElapsed >= state.electionTimeout + graceTicks) return onTimeout(state);
-  // Resend requests that have no reply (§3.4). They can be lost, or ignored under the old leader's lease.
+  // Resend requests that have no reply (§3.4). They can be lost, or ignored under the old leader's
+  // lease.
   if (state.role !== "follower" && state.electionElapsed % state.limits.heartbeatTicks === 0) {
     requestVotes(state);
   }
@@ -37,7 +38,8 @@ export function campaign(state: CoreState, kind: Campaign): void {
   state.transferElection = kind === "transfer";
   requestVotes(state);
   if (kind !== "preVote") return;
-  // A node's own pre-vote counts immediately. Its own vote counts once it is durable (onOwnVoteDurable).
+  // A node's own pre-vote counts immediately. Its own vote counts once it is durable
+  // (onOwnVoteDurable).
   state.votes.set(state.id, true);
   maybeWin(state);
 }
@@ -57,9 +59,11 @@ function requestVotes(state: CoreState): void {
       lastTerm: state.log.lastTerm,
     };
     // Send real vote requests only once the log is durable. Otherwise this could happen:
-    // 1. This node requests votes in term 5 with a log of ten entries, two of which are not yet durable.
+    // 1. This node requests votes in term 5 with a log of ten entries, two of which are not yet
+    //    durable.
     // 2. It crashes and restarts in term 4 with eight entries.
-    // 3. It campaigns for term 5 again, and receives the votes that were granted to the log of ten entries.
+    // 3. It campaigns for term 5 again, and receives the votes that were granted to the log of ten
+    //    entries.
     if (preVote) state.send(request);
     else state.sendWhenDurable(request);
   }
@@ -72,23 +76,24 @@ export function onOwnVoteDurable(state: CoreState): void {
 }
 
 /**
- * Whether to ignore a vote request because the leader is healthy. Without this check, a removed or isolated node could
- * depose a leader that all other nodes can reach (thesis §4.2.3).
+ * Whether to ignore a vote request because the leader is healthy. Without this check, a removed or
+ * isolated node could depose a leader that all other nodes can reach (thesis §4.2.3).
  */
 export function isLeaseHeld(state: CoreState, request: VoteRequest): boolean {
   if (request.transfer || state.leader === NO_NODE) return false;
   // A leader without a quorum steps down by itself.
   return state.role === "leader" ||
-    // The lease is one tick shorter than the minimum election timeout, because ticks are not synchronized between
-    // nodes. With a full-length lease, this node could ignore the first candidate after a leader fails.
+    // The lease is one tick shorter than the minimum election timeout, because ticks are not
+    // synchronized between nodes. With a full-length lease, this node could ignore the first
+    // candidate after a leader fails.
     state.electionElapsed < state.leaderTimeoutTicks - 1;
 }
 
 /**
- * Breaks ties between pre-candidates. Returns true if this node is also a pre-candidate, with an equal log and a higher
- * id; it then ignores the request. Without a tie-breaker, both would win their pre-votes and split the vote, leaving
- * the group without a leader for another timeout. The tie-breaker applies for only one heartbeat interval, because this
- * node may be isolated.
+ * Breaks ties between pre-candidates. Returns true if this node is also a pre-candidate, with an
+ * equal log and a higher id; it then ignores the request. Without a tie-breaker, both would win
+ * their pre-votes and split the vote, leaving the group without a leader for another timeout. The
+ * tie-breaker applies for only one heartbeat interval, because this node may be isolated.
  */
 function winsTieBreak(state: CoreState, request: VoteRequest): boolean {
   return request.preVote && state.role === "preCandidate" && request.from < state.id &&
@@ -133,7 +138,10 @@ export function handleVoteReply(state: CoreState, reply: VoteReply): void {
   maybeWin(state);
 }
 
-/** Starts the election of a leadership transfer. It skips the pre-vote and overrides leases (thesis §3.10). */
+/**
+ * Starts the election of a leadership transfer. It skips the pre-vote and overrides leases (thesis
+ * §3.10).
+ */
 export function handleTimeoutNow(state: CoreState): void {
   if (state.electable) campaign(state, "transfer");
 }
@@ -143,6 +151,7 @@ function maybeWin(state: CoreState): void {
   if (result === "pending") return;
   if (result === "lost") return state.becomeFollower(state.term, NO_NODE);
   if (state.role === "preCandidate") campaign(state, "real");
-  // The node's own vote must be durable, so that a crash cannot lose the term in which it was leader.
+  // The node's own vote must be durable, so that a crash cannot lose the term in which it was
+  // leader.
   else if (state.votes.get(state.id) === true) state.becomeLeader();
 }

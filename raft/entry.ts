@@ -4,7 +4,10 @@
  * @module
  */
 
-/** `command`: for the state machine. `noop`: a new leader's first entry (thesis §6.4). `config`: a configuration. */
+/**
+ * `command`: for the state machine. `noop`: a new leader's first entry (thesis §6.4). `config`: a
+ * configuration.
+ */
 export type EntryKind = "command" | "noop" | "config";
 
 /** One entry of the replicated log. It is immutable. */

@@ -1,6 +1,6 @@
 /**
- * Errors of a Raft node. A failed command may still be committed after {@link OutcomeUnknownError}, but never after
- * any other error.
+ * Errors of a Raft node. A failed command may still be committed after {@link OutcomeUnknownError},
+ * but never after any other error.
  *
  * @module
  */
@@ -20,17 +20,25 @@ export class NotRaftLeaderError extends Error {
   }
 }
 
-/** Another leader's entry was committed at this command's index. The command will never be applied. */
+/**
+ * Another leader's entry was committed at this command's index. The command will never be applied.
+ */
 export class ProposalDroppedError extends Error {
   override readonly name = "ProposalDroppedError";
 }
 
-/** The call timed out or the node stopped before the outcome was known. The command may still be committed. */
+/**
+ * The call timed out or the node stopped before the outcome was known. The command may still be
+ * committed.
+ */
 export class OutcomeUnknownError extends Error {
   override readonly name = "OutcomeUnknownError";
 }
 
-/** A limit was reached (uncommitted bytes, pending reads), or a leadership transfer is in progress. Safe to retry. */
+/**
+ * A limit was reached (uncommitted bytes, pending reads), or a leadership transfer is in progress.
+ * Safe to retry.
+ */
 export class BusyError extends Error {
   override readonly name = "BusyError";
 }
@@ -61,8 +69,9 @@ export class RaftLogCorruptError extends Error {
 }
 
 /**
- * Entries that this node acknowledged are missing from its log. Either the disk lost synced data, or the data directory
- * was rolled back. The node must never vote or acknowledge again, even after a restart.
+ * Entries that this node acknowledged are missing from its log. Either the disk lost synced data,
+ * or the data directory was rolled back. The node must never vote or acknowledge again, even after
+ * a restart.
  */
 export class RaftRollbackError extends Error {
   override readonly name = "RaftRollbackError";

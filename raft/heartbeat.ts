@@ -10,7 +10,8 @@ import type { Heartbeat } from "./messages.ts";
 import { hasQuorum } from "./quorum.ts";
 
 /**
- * Starts a new heartbeat round. The round suppresses elections, propagates the commit index, and confirms leadership.
+ * Starts a new heartbeat round. The round suppresses elections, propagates the commit index, and
+ * confirms leadership.
  */
 export function broadcastHeartbeat(state: CoreState): void {
   state.heartbeatElapsed = 0;
@@ -36,16 +37,20 @@ export function sendRound(state: CoreState, ids: Iterable<number>): void {
 export function handleHeartbeat(state: CoreState, heartbeat: Heartbeat): void {
   const { committed, from } = heartbeat;
   const { lastIndex } = state.log;
-  // ⛔ This node acknowledged entries up to `committed` as durable to the current leader, and committed entries are
-  // never truncated. So the disk has lost them, and possibly votes too. The node must stop participating.
+  // ⛔ This node acknowledged entries up to `committed` as durable to the current leader, and
+  // committed entries are never truncated. So the disk has lost them, and possibly votes too. The
+  // node must stop participating.
   if (committed > lastIndex) throw new RaftRollbackError({ leader: from, committed, lastIndex });
   state.log.commitTo(committed);
-  // This reply needs no disk write, because it only confirms the node's current term. Any vote or acknowledgement in
-  // this term was sent after the term became durable.
+  // This reply needs no disk write, because it only confirms the node's current term. Any vote or
+  // acknowledgement in this term was sent after the term became durable.
   state.send({ type: "HeartbeatReply", to: heartbeat.from, round: heartbeat.round });
 }
 
-/** Runs once per election timeout. The leader steps down if no quorum has replied since the last check. */
+/**
+ * Runs once per election timeout. The leader steps down if no quorum has replied since the last
+ * check.
+ */
 export function checkQuorum(state: CoreState): void {
   const isActive = (id: number) => id === state.id || !!state.progress.get(id)?.recentlyActive;
   if (!hasQuorum(state.config, isActive)) return state.becomeFollower(state.term, NO_NODE);

@@ -14,9 +14,15 @@ export const MAX_WAITING_PROPOSALS = 100_000;
 export const MAX_WAITING_READS = 100_000;
 /** Maximum size of a Raft message. */
 export const MAX_MESSAGE_BYTES = 4 * 1024 * 1024;
-/** Maximum size of a state machine snapshot. Snapshots are held in memory, because metadata is small. */
+/**
+ * Maximum size of a state machine snapshot. Snapshots are held in memory, because metadata is
+ * small.
+ */
 export const MAX_SNAPSHOT_BYTES = 256 * 1024 * 1024;
-/** Maximum term. No real group reaches it, and accepting a higher one could exhaust the range of terms. */
+/**
+ * Maximum term. No real group reaches it, and accepting a higher one could exhaust the range of
+ * terms.
+ */
 export const MAX_TERM = 2 ** 48;
 /** Overhead added to the size of each entry, so that empty entries also count toward limits. */
 export const ENTRY_OVERHEAD_BYTES = 32;
@@ -26,8 +32,8 @@ export interface CoreLimits {
   /** Minimum election timeout. The timeout is randomized up to twice this value. */
   readonly electionTicks: number;
   /**
-   * Added to the election timeout while a leader is known, on followers and in the leader's quorum check. Elections
-   * without a leader, as after a restart, are not delayed.
+   * Added to the election timeout while a leader is known, on followers and in the leader's quorum
+   * check. Elections without a leader, as after a restart, are not delayed.
    */
   readonly leaderGraceTicks: number;
   /** Heartbeat interval. */
@@ -40,7 +46,10 @@ export interface CoreLimits {
   readonly appendBytes: number;
   /** Maximum size of the uncommitted entries on the leader. */
   readonly uncommittedBytes: number;
-  /** Number of entries to retain before a snapshot, so that slightly lagging followers can catch up from the log. */
+  /**
+   * Number of entries to retain before a snapshot, so that slightly lagging followers can catch up
+   * from the log.
+   */
   readonly retainEntries: number;
   /** Maximum size of those retained entries. */
   readonly retainBytes: number;

@@ -1,9 +1,10 @@
 /**
  * Group configurations and the transitions between them (thesis §4.2.1, §4.3).
  *
- * A change of voters uses a joint configuration, in which every decision needs a majority of the old voters and a
- * majority of the new ones. A change of learners does not affect majorities, so it takes only one step. A configuration
- * applies as soon as it is in a node's log, committed or not (§4.1), and until its entry is truncated.
+ * A change of voters uses a joint configuration, in which every decision needs a majority of the
+ * old voters and a majority of the new ones. A change of learners does not affect majorities, so it
+ * takes only one step. A configuration applies as soon as it is in a node's log, committed or not
+ * (§4.1), and until its entry is truncated.
  *
  * Configuration entries, snapshot markers and snapshot messages encode a configuration as follows:
  *
@@ -29,7 +30,10 @@ import {
 } from "../world/mod.ts";
 import type { Entry } from "./entry.ts";
 
-/** Maximum number of voters. More would slow down commits without adding safety (docs/internals/metadata.md). */
+/**
+ * Maximum number of voters. More would slow down commits without adding safety
+ * (docs/internals/metadata.md).
+ */
 export const MAX_VOTERS = 7;
 /** Maximum number of voters and learners in one group. */
 export const MAX_MEMBERS = 1024;
@@ -40,7 +44,10 @@ export interface Configuration {
   readonly voters: readonly number[];
   /** The old voters during a joint change, otherwise empty. */
   readonly votersOutgoing: readonly number[];
-  /** Nodes that receive all entries but do not vote. A demoted voter still votes while it is in `votersOutgoing`. */
+  /**
+   * Nodes that receive all entries but do not vote. A demoted voter still votes while it is in
+   * `votersOutgoing`.
+   */
   readonly learners: readonly number[];
 }
 
@@ -86,8 +93,9 @@ export function members(config: Configuration): number[] {
 }
 
 /**
- * Returns the first configuration of a change: the joint one if voters change, otherwise the final one. Returns an
- * error message if the change is invalid. membership_change.ts decides whether a change may start now.
+ * Returns the first configuration of a change: the joint one if voters change, otherwise the final
+ * one. Returns an error message if the change is invalid. membership_change.ts decides whether a
+ * change may start now.
  */
 export function enterChange(
   config: Configuration,
@@ -172,8 +180,8 @@ interface ConfigEntry {
 }
 
 /**
- * Tracks the configurations in the log. The latest one applies, committed or not (thesis §4.1). Older ones are retained
- * while a truncation could restore them or a snapshot could need them.
+ * Tracks the configurations in the log. The latest one applies, committed or not (thesis §4.1).
+ * Older ones are retained while a truncation could restore them or a snapshot could need them.
  */
 export class ConfigHistory {
   /** Ordered by index. The first one comes from the snapshot. */

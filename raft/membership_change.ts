@@ -1,6 +1,7 @@
 /**
- * Membership changes on the leader (thesis §4.1 – §4.3). At most one change is in progress. A change of voters uses a
- * joint configuration, and is completed by the node that is leader when that configuration commits.
+ * Membership changes on the leader (thesis §4.1 – §4.3). At most one change is in progress. A
+ * change of voters uses a joint configuration, and is completed by the node that is leader when
+ * that configuration commits.
  *
  * @module
  */
@@ -16,7 +17,9 @@ import {
 } from "./membership.ts";
 import { hasQuorum } from "./quorum.ts";
 
-/** The index of the change's entry, or the reason for rejecting it and whether a retry may succeed. */
+/**
+ * The index of the change's entry, or the reason for rejecting it and whether a retry may succeed.
+ */
 export type ChangeResult =
   | { readonly ok: true; readonly index: number }
   | { readonly ok: false; readonly reason: string; readonly mayRetry: boolean };
@@ -24,9 +27,10 @@ export type ChangeResult =
 /** Appends the change's first configuration. */
 export function proposeChange(state: CoreState, change: MembershipChange): ChangeResult {
   const { log } = state;
-  // ⛔ The latest configuration must be committed, so that active configurations never differ by more than one change
-  // (thesis §4.1). An entry of the leader's own term must be committed too. Otherwise a former leader's uncommitted
-  // change could still take effect (§4.1, the bug found in 2015).
+  // ⛔ The latest configuration must be committed, so that active configurations never differ by
+  // more than one change (thesis §4.1). An entry of the leader's own term must be committed too.
+  // Otherwise a former leader's uncommitted change could still take effect (§4.1, the bug found in
+  // 2015).
   const isAllowed = !isJoint(state.config) && state.configs.index <= log.committed &&
     log.termAt(log.committed) === state.term;
   if (!isAllowed) {
@@ -36,7 +40,8 @@ export function proposeChange(state: CoreState, change: MembershipChange): Chang
   for (const id of change.promote ?? []) {
     const progress = state.progress.get(id);
     if (progress === undefined) continue;
-    // Promoting a lagging learner could leave the group without a majority that can commit (thesis §4.2.1).
+    // Promoting a lagging learner could leave the group without a majority that can commit (thesis
+    // §4.2.1).
     const lag = log.lastIndex - progress.match;
     if (progress.state !== "replicate" || lag > state.limits.promotionLag) {
       const reason = `node ${id} is ${lag} entries behind, too far to become a voter`;
@@ -45,8 +50,8 @@ export function proposeChange(state: CoreState, change: MembershipChange): Chang
   }
   const next = enterChange(state.config, change);
   if (typeof next === "string") return { ok: false, reason: next, mayRetry: false };
-  // A configuration applies as soon as it is in the log. If a majority of its voters is down, it can never commit and
-  // no leader can be elected, so the change cannot be undone.
+  // A configuration applies as soon as it is in the log. If a majority of its voters is down, it
+  // can never commit and no leader can be elected, so the change cannot be undone.
   const hasRecentContact = (id: number) =>
     id === state.id || !!state.progress.get(id)?.hasRecentContact;
   if (isJoint(next) && !hasQuorum(next, hasRecentContact)) {
@@ -67,8 +72,9 @@ export function afterCommit(state: CoreState): void {
 }
 
 /**
- * A removed or demoted leader remains leader until the configuration that excludes it commits (thesis §4.2.2). It then
- * transfers leadership to the voter with the longest log, so that the group does not wait for an election timeout.
+ * A removed or demoted leader remains leader until the configuration that excludes it commits
+ * (thesis §4.2.2). It then transfers leadership to the voter with the longest log, so that the
+ * group does not wait for an election timeout.
  */
 function stepDownRemoved(state: CoreState): void {
   let best = NO_NODE;

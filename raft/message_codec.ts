@@ -1,5 +1,6 @@
 /**
- * Encodes messages between Raft nodes. All numbers are little-endian. u64 fields are at most 2^53 − 1.
+ * Encodes messages between Raft nodes. All numbers are little-endian. u64 fields are at most 2^53
+ * − 1.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -10,9 +11,9 @@
  * | 8 | term |
  * | … | the type's {@link FIELDS} |
  *
- * A bool has 1 byte, and a u64 has 8. A byte string has a 4-byte length prefix. For configurations, see membership.ts.
- * Entries are a 4-byte count and then, for each entry: kind (1 byte: 0 command, 1 noop, 2 config), term (8), length (4)
- * and data. The first entry's index is prevIndex + 1.
+ * A bool has 1 byte, and a u64 has 8. A byte string has a 4-byte length prefix. For configurations,
+ * see membership.ts. Entries are a 4-byte count and then, for each entry: kind (1 byte: 0 command,
+ * 1 noop, 2 config), term (8), length (4) and data. The first entry's index is prevIndex + 1.
  *
  * @module
  */
@@ -38,7 +39,10 @@ const FORMAT = 1;
 /** On the wire and on disk, a kind is encoded as its index in this list. */
 export const ENTRY_KINDS: readonly EntryKind[] = ["command", "noop", "config"];
 
-/** Bytes that are decoded as a view. This is safe because `decodeMessage` copies the complete message. */
+/**
+ * Bytes that are decoded as a view. This is safe because `decodeMessage` copies the complete
+ * message.
+ */
 const VIEW: Field<Uint8Array> = {
   write: (out, value) => out.bytes(value),
   read: (from) => from.bytes(),
@@ -86,7 +90,9 @@ const DURABILITY_CLAIMS: readonly (Message["type"] | undefined)[] = [
   "SnapshotReply",
 ];
 
-/** Whether the message claims that something is durable on the sender's disk. Reads only one byte. */
+/**
+ * Whether the message claims that something is durable on the sender's disk. Reads only one byte.
+ */
 export function isDurabilityClaim(message: Uint8Array): boolean {
   return DURABILITY_CLAIMS.includes(TYPES[message[1]! - 1]);
 }
@@ -114,8 +120,8 @@ export function decodeMessage(bytes: Uint8Array): Message {
   }
   const type = TYPES[bytes[1]! - 1];
   const hasData = type === "AppendRequest" || type === "SnapshotChunk";
-  // Copy the data, because the network may reuse its buffer. One copy per message is ten times faster than one per
-  // entry.
+  // Copy the data, because the network may reuse its buffer. One copy per message is ten times
+  // faster than one per entry.
   const reader = new ByteReader(hasData ? bytes.slice() : bytes);
   const format = reader.u8();
   if (format !== FORMAT) {
@@ -145,8 +151,8 @@ function checkSnapshotChunk(chunk: SnapshotChunk): void {
 }
 
 /**
- * Assigns the entries' indexes and validates their terms. Terms never decrease in a log (thesis §3.5), and never exceed
- * the leader's term.
+ * Assigns the entries' indexes and validates their terms. Terms never decrease in a log (thesis
+ * §3.5), and never exceed the leader's term.
  */
 function checkedEntries({ entries, prevIndex, prevTerm, term }: AppendRequest): Entry[] {
   return entries.map((entry, i) => {

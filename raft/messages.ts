@@ -12,7 +12,10 @@ export interface HardState {
   readonly term: number;
   /** The node that this node voted for in `term`, or 0. */
   readonly vote: number;
-  /** The commit index. Not needed for safety: it lets a restarted node apply committed entries immediately. */
+  /**
+   * The commit index. Not needed for safety: it lets a restarted node apply committed entries
+   * immediately.
+   */
   readonly committed: number;
 }
 
@@ -32,11 +35,16 @@ interface Envelope {
   readonly term: number;
 }
 
-/** Requests a vote. With `preVote`, only checks whether the receiver would grant it (thesis §9.6). */
+/**
+ * Requests a vote. With `preVote`, only checks whether the receiver would grant it (thesis §9.6).
+ */
 export interface VoteRequest extends Envelope {
   readonly type: "VoteRequest";
   readonly preVote: boolean;
-  /** The election is part of a leadership transfer, so receivers ignore the leader's lease (thesis §4.2.3). */
+  /**
+   * The election is part of a leadership transfer, so receivers ignore the leader's lease (thesis
+   * §4.2.3).
+   */
   readonly transfer: boolean;
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -48,7 +56,10 @@ export interface VoteReply extends Envelope {
   readonly granted: boolean;
 }
 
-/** AppendEntries in the paper's figure 2. `entries` is empty if it only probes or propagates the commit index. */
+/**
+ * AppendEntries in the paper's figure 2. `entries` is empty if it only probes or propagates the
+ * commit index.
+ */
 export interface AppendRequest extends Envelope {
   readonly type: "AppendRequest";
   readonly prevIndex: number;
@@ -60,8 +71,8 @@ export interface AppendRequest extends Envelope {
 /**
  * `rejected: false`: the follower's log matches the leader's up to `index`, and is durable.
  *
- * `rejected: true`: the follower does not have the leader's entry at `index`. The leader should try `hintIndex` next,
- * where the follower has an entry of `hintTerm`.
+ * `rejected: true`: the follower does not have the leader's entry at `index`. The leader should try
+ * `hintIndex` next, where the follower has an entry of `hintTerm`.
  */
 export interface AppendReply extends Envelope {
   readonly type: "AppendReply";
@@ -72,8 +83,9 @@ export interface AppendReply extends Envelope {
 }
 
 /**
- * Suppresses elections and confirms leadership (`round`, thesis §6.4). `committed` never exceeds the index that the
- * receiver has acknowledged to this leader, so a receiver with a shorter log has lost data.
+ * Suppresses elections and confirms leadership (`round`, thesis §6.4). `committed` never exceeds
+ * the index that the receiver has acknowledged to this leader, so a receiver with a shorter log has
+ * lost data.
  */
 export interface Heartbeat extends Envelope {
   readonly type: "Heartbeat";
@@ -140,18 +152,20 @@ export function isFromLeader({ type }: Message): boolean {
 }
 
 /**
- * Identifies a write. The driver passes it to `RaftCore.onPersisted` when the write is durable. It prevents this ABA
- * problem:
+ * Identifies a write. The driver passes it to `RaftCore.onPersisted` when the write is durable. It
+ * prevents this ABA problem:
  *
  * 1. A follower is writing entry 5 of term 1.
  * 2. A leader of term 2 replaces it by entry 5 of term 2, which is also being written.
  * 3. A leader of term 3, which has entry 5 of term 1, replaces it again.
- * 4. The first write completes. Its index and entry term match the log, but the write of step 2 may still reach the
- *    disk. If the entry counted as durable now, a crash could replace an acknowledged entry.
+ * 4. The first write completes. Its index and entry term match the log, but the write of step 2 may
+ *    still reach the disk. If the entry counted as durable now, a crash could replace an
+ *    acknowledged entry.
  *
- * A completion therefore also contains the node's term. A log is truncated at most once per term, because a leader
- * never overwrites its own entries. If the term and the last entry are unchanged, so are all earlier entries. Ignoring
- * a stale completion is safe: a later write follows, and its completion covers everything before it.
+ * A completion therefore also contains the node's term. A log is truncated at most once per term,
+ * because a leader never overwrites its own entries. If the term and the last entry are unchanged,
+ * so are all earlier entries. Ignoring a stale completion is safe: a later write follows, and its
+ * completion covers everything before it.
  */
 export interface Completion {
   /** The node's term when the write started. */
@@ -173,7 +187,10 @@ export interface Persist {
 
 export interface PersistSnapshot {
   readonly snapshot: Snapshot;
-  /** True if the snapshot came from the leader and replaces all entries. A local snapshot preserves later entries. */
+  /**
+   * True if the snapshot came from the leader and replaces all entries. A local snapshot preserves
+   * later entries.
+   */
   readonly installed: boolean;
   /** Entries before this index can be removed when the snapshot is durable. */
   readonly keepFrom: number;

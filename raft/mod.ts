@@ -1,11 +1,12 @@
 /**
- * Raft consensus: a group of nodes agrees on a sequence of commands while a majority of them is available. Walrus uses
- * it only for metadata (docs/internals/metadata.md).
+ * Raft consensus: a group of nodes agrees on a sequence of commands while a majority of them is
+ * available. Walrus uses it only for metadata (docs/internals/metadata.md).
  *
- * `RaftCore` is a deterministic state machine without side effects. `RaftNode` drives it with a clock, a durable log
- * and a network. This module depends only on `world` and `storage`. The comments cite two sources: Ongaro and
- * Ousterhout, "In Search of an Understandable Consensus Algorithm" (the paper, 2014), and Ongaro, "Consensus: Bridging
- * Theory and Practice" (the thesis, 2014).
+ * `RaftCore` is a deterministic state machine without side effects. `RaftNode` drives it with a
+ * clock, a durable log and a network. This module depends only on `world` and `storage`. The
+ * comments cite two sources: Ongaro and Ousterhout, "In Search of an Understandable Consensus
+ * Algorithm" (the paper, 2014), and Ongaro, "Consensus: Bridging Theory and Practice" (the thesis,
+ * 2014).
  *
  * @example The core alone, as the sole voter of a group
  * ```ts

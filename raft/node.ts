@@ -1,6 +1,6 @@
 /**
- * The driver of the Raft core. It feeds ticks and messages to the core, processes each `Ready`, and returns results as
- * promises. All protocol decisions are made by the core.
+ * The driver of the Raft core. It feeds ticks and messages to the core, processes each `Ready`, and
+ * returns results as promises. All protocol decisions are made by the core.
  *
  * @module
  */
@@ -59,33 +59,40 @@ const TICK_MS = 50;
 const CAMPAIGN_STAGGER_MS = 20;
 /** Default number of applied entries that triggers a snapshot. */
 const DEFAULT_SNAPSHOT_ENTRIES = 1024;
-/** Size of applied entries that triggers a snapshot. A large state raises the thresholds (snapshot_policy.ts). */
+/**
+ * Size of applied entries that triggers a snapshot. A large state raises the thresholds
+ * (snapshot_policy.ts).
+ */
 const SNAPSHOT_BYTES = 4 * 1024 * 1024;
 
 /** The replicated state machine. It must be deterministic and must not throw. */
 export interface StateMachine {
-  /** Applies one committed command. If it was proposed on this node, `propose` resolves with the returned value. */
+  /**
+   * Applies one committed command. If it was proposed on this node, `propose` resolves with the
+   * returned value.
+   */
   apply(index: number, command: Uint8Array): unknown;
   /**
-   * Serializes the state, to at most 256 MiB. For a large state, returns an iterator of steps that run over several
-   * event loop turns. The first step runs immediately. ⛔ The result must be the state at that time, even if commands
-   * are applied between steps.
+   * Serializes the state, to at most 256 MiB. For a large state, returns an iterator of steps that
+   * run over several event loop turns. The first step runs immediately. ⛔ The result must be the
+   * state at that time, even if commands are applied between steps.
    */
   snapshot(): Uint8Array | Iterator<void, Uint8Array>;
   /** While this is false, log compaction waits. Default: true. */
   readonly canSnapshot?: boolean;
   /**
-   * Replaces the state with a snapshot that covers all commands up to `index`. An empty snapshot is the initial state.
+   * Replaces the state with a snapshot that covers all commands up to `index`. An empty snapshot is
+   * the initial state.
    */
   restore(snapshot: Uint8Array, index: number): void;
   /**
-   * Decodes a snapshot from the leader incrementally, without changing the state. The resulting function is either
-   * called instead of `restore`, or discarded.
+   * Decodes a snapshot from the leader incrementally, without changing the state. The resulting
+   * function is either called instead of `restore`, or discarded.
    */
   prepareRestore?(snapshot: Uint8Array, index: number): Iterator<void, () => void>;
   /**
-   * Called when the snapshot at `index` is durable, so that a restart will load it or a later one. For a restored
-   * snapshot, this call may come some time after `restore`.
+   * Called when the snapshot at `index` is durable, so that a restart will load it or a later one.
+   * For a restored snapshot, this call may come some time after `restore`.
    */
   snapshotIsDurable?(index: number): void;
 }
@@ -106,8 +113,8 @@ export interface RaftOptions {
   /** Sends a message. The transport may drop, duplicate or delay it, but must not corrupt it. */
   send(to: number, message: Uint8Array): void;
   /**
-   * Applies only to an empty log. If true, starts a new group with this node as the only voter. Otherwise the node
-   * waits to be added to a group.
+   * Applies only to an empty log. If true, starts a new group with this node as the only voter.
+   * Otherwise the node waits to be added to a group.
    */
   bootstrap?: boolean;
   /** Aborts {@link RaftNode.open} while the bootstrap of a new group waits for free disk space. */
@@ -116,7 +123,10 @@ export interface RaftOptions {
   snapshotEntries?: number;
   /** Called after each snapshot attempt, with the error or `null`. */
   onSnapshot?(error: Error | null): void;
-  /** Minimum time without contact after which the leader is replaced, in milliseconds. Default and minimum: 500. */
+  /**
+   * Minimum time without contact after which the leader is replaced, in milliseconds. Default and
+   * minimum: 500.
+   */
   leaderTimeoutMs?: number;
   /** Limits of the core, for tests and tuning. */
   limits?: Partial<CoreLimits>;
@@ -130,7 +140,10 @@ export interface WaitOptions {
   timeoutMs: number;
 }
 
-/** One member of a Raft group. Owns the core, its durable log and pending calls. Use {@link RaftNode.open}. */
+/**
+ * One member of a Raft group. Owns the core, its durable log and pending calls. Use
+ * {@link RaftNode.open}.
+ */
 export class RaftNode {
   readonly #options: RaftOptions;
   readonly #core: RaftCore;
@@ -145,7 +158,10 @@ export class RaftNode {
   #tick: Timer | null = null;
   /** Timer for this node's delayed campaign (see `onLeaderDown`). */
   #campaignTimer: Timer | null = null;
-  /** Whether a local snapshot is being encoded, and whether a snapshot from the leader is being decoded. */
+  /**
+   * Whether a local snapshot is being encoded, and whether a snapshot from the leader is being
+   * decoded.
+   */
   #isEncoding = false;
   #isDecoding = false;
   /** A decoded snapshot that is ready to install. `#drain` clears it. */
@@ -171,8 +187,8 @@ export class RaftNode {
   }
 
   /**
-   * Opens a node from the state in its store. Restores the state machine, and then asynchronously applies the commands
-   * that are known to be committed.
+   * Opens a node from the state in its store. Restores the state machine, and then asynchronously
+   * applies the commands that are known to be committed.
    *
    * @throws {RaftLogCorruptError | StoreFailedError}
    * @throws the reason of `signal`.
@@ -218,29 +234,35 @@ export class RaftNode {
     return statusOf(this.#core, this.#failure);
   }
 
-  /** Whether this node is the leader. Cheaper than `status`, because it is checked for every applied command. */
+  /**
+   * Whether this node is the leader. Cheaper than `status`, because it is checked for every applied
+   * command.
+   */
   get isLeader(): boolean {
     return this.#failure === null && this.#core.role === "leader";
   }
 
-  /** Whether this node is the leader and the only voter. If so, no entry can commit without this node. */
+  /**
+   * Whether this node is the leader and the only voter. If so, no entry can commit without this
+   * node.
+   */
   get isSoleVoter(): boolean {
     return isSoleLeader(this.#core);
   }
 
   /**
-   * Milliseconds since the last confirmed contact with a quorum, or `Infinity`. The leader measures from the send time
-   * of the last heartbeat round that a quorum acknowledged (0 for a single voter). A follower measures from the
-   * leader's last message. After a loss of contact, new contact counts only once this node has applied the entries
-   * that were committed in the meantime.
+   * Milliseconds since the last confirmed contact with a quorum, or `Infinity`. The leader measures
+   * from the send time of the last heartbeat round that a quorum acknowledged (0 for a single
+   * voter). A follower measures from the leader's last message. After a loss of contact, new
+   * contact counts only once this node has applied the entries that were committed in the meantime.
    */
   quorumContactMs(): number {
     return this.#contact.ageMs(this.#core, this.#options.clock.nowMs());
   }
 
   /**
-   * Leader only: milliseconds for which a member that lacks committed entries has made no progress. Returns 0 if the
-   * member is not stalled, or if this node is not the leader.
+   * Leader only: milliseconds for which a member that lacks committed entries has made no progress.
+   * Returns 0 if the member is not stalled, or if this node is not the leader.
    */
   stalledMs(id: number): number {
     const { leaderTimeoutTicks, progress } = this.#core.state;
@@ -249,11 +271,13 @@ export class RaftNode {
   }
 
   /**
-   * Reports that the process of node `id` appears to be down. If it is the leader, an election starts without waiting
-   * for the timeout. A false report is safe, and has no effect while a majority has contact with the leader.
+   * Reports that the process of node `id` appears to be down. If it is the leader, an election
+   * starts without waiting for the timeout. A false report is safe, and has no effect while a
+   * majority has contact with the leader.
    *
-   * Voters campaign one after another, highest id first, because they all detect the failure at the same time.
-   * Otherwise two could win their pre-votes and split the vote, leaving no leader for a full timeout.
+   * Voters campaign one after another, highest id first, because they all detect the failure at the
+   * same time. Otherwise two could win their pre-votes and split the vote, leaving no leader for a
+   * full timeout.
    */
   onLeaderDown(id: number): void {
     const core = this.#core;
@@ -273,7 +297,10 @@ export class RaftNode {
     });
   }
 
-  /** Steps down without a successor. Unlike a transfer, this needs no follower that has the whole log. */
+  /**
+   * Steps down without a successor. Unlike a transfer, this needs no follower that has the whole
+   * log.
+   */
   resign(): void {
     this.#guard(() => {
       this.#core.resign();
@@ -312,8 +339,9 @@ export class RaftNode {
   }
 
   /**
-   * Delays the last chunk of a snapshot until the state machine has decoded the complete snapshot. Raft tolerates the
-   * delay, and the core never counts an entry as applied before the state machine has it.
+   * Delays the last chunk of a snapshot until the state machine has decoded the complete snapshot.
+   * Raft tolerates the delay, and the core never counts an entry as applied before the state
+   * machine has it.
    */
   #decodeAndStep(chunk: SnapshotChunk): void {
     // The leader resends a chunk that gets no reply.
@@ -342,8 +370,8 @@ export class RaftNode {
   }
 
   /**
-   * Proposes a command of at most 1 MiB. The caller must not modify it afterwards. Resolves with the state machine's
-   * result once the command is applied on this node.
+   * Proposes a command of at most 1 MiB. The caller must not modify it afterwards. Resolves with
+   * the state machine's result once the command is applied on this node.
    *
    * @throws {NotRaftLeaderError} the command was not appended
    * @throws {ProposalDroppedError} the command will never be committed
@@ -368,8 +396,8 @@ export class RaftNode {
   }
 
   /**
-   * A barrier for linearizable reads. Resolves when the local state machine has applied everything that was
-   * acknowledged before this call. Returns the read index.
+   * A barrier for linearizable reads. Resolves when the local state machine has applied everything
+   * that was acknowledged before this call. Returns the read index.
    *
    * @throws {RaftTimeoutError | BusyError | RaftStoppedError}
    */
@@ -403,7 +431,8 @@ export class RaftNode {
   }
 
   /**
-   * Leader only: adds `id` as a learner, unless it is already a member. Resolves when the change is committed.
+   * Leader only: adds `id` as a learner, unless it is already a member. Resolves when the change is
+   * committed.
    *
    * @throws {NotRaftLeaderError | MembershipChangeError} nothing was appended
    * @throws {RaftTimeoutError} the change may still be committed
@@ -416,14 +445,17 @@ export class RaftNode {
   }
 
   /**
-   * Leader only: promotes a learner to voter once it has caught up. Throws the same errors as `addLearner`. Also throws
-   * if `isWanted` returns false when the change is about to be proposed.
+   * Leader only: promotes a learner to voter once it has caught up. Throws the same errors as
+   * `addLearner`. Also throws if `isWanted` returns false when the change is about to be proposed.
    */
   promote(id: number, options: WaitOptions & { isWanted?: () => boolean }): Promise<void> {
     return this.replaceVoters({ promote: [id], demote: [] }, options);
   }
 
-  /** Leader only: promotes learners and demotes voters in one change. Throws the same errors as `promote`. */
+  /**
+   * Leader only: promotes learners and demotes voters in one change. Throws the same errors as
+   * `promote`.
+   */
   replaceVoters(
     { demote, promote }: { promote: readonly number[]; demote: readonly number[] },
     options: WaitOptions & { isWanted?: () => boolean },
@@ -435,7 +467,10 @@ export class RaftNode {
     });
   }
 
-  /** Leader only: removes a node. A leader that removes itself steps down. Throws the same errors as `addLearner`. */
+  /**
+   * Leader only: removes a node. A leader that removes itself steps down. Throws the same errors as
+   * `addLearner`.
+   */
   removeNode(id: number, options: WaitOptions): Promise<void> {
     return this.#changeMembership({ remove: [id] }, {
       ...options,
@@ -469,8 +504,9 @@ export class RaftNode {
   }
 
   /**
-   * Proposes a change as soon as the core allows it. Resolves when its final configuration is committed. Nothing is
-   * proposed if `isDone` is already true for the current configuration. `isWanted` is checked just before proposing.
+   * Proposes a change as soon as the core allows it. Resolves when its final configuration is
+   * committed. Nothing is proposed if `isDone` is already true for the current configuration.
+   * `isWanted` is checked just before proposing.
    */
   async #changeMembership(
     change: MembershipChange,
@@ -544,7 +580,10 @@ export class RaftNode {
     return this.#options.clock.nowMs() + options.timeoutMs;
   }
 
-  /** Schedules the next tick unless one is scheduled. Ticks that were missed during a process pause are skipped. */
+  /**
+   * Schedules the next tick unless one is scheduled. Ticks that were missed during a process pause
+   * are skipped.
+   */
   #scheduleTick(): void {
     if (this.#stopped) return;
     this.#tick ??= this.#options.clock.after(TICK_MS, () => this.#onTick());
@@ -563,7 +602,10 @@ export class RaftNode {
     if (!this.#isQuiescent()) this.#scheduleTick();
   }
 
-  /** Whether the log on disk is known to be corrupt. The node continues from memory, but can't restart. */
+  /**
+   * Whether the log on disk is known to be corrupt. The node continues from memory, but can't
+   * restart.
+   */
   get isLogCorrupt(): boolean {
     return this.#durable.isCorrupt;
   }
@@ -581,7 +623,9 @@ export class RaftNode {
       this.#proposals.size + this.#reads.size + this.#conditions.size === 0;
   }
 
-  /** Schedules processing of the core's output. All inputs in one event loop turn share a `Ready`. */
+  /**
+   * Schedules processing of the core's output. All inputs in one event loop turn share a `Ready`.
+   */
   #schedule(): void {
     this.#scheduleTick();
     if (this.#drainScheduled || this.#stopped) return;
@@ -613,7 +657,8 @@ export class RaftNode {
   #proposeQueued(): void {
     if (this.#queue.length === 0) return;
     const queue = this.#queue.splice(0);
-    // Copy the commands. The log retains them for a long time, and a view would pin its entire underlying buffer.
+    // Copy the commands. The log retains them for a long time, and a view would pin its entire
+    // underlying buffer.
     const proposal = this.#core.propose(copyToSharedBuffer(queue.map(({ command }) => command)));
     if (proposal.ok) {
       const { firstIndex, term } = proposal;
@@ -707,7 +752,8 @@ export class RaftNode {
 
   #compact(index: number, data: Uint8Array): void {
     if (data.length > MAX_SNAPSHOT_BYTES) {
-      // Failing here would stop every node of the group at the same entry, so let the log grow instead.
+      // Failing here would stop every node of the group at the same entry, so let the log grow
+      // instead.
       const sizes = { snapshotBytes: data.length, snapshotBytesMax: MAX_SNAPSHOT_BYTES };
       const event = "raft: snapshot is too large; the log cannot be compacted";
       this.#options.logger.log("error", event, sizes);
@@ -718,7 +764,10 @@ export class RaftNode {
     this.#core.compact(index, data);
   }
 
-  /** Runs `work`, and stops the node if it throws. An error means a bug or corrupt state, so continuing is unsafe. */
+  /**
+   * Runs `work`, and stops the node if it throws. An error means a bug or corrupt state, so
+   * continuing is unsafe.
+   */
   #guard(work: () => void): void {
     try {
       if (!this.#stopped) work();
@@ -747,7 +796,10 @@ export class RaftNode {
   }
 }
 
-/** Writes a new group's initial state. On a full disk, waits for free space or until the signal aborts. */
+/**
+ * Writes a new group's initial state. On a full disk, waits for free space or until the signal
+ * aborts.
+ */
 async function begin(
   log: DurableRaftLog,
   state: RestoredState,

@@ -41,7 +41,10 @@ class Client {
     this.group.clock.after(1 + this.group.random.below(20), () => this.#go());
   }
 
-  /** Checks that a read is linearizable: it must reflect everything that was acknowledged before it started. */
+  /**
+   * Checks that a read is linearizable: it must reflect everything that was acknowledged before it
+   * started.
+   */
   #read(): void {
     const { node } = this.group.members[this.group.random.below(3)]!;
     if (node === null) return;

@@ -1,9 +1,13 @@
 /**
- * The leader's view of one follower's replication progress, with flow control. A follower is in one of three states:
+ * The leader's view of one follower's replication progress, with flow control. A follower is in one
+ * of three states:
  *
- * - *probe*: the last matching index is unknown. The leader sends one message and waits for the reply.
- * - *replicate*: messages are pipelined within a window, without waiting for replies (thesis §10.2.1).
- * - *snapshot*: the entries that the follower needs were compacted. The leader sends the snapshot in chunks.
+ * - *probe*: the last matching index is unknown. The leader sends one message and waits for the
+ *   reply.
+ * - *replicate*: messages are pipelined within a window, without waiting for replies (thesis
+ *   §10.2.1).
+ * - *snapshot*: the entries that the follower needs were compacted. The leader sends the snapshot
+ *   in chunks.
  *
  * @module
  */
@@ -19,13 +23,21 @@ export class Progress {
   match: number;
   /** Index of the next entry to send. */
   next: number;
-  /** In *probe*: whether a probe is in flight. Its reply, or the next heartbeat reply, allows another probe. */
+  /**
+   * In *probe*: whether a probe is in flight. Its reply, or the next heartbeat reply, allows
+   * another probe.
+   */
   probeSent = false;
-  /** Whether the follower has replied since the last quorum check. Initially true, as a new leader's grace period. */
+  /**
+   * Whether the follower has replied since the last quorum check. Initially true, as a new leader's
+   * grace period.
+   */
   recentlyActive = true;
   /** Number of quorum checks since the follower's last reply. */
   #missedChecks = Infinity;
-  /** Consecutive quorum checks in which the follower lacked committed entries and made no progress. */
+  /**
+   * Consecutive quorum checks in which the follower lacked committed entries and made no progress.
+   */
   #stalledChecks = 0;
   #checkedMatch = 0;
   /** The latest heartbeat round that the follower has acknowledged. */
@@ -138,7 +150,10 @@ export class InflightWindow {
     while ((this.#messages[0]?.lastIndex ?? Infinity) <= index) this.freeOldest();
   }
 
-  /** Frees the oldest message, which may have been lost. The reply to the next message reveals any loss. */
+  /**
+   * Frees the oldest message, which may have been lost. The reply to the next message reveals any
+   * loss.
+   */
   freeOldest(): void {
     const oldest = this.#messages.shift();
     if (oldest) this.#bytes -= oldest.bytes;

@@ -1,5 +1,6 @@
 /**
- * Quorum calculations. In a joint configuration, a quorum is a majority of each half (thesis §3.6.2, §4.3).
+ * Quorum calculations. In a joint configuration, a quorum is a majority of each half (thesis
+ * §3.6.2, §4.3).
  *
  * @module
  */
@@ -15,9 +16,9 @@ export function majorityOf(size: number): number {
 }
 
 /**
- * Returns the largest value that a majority has reached: 5 for `[7, 3, 5]`. Returns `Infinity` for no values, so that
- * an empty half of a configuration has no effect. Does not allocate, because segment leaders call it for every replica
- * response.
+ * Returns the largest value that a majority has reached: 5 for `[7, 3, 5]`. Returns `Infinity` for
+ * no values, so that an empty half of a configuration has no effect. Does not allocate, because
+ * segment leaders call it for every replica response.
  */
 export function majorityValue(values: readonly number[]): number {
   if (values.length === 0) return Infinity;

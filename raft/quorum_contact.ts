@@ -1,9 +1,10 @@
 /**
- * Measures the time since this node's last confirmed contact with a quorum. Leader leases use it to stop an isolated
- * node early. Safety does not depend on it.
+ * Measures the time since this node's last confirmed contact with a quorum. Leader leases use it to
+ * stop an isolated node early. Safety does not depend on it.
  *
- * When a network partition heals, a node receives messages from the leader before it has the entries that were
- * committed in the meantime. Contact therefore counts only after the node has applied those entries.
+ * When a network partition heals, a node receives messages from the leader before it has the
+ * entries that were committed in the meantime. Contact therefore counts only after the node has
+ * applied those entries.
  *
  * @module
  */
@@ -13,20 +14,29 @@ import { isFromLeader, type Message } from "./messages.ts";
 
 /** Options of {@link QuorumContact}. */
 export interface QuorumContactOptions {
-  /** After a longer gap in contact (ms), this node may have missed committed entries, even within one term. */
+  /**
+   * After a longer gap in contact (ms), this node may have missed committed entries, even within
+   * one term.
+   */
   contactGapMsMax: number;
-  /** Resolves when this node has applied everything that was committed before the call. Rejects after `timeoutMs`. */
+  /**
+   * Resolves when this node has applied everything that was committed before the call. Rejects
+   * after `timeoutMs`.
+   */
   catchUp: (timeoutMs: number) => Promise<unknown>;
 }
 
 /**
- * Timeout for catching up. It exceeds `contactGapMsMax`, because replies can be slow on congested or distant links.
- * With a shorter timeout, such a node might never regain its lease. A late reply is still valid unless contact was
- * lost again.
+ * Timeout for catching up. It exceeds `contactGapMsMax`, because replies can be slow on congested
+ * or distant links. With a shorter timeout, such a node might never regain its lease. A late reply
+ * is still valid unless contact was lost again.
  */
 const CATCH_UP_MS = 5000;
 
-/** Tracks quorum contact for `RaftNode`, which reports every message and every step of the core to it. */
+/**
+ * Tracks quorum contact for `RaftNode`, which reports every message and every step of the core to
+ * it.
+ */
 export class QuorumContact {
   readonly #options: QuorumContactOptions;
   /** Time of the last contact at which this node was caught up. */
@@ -82,8 +92,9 @@ export class QuorumContact {
   }
 
   /**
-   * A new term counts as lost contact. An election can start without a timeout (`RaftNode.onLeaderDown`), so a
-   * network partition of 100 ms is enough for this node's segments to fail over.
+   * A new term counts as lost contact. An election can start without a timeout
+   * (`RaftNode.onLeaderDown`), so a network partition of 100 ms is enough for this node's segments
+   * to fail over.
    */
   #recordContact(atMs: number, term: number): void {
     if (term !== this.#term || atMs - this.#lastContactMs > this.#options.contactGapMsMax) {

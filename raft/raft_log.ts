@@ -7,7 +7,8 @@
  *        │      stable  ≤ submitted ≤ last
  * ```
  *
- * `committed` and `stable` are independent, because a majority of other disks may be faster than the local one.
+ * `committed` and `stable` are independent, because a majority of other disks may be faster than
+ * the local one.
  *
  * @module
  */
@@ -92,7 +93,9 @@ export class RaftLog {
     return this.#entries[index - this.#baseIndex - 1];
   }
 
-  /** Whether a log that ends at this location is at least as up to date as this log (paper §5.4.1). */
+  /**
+   * Whether a log that ends at this location is at least as up to date as this log (paper §5.4.1).
+   */
   isUpToDate(location: LogLocation): boolean {
     return location.term > this.lastTerm ||
       (location.term === this.lastTerm && location.index >= this.lastIndex);
@@ -115,7 +118,10 @@ export class RaftLog {
     this.#submitFrom = Math.min(this.#submitFrom, index);
   }
 
-  /** Returns entries starting at `index`, up to `maxBytes`. The first entry is returned regardless of its size. */
+  /**
+   * Returns entries starting at `index`, up to `maxBytes`. The first entry is returned regardless
+   * of its size.
+   */
   slice(index: number, maxBytes: number): Entry[] {
     const start = index - this.#baseIndex - 1;
     assert(start >= 0, `entry ${index} has not been compacted`);
@@ -137,7 +143,10 @@ export class RaftLog {
     return this.#entries.slice(start);
   }
 
-  /** Returns up to `maxEntries` committed entries that are not yet applied, and marks them as applied. */
+  /**
+   * Returns up to `maxEntries` committed entries that are not yet applied, and marks them as
+   * applied.
+   */
   takeCommitted(maxEntries: number): Entry[] {
     if (this.#applied === this.#committed) return [];
     const start = this.#applied - this.#baseIndex;
@@ -165,9 +174,10 @@ export class RaftLog {
   }
 
   /**
-   * Returns the last entry at or before `index` whose term is at most `term`. After a rejected append, the logs can
-   * match only there or earlier, so one step skips all conflicting entries of a term (paper §5.3). The follower uses
-   * this to compute its hint, and the leader to locate the hint in its own log.
+   * Returns the last entry at or before `index` whose term is at most `term`. After a rejected
+   * append, the logs can match only there or earlier, so one step skips all conflicting entries of
+   * a term (paper §5.3). The follower uses this to compute its hint, and the leader to locate the
+   * hint in its own log.
    */
   findConflictByTerm(index: number, term: number): LogLocation {
     let at = Math.min(index, this.lastIndex);
@@ -175,7 +185,10 @@ export class RaftLog {
     return { index: at, term: this.termAt(at) ?? 0 };
   }
 
-  /** The index up to which to compact after a snapshot at `index`. Later entries are retained for slow followers. */
+  /**
+   * The index up to which to compact after a snapshot at `index`. Later entries are retained for
+   * slow followers.
+   */
   retentionIndex(index: number, keep: { entries: number; bytes: number }): number {
     let at = index;
     let bytes = 0;

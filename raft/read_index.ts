@@ -1,13 +1,15 @@
 /**
  * Linearizable reads without a log entry (thesis §6.4).
  *
- * When a read arrives, the leader records its commit index and sends a heartbeat round. It grants the read once a
- * quorum has confirmed its leadership. A round that was sent before the read does not count. A new leader's commit
- * index may be stale until it commits an entry in its term, so reads wait until then.
+ * When a read arrives, the leader records its commit index and sends a heartbeat round. It grants
+ * the read once a quorum has confirmed its leadership. A round that was sent before the read does
+ * not count. A new leader's commit index may be stale until it commits an entry in its term, so
+ * reads wait until then.
  *
- * Reads share rounds, and at most one round for reads is in flight. Consumers that poll idle partitions cause hundreds
- * of rounds per second. To save messages, a round goes only to the members that were the first to acknowledge the
- * previous round. If they do not reply, the next tick sends a round to all members.
+ * Reads share rounds, and at most one round for reads is in flight. Consumers that poll idle
+ * partitions cause hundreds of rounds per second. To save messages, a round goes only to the
+ * members that were the first to acknowledge the previous round. If they do not reply, the next
+ * tick sends a round to all members.
  *
  * @module
  */
@@ -37,8 +39,8 @@ export function handleRead(
 /**
  * Handles a follower's read index request. The follower retries if it gets no reply.
  *
- * Like a heartbeat reply, the request proves that its sender was still in this term after the read started. If the
- * leader and the sender form a quorum, as with three voters, no round is needed.
+ * Like a heartbeat reply, the request proves that its sender was still in this term after the read
+ * started. If the leader and the sender form a quorum, as with three voters, no round is needed.
  */
 export function handleReadRequest(state: CoreState, { from, requestId }: ReadRequest): void {
   if (
@@ -68,7 +70,10 @@ function enqueue(state: CoreState, read: { from: number; requestId: number }): v
   if (!isRoundInFlight) startRound(state);
 }
 
-/** Grants the reads that the last confirmed round covers. Starts the next round if more reads are pending. */
+/**
+ * Grants the reads that the last confirmed round covers. Starts the next round if more reads are
+ * pending.
+ */
 export function confirmReads(state: CoreState): void {
   const previousRound = state.quorumRound;
   state.quorumRound = Math.min(

@@ -1,6 +1,7 @@
 /**
- * Reads that wait for a read index. Reads that arrive in the same event loop turn share one request. A request without
- * a reply is retried, at the new leader if there is one. A late reply is still valid.
+ * Reads that wait for a read index. Reads that arrive in the same event loop turn share one
+ * request. A request without a reply is retried, at the new leader if there is one. A late reply is
+ * still valid.
  *
  * @module
  */
@@ -32,8 +33,8 @@ export class ReadQueue {
   #count = 0;
 
   /**
-   * Request ids start at a random number. Otherwise a reply from before a restart could match a new request and return
-   * a stale index.
+   * Request ids start at a random number. Otherwise a reply from before a restart could match a new
+   * request and return a stale index.
    */
   constructor(random: Random) {
     this.#nextId = random.below(0x10_0000) * 0x1_0000_0000 + random.nextU32();

@@ -16,8 +16,8 @@ import { confirmReads, serveEarlyReads } from "./read_index.ts";
 import { startSnapshot } from "./snapshot_transfer.ts";
 
 /**
- * Sends all entries that the in-flight windows allow. Runs once per `Ready`, not per proposal, so that proposals are
- * batched.
+ * Sends all entries that the in-flight windows allow. Runs once per `Ready`, not per proposal, so
+ * that proposals are batched.
  */
 export function flushAppends(state: CoreState): void {
   for (const [id, progress] of state.progress) {
@@ -36,8 +36,8 @@ function sendAppend(state: CoreState, id: number, progress: Progress): void {
   assert(progress.next >= 1, "the first entry has index 1");
   if (prevTerm === undefined) return startSnapshot(state, id, progress);
   const entries = state.log.slice(progress.next, state.limits.appendBytes);
-  // The entries need not be durable on the leader yet. The leader counts toward the quorum only once they are, and
-  // followers can form a majority without it (thesis §10.2.1).
+  // The entries need not be durable on the leader yet. The leader counts toward the quorum only
+  // once they are, and followers can form a majority without it (thesis §10.2.1).
   state.send({
     type: "AppendRequest",
     to: id,
@@ -99,8 +99,9 @@ function handleAccepted(state: CoreState, progress: Progress, reply: AppendReply
 }
 
 /**
- * Leader only: commits entries that are durable on a quorum. ⛔ Entries of earlier terms commit only with an entry of
- * the current term. Until then, another leader could overwrite them (paper §5.4.2, figure 8; thesis §3.6.2).
+ * Leader only: commits entries that are durable on a quorum. ⛔ Entries of earlier terms commit only
+ * with an entry of the current term. Until then, another leader could overwrite them (paper §5.4.2,
+ * figure 8; thesis §3.6.2).
  */
 export function maybeCommit(state: CoreState): void {
   const index = Math.min(
@@ -131,7 +132,8 @@ export function handleHeartbeatReply(state: CoreState, reply: HeartbeatReply): v
   progress.onContact();
   progress.ackedRound = Math.max(progress.ackedRound, reply.round);
   confirmReads(state);
-  // The follower is reachable, so unacknowledged messages may have been lost. Resend, at most once per heartbeat.
+  // The follower is reachable, so unacknowledged messages may have been lost. Resend, at most once
+  // per heartbeat.
   progress.probeSent = false;
   if (progress.state !== "replicate") return;
   if (progress.inflight.full) progress.inflight.freeOldest();
@@ -142,8 +144,9 @@ export function handleHeartbeatReply(state: CoreState, reply: HeartbeatReply): v
 export function handleAppend(state: CoreState, request: AppendRequest): void {
   const { log } = state;
   if (request.prevIndex < log.committed) {
-    // A late or duplicate message. Committed entries match the leader's (leader completeness), so skip them. Later
-    // entries may follow: while the local disk is stalled, the leader gets no reply and resends from the same index.
+    // A late or duplicate message. Committed entries match the leader's (leader completeness), so
+    // skip them. Later entries may follow: while the local disk is stalled, the leader gets no
+    // reply and resends from the same index.
     const entries = request.entries.slice(log.committed - request.prevIndex);
     if (entries.length === 0) return state.acknowledge(request.from, log.committed);
     return handleAppend(state, {
@@ -178,7 +181,8 @@ export function handleAppend(state: CoreState, request: AppendRequest): void {
 }
 
 /**
- * Removes conflicting entries, and returns the entries that are not in the log yet (paper, figure 2, steps 3 and 4).
+ * Removes conflicting entries, and returns the entries that are not in the log yet (paper, figure
+ * 2, steps 3 and 4).
  */
 function dropConflicts(state: CoreState, entries: readonly Entry[]): readonly Entry[] {
   for (let i = 0; i < entries.length; i++) {
@@ -190,6 +194,7 @@ function dropConflicts(state: CoreState, entries: readonly Entry[]): readonly En
       return entries.slice(i);
     }
   }
-  // The log already has all of them. Do not truncate later entries, because this message may be stale.
+  // The log already has all of them. Do not truncate later entries, because this message may be
+  // stale.
   return [];
 }

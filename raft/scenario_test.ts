@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { Scenario } from "../tests/helpers/raft/mod.ts";
 
 const folder = new URL("testdata/", import.meta.url);
-/** `deno test -A raft/scenario_test.ts -- --rewrite` updates the transcripts. Review the diff afterwards. */
+/**
+ * `deno test -A raft/scenario_test.ts -- --rewrite` updates the transcripts. Review the diff
+ * afterwards.
+ */
 const rewrite = Deno.args.includes("--rewrite");
 
 const files = [...Deno.readDirSync(folder)].map(({ name }) => name).filter((name) =>

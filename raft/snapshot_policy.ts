@@ -1,6 +1,7 @@
 /**
- * Decides when to take a snapshot: after a number of entries or bytes, and only once the log has grown by the size of
- * the last snapshot. Writing snapshots then costs about as much as writing the entries (thesis §5.1.3).
+ * Decides when to take a snapshot: after a number of entries or bytes, and only once the log has
+ * grown by the size of the last snapshot. Writing snapshots then costs about as much as writing the
+ * entries (thesis §5.1.3).
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Transfers snapshots in chunks (paper §7, figure 13). The receiver requests the next offset, so an interrupted
- * transfer resumes where it stopped. A new leader or a new snapshot restarts the transfer.
+ * Transfers snapshots in chunks (paper §7, figure 13). The receiver requests the next offset, so an
+ * interrupted transfer resumes where it stopped. A new leader or a new snapshot restarts the
+ * transfer.
  *
  * @module
  */
@@ -17,7 +18,10 @@ export function startSnapshot(state: CoreState, id: number, progress: Progress):
   sendSnapshotChunk(state, id, progress);
 }
 
-/** Sends the next chunk. After the last chunk, resends it, because the reply reveals the follower's state. */
+/**
+ * Sends the next chunk. After the last chunk, resends it, because the reply reveals the follower's
+ * state.
+ */
 function sendSnapshotChunk(state: CoreState, id: number, progress: Progress): void {
   const snapshot = progress.snapshot!;
   const chunkBytes = state.limits.snapshotChunkBytes;
@@ -55,7 +59,8 @@ export function handleSnapshotReply(state: CoreState, reply: SnapshotReply): voi
   const snapshot = progress.snapshot;
   if (snapshot === null || snapshot.index !== reply.index) return;
   if (reply.nextOffset > snapshot.data.length) return;
-  // This chunk was just sent, so the reply is probably a duplicate. If it is not, a later tick resends the chunk.
+  // This chunk was just sent, so the reply is probably a duplicate. If it is not, a later tick
+  // resends the chunk.
   if (reply.nextOffset === progress.snapshotOffset) return;
   progress.snapshotOffset = reply.nextOffset;
   // If the snapshot is complete, the follower acknowledges it when it is durable.
@@ -70,7 +75,8 @@ export function handleSnapshotChunk(state: CoreState, chunk: SnapshotChunk): voi
     return state.acknowledge(chunk.from, log.committed);
   }
   if (log.termAt(chunk.index) === chunk.indexTerm) {
-    // The log already has these entries. Skip the snapshot and retain the later entries (figure 13, step 6).
+    // The log already has these entries. Skip the snapshot and retain the later entries (figure 13,
+    // step 6).
     state.incoming = null;
     log.commitTo(chunk.index);
     return state.acknowledge(chunk.from, chunk.index);
@@ -90,7 +96,9 @@ export function handleSnapshotChunk(state: CoreState, chunk: SnapshotChunk): voi
   state.acknowledge(chunk.from, chunk.index);
 }
 
-/** Returns the complete snapshot if this chunk completes it, or `null`. Does not change the state. */
+/**
+ * Returns the complete snapshot if this chunk completes it, or `null`. Does not change the state.
+ */
 export function snapshotCompletedBy(
   { incoming, log, term }: Pick<CoreState, "incoming" | "log" | "term">,
   chunk: SnapshotChunk,
@@ -103,7 +111,10 @@ export function snapshotCompletedBy(
   return isEnd && isWanted ? concatBytes([...chunks, chunk.data]) : null;
 }
 
-/** Chunks from different leaders must not be mixed, because their snapshots at one index may differ in encoding. */
+/**
+ * Chunks from different leaders must not be mixed, because their snapshots at one index may differ
+ * in encoding.
+ */
 function isChunkOf(incoming: CoreState["incoming"], chunk: SnapshotChunk): boolean {
   return incoming !== null && incoming.leaderTerm === chunk.term &&
     incoming.index === chunk.index && incoming.indexTerm === chunk.indexTerm &&

@@ -1,6 +1,6 @@
 /**
- * Pending calls of a Raft node, each with a deadline. The node checks all deadlines on every tick, so the calls need no
- * timers.
+ * Pending calls of a Raft node, each with a deadline. The node checks all deadlines on every tick,
+ * so the calls need no timers.
  *
  * @module
  */
@@ -36,8 +36,9 @@ export class ProposalWaiters {
   }
 
   add(index: number, waiter: Waiter<Applied> & { term: number }): void {
-    // A pending proposal at the same index was truncated. It may still be committed, because another node may have it
-    // and become leader (figure 8). This node would not detect that, so the outcome is unknown.
+    // A pending proposal at the same index was truncated. It may still be committed, because
+    // another node may have it and become leader (figure 8). This node would not detect that, so
+    // the outcome is unknown.
     this.#byIndex.get(index)?.reject(
       new OutcomeUnknownError(
         `The command at entry ${index} was truncated from this node's log, but may still be committed.`,

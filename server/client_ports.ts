@@ -36,7 +36,10 @@ export interface ClientPortDeps
   readonly state: () => MetadataState;
 }
 
-/** Returns the listener, which accepts no connection before its `start`, and the advertised addresses. */
+/**
+ * Returns the listener, which accepts no connection before its `start`, and the advertised
+ * addresses.
+ */
 export async function listenForClients(
   deps: ClientPortDeps,
 ): Promise<{ addresses: Address[]; clients: ClientListener }> {
@@ -70,7 +73,8 @@ export async function listenForClients(
           isLocal: config.clients.every(({ listen }) => isLoopback(listen.host)),
         }),
       }),
-      // With a certificate, the network layer terminates TLS. Without one, a TLS client must be rejected or it hangs.
+      // With a certificate, the network layer terminates TLS. Without one, a TLS client must be
+      // rejected or it hangs.
       tls: null,
     },
     clock: world.clock,

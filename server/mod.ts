@@ -1,6 +1,6 @@
 /**
- * A Walrus node. `startNode(config, world)` starts one. Clock, randomness, network and disk are injected through
- * `World`, so any number of nodes can run in one process.
+ * A Walrus node. `startNode(config, world)` starts one. Clock, randomness, network and disk are
+ * injected through `World`, so any number of nodes can run in one process.
  *
  * The layers, from the top down. A layer uses only those below it.
  *

@@ -1,5 +1,6 @@
 /**
- * The life cycle of a node: it opens the log store, the network and Raft, starts the services, and shuts them down.
+ * The life cycle of a node: it opens the log store, the network and Raft, starts the services, and
+ * shuts them down.
  *
  * @module
  */
@@ -86,7 +87,10 @@ import type { Node, NodeInspection, NodeWorld } from "./types.ts";
 import { NodeAccess } from "./node_access.ts";
 import { ClientTable } from "./reports/mod.ts";
 
-/** Time that a starting node waits for its registration in the cluster before it serves clients, in milliseconds. */
+/**
+ * Time that a starting node waits for its registration in the cluster before it serves clients, in
+ * milliseconds.
+ */
 const ANNOUNCE_TIMEOUT_MS = 10_000;
 
 /** Owns all components of a node. Only `startNode` creates one. */
@@ -115,7 +119,10 @@ export class RunningNode implements Node {
   readonly #shutdown: Shutdown;
   #resolveStopped!: (reason: Error | null) => void;
   #stopping: Promise<void> | null = null;
-  /** Whether the cluster may have recorded this node epoch. If so, a failed start must not roll it back. */
+  /**
+   * Whether the cluster may have recorded this node epoch. If so, a failed start must not roll it
+   * back.
+   */
   #isAnnounced = false;
   /** Set when the cluster has permanently rejected this node. */
   #rejection: DirectoryRejectedError | null = null;
@@ -124,8 +131,9 @@ export class RunningNode implements Node {
   readonly #startAbort = new AbortController();
   #isServing = false;
   /**
-   * Whether local metadata includes everything that was committed before this start. It stays true after this node's
-   * removal. Otherwise requests in progress would lose their rights, and clients treat that error as fatal.
+   * Whether local metadata includes everything that was committed before this start. It stays true
+   * after this node's removal. Otherwise requests in progress would lose their rights, and clients
+   * treat that error as fatal.
    */
   #isUpToDate = false;
 
@@ -212,8 +220,9 @@ export class RunningNode implements Node {
   }
 
   /**
-   * Whether the cluster has users, or `null` if unknown. ⛔ A node with peers may have missed the creation of the first
-   * user, so it rejects unauthenticated clients while this is `null`. That matters only once the node serves clients.
+   * Whether the cluster has users, or `null` if unknown. ⛔ A node with peers may have missed the
+   * creation of the first user, so it rejects unauthenticated clients while this is `null`. That
+   * matters only once the node serves clients.
    */
   get #mayHaveUsers(): boolean | null {
     const { hadUsers, peers } = this.#identity;
@@ -242,7 +251,8 @@ export class RunningNode implements Node {
     const { clock, disk, random } = this.#world;
     this.#identityFile = await openIdentity(disk, this.nodeId, random);
     this.#identitySaver = new IdentitySaver(this.#identityFile, { clock, jobs: this.jobs });
-    // ⛔ Open the log store before any write. If files are missing, the directory must remain untouched.
+    // ⛔ Open the log store before any write. If files are missing, the directory must remain
+    // untouched.
     this.#store = await openNodeStore(this.#config, this.#world, {
       logger: this.#logger,
       urgent: this.#urgent,
@@ -351,9 +361,9 @@ export class RunningNode implements Node {
   }
 
   /**
-   * An alternative to {@link start} that returns whether another node has a cluster, and otherwise runs
-   * `beforeBootstrap`. It listens, so that liveness probes succeed during a long restore. Its identity is never saved,
-   * because the restore owns the directory.
+   * An alternative to {@link start} that returns whether another node has a cluster, and otherwise
+   * runs `beforeBootstrap`. It listens, so that liveness probes succeed during a long restore. Its
+   * identity is never saved, because the restore owns the directory.
    */
   async findClusterOrPrepare(signal: AbortSignal): Promise<boolean> {
     const { clock, random } = this.#world;
@@ -427,7 +437,10 @@ export class RunningNode implements Node {
     this.#resolveStopped(null);
   }
 
-  /** Binds the client and Raft ports. This comes first because other components need the actual port numbers. */
+  /**
+   * Binds the client and Raft ports. This comes first because other components need the actual port
+   * numbers.
+   */
   async #listen(): Promise<void> {
     const { clock, random, network } = this.#world;
     const config = this.#config;
@@ -537,7 +550,8 @@ export class RunningNode implements Node {
     };
     const acceptance = admit(view, hello, side);
     const isEarly = clusterId === null && side === "incoming" && "reject" in acceptance;
-    // A rejection without a code means that the caller lacks this node's password, so the caller is not recorded.
+    // A rejection without a code means that the caller lacks this node's password, so the caller is
+    // not recorded.
     if (isEarly && acceptance.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
     if (isEarly && acceptance.code === RejectionCode.noCluster) {
       return { ...acceptance, reject: acceptance.reject + this.#election.ballotText };
@@ -557,9 +571,10 @@ export class RunningNode implements Node {
   };
 
   /**
-   * ⛔ Stops this node if it is the only voter and an unknown cluster member connects. That means that this node's data
-   * directory was rolled back to a time when it was the only node. As the only voter it elects itself and contacts no
-   * peer, so no peer can reject it. It would continue as a second cluster (split brain).
+   * ⛔ Stops this node if it is the only voter and an unknown cluster member connects. That means
+   * that this node's data directory was rolled back to a time when it was the only node. As the
+   * only voter it elects itself and contacts no peer, so no peer can reject it. It would continue
+   * as a second cluster (split brain).
    */
   async #stopIfUnknownMember({ nodeId, incarnation, raftAddress }: Hello): Promise<void> {
     const isUnknownNode = () => {
@@ -571,7 +586,8 @@ export class RunningNode implements Node {
     // A node that has just started may not have applied its log yet.
     await raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS });
     if (!isUnknownNode()) return;
-    // The rollback may be deliberate, with the other node left running by mistake. The advice covers that case.
+    // The rollback may be deliberate, with the other node left running by mistake. The advice
+    // covers that case.
     const why = rolledBackText(this.nodeId, `node ${nodeId} join since`);
     const peerAddress = formatAddress(raftAddress);
     this.#rejectDirectory(
@@ -704,14 +720,20 @@ export class RunningNode implements Node {
     if (why !== null) this.#rejectDirectory(why);
   }
 
-  /** Handles this node's removal from the cluster. A serving node shuts down gracefully, and a starting one fails. */
+  /**
+   * Handles this node's removal from the cluster. A serving node shuts down gracefully, and a
+   * starting one fails.
+   */
   #onRemoved(): void {
     if (!this.#isServing) return this.#rejectDirectory(removedText(this.nodeId));
     this.#logger.log("info", removedText(this.nodeId));
     this.stop();
   }
 
-  /** Handles a permanent rejection of the data directory. A serving node stops, and a starting one fails. */
+  /**
+   * Handles a permanent rejection of the data directory. A serving node stops, and a starting one
+   * fails.
+   */
   #rejectDirectory(why: string, options?: ErrorOptions): void {
     this.#rejection ??= new DirectoryRejectedError(why, options);
     this.#disconnectPeers();
@@ -720,8 +742,9 @@ export class RunningNode implements Node {
   }
 
   /**
-   * Handles a storage failure. The node disconnects from its peers, so that its partitions fail over. If it stayed
-   * connected, the peers would keep placing new segments on it, and none of its partitions could fail over.
+   * Handles a storage failure. The node disconnects from its peers, so that its partitions fail
+   * over. If it stayed connected, the peers would keep placing new segments on it, and none of its
+   * partitions could fail over.
    */
   #isolate(error: Error): void {
     if (this.#stopping) return;
@@ -731,7 +754,10 @@ export class RunningNode implements Node {
     this.#broker = localReadsOnlyBroker(this.#services!.broker, wireMessage(error), { isOnlyNode });
   }
 
-  /** After this call the node sends nothing to its peers, and returns no result that needs their confirmation. */
+  /**
+   * After this call the node sends nothing to its peers, and returns no result that needs their
+   * confirmation.
+   */
   #disconnectPeers(): void {
     this.#rpcServer?.close();
     this.#peers?.close();
@@ -762,7 +788,8 @@ export class RunningNode implements Node {
     }
     const own = nodes.get(this.nodeId);
     this.#isUpToDate ||= this.#isRegistered;
-    // While this node replays the metadata log, it encounters earlier incarnations with the same id.
+    // While this node replays the metadata log, it encounters earlier incarnations with the same
+    // id.
     const isOwn = own?.incarnation === this.#identity.incarnation;
     if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, this.#store?.get(RAFT_LOG_NAME))) {
       const cause = new UnusableDirectoryError(

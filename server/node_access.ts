@@ -99,7 +99,10 @@ export class NodeAccess {
     return this.#sources === "" ? {} : { [LOGIN_SOURCES]: this.#sources };
   }
 
-  /** Loads the code for external logins, without waiting for a provider. Call it before the node registers. */
+  /**
+   * Loads the code for external logins, without waiting for a provider. Call it before the node
+   * registers.
+   */
   async open(metadata: Metadata): Promise<void> {
     const { clusterSecret, config: { clientCertificates, issuers = [] }, jobs } = this.#deps;
     const { clock, http, random, readConfigFile } = this.#deps.world;
@@ -125,7 +128,10 @@ export class NodeAccess {
     });
   }
 
-  /** Records in metadata that the cluster has external logins, if this node has any. It retries in the background. */
+  /**
+   * Records in metadata that the cluster has external logins, if this node has any. It retries in
+   * the background.
+   */
   async start(metadata: Metadata): Promise<void> {
     const { areUsersKnown, jobs, world: { random } } = this.#deps;
     if (this.#sources === "" || metadata.state.users.hasExternalLogins) return;
@@ -167,7 +173,9 @@ export class NodeAccess {
   }
 }
 
-/** Returns the settings that decide who a client is, as text. `check` compares them between nodes. */
+/**
+ * Returns the settings that decide who a client is, as text. `check` compares them between nodes.
+ */
 function sourcesOf({ clientCertificates: tls, issuers = [] }: NodeConfig): string {
   const sources = issuers.map(({ audiences, groupsClaim, name, url, userClaim }) =>
     `${name}=${url} (audience ${audiences.toSorted()}, claims ${userClaim} and ${groupsClaim})`

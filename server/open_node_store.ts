@@ -14,8 +14,9 @@ import { isFenceLogName, markerLogNames } from "./replication/mod.ts";
 const MIB = 1024 * 1024;
 
 /**
- * Returns the disk space reserved for metadata, segment fences and `urgentLogs`. It lets a node with a full disk start,
- * vote and trim topics. Stores with custom limits, as in simulations, have no reserve by default.
+ * Returns the disk space reserved for metadata, segment fences and `urgentLogs`. It lets a node
+ * with a full disk start, vote and trim topics. Stores with custom limits, as in simulations, have
+ * no reserve by default.
  */
 function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
   if (bounds?.storage !== undefined && bounds.reserve === undefined) return {};
@@ -26,17 +27,17 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
 }
 
 /**
- * ⛔ A node relies on these logs after any crash. If it missed the loss of their last records, it could vote twice, elect
- * a leader that lacks committed entries, or accept a fenced writer.
+ * ⛔ A node relies on these logs after any crash. If it missed the loss of their last records, it
+ * could vote twice, elect a leader that lacks committed entries, or accept a fenced writer.
  */
 function needsProvenEnd(name: string): boolean {
   return name === RAFT_LOG_NAME || isFenceLogName(name) || isCounterLogName(name);
 }
 
 /**
- * Derives the log store's buffer limits from the memory budget. The buffer pool holds the pending writes, plus a partly
- * filled chunk at each end. Journal records stay in these buffers until a checkpoint, so the pool's size also limits
- * the journal bytes between checkpoints.
+ * Derives the log store's buffer limits from the memory budget. The buffer pool holds the pending
+ * writes, plus a partly filled chunk at each end. Journal records stay in these buffers until a
+ * checkpoint, so the pool's size also limits the journal bytes between checkpoints.
  */
 function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
   const { checkpointEveryJournalBytes, checkpointEveryJournalBytesMin, chunkBytes } =
@@ -54,8 +55,9 @@ function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
 }
 
 /**
- * Calls `openLogStore`, and propagates its errors. `urgent` names additional logs that may use the reserved space. With
- * `isMember`, the directory belongs to a cluster, so the log store must already exist.
+ * Calls `openLogStore`, and propagates its errors. `urgent` names additional logs that may use the
+ * reserved space. With `isMember`, the directory belongs to a cluster, so the log store must
+ * already exist.
  */
 export async function openNodeStore(
   config: NodeConfig,

@@ -1,6 +1,7 @@
 /**
- * Runs the components that use a node's log store, Raft and network. It fixes the order in which they start, stop and
- * receive metadata changes. `wiring/` creates them. Policy belongs in the components.
+ * Runs the components that use a node's log store, Raft and network. It fixes the order in which
+ * they start, stop and receive metadata changes. `wiring/` creates them. Policy belongs in the
+ * components.
  *
  * @module
  */
@@ -35,7 +36,10 @@ import { type Endpoints, serve } from "./rpc/mod.ts";
 import type { ServicesDeps } from "./wiring/base.ts";
 import { type Components, wireComponents } from "./wiring/mod.ts";
 
-/** Owns the node's replication, cluster management, features and broker. `node.ts` creates, starts and stops it. */
+/**
+ * Owns the node's replication, cluster management, features and broker. `node.ts` creates, starts
+ * and stops it.
+ */
 export class Services {
   readonly broker: ClusterBroker;
   readonly features: Features;
@@ -114,11 +118,12 @@ export class Services {
   }
 
   /**
-   * Starts to serve replicas and to send the rollback counter. It first determines which local replicas may have lost
-   * acknowledged writes, for example in a power loss ("uncertain" replicas).
+   * Starts to serve replicas and to send the rollback counter. It first determines which local
+   * replicas may have lost acknowledged writes, for example in a power loss ("uncertain" replicas).
    *
-   * ⛔ This must wait until the cluster has registered this node epoch as the latest of its data directory, and Raft has
-   * accepted the node as a follower with an intact log. Otherwise a rolled-back node would vouch for lost records.
+   * ⛔ This must wait until the cluster has registered this node epoch as the latest of its data
+   * directory, and Raft has accepted the node as a follower with an intact log. Otherwise a
+   * rolled-back node would vouch for lost records.
    */
   async #startReplicas(): Promise<void> {
     const { events, logger, machine, rollbackDetector, peers, self, world: { clock } } = this.#deps;
@@ -191,7 +196,8 @@ function endpointsOf(components: Components): Endpoints[] {
   ];
 }
 
-// The three orders are sets, so each component runs at its first position. The spread adds the remaining features.
+// The three orders are sets, so each component runs at its first position. The spread adds the
+// remaining features.
 
 function startOrderOf(components: Components): Set<Pick<Feature, "start">> {
   const { base, features } = components;

@@ -35,9 +35,14 @@ export const SHUTDOWN_MS = {
   lastHandover: 1000,
   peerRequests: 2000,
 } as const;
-/** Shortens the last two steps if the others were slow. Many supervisors kill a process after 10 s. */
+/**
+ * Shortens the last two steps if the others were slow. Many supervisors kill a process after 10 s.
+ */
 const TOTAL_MS_MAX = 9000;
-/** Interval at which a redirecting node checks that its clients still have another node, in milliseconds. */
+/**
+ * Interval at which a redirecting node checks that its clients still have another node, in
+ * milliseconds.
+ */
 const PEER_CHECK_MS = 100;
 
 /** Dependencies of {@link Shutdown}. */
@@ -46,7 +51,10 @@ export interface ShutdownDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly clients: () => Pick<ClientListener, "drain" | "finishWhenIdle" | "redirect">;
-  /** `null` if the cluster has rejected this node. It must then take part in nothing, not even in a handover. */
+  /**
+   * `null` if the cluster has rejected this node. It must then take part in nothing, not even in a
+   * handover.
+   */
   readonly services: () =>
     | Pick<Services, "availability" | "liveness" | "raftLeadership" | "segments">
     | null;
@@ -54,7 +62,9 @@ export interface ShutdownDeps {
   readonly close: () => Promise<void>;
 }
 
-/** Owns the phase of a node's shutdown, and runs its steps. `RunningNode` calls {@link run} once. */
+/**
+ * Owns the phase of a node's shutdown, and runs its steps. `RunningNode` calls {@link run} once.
+ */
 export class Shutdown {
   readonly #deps: ShutdownDeps;
   #phase: Phase = "serving";
@@ -122,7 +132,10 @@ export class Shutdown {
     await withLimit(clock, SHUTDOWN_MS.idleClients, disconnected);
   }
 
-  /** Transfers the leadership that this node has gained since the handover, and awaits forwarded requests. */
+  /**
+   * Transfers the leadership that this node has gained since the handover, and awaits forwarded
+   * requests.
+   */
   async #drainPeers(deadlineMs: number): Promise<void> {
     const { clock, services } = this.#deps;
     const { availability, raftLeadership, segments } = services()!;

@@ -5,7 +5,10 @@ import { silentLogger, sleep } from "../world/mod.ts";
 import type { Services } from "./services.ts";
 import { Shutdown, SHUTDOWN_MS } from "./shutdown.ts";
 
-/** Stops a node whose clients never leave. Each step needs `stepMs`. Returns the times of the events. */
+/**
+ * Stops a node whose clients never leave. Each step needs `stepMs`. Returns the times of the
+ * events.
+ */
 async function stop({ nodes = [1, 2], stepMs }: { nodes?: number[]; stepMs: number }) {
   const clock = new SimClock();
   const times: Record<string, number> = {};

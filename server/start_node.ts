@@ -10,15 +10,18 @@ import { RunningNode } from "./node.ts";
 import type { Node, NodeWorld } from "./types.ts";
 
 /**
- * Starts a node on the world's disk. On an empty disk it creates a cluster of one, or joins the cluster at
- * `config.join`. Otherwise it recovers its previous state. Resolves when the node serves clients.
+ * Starts a node on the world's disk. On an empty disk it creates a cluster of one, or joins the
+ * cluster at `config.join`. Otherwise it recovers its previous state. Resolves when the node serves
+ * clients.
  *
  * @throws {NetworkError} when the node can't listen on an address.
- * @throws {ForeignDirectoryError | DiskError} when the data belongs to another node, or can't be read.
+ * @throws {ForeignDirectoryError | DiskError} when the data belongs to another node, or can't be
+ * read.
  * @throws {RejectedError} when the cluster rejects the node.
- * @throws {DirectoryRejectedError} when the cluster has removed this data directory's node, or the directory belongs to
- * another cluster.
- * @throws the reason of `signal`, if it aborts the start. The signal has no effect on a running node.
+ * @throws {DirectoryRejectedError} when the cluster has removed this data directory's node, or the
+ * directory belongs to another cluster.
+ * @throws the reason of `signal`, if it aborts the start. The signal has no effect on a running
+ * node.
  */
 export async function startNode(
   config: NodeConfig,
@@ -41,7 +44,10 @@ export async function startNode(
   return node;
 }
 
-/** Runs {@link NodeWorld.beforeBootstrap} unless a cluster exists. Returns the configuration to start with. */
+/**
+ * Runs {@link NodeWorld.beforeBootstrap} unless a cluster exists. Returns the configuration to
+ * start with.
+ */
 async function prepareBootstrap(
   config: NodeConfig,
   { ownerListener: _, ...world }: NodeWorld,

@@ -27,11 +27,13 @@ export interface Node {
   readonly clientAddresses: readonly Address[];
   /** The advertised address for peers. */
   readonly raftAddress: Address;
-  /** Resolves when the node has stopped: with `null` after {@link stop}, otherwise with the reason. */
+  /**
+   * Resolves when the node has stopped: with `null` after {@link stop}, otherwise with the reason.
+   */
   readonly stopped: Promise<Error | null>;
   /**
-   * Shuts down gracefully: transfers leadership, syncs, and marks the data directory clean. Further calls return the
-   * same promise.
+   * Shuts down gracefully: transfers leadership, syncs, and marks the data directory clean. Further
+   * calls return the same promise.
    */
   stop(): Promise<void>;
   /** The node's client operations, without authorization checks. */
@@ -51,7 +53,9 @@ export interface NodeInspection {
   segments: Segments;
   storageQuotas: StorageQuotas;
   memory: MemoryBudget;
-  /** The ids of the Raft voters. During a configuration change, it has those of both configurations. */
+  /**
+   * The ids of the Raft voters. During a configuration change, it has those of both configurations.
+   */
   voters: readonly number[];
   readonly raft: RaftStatus;
   /** `null` if the node has no bucket. */

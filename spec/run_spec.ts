@@ -1,22 +1,25 @@
 /**
- * `deno task spec`: runs TLC on every configuration in `spec/models/` and compares the result with the expected one.
+ * `deno task spec`: runs TLC on every configuration in `spec/models/` and compares the result with
+ * the expected one.
  *
- * A configuration is for `WalrusProperties.tla`, unless its first line names another module: `\* Module: Transactions`.
- * Each other module has its own directory, such as `models/transactions/`.
+ * A configuration is for `WalrusProperties.tla`, unless its first line names another module:
+ * `\* Module: Transactions`. Each other module has its own directory, such as
+ * `models/transactions/`.
  *
- * The header of a configuration states the expected result: `\* Expect: pass`, or `\* Expect: violation of X` for a
- * model with a disabled rule. Finding no violation there is also a failure, because the model cannot detect the bug.
- * Models with too many states also have a line `\* Simulate: N traces of D steps` before it. For these, TLC checks N
- * random behaviors with a fixed seed.
+ * The header of a configuration states the expected result: `\* Expect: pass`, or
+ * `\* Expect: violation of X` for a model with a disabled rule. Finding no violation there is also
+ * a failure, because the model cannot detect the bug. Models with too many states also have a line
+ * `\* Simulate: N traces of D steps` before it. For these, TLC checks N random behaviors with a
+ * fixed seed.
  *
  * Requires Java 11 or newer and the TLA+ tools jar, which is not part of this repository:
- * `TLA2TOOLS_JAR=/path/to/tla2tools.jar deno task spec [--large] [--workers=N] [--jobs=N] [--minutes=N] [NAME…]`.
- * If either is missing, the task fails.
+ * `TLA2TOOLS_JAR=/path/to/tla2tools.jar deno task spec [--large] [--workers=N] [--jobs=N]
+ * [--minutes=N] [NAME…]`. If either is missing, the task fails.
  *
- * NAME selects a file, such as `crash` or `transactions/offsets`, a module's directory, or `replication` for the
- * models of `WalrusProperties.tla`. `--large` includes the
- * `large/` directories, whose models otherwise run only by name. `--jobs` runs several models concurrently. `--minutes`
- * stops a model after that time and prints its progress.
+ * NAME selects a file, such as `crash` or `transactions/offsets`, a module's directory, or
+ * `replication` for the models of `WalrusProperties.tla`. `--large` includes the `large/`
+ * directories, whose models otherwise run only by name. `--jobs` runs several models concurrently.
+ * `--minutes` stops a model after that time and prints its progress.
  *
  * @module
  */
@@ -28,7 +31,10 @@ const HEAP_MEGABYTES = 600;
 /** Default number of TLC threads. With one thread, TLC finds the shortest counterexamples. */
 const WORKERS = 1;
 const SIMULATION_SEED = 7;
-/** Disables Java's optimizing compiler, which costs more than it saves in a run of one or two minutes. */
+/**
+ * Disables Java's optimizing compiler, which costs more than it saves in a run of one or two
+ * minutes.
+ */
 const QUICK_START = "-XX:TieredStopAtLevel=1";
 /** Polling interval for TLC's CPU time, in milliseconds. Linux reports it in ticks of 10 ms. */
 const CPU_POLL_MS = 200;
@@ -136,7 +142,9 @@ function chosenModels({ isLarge, names }: { names: string[]; isLarge: boolean })
   });
 }
 
-/** Returns the paths of the configurations in a directory, followed by those in its subdirectories. */
+/**
+ * Returns the paths of the configurations in a directory, followed by those in its subdirectories.
+ */
 function configurationsIn(folder: string): string[] {
   const entries = [...Deno.readDirSync(new URL(`${folder}/`, import.meta.url))];
   const paths = (some: Deno.DirEntry[]) => some.map(({ name }) => `${folder}/${name}`).sort();
@@ -146,7 +154,10 @@ function configurationsIn(folder: string): string[] {
   ];
 }
 
-/** Reads the comments at the top of a configuration: its module, its description and the expected result. */
+/**
+ * Reads the comments at the top of a configuration: its module, its description and the expected
+ * result.
+ */
 function headOf(path: string): Omit<Model, "name"> {
   const whole = Deno.readTextFileSync(new URL(path, import.meta.url));
   const [line = "", module = MODULE_DEFAULT] = /^\\\* Module: (\w+)\n/m.exec(whole) ?? [];
@@ -161,7 +172,9 @@ function headOf(path: string): Omit<Model, "name"> {
   return { path, module, about, violation: match[4] ?? null, simulation, bounds };
 }
 
-/** Formats the nonzero constants whose names start with `Max`: "MaxTransactions 2, MaxFailovers 1". */
+/**
+ * Formats the nonzero constants whose names start with `Max`: "MaxTransactions 2, MaxFailovers 1".
+ */
 function limitsOf(text: string): string {
   return [...text.matchAll(/\b(Max\w+) = ([1-9]\d*)/g)]
     .map(([, name, value]) => `${name} ${value}`).join(", ");
@@ -237,7 +250,8 @@ async function check(
 function cpuSecondsOf(pid: number): number | null {
   try {
     const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
-    // Start after the name, which may contain any character. The next field is 3 (state). The times are 14 and 15.
+    // Start after the name, which may contain any character. The next field is 3 (state). The times
+    // are 14 and 15.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
   } catch {
@@ -274,7 +288,9 @@ function parseOutput(output: string): Omit<Outcome, "durationS" | "cpuS"> {
   };
 }
 
-/** Parses the output of TLC's simulation mode, which reports neither distinct states nor the depth. */
+/**
+ * Parses the output of TLC's simulation mode, which reports neither distinct states nor the depth.
+ */
 function parseSimulationOutput(output: string): Omit<Outcome, "durationS" | "cpuS"> {
   const outcome = parseOutput(output);
   const generated = /^The number of states generated: ([\d,]+)/m.exec(output)?.[1];

@@ -13,8 +13,9 @@ import {
 } from "./mod.ts";
 
 /**
- * Production limits, with small files. A frame can hold gap records for 2^33 positions. No log counts as busy, so that
- * journaled records are still in the journal at the crash, and aren't moved to extents in the background.
+ * Production limits, with small files. A frame can hold gap records for 2^33 positions. No log
+ * counts as busy, so that journaled records are still in the journal at the crash, and aren't moved
+ * to extents in the background.
  */
 const LIMITS = { fileBytesMin: 1024 * 1024, busyLogBytesMin: 512 * 1024 };
 

@@ -1,5 +1,6 @@
 /**
- * The log store, which ties together the group commit, the journal, the checkpoints and the data files.
+ * The log store, which ties together the group commit, the journal, the checkpoints and the data
+ * files.
  *
  * @module
  */
@@ -95,7 +96,10 @@ interface WalStoreOptions
   lastCommitFile: string | null;
 }
 
-/** Implements {@link LogStore}. Owns all logs and the components that write them. Created by `openLogStore`. */
+/**
+ * Implements {@link LogStore}. Owns all logs and the components that write them. Created by
+ * `openLogStore`.
+ */
 export class WalStore implements LogStore {
   readonly recovery: RecoveryReport;
   /** See {@link LogReader}. */
@@ -165,8 +169,8 @@ export class WalStore implements LogStore {
     });
     validateUniqueNames(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
     for (const log of image.logs) if (log.id !== CATALOG_LOG_ID) this.#add(log);
-    // ⛔ Retain the old journal until this process has written its own checkpoints. If power is lost before they are
-    // written, the next recovery replays the old journal again.
+    // ⛔ Retain the old journal until this process has written its own checkpoints. If power is lost
+    // before they are written, the next recovery replays the old journal again.
     const last = image.logs.find(({ id }) => id === CATALOG_LOG_ID) ??
       newLogImage(CATALOG_LOG_ID, "catalog", null);
     const log = new LogState(last, { files, durability: "each" });
@@ -365,7 +369,10 @@ export class WalStore implements LogStore {
     );
   }
 
-  /** Wraps the waiter of an append that may use reserved space, so that a disk-full error also reaches the reserve. */
+  /**
+   * Wraps the waiter of an append that may use reserved space, so that a disk-full error also
+   * reaches the reserve.
+   */
   #watchReserve(
     waiter: AppendWaiter,
     access: NonNullable<ReturnType<Reserve["accessFor"]>>,
@@ -423,7 +430,8 @@ export class WalStore implements LogStore {
     for (;;) {
       const { changes } = log;
       this.#assertWritable(log);
-      // The retained records must be durable first, because recovery does not scan before a truncation point.
+      // The retained records must be durable first, because recovery does not scan before a
+      // truncation point.
       await this.#commit.sync();
       this.#assertWritable(log);
       if (position === log.endPosition) return;
@@ -434,7 +442,8 @@ export class WalStore implements LogStore {
         this.#requireInExtents(log, { position: end, changes });
         continue;
       }
-      // Records that moved during or after the synced cycle are durable only in the journal, so sync again.
+      // Records that moved during or after the synced cycle are durable only in the journal, so
+      // sync again.
       if (log.extentsSyncedPosition < position) continue;
       const truncation = await this.reader.pointAt(log, position);
       if (log.changes !== changes) continue;
@@ -442,8 +451,9 @@ export class WalStore implements LogStore {
       const lastControl = lastExtent === undefined || lastExtent.lastControl < 0
         ? -1
         : await this.reader.lastControlFrame(log, lastExtent, truncation.point.position);
-      // Retry if appends arrived in the meantime, because they must be written first. ⛔ Also retry after a concurrent
-      // truncation or trim. It may have freed the extents found here, and this truncation would restore them to the log.
+      // Retry if appends arrived in the meantime, because they must be written first. ⛔ Also retry
+      // after a concurrent truncation or trim. It may have freed the extents found here, and this
+      // truncation would restore them to the log.
       const isUnchanged = !this.#isClosed && log.changes === changes && !log.isDirty &&
         log.endPosition === log.extentsWritten.position &&
         log.extents[truncation.extentIndex] === lastExtent && !log.isClosed;
@@ -468,8 +478,9 @@ export class WalStore implements LogStore {
       this.#assertWritable(log);
       if (log.changes !== changes) continue;
       if (point.position <= log.start.position) return; // A concurrent trim finished first.
-      // The extents may have changed during the read. Extents that are allocated but not yet written may follow the
-      // written ones, so a position at the written end may no longer map to the extent that was found.
+      // The extents may have changed during the read. Extents that are allocated but not yet
+      // written may follow the written ones, so a position at the written end may no longer map to
+      // the extent that was found.
       const isUnchanged = log.extentAt(position) === extentIndex ||
         position === log.extentsWritten.position || position === log.writtenPosition;
       if (isUnchanged) return await this.#trimHead(log, point);
@@ -479,8 +490,9 @@ export class WalStore implements LogStore {
   }
 
   /**
-   * Starts this process's journal epoch. Must be called before the first append. If the disk is full, the epoch starts
-   * with the first append that finds free space. While the disk is full, reads succeed and appends are rejected.
+   * Starts this process's journal epoch. Must be called before the first append. If the disk is
+   * full, the epoch starts with the first append that finds free space. While the disk is full,
+   * reads succeed and appends are rejected.
    *
    * @throws {DiskError}
    */
@@ -567,7 +579,8 @@ export class WalStore implements LogStore {
         tail.laidOutControl = lastControl;
         tail.index?.truncate(point.position);
       }
-      // Frames after the truncation point still have valid checksums. Shrink the extent so that no scan accepts them.
+      // Frames after the truncation point still have valid checksums. Shrink the extent so that no
+      // scan accepts them.
       tail.sizeBytes = tail.usedBytes;
       tail.markTailStale();
       const start = tail.start + tail.range.length;
@@ -648,7 +661,8 @@ export class WalStore implements LogStore {
       if (failure === null) {
         await this.#moveAllToExtents().catch(() => {});
       }
-      // Wait even after a failure. A move in progress may still create a file, and the disk may be closed next.
+      // Wait even after a failure. A move in progress may still create a file, and the disk may be
+      // closed next.
       await this.#commit.idle();
       this.#commit.stop();
       await this.#checkpoints.idle();
@@ -656,7 +670,8 @@ export class WalStore implements LogStore {
       // ⛔ The clean flag guarantees that no data is missing, so all files must be synced first.
       this.#throwIfFailed();
       await this.#commit.syncDirtyFiles();
-      // If records remain only in the journal, the shutdown is not clean, because the next start must replay them.
+      // If records remain only in the journal, the shutdown is not clean, because the next start
+      // must replay them.
       if (this.#commit.journaled.bytes === 0) await this.#markClean();
     } finally {
       await this.#recorder.close();
@@ -691,7 +706,10 @@ export class WalStore implements LogStore {
     }
   }
 
-  /** Throws if a full disk kept records out of the log's extents. Truncation, trimming and verification need them. */
+  /**
+   * Throws if a full disk kept records out of the log's extents. Truncation, trimming and
+   * verification need them.
+   */
   #requireInExtents(log: LogState, expected: { position: number; changes: number }): void {
     if (
       log.extentsWritten.position >= expected.position || log.isClosed ||
@@ -723,10 +741,15 @@ function logIdsExhaustedError(): DiskFullError {
   );
 }
 
-/** Shared empty result. It avoids allocations when `damage` is polled for tens of thousands of logs. */
+/**
+ * Shared empty result. It avoids allocations when `damage` is polled for tens of thousands of logs.
+ */
 const NO_CORRUPTION: readonly CorruptRange[] = [];
 
-/** Implements {@link Log}. It extends {@link LogState}, so that an append touches only one object per log. */
+/**
+ * Implements {@link Log}. It extends {@link LogState}, so that an append touches only one object
+ * per log.
+ */
 class WalLog extends LogState implements Log {
   /** Whether the log may use all of the reserved space. */
   readonly isCriticalLog: boolean;

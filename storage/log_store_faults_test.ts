@@ -44,7 +44,10 @@ async function work(store: LogStore): Promise<Map<string, string[]>> {
   return acknowledged;
 }
 
-/** Checks that all acknowledged entries are present and in order. Rejected ones may be present at most once. */
+/**
+ * Checks that all acknowledged entries are present and in order. Rejected ones may be present at
+ * most once.
+ */
 async function check(store: LogStore, acknowledged: Map<string, string[]>): Promise<void> {
   for (const [name, expected] of acknowledged) {
     const log = store.get(name);
@@ -230,8 +233,8 @@ async function smallStore({ isClean }: { isClean: boolean }): Promise<{
 }
 
 /**
- * Opens a corrupted copy and reads all logs. Every entry must be unchanged, and every missing entry must be
- * reported: by an error, by `damage`, by a torn tail, or by `certain` being false.
+ * Opens a corrupted copy and reads all logs. Every entry must be unchanged, and every missing entry
+ * must be reported: by an error, by `damage`, by a torn tail, or by `certain` being false.
  */
 async function mustReportLosses(
   drive: SimDrive,

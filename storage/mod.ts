@@ -1,8 +1,9 @@
 /**
- * The storage engine. It stores many logs in shared, preallocated files, so that one sync covers the appends of all
- * logs (docs/internals/storage.md). Start with `common/types.ts`, which defines the interfaces and their guarantees.
- * `layout/frame.ts`, `layout/catalog_record.ts` and `layout/checkpoint.ts` document the on-disk format.
- * Depends only on `world/`. Callers inject the disk and the checksum function; `disk/` has the real implementations.
+ * The storage engine. It stores many logs in shared, preallocated files, so that one sync covers
+ * the appends of all logs (docs/internals/storage.md). Start with `common/types.ts`, which defines
+ * the interfaces and their guarantees. `layout/frame.ts`, `layout/catalog_record.ts` and
+ * `layout/checkpoint.ts` document the on-disk format. Depends only on `world/`. Callers inject the
+ * disk and the checksum function; `disk/` has the real implementations.
  *
  * @module
  */

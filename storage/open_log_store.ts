@@ -1,5 +1,6 @@
 /**
- * Opens the log store in a directory, either by recovering an existing store or by creating a new one.
+ * Opens the log store in a directory, either by recovering an existing store or by creating a new
+ * one.
  *
  * @module
  */
@@ -37,7 +38,10 @@ import {
 } from "./recovery/mod.ts";
 import { isNoSpace, type ReserveOptions } from "./writing/mod.ts";
 
-/** Maximum number of recovery attempts. Recovery restarts if a second read of the same data returns different bytes. */
+/**
+ * Maximum number of recovery attempts. Recovery restarts if a second read of the same data returns
+ * different bytes.
+ */
 const RECOVERIES_MAX = 3;
 
 /** Injected dependencies of a log store. */
@@ -47,7 +51,9 @@ export interface LogStoreWorld {
   clock: Clock;
   random: Random;
   logger?: Logger;
-  /** The CRC-32C function. Defaults to the table-driven one; the native shim's is ten times as fast. */
+  /**
+   * The CRC-32C function. Defaults to the table-driven one; the native shim's is ten times as fast.
+   */
   crc?: Crc32c;
 }
 
@@ -58,16 +64,20 @@ export interface LogStoreOptions {
   /** The host's boot id; see `Log.certain`. Default: unknown. */
   bootId?: string;
   /**
-   * Returns the names of empty marker logs to create. Only one recovery reports a power loss or unproven ends, so the
-   * markers carry that across restarts. The caller deletes them once it has determined which data may be missing.
+   * Returns the names of empty marker logs to create. Only one recovery reports a power loss or
+   * unproven ends, so the markers carry that across restarts. The caller deletes them once it has
+   * determined which data may be missing.
    */
   markers?: (report: RecoveryReport) => string[];
   /**
-   * Selects the logs whose end must be proven even after a power loss in a busy store. Their synced appends also wait
-   * for a sync of the commit record. Default: none.
+   * Selects the logs whose end must be proven even after a power loss in a busy store. Their synced
+   * appends also wait for a sync of the commit record. Default: none.
    */
   needsProvenEnd?: (name: string) => boolean;
-  /** Fail instead of creating a new store if the files are missing, because their disk may not be mounted yet. */
+  /**
+   * Fail instead of creating a new store if the files are missing, because their disk may not be
+   * mounted yet.
+   */
   mustExist?: boolean;
   /** Disk space to reserve for use when the disk is full. Default: none. */
   reserve?: ReserveOptions;
@@ -78,8 +88,8 @@ export interface LogStoreOptions {
 /**
  * Opens the store in a directory, or creates one in an empty directory.
  *
- * The disk is accessed read-only until recovery has found all required files. A start with temporarily missing files
- * therefore loses no data.
+ * The disk is accessed read-only until recovery has found all required files. A start with
+ * temporarily missing files therefore loses no data.
  *
  * @throws {ForeignDirectoryError} if the directory is not a log store, or has a newer format.
  * @throws {CorruptionError} if the journal is corrupt and recovery depends on the corrupt records.
@@ -136,7 +146,8 @@ async function openOnce(world: LogStoreWorld, options: LogStoreOptions): Promise
       coldRanges: checkpoint.cold.ranges(),
       checkpoint: withoutCleanFlag(checkpoint, recovered, { crc, bootId }),
     });
-    // ⛔ Allow changes only now that all required files were found and all extents have claimed their space.
+    // ⛔ Allow changes only now that all required files were found and all extents have claimed
+    // their space.
     await files.allowChanges(disk, image.storeId);
     const { damaged, lost } = checkpoint.cold;
     if (lost.length > 0) {
@@ -165,11 +176,13 @@ async function recoverAndWriteBack(
     if (report.clean) return { checkpoint, recovered };
     const startMs = clock.nowMs();
     if (!report.powerMayHaveFailed) await clearBootId(checkpoint, image, { disk, crc });
-    // A file that contains only cold logs was synced before the checkpoint and has not been written since.
+    // A file that contains only cold logs was synced before the checkpoint and has not been written
+    // since.
     const warmFiles = [...files.all()].filter(({ number, sizeBytes }) =>
       sizeBytes === 0 || checkpoint.cold.bytesIn(number) < sizeBytes
     );
-    // ⛔ Drop the cached pages before the first write to these files. See docs/internals/crash-recovery.md.
+    // ⛔ Drop the cached pages before the first write to these files. See
+    // docs/internals/crash-recovery.md.
     await disk.reload(warmFiles.map((file) => file.disk!));
     const bytes = await writeBack(unsyncedFrames, { disk, files, key: { crc, salt: image.salt } });
     if (bytes !== null) {
@@ -178,8 +191,8 @@ async function recoverAndWriteBack(
       return { checkpoint, recovered };
     }
     if (attempt === RECOVERIES_MAX) throw new UnstableDiskError(attempt);
-    // The kernel evicted pages that a failed sync had left in the cache. Treat this as a power loss, even though the
-    // host has not rebooted.
+    // The kernel evicted pages that a failed sync had left in the cache. Treat this as a power
+    // loss, even though the host has not rebooted.
     bootId = "";
   }
 }
@@ -194,8 +207,9 @@ function emptyCheckpoint(
 }
 
 /**
- * Clears the boot id in the checkpoint. ⛔ Call it before dropping the page cache, which may hold the only copy of
- * acknowledged but unsynced records. If this process then crashes, the next one must assume that they are lost.
+ * Clears the boot id in the checkpoint. ⛔ Call it before dropping the page cache, which may hold
+ * the only copy of acknowledged but unsynced records. If this process then crashes, the next one
+ * must assume that they are lost.
  */
 async function clearBootId(
   { file }: FoundCheckpoint,
@@ -213,8 +227,8 @@ async function clearBootId(
 }
 
 /**
- * Returns the newest checkpoint for rewriting, with its clean flag cleared. If this start fails, the next one must not
- * trust the page cache.
+ * Returns the newest checkpoint for rewriting, with its clean flag cleared. If this start fails,
+ * the next one must not trust the page cache.
  */
 function withoutCleanFlag(
   { file }: FoundCheckpoint,

@@ -98,7 +98,10 @@ for (const change of ["truncateTail", "trimHead", "delete"] as const) {
   });
 }
 
-/** Trims all records in the log's extents, a given number of disk operations after an append started. */
+/**
+ * Trims all records in the log's extents, a given number of disk operations after an append
+ * started.
+ */
 async function trimWhileMovingToExtents(
   options: { tailBytes: number; steps: number },
 ): Promise<void> {

@@ -1,9 +1,10 @@
 /**
- * `deno task coverage [DIRECTORY…]` runs the unit tests, and prints the line coverage by component. Arguments limit
- * both the tests and the report to those directories. The lcov and HTML reports are written to `.cache/coverage/`.
+ * `deno task coverage [DIRECTORY…]` runs the unit tests, and prints the line coverage by component.
+ * Arguments limit both the tests and the report to those directories. The lcov and HTML reports are
+ * written to `.cache/coverage/`.
  *
- * Simulations and multi-process tests are excluded. Deno reports only files that a test has loaded, so the summary also
- * prints the number of unreported files.
+ * Simulations and multi-process tests are excluded. Deno reports only files that a test has loaded,
+ * so the summary also prints the number of unreported files.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Runs programs under a real memory limit, with cgroup v1 or v2. It needs write access to the cgroup file system.
+ * Runs programs under a real memory limit, with cgroup v1 or v2. It needs write access to the
+ * cgroup file system.
  *
  * @module
  */

@@ -16,7 +16,10 @@ export function cpuTimeUsOf(pid: number): number {
   return usedUsOf(statOf(pid));
 }
 
-/** Returns the CPU time of a process's main thread, in microseconds. In a node, that thread serves the clients. */
+/**
+ * Returns the CPU time of a process's main thread, in microseconds. In a node, that thread serves
+ * the clients.
+ */
 export function mainThreadUsOf(pid: number): number {
   return usedUsOf(statOf(`${pid}/task/${pid}`));
 }
@@ -32,7 +35,10 @@ function statOf(pid: number | string): number[] {
   return stat.slice(stat.lastIndexOf(")") + 2).split(" ").map(Number);
 }
 
-/** Returns the CPU time of all processes except this one, its descendants and kernel threads, in ticks. */
+/**
+ * Returns the CPU time of all processes except this one, its descendants and kernel threads, in
+ * ticks.
+ */
 export function otherProcessesTicks(): number {
   const all = new Map<number, number[]>();
   for (const { name } of Deno.readDirSync("/proc")) {
@@ -58,7 +64,10 @@ export function residentBytesOf(pid: number): number {
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)![1]) * BYTES_PER_KB;
 }
 
-/** Returns the host's total CPU time since boot, in ticks. `stolen` is the steal time of proc_stat(5). */
+/**
+ * Returns the host's total CPU time since boot, in ticks. `stolen` is the steal time of
+ * proc_stat(5).
+ */
 export function machineTicks(): { all: number; stolen: number } {
   const [line] = Deno.readTextFileSync("/proc/stat").split("\n");
   const ticks = line!.split(/\s+/).slice(1, 9).map(Number);
@@ -71,7 +80,10 @@ export function peakBytesOf(pid: number): number {
   return Number(/^VmHWM:\s+(\d+) kB$/m.exec(status)![1]) * BYTES_PER_KB;
 }
 
-/** Returns the JIT compiler threads of a JVM, with their CPU time in microseconds. Other processes have none. */
+/**
+ * Returns the JIT compiler threads of a JVM, with their CPU time in microseconds. Other processes
+ * have none.
+ */
 export function jvmCompilersOf(pid: number): { id: number; us: number }[] {
   return [...Deno.readDirSync(`/proc/${pid}/task`)].flatMap(({ name }) => {
     try {
@@ -84,7 +96,10 @@ export function jvmCompilersOf(pid: number): { id: number; us: number }[] {
   });
 }
 
-/** Returns the bytes that all processes have written to the block device of `path`, or `null` if it has none. */
+/**
+ * Returns the bytes that all processes have written to the block device of `path`, or `null` if it
+ * has none.
+ */
 export function deviceBytesWritten(path: string): number | null {
   const { dev } = Deno.statSync(path);
   // The encoding of makedev(3).

@@ -8,8 +8,9 @@
  * | `nightly --list` | lists the parts |
  * | `--results FILE` | also writes the results as JSON |
  *
- * It prints one line per step, then the skipped and failed tests, and finally the totals. Each step's output is written
- * to `.cache/tests/SUITE/`. A test that fails once fails the run: nothing is retried.
+ * It prints one line per step, then the skipped and failed tests, and finally the totals. Each
+ * step's output is written to `.cache/tests/SUITE/`. A test that fails once fails the run: nothing
+ * is retried.
  *
  * @module
  */
@@ -31,7 +32,10 @@ import {
 import { failUnexpectedSkips } from "./runner/skips.ts";
 import { TestRun } from "./runner/test_run.ts";
 
-/** The gate aborts after this time, so that it can print its results before CI kills it at 90 minutes. */
+/**
+ * The gate aborts after this time, so that it can print its results before CI kills it at 90
+ * minutes.
+ */
 const GATE_MINUTES_MAX = 80;
 
 const unsupported = whyUnsupportedDeno(Deno.version.deno) ?? whyUnsupportedSystem(Deno.build.os);

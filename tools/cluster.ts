@@ -69,7 +69,10 @@ async function runCluster(output: Output): Promise<number> {
   return (await Promise.all(ends)).every((isClean) => isClean) ? EXIT.ok : EXIT.failure;
 }
 
-/** Returns whether the node exited cleanly. Being killed counts as clean, because the cluster tolerates it. */
+/**
+ * Returns whether the node exited cleanly. Being killed counts as clean, because the cluster
+ * tolerates it.
+ */
 async function watch(node: LocalNode, isStopping: () => boolean, output: Output): Promise<boolean> {
   const exit = await node.exit;
   if (isStopping()) return exit.code === 0;

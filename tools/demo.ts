@@ -1,6 +1,6 @@
 /**
- * `deno task demo [FILE…]`: produces the lines of files to a local cluster, kills a node, and verifies the consumed
- * messages. It needs no setup.
+ * `deno task demo [FILE…]`: produces the lines of files to a local cluster, kills a node, and
+ * verifies the consumed messages. It needs no setup.
  *
  * @module
  */
@@ -36,7 +36,10 @@ const SOURCES = fileURLToPath(new URL("../server/**/*.ts", import.meta.url));
 const TOPIC = "demo";
 /** Number of segments that the demo fills. Leadership rotates with each segment. */
 const SEGMENTS = 24;
-/** Fraction of the lines that is consumed while producing. The remainder is consumed after the crash. */
+/**
+ * Fraction of the lines that is consumed while producing. The remainder is consumed after the
+ * crash.
+ */
 const CONCURRENT_READ_FRACTION = 0.5;
 const IN_FLIGHT = 256;
 /** A generous timeout, because the nodes share a host that may be busy. */

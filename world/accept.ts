@@ -1,5 +1,6 @@
 /**
- * Helpers for all listeners: an accept loop that survives failures, and a limit on unauthenticated connections.
+ * Helpers for all listeners: an accept loop that survives failures, and a limit on unauthenticated
+ * connections.
  *
  * @module
  */
@@ -11,22 +12,27 @@ import type { Logger } from "./logger.ts";
 import { type Connection, formatAddress, type Listener } from "./network.ts";
 
 /**
- * Backoff after a failed accept, in milliseconds. Without free file descriptors, an immediate retry would fail again.
+ * Backoff after a failed accept, in milliseconds. Without free file descriptors, an immediate retry
+ * would fail again.
  */
 const ACCEPT_BACKOFF_MS = 100;
 /**
- * Minimum interval between logged failures, in milliseconds. It applies even if some accepts succeed in between, as
- * old connections close. Ten lines per second could fill the disk.
+ * Minimum interval between logged failures, in milliseconds. It applies even if some accepts
+ * succeed in between, as old connections close. Ten lines per second could fill the disk.
  */
 const FAILURE_LOG_MS = 60_000;
-/** Estimated cost of accepting a connection, handling its first request, or closing it, in milliseconds. */
+/**
+ * Estimated cost of accepting a connection, handling its first request, or closing it, in
+ * milliseconds.
+ */
 export const CONNECTION_STEP_MS = 0.25;
 
 /**
- * Waits for a turn before accepting a connection, handling its first request, or closing it. See `Scheduler.admit()`.
+ * Waits for a turn before accepting a connection, handling its first request, or closing it. See
+ * `Scheduler.admit()`.
  *
- * Accepts share a scheduler lane with first requests, so they cannot outpace them. Connections that wait for their
- * first request are unauthenticated, and the number of those is limited.
+ * Accepts share a scheduler lane with first requests, so they cannot outpace them. Connections that
+ * wait for their first request are unauthenticated, and the number of those is limited.
  */
 export function admitConnection(scheduler: Scheduler): Promise<void> | undefined {
   return scheduler.admit("connection", CONNECTION_STEP_MS);
@@ -39,7 +45,9 @@ export interface AcceptOptions {
   who: string;
 }
 
-/** Passes each connection to `serve` until the listener is closed. Retries after a failed accept. */
+/**
+ * Passes each connection to `serve` until the listener is closed. Retries after a failed accept.
+ */
 export async function acceptAll(
   listener: Listener,
   { clock, logger, who }: AcceptOptions,
@@ -68,8 +76,9 @@ export async function acceptAll(
 }
 
 /**
- * A bounded set of connections that have not completed authentication or their TLS handshake. At the limit, it evicts
- * the oldest connection of the host that has the most, so a flood from one host does not affect other hosts.
+ * A bounded set of connections that have not completed authentication or their TLS handshake. At
+ * the limit, it evicts the oldest connection of the host that has the most, so a flood from one
+ * host does not affect other hosts.
  */
 export class PendingConnections {
   readonly #countMax: number;
@@ -130,8 +139,8 @@ export function hostOf({ remote }: Pick<Connection, "remote">): string {
 }
 
 /**
- * Returns the key for per-host limits: the IPv4 address, or the /64 prefix of an IPv6 address. Every ISP customer has
- * a /64, and therefore a practically unlimited number of addresses.
+ * Returns the key for per-host limits: the IPv4 address, or the /64 prefix of an IPv6 address.
+ * Every ISP customer has a /64, and therefore a practically unlimited number of addresses.
  */
 export function networkOf(connection: Pick<Connection, "remote">): string {
   const host = hostOf(connection);

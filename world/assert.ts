@@ -28,8 +28,8 @@ export class AssertionError extends Error {
 /**
  * Throws {@link AssertionError} unless `condition` holds. `message` states the invariant.
  *
- * ⛔ It first calls the listeners of {@link onBrokenInvariant}. Request handlers, retry loops and background jobs catch
- * errors, and that must not let the node continue with a corrupt log.
+ * ⛔ It first calls the listeners of {@link onBrokenInvariant}. Request handlers, retry loops and
+ * background jobs catch errors, and that must not let the node continue with a corrupt log.
  */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw brokenInvariant(message);
@@ -43,8 +43,8 @@ function brokenInvariant(message: string): AssertionError {
 }
 
 /**
- * Calls `listener` whenever an {@link assert} fails in this thread, before the error is thrown. `walrus serve` uses it
- * to exit, and a simulation to fail its run.
+ * Calls `listener` whenever an {@link assert} fails in this thread, before the error is thrown.
+ * `walrus serve` uses it to exit, and a simulation to fail its run.
  *
  * @returns a function that removes the listener.
  */
@@ -54,12 +54,18 @@ export function onBrokenInvariant(listener: (error: AssertionError) => void): ()
   return () => globalThis.removeEventListener(BROKEN_INVARIANT, onEvent);
 }
 
-/** Whether to run the assertions that only simulations enable. Code behind this condition must not change any state. */
+/**
+ * Whether to run the assertions that only simulations enable. Code behind this condition must not
+ * change any state.
+ */
 export function hasSlowAssertions(): boolean {
   return SIMULATIONS.count > 0;
 }
 
-/** Like {@link onBrokenInvariant}, and enables the slow assertions until the returned function is called. */
+/**
+ * Like {@link onBrokenInvariant}, and enables the slow assertions until the returned function is
+ * called.
+ */
 export function enableSlowAssertions(listener: (error: AssertionError) => void): () => void {
   const stopListening = onBrokenInvariant(listener);
   SIMULATIONS.count++;
@@ -70,8 +76,9 @@ export function enableSlowAssertions(listener: (error: AssertionError) => void):
 }
 
 /**
- * Throws {@link AssertionError} unless `condition` holds, without stopping the node. Use it where a failure cannot
- * corrupt shared state, as in codecs and sessions. Within a request, it fails that request and is logged as a bug.
+ * Throws {@link AssertionError} unless `condition` holds, without stopping the node. Use it where a
+ * failure cannot corrupt shared state, as in codecs and sessions. Within a request, it fails that
+ * request and is logged as a bug.
  */
 export function assertLocal(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(`Invariant broken: ${message}`);

@@ -6,11 +6,15 @@
 
 import type { Random } from "./random.ts";
 
-/** Maximum fraction by which a delay is randomly shortened, so that callers that failed together spread out. */
+/**
+ * Maximum fraction by which a delay is randomly shortened, so that callers that failed together
+ * spread out.
+ */
 const JITTER = 0.25;
 
 /**
- * A stateless retry policy. The caller counts its consecutive failures, so a success allocates nothing.
+ * A stateless retry policy. The caller counts its consecutive failures, so a success allocates
+ * nothing.
  *
  * @example
  * ```ts
@@ -34,7 +38,10 @@ export class Backoff {
     return this.ceilingMs(failures) * (1 - JITTER * random.nextU32() / 2 ** 32);
   }
 
-  /** The delay without jitter: `minMs` after the first failure, doubled after each further one, and at most `maxMs`. */
+  /**
+   * The delay without jitter: `minMs` after the first failure, doubled after each further one, and
+   * at most `maxMs`.
+   */
   ceilingMs(failures: number): number {
     // Cap the exponent. Otherwise the factor overflows to Infinity, and Infinity times 0 is NaN.
     return Math.min(this.minMs * 2 ** Math.min(failures - 1, 64), this.maxMs);

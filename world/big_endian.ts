@@ -1,6 +1,7 @@
 /**
- * Signed big-endian integers, as in Kafka's protocol. They are read and written byte by byte, which is cheaper than
- * creating a `DataView` per message. The `put…` functions assert that the value fits.
+ * Signed big-endian integers, as in Kafka's protocol. They are read and written byte by byte, which
+ * is cheaper than creating a `DataView` per message. The `put…` functions assert that the value
+ * fits.
  *
  * @module
  */

@@ -5,8 +5,8 @@
  */
 
 /**
- * Returns the first index below `length` for which `isBefore` is false, or `length` if there is none. All indexes for
- * which it is true must come first.
+ * Returns the first index below `length` for which `isBefore` is false, or `length` if there is
+ * none. All indexes for which it is true must come first.
  */
 export function bisect(length: number, isBefore: (index: number) => boolean): number {
   let low = 0;

@@ -1,6 +1,7 @@
 /**
- * Little-endian encoding primitives: a writer with a growable buffer, and a reader with bounds checks. All on-disk and
- * inter-node formats consist of these fields. Each format documents its own layout.
+ * Little-endian encoding primitives: a writer with a growable buffer, and a reader with bounds
+ * checks. All on-disk and inter-node formats consist of these fields. Each format documents its own
+ * layout.
  *
  * | field | bytes |
  * | ----- | ----- |
@@ -34,14 +35,17 @@ const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Default limit for a string's length. */
 const STRING_BYTES_MAX = 64 * 1024;
-/** Longer strings use the native decoder, whose call overhead equals about 20 characters of the inline loop. */
+/**
+ * Longer strings use the native decoder, whose call overhead equals about 20 characters of the
+ * inline loop.
+ */
 const SHORT_TEXT_BYTES = 24;
 /** Initial capacity of a writer, which suffices for most messages. */
 const WRITER_BYTES = 128;
 
 /**
- * A slab allocator for small arrays. Allocating an array and collecting it each take over a microsecond, regardless of
- * its size. Creating a view of an existing buffer takes a fifth of that.
+ * A slab allocator for small arrays. Allocating an array and collecting it each take over a
+ * microsecond, regardless of its size. Creating a view of an existing buffer takes a fifth of that.
  *
  * No byte is allocated twice, so callers cannot observe the shared state.
  */
@@ -67,7 +71,10 @@ class SmallArrayAllocator {
 
 const ARRAYS: Readonly<SmallArrayAllocator> = new SmallArrayAllocator();
 
-/** Copies bytes that are usually small and short-lived. The copy may share its buffer with other arrays. */
+/**
+ * Copies bytes that are usually small and short-lived. The copy may share its buffer with other
+ * arrays.
+ */
 export function copyShort(bytes: Uint8Array): Uint8Array {
   const copy = ARRAYS.take(bytes.length);
   copy.set(bytes);
@@ -86,8 +93,9 @@ export function putU64(view: DataView, at: number, value: number): void {
 }
 
 /**
- * Combines two 32-bit halves. A product with 2^32 is a double even if it is 0, and V8 boxes a double in 16 bytes. Small
- * values are therefore returned unchanged, because thousands of logs and segments each store several.
+ * Combines two 32-bit halves. A product with 2^32 is a double even if it is 0, and V8 boxes a
+ * double in 16 bytes. Small values are therefore returned unchanged, because thousands of logs and
+ * segments each store several.
  */
 export function joinHalves(low: number, high: number): number {
   return high === 0 ? low : low + high * TWO_32;
@@ -213,7 +221,8 @@ export class ByteWriter {
   }
 
   /**
-   * Encodes a string, with a fast path for ASCII, because most are short names. Returns the number of bytes written.
+   * Encodes a string, with a fast path for ASCII, because most are short names. Returns the number
+   * of bytes written.
    */
   #putText(text: string, at: number): number {
     for (let index = 0; index < text.length; index++) {
@@ -237,7 +246,10 @@ export class ByteWriter {
   }
 }
 
-/** Reads fields written by {@link ByteWriter}. Every method throws {@link MalformedError} on truncated input. */
+/**
+ * Reads fields written by {@link ByteWriter}. Every method throws {@link MalformedError} on
+ * truncated input.
+ */
 export class ByteReader {
   protected source: Uint8Array;
   /** Position of the next byte. */
@@ -308,14 +320,18 @@ export class ByteReader {
     if (short !== null) return short;
     const bytes = this.bytes(maxBytes);
     const text = DECODER.decode(bytes);
-    // Strict decoding is three times slower, so validate only strings that contain the replacement character.
+    // Strict decoding is three times slower, so validate only strings that contain the replacement
+    // character.
     if (text.includes(REPLACEMENT) && !isUtf8(bytes)) {
       throw new MalformedError(`The string near byte ${this.place} is not valid UTF-8.`);
     }
     return text;
   }
 
-  /** Fast path for a short ASCII string. Returns `null` for any other input, including invalid input. */
+  /**
+   * Fast path for a short ASCII string. Returns `null` for any other input, including invalid
+   * input.
+   */
   #shortAscii(maxBytes: number): string | null {
     const bytes = this.source;
     const start = this.place + 4;

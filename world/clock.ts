@@ -13,13 +13,19 @@ import type { Scheduler } from "./scheduler.ts";
  * @experimental
  */
 export interface Clock extends EventLoop {
-  /** Unix time in milliseconds, for logs, display and message age. It may jump, so never use it for ordering. */
+  /**
+   * Unix time in milliseconds, for logs, display and message age. It may jump, so never use it for
+   * ordering.
+   */
   wallMs(): number;
   /** The scheduler of this event loop. All potentially long-running work yields through it. */
   readonly scheduler: Scheduler;
 }
 
-/** Yields to the I/O events that are already pending. Long-running work uses `clock.scheduler` instead. */
+/**
+ * Yields to the I/O events that are already pending. Long-running work uses `clock.scheduler`
+ * instead.
+ */
 export function nextTurn(clock: Pick<Clock, "soon">): Promise<void> {
   return new Promise((resolve) => clock.soon(resolve));
 }

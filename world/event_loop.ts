@@ -23,8 +23,8 @@ export interface EventLoop {
   /** Runs `task` once, after the I/O events that are already pending. Cheaper than a timer. */
   soon(task: () => void): void;
   /**
-   * Called from a task. Returns whether its turn had no I/O event and no other task. Absent if the runtime polls for
-   * I/O, because that reports neither.
+   * Called from a task. Returns whether its turn had no I/O event and no other task. Absent if the
+   * runtime polls for I/O, because that reports neither.
    */
   isQuiet?(): boolean;
   /** The time at which the previous turn ended, before this turn's I/O handlers ran. */

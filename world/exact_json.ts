@@ -1,13 +1,13 @@
 /**
- * JSON parsing that preserves numbers exactly. `JSON.parse` rounds 64-bit ids and high-precision amounts, and drops
- * trailing zeros.
+ * JSON parsing that preserves numbers exactly. `JSON.parse` rounds 64-bit ids and high-precision
+ * amounts, and drops trailing zeros.
  *
  * @module
  */
 
 /**
- * Matches a number that would not round-trip, such as `1.10`, `1e400` or a 64-bit id. Input without one is parsed
- * without a reviver, which is several times faster.
+ * Matches a number that would not round-trip, such as `1.10`, `1e400` or a 64-bit id. Input without
+ * one is parsed without a reviver, which is several times faster.
  */
 const INEXACT_NUMBER =
   /(?:^|[:,[\s])-?(?:\d[\d.]{15,}|\d+\.\d*0|[\d.]+[eE][+-]?\d+|(?<=-)0)(?=[\s,\]}]|$)/;
@@ -33,8 +33,8 @@ export class ExactNumber {
 }
 
 /**
- * Parses JSON. Numbers that would not round-trip become an {@link ExactNumber}, except in old browsers.
- * `JSON.stringify` restores their original notation.
+ * Parses JSON. Numbers that would not round-trip become an {@link ExactNumber}, except in old
+ * browsers. `JSON.stringify` restores their original notation.
  *
  * @throws {SyntaxError}
  */

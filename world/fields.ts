@@ -1,6 +1,6 @@
 /**
- * Declarative binary codecs: one table of fields defines both the encoding and the decoding of a format. Formats on hot
- * paths use `bytes.ts` directly.
+ * Declarative binary codecs: one table of fields defines both the encoding and the decoding of a
+ * format. Formats on hot paths use `bytes.ts` directly.
  *
  * ```ts
  * const POINT = struct<{ name: string; at: number }>({ name: string, at: u32 });
@@ -65,7 +65,10 @@ export function oneOf<const T>(values: readonly T[]): Field<T> {
   };
 }
 
-/** Reads a count and that many items. The array is not preallocated, so a corrupt count cannot exhaust memory. */
+/**
+ * Reads a count and that many items. The array is not preallocated, so a corrupt count cannot
+ * exhaust memory.
+ */
 export function readList<T>(reader: ByteReader, item: () => T, { countMax = Infinity } = {}): T[] {
   const items: T[] = [];
   const count = reader.u32();
@@ -88,8 +91,9 @@ export function list<T>(item: Field<T>, limits: { countMax?: number } = {}): Fie
 }
 
 /**
- * A dictionary-encoded list, for long lists of a few repeated objects: a {@link list} of the distinct objects, followed
- * by a list of 4-byte indexes into it. Decoding preserves object identity.
+ * A dictionary-encoded list, for long lists of a few repeated objects: a {@link list} of the
+ * distinct objects, followed by a list of 4-byte indexes into it. Decoding preserves object
+ * identity.
  */
 export function dictionaryList<T>(item: Field<T>): Field<T[]> {
   const items = list(item);
@@ -160,7 +164,10 @@ export const address: Field<Address> = mapped(string, {
   },
 });
 
-/** Unix time in milliseconds, or −1 for none. The value is clamped, because clients may send any number. */
+/**
+ * Unix time in milliseconds, or −1 for none. The value is clamped, because clients may send any
+ * number.
+ */
 export const timestamp: Field<number> = mapped(u64, {
   from: (ms) => Math.min(Math.max(ms + 1, 0), Number.MAX_SAFE_INTEGER),
   to: (stored) => stored - 1,
@@ -173,7 +180,10 @@ export function encodeField<T>(field: Field<T>, value: T): Uint8Array {
   return writer.view;
 }
 
-/** Decodes a value written by {@link encodeField}. Ignores trailing bytes, which a later version may have added. */
+/**
+ * Decodes a value written by {@link encodeField}. Ignores trailing bytes, which a later version may
+ * have added.
+ */
 export function decodeField<T>(field: Field<T>, encoded: Uint8Array): T {
   return field.read(new ByteReader(encoded));
 }

@@ -1,10 +1,11 @@
 /**
- * Checked conversions to fixed-width integers. ⛔ `DataView`, typed arrays, bit operators and FFI calls truncate
- * numbers silently. Every value that is written with a fixed width must therefore pass through one of these functions,
- * which `tests/lint_rules/fixed_widths.ts` enforces. `ByteWriter` and the `put…` functions call them.
+ * Checked conversions to fixed-width integers. ⛔ `DataView`, typed arrays, bit operators and FFI
+ * calls truncate numbers silently. Every value that is written with a fixed width must therefore
+ * pass through one of these functions, which `tests/lint_rules/fixed_widths.ts` enforces.
+ * `ByteWriter` and the `put…` functions call them.
  *
- * A failed check is a bug. Like `assertLocal`, it fails the caller: a request fails, and a commit cycle fails its log
- * store. Validate client input earlier, and return an error.
+ * A failed check is a bug. Like `assertLocal`, it fails the caller: a request fails, and a commit
+ * cycle fails its log store. Validate client input earlier, and return an error.
  *
  * Each check is one comparison that V8 inlines. The message is built only after a failure.
  *
@@ -58,7 +59,10 @@ export function asInt32(value: number): number {
   return (value | 0) === value ? value : overflow(value, "int32");
 }
 
-/** Returns the value. @throws {AssertionError} unless it is from −2^63 to 2^63. See `putInt64()` for 2^63 itself. */
+/**
+ * Returns the value.
+ * @throws {AssertionError} unless it is from −2^63 to 2^63. See `putInt64()` for 2^63 itself.
+ */
 export function asInt64(value: number): number {
   return Math.abs(value) <= 2 ** 63 ? value : overflow(value, "int64");
 }
@@ -73,7 +77,10 @@ export function asBigU64(value: bigint): bigint {
   return BigInt.asUintN(64, value) === value ? value : overflow(value, "u64");
 }
 
-/** Returns the low 32 bits, unsigned. Truncates deliberately, for hashes, bit fields and halves of wider numbers. */
+/**
+ * Returns the low 32 bits, unsigned. Truncates deliberately, for hashes, bit fields and halves of
+ * wider numbers.
+ */
 export function wrapU32(value: number): number {
   return value >>> 0;
 }

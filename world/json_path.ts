@@ -8,8 +8,8 @@
 const ELEMENTS_MAX = 10_000;
 
 /**
- * Returns the values at a path. In an array, a number selects one element, and a name applies to every element.
- * `length` also selects the length of an array.
+ * Returns the values at a path. In an array, a number selects one element, and a name applies to
+ * every element. `length` also selects the length of an array.
  *
  * @param options.includesElements Also returns the elements of an array at the end of the path.
  */

@@ -17,8 +17,8 @@ export interface LineOptions {
 }
 
 /**
- * Yields the lines of `source` without their line feeds. A CR before the line feed is preserved. Any bytes after the
- * last line feed form a final line. The caller owns the returned arrays.
+ * Yields the lines of `source` without their line feeds. A CR before the line feed is preserved.
+ * Any bytes after the last line feed form a final line. The caller owns the returned arrays.
  *
  * @throws {RangeError} as soon as a line exceeds `lengthBytesMax`, without buffering the remainder.
  */

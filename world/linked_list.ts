@@ -1,8 +1,9 @@
 /**
  * A doubly linked list, for long-lived collections that change with every request.
  *
- * A `Set` replaces its hash table every few changes. V8 allocates that table in the old generation, where it retains its
- * members until a full collection. A list allocates nothing, and a removed link points to no other.
+ * A `Set` replaces its hash table every few changes. V8 allocates that table in the old generation,
+ * where it retains its members until a full collection. A list allocates nothing, and a removed
+ * link points to no other.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Rate limiting for log lines that a client or a persistent failure can repeat. Without it, they could fill the disk.
+ * Rate limiting for log lines that a client or a persistent failure can repeat. Without it, they
+ * could fill the disk.
  *
  * @module
  */

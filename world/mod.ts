@@ -1,7 +1,8 @@
 /**
- * Interfaces for the process's environment (clock, randomness, network, disk, object store and logger), and basic
- * utilities such as codecs and the scheduler. Each interface has a real and a simulated implementation. Other modules
- * must not bypass them, which `tests/lint_rules_test.ts` checks. This module depends on no other part of Walrus.
+ * Interfaces for the process's environment (clock, randomness, network, disk, object store and
+ * logger), and basic utilities such as codecs and the scheduler. Each interface has a real and a
+ * simulated implementation. Other modules must not bypass them, which `tests/lint_rules_test.ts`
+ * checks. This module depends on no other part of Walrus.
  *
  * @module
  */

@@ -27,7 +27,10 @@ export interface Connection {
   close(): void;
   /** A promise-free interface to the connection. `null` or absent while it is unavailable. */
   readonly direct?: DirectConnection | null;
-  /** The client's certificate, if the listener asked for one and got one. It is final when the first read completes. */
+  /**
+   * The client's certificate, if the listener asked for one and got one. It is final when the first
+   * read completes.
+   */
   readonly certificate?: PeerCertificate | null;
 }
 
@@ -37,7 +40,9 @@ export interface VerifiedCertificate {
   readonly der: Uint8Array;
   /** Unix time in milliseconds. */
   readonly expiryMs: number;
-  /** Whether it has expired since, or a trusted CA was removed. The peer must then connect again. */
+  /**
+   * Whether it has expired since, or a trusted CA was removed. The peer must then connect again.
+   */
   isStale(): boolean;
 }
 
@@ -47,24 +52,30 @@ export type PeerCertificate = VerifiedCertificate | {
   readonly isStale?: never;
 };
 
-/** Promise-free alternatives to {@link Connection}'s calls. For small requests, a promise costs more than a syscall. */
+/**
+ * Promise-free alternatives to {@link Connection}'s calls. For small requests, a promise costs more
+ * than a syscall.
+ */
 export interface DirectConnection {
   /**
-   * Calls `onReceived` once, asynchronously, with the result that `Connection.read` would have. A connection error is
-   * also reported as `null`.
+   * Calls `onReceived` once, asynchronously, with the result that `Connection.read` would have. A
+   * connection error is also reported as `null`.
    */
   receive(into: Uint8Array, onReceived: (count: number | null) => void): void;
   /**
-   * Fills a prefix of `into` with bytes that have already arrived, and returns its length, or 0 while a read is pending.
-   * The next `Connection.read` reports the end of the stream or any error.
+   * Fills a prefix of `into` with bytes that have already arrived, and returns its length, or 0
+   * while a read is pending. The next `Connection.read` reports the end of the stream or any error.
    */
   receiveNow?(into: Uint8Array): number;
   /**
-   * Sends as much as the kernel accepts without blocking, and returns the number of bytes, or 0 while a write is
-   * pending. Use `Connection.write` to send the remainder and to get any error.
+   * Sends as much as the kernel accepts without blocking, and returns the number of bytes, or 0
+   * while a write is pending. Use `Connection.write` to send the remainder and to get any error.
    */
   send(bytes: Uint8Array): number;
-  /** A vectored `send`, which wakes the receiver only once. It may write less than the socket buffer could hold. */
+  /**
+   * A vectored `send`, which wakes the receiver only once. It may write less than the socket buffer
+   * could hold.
+   */
   sendParts?(parts: readonly Uint8Array[]): number;
 }
 
@@ -82,8 +93,8 @@ export interface Listener {
 }
 
 /**
- * The only interface to other processes. Implementations: `SimNetwork`, and `RealNetwork`, which adds TLS on top of
- * `NativeNetwork` or `TcpNetwork`.
+ * The only interface to other processes. Implementations: `SimNetwork`, and `RealNetwork`, which
+ * adds TLS on top of `NativeNetwork` or `TcpNetwork`.
  *
  * @experimental
  */
@@ -96,12 +107,13 @@ export interface Network {
    */
   listen(address: Address, options?: { isForClients: boolean }): Promise<Listener>;
   /**
-   * @throws {NetworkError} if the connection is refused, the host is unreachable, or `timeoutMs` expires. `Refused`
-   * means that all of the host's addresses refused it.
+   * @throws {NetworkError} if the connection is refused, the host is unreachable, or `timeoutMs`
+   * expires. `Refused` means that all of the host's addresses refused it.
    */
   connect(address: Address, options: ConnectOptions): Promise<Connection>;
   /**
-   * Connects to another system with TLS. The network's own TLS settings don't apply. Absent if TLS is unavailable.
+   * Connects to another system with TLS. The network's own TLS settings don't apply. Absent if TLS
+   * is unavailable.
    *
    * @throws {NetworkError}
    */
@@ -121,7 +133,10 @@ export interface OutboundTls {
 /** Options of {@link Network.connect}. */
 export interface ConnectOptions {
   timeoutMs: number;
-  /** Skips TLS, for a port probe or a plaintext connection to another system. Do not send data to a node this way. */
+  /**
+   * Skips TLS, for a port probe or a plaintext connection to another system. Do not send data to a
+   * node this way.
+   */
   isPlain?: boolean;
 }
 
@@ -155,8 +170,9 @@ const SYSTEM_ERRORS: Readonly<Record<string, readonly [NetworkError["code"], str
 };
 
 /**
- * Creates the error for a failed `action`. `code` is the name of the system error, such as `ECONNREFUSED`. `reason` is
- * used only for system errors that have no {@link NetworkError} code of their own.
+ * Creates the error for a failed `action`. `code` is the name of the system error, such as
+ * `ECONNREFUSED`. `reason` is used only for system errors that have no {@link NetworkError} code of
+ * their own.
  */
 export function networkErrorOf(
   action: string,
@@ -168,8 +184,9 @@ export function networkErrorOf(
 }
 
 /**
- * Whether `bytes` start with a TLS alert record of any version (RFC 8446, §5.1 and §6). A TLS endpoint sends one to a
- * plaintext peer. No Walrus frame starts like this, because its length is followed by letters or the frame kind.
+ * Whether `bytes` start with a TLS alert record of any version (RFC 8446, §5.1 and §6). A TLS
+ * endpoint sends one to a plaintext peer. No Walrus frame starts like this, because its length is
+ * followed by letters or the frame kind.
  */
 export function isTlsAlert(bytes: Uint8Array): boolean {
   return bytes[0] === TLS_ALERT && bytes[1] === TLS_MAJOR_VERSION &&
@@ -177,8 +194,8 @@ export function isTlsAlert(bytes: Uint8Array): boolean {
 }
 
 /**
- * Whether `bytes` start with a TLS ClientHello record (§5.1 and §4). No client frame starts like this, because its
- * length is followed by letters.
+ * Whether `bytes` start with a TLS ClientHello record (§5.1 and §4). No client frame starts like
+ * this, because its length is followed by letters.
  */
 export function isTlsHello(bytes: Uint8Array): boolean {
   return bytes[0] === TLS_HANDSHAKE && bytes[1] === TLS_MAJOR_VERSION &&
@@ -186,8 +203,8 @@ export function isTlsHello(bytes: Uint8Array): boolean {
 }
 
 /**
- * Whether `bytes` start with any HTTP method, including HTTP/2's `PRI`. This is unambiguous: read as a frame length, a
- * method exceeds the maximum frame size.
+ * Whether `bytes` start with any HTTP method, including HTTP/2's `PRI`. This is unambiguous: read
+ * as a frame length, a method exceeds the maximum frame size.
  */
 export function isHttpRequest(bytes: Uint8Array): boolean {
   return HTTP_METHOD.test(String.fromCharCode(...bytes.subarray(0, HTTP_METHOD_BYTES)));

@@ -1,6 +1,6 @@
 /**
- * The injectable object store: a bucket of named objects, each of which is written atomically. Rule U1 is defined in
- * docs/internals/bucket-layout.md.
+ * The injectable object store: a bucket of named objects, each of which is written atomically. Rule
+ * U1 is defined in docs/internals/bucket-layout.md.
  *
  * @module
  */
@@ -9,7 +9,10 @@
 export const PAGE_OBJECTS_MAX = 1000;
 /** Maximum number of names for {@link ObjectStore.deleteMany}, as in S3. */
 export const DELETE_OBJECTS_MAX = 1000;
-/** Maximum size of one read, in bytes. It also bounds a range whose length comes from an object's own content. */
+/**
+ * Maximum size of one read, in bytes. It also bounds a range whose length comes from an object's
+ * own content.
+ */
 export const GET_BYTES_MAX = 256 * 1024 * 1024;
 /** Maximum number of prefixes that {@link ObjectStore.prefixes} returns. */
 export const PREFIXES_MAX = 100_000;
@@ -20,7 +23,10 @@ const NAME_LENGTH_MAX = 1024;
 export type ObjectStoreErrorKind =
   /** There is no object with this name. */
   | "missing"
-  /** The write was `isCreateOnly`, and the object exists, possibly from an earlier attempt of the same call. */
+  /**
+   * The write was `isCreateOnly`, and the object exists, possibly from an earlier attempt of the
+   * same call.
+   */
   | "exists"
   /** The object is in an archive storage class, such as Glacier, and cannot be read immediately. */
   | "archived"
@@ -28,9 +34,15 @@ export type ObjectStoreErrorKind =
   | "denied"
   /** The bucket or directory doesn't exist. */
   | "noBucket"
-  /** The name is invalid, or the object exceeds the read's size limit or is not a regular file. Not retriable. */
+  /**
+   * The name is invalid, or the object exceeds the read's size limit or is not a regular file. Not
+   * retriable.
+   */
   | "invalid"
-  /** Any other failure, such as a timeout, server error or truncated body. A write may still take effect. */
+  /**
+   * Any other failure, such as a timeout, server error or truncated body. A write may still take
+   * effect.
+   */
   | "unavailable";
 
 /** A call to an {@link ObjectStore} failed. */
@@ -101,23 +113,26 @@ export interface ObjectPage {
 }
 
 /**
- * The content of an object, as one array or as chunks of any size. The store copies each chunk before it requests the
- * next, and buffers only a few megabytes. If the iterator throws, `put` rethrows the error and creates no object.
+ * The content of an object, as one array or as chunks of any size. The store copies each chunk
+ * before it requests the next, and buffers only a few megabytes. If the iterator throws, `put`
+ * rethrows the error and creates no object.
  */
 export type ObjectBody = Uint8Array | AsyncIterable<Uint8Array>;
 
 /**
- * An S3 bucket or a directory. Names are relative to {@link url}, and are `/`-separated ASCII without spaces. No
- * component is empty or starts with `.`, and no object has the same name as a directory prefix.
+ * An S3 bucket or a directory. Names are relative to {@link url}, and are `/`-separated ASCII
+ * without spaces. No component is empty or starts with `.`, and no object has the same name as a
+ * directory prefix.
  *
- * Every call terminates, and fails only with an {@link ObjectStoreError}. The store retries a request for a few
- * seconds. Further retries are up to the caller.
+ * Every call terminates, and fails only with an {@link ObjectStoreError}. The store retries a
+ * request for a few seconds. Further retries are up to the caller.
  */
 export interface ObjectStore {
   /** The configured URL without a trailing slash, such as `s3://backups/prod`. */
   readonly url: string;
   /**
-   * Durably writes an object. ⛔ Some stores ignore `isCreateOnly`, so no safety property may depend on it alone.
+   * Durably writes an object. ⛔ Some stores ignore `isCreateOnly`, so no safety property may depend
+   * on it alone.
    *
    * @throws `exists`
    */
@@ -127,28 +142,43 @@ export interface ObjectStore {
   /** Returns an object's metadata, or `null` if it does not exist. */
   head(name: string): Promise<ObjectHead | null>;
   /**
-   * Lists up to 1,000 objects whose names start with `prefix` and sort after `after`. Recently written objects may be
-   * omitted. Invalid names are always omitted.
+   * Lists up to 1,000 objects whose names start with `prefix` and sort after `after`. Recently
+   * written objects may be omitted. Invalid names are always omitted.
    */
   list(prefix: string, options?: { after?: string }): Promise<ObjectPage>;
-  /** Lists the child prefixes of `prefix` (empty, or ending with `/`) as sorted, relative names without slashes. */
+  /**
+   * Lists the child prefixes of `prefix` (empty, or ending with `/`) as sorted, relative names
+   * without slashes.
+   */
   prefixes(prefix: string): Promise<string[]>;
   /** Deletes an object. Succeeds if it does not exist. */
   delete(name: string): Promise<void>;
   /**
-   * Deletes up to {@link DELETE_OBJECTS_MAX} objects in any order, in one request if the store supports that. After a
-   * failure, any subset of them may have been deleted.
+   * Deletes up to {@link DELETE_OBJECTS_MAX} objects in any order, in one request if the store
+   * supports that. After a failure, any subset of them may have been deleted.
    */
   deleteMany(names: readonly string[]): Promise<void>;
   /** Copies an object within the store. It replaces `to`. @throws `missing`, `archived` */
   copy(from: string, to: string): Promise<void>;
-  /** Returns the object store's Unix time in milliseconds. It may lag by 1 s, which is the resolution of S3. */
+  /**
+   * Returns the object store's Unix time in milliseconds. It may lag by 1 s, which is the
+   * resolution of S3.
+   */
   nowMs(): Promise<number>;
-  /** Returns the lifecycle rules that delete or archive objects under `prefix`, if they are supported and readable. */
+  /**
+   * Returns the lifecycle rules that delete or archive objects under `prefix`, if they are
+   * supported and readable.
+   */
   lifecycleRules?(prefix: string): Promise<string[]>;
-  /** Checks the store's features and configuration, for `walrus check-bucket`. It may write to `scratch`. */
+  /**
+   * Checks the store's features and configuration, for `walrus check-bucket`. It may write to
+   * `scratch`.
+   */
   review?(scratch: string): Promise<StoreFinding[]>;
-  /** Permanently deletes all object versions under a non-empty prefix, if the store supports versioning. */
+  /**
+   * Permanently deletes all object versions under a non-empty prefix, if the store supports
+   * versioning.
+   */
   deleteVersions?(prefix: string): Promise<void>;
 }
 
@@ -166,7 +196,10 @@ export function isObjectName(name: string): boolean {
     name.split("/").every((part) => /^[!-~]+$/.test(part) && !part.startsWith("."));
 }
 
-/** Validates a name, which may come from untrusted bucket content. @throws {ObjectStoreError} `invalid` */
+/**
+ * Validates a name, which may come from untrusted bucket content.
+ * @throws {ObjectStoreError} `invalid`
+ */
 export function checkObjectName(name: string): void {
   if (isObjectName(name)) return;
   const shown = JSON.stringify(name.slice(0, 200));
@@ -180,7 +213,8 @@ export function bytesMaxOf(range: ObjectRange): number {
 }
 
 /**
- * Resolves a range to byte positions in an object. Every store calls this before it allocates memory.
+ * Resolves a range to byte positions in an object. Every store calls this before it allocates
+ * memory.
  *
  * @throws {ObjectStoreError} `invalid` if the read exceeds its size limit.
  */

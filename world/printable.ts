@@ -1,6 +1,7 @@
 /**
- * Escapes untrusted text for a terminal or a log. Control characters could move the cursor, change the window title or
- * hide lines, and Unicode bidirectional controls could reorder the surrounding text.
+ * Escapes untrusted text for a terminal or a log. Control characters could move the cursor, change
+ * the window title or hide lines, and Unicode bidirectional controls could reorder the surrounding
+ * text.
  *
  * @module
  */
@@ -24,7 +25,9 @@ export function printableJson(value: unknown, options: { indent?: number } = {})
   return JSON.stringify(value, null, options.indent).replace(UNPRINTABLE_IN_JSON, unicodeEscape);
 }
 
-/** Matches a token up to its last `@`, after `scheme://` or `user:`. A secret key may contain `/`. */
+/**
+ * Matches a token up to its last `@`, after `scheme://` or `user:`. A secret key may contain `/`.
+ */
 const USER_INFO = /(?<![^\s'"=(])(?:([a-z][\w+.-]*:\/\/)(?!\/)|[^\s'"=(:@]*:(?!\/\/))\S*@/gi;
 
 /** Redacts the user name and password of each URL in the text: `https://***@example.com`. */
@@ -45,7 +48,10 @@ export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Quotes a shell word. Fish treats `\\` and `\'` as escapes even in single quotes, so those backslashes go outside. */
+/**
+ * Quotes a shell word. Fish treats `\\` and `\'` as escapes even in single quotes, so those
+ * backslashes go outside.
+ */
 export function quoteForShell(word: string): string {
   if (/^\w[\w.:/@=-]*$/.test(word)) return word;
   return `'${word.replace(/'|\\(?=['\\]|$)/g, "'\\$&'")}'`;

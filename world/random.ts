@@ -4,7 +4,10 @@
  * @module
  */
 
-/** The only source of randomness in Walrus. Implementations: `RealRandom`, and `SeededRandom` for simulations. */
+/**
+ * The only source of randomness in Walrus. Implementations: `RealRandom`, and `SeededRandom` for
+ * simulations.
+ */
 export interface Random {
   /** A uniform integer in [0, 2^32). */
   nextU32(): number;

@@ -1,27 +1,34 @@
 /**
- * A cooperative scheduler that bounds the work in each event loop turn, and divides the turns fairly
- * (docs/internals/memory.md).
+ * A cooperative scheduler that bounds the work in each event loop turn, and divides the turns
+ * fairly (docs/internals/memory.md).
  *
- * All potentially long-running work shares a budget of {@link TURN_MS} per turn. Once the budget is exhausted, work
- * waits in a lane, which is a FIFO queue. Turns go round-robin to the lanes with waiters, so a backlog in one lane does
- * not delay the others. Urgent lanes hold only small steps, and are served in every turn.
+ * All potentially long-running work shares a budget of {@link TURN_MS} per turn. Once the budget is
+ * exhausted, work waits in a lane, which is a FIFO queue. Turns go round-robin to the lanes with
+ * waiters, so a backlog in one lane does not delay the others. Urgent lanes hold only small steps,
+ * and are served in every turn.
  *
- * All other lanes hold *bulk work*, which runs in *slices*. A live request needs several turns, and must not meet a
- * slice in each. After a slice, bulk work therefore yields until the event loop is quiet, but for no longer than the
- * slice took. The next slice is as long as that wait, so bulk work also progresses on a saturated node.
+ * All other lanes hold *bulk work*, which runs in *slices*. A live request needs several turns, and
+ * must not meet a slice in each. After a slice, bulk work therefore yields until the event loop is
+ * quiet, but for no longer than the slice took. The next slice is as long as that wait, so bulk
+ * work also progresses on a saturated node.
  *
- * The clock cannot measure work that has not run yet, and a simulated clock does not advance within a turn. Each lane
- * therefore also has a budget for estimated and reported work. These budgets make a simulation yield too.
+ * The clock cannot measure work that has not run yet, and a simulated clock does not advance within
+ * a turn. Each lane therefore also has a budget for estimated and reported work. These budgets make
+ * a simulation yield too.
  *
- * Three related helpers serve other purposes. `nextTurn()` yields once to pending I/O, so that writes are batched.
- * `TurnTasks` batches small tasks at the end of a turn. `OncePerTurn` caches a value for one turn.
+ * Three related helpers serve other purposes. `nextTurn()` yields once to pending I/O, so that
+ * writes are batched. `TurnTasks` batches small tasks at the end of a turn. `OncePerTurn` caches a
+ * value for one turn.
  *
  * @module
  */
 
 import type { EventLoop } from "./event_loop.ts";
 
-/** Time budget for all scheduled work in one event loop turn, in milliseconds. A running step is never preempted. */
+/**
+ * Time budget for all scheduled work in one event loop turn, in milliseconds. A running step is
+ * never preempted.
+ */
 export const TURN_MS = 2;
 /** Bounds of the time budget of a slice, in milliseconds. */
 export const SLICE_MS = { min: 0.5, max: 2 * TURN_MS } as const;
@@ -33,14 +40,25 @@ const SHORT_STEPS_MAX = 4;
 const ITEMS_PER_CHECK = 16;
 /** Minimum cost that `forEach` charges per item, in milliseconds. */
 const ITEM_MS_MIN = TURN_MS / 1024;
-/** Minimum pause of a lane, in milliseconds. Shorter pauses accumulate, because timers are not precise enough. */
+/**
+ * Minimum pause of a lane, in milliseconds. Shorter pauses accumulate, because timers are not
+ * precise enough.
+ */
 const PAUSE_MS_MIN = 4;
-/** Maximum pause of a lane, in milliseconds. It limits the effect of a process pause during a step. */
+/**
+ * Maximum pause of a lane, in milliseconds. It limits the effect of a process pause during a step.
+ */
 const PAUSE_MS_MAX = 500;
 
-/** A turn of at least this length (ms) starts a recovery period, in which only urgent lanes are served. */
+/**
+ * A turn of at least this length (ms) starts a recovery period, in which only urgent lanes are
+ * served.
+ */
 const LONG_TURN_MS = 25;
-/** Length of the recovery period (ms). It lets an append, which needs several turns and a sync, complete undelayed. */
+/**
+ * Length of the recovery period (ms). It lets an append, which needs several turns and a sync,
+ * complete undelayed.
+ */
 const RECOVERY_MS = 5;
 
 /** Throttling of the allocation-heavy lanes under memory pressure. */
@@ -81,10 +99,14 @@ const LANES = {
   read: { allocates: true },
   /** Socket writes of large responses. */
   send: {},
-  /** Large values in JSON responses. They hold a lot of memory, so they do not queue behind requests. */
+  /**
+   * Large values in JSON responses. They hold a lot of memory, so they do not queue behind
+   * requests.
+   */
   encode: {},
-  // Decompression and record scans. One batch can take many milliseconds. Other work then gets equal time, because an
-  // append needs several turns. (A multi-line doc comment here makes `deno pack` emit an invalid declaration.)
+  // Decompression and record scans. One batch can take many milliseconds. Other work then gets
+  // equal time, because an append needs several turns. (A multi-line doc comment here makes
+  // `deno pack` emit an invalid declaration.)
   decompress: { budgetMs: 8, pauseFactor: 1, allocates: true },
   /** Copies of large messages. After each one, other work gets equal time. */
   copy: { budgetMs: 0, pauseFactor: 1, allocates: true },
@@ -108,7 +130,10 @@ class LaneState {
   readonly pauseFactor: number;
   readonly allocates: boolean;
   readonly waiters: Waiter[] = [];
-  /** Estimated duration of the steps that started in this turn and are not yet reflected in the clock. */
+  /**
+   * Estimated duration of the steps that started in this turn and are not yet reflected in the
+   * clock.
+   */
   reservedMs = 0;
   /** Work that was reported in this turn. */
   spentMs = 0;
@@ -178,14 +203,19 @@ export class Scheduler {
   /** End of the recovery period, in which only urgent lanes are served, or `null`. */
   #recoveryEndMs: number | null = null;
   #hasRecoveryTimer = false;
-  /** Whether a lane has waited for a recovery period. No new period starts before one is served, or all could starve. */
+  /**
+   * Whether a lane has waited for a recovery period. No new period starts before one is served, or
+   * all could starve.
+   */
   #isLaneDelayed = false;
 
   constructor(clock: EventLoop) {
     this.#clock = clock;
   }
 
-  /** Whether this turn's time budget is exhausted. If so, the caller should yield with {@link next}. */
+  /**
+   * Whether this turn's time budget is exhausted. If so, the caller should yield with {@link next}.
+   */
   get isTimeUp(): boolean {
     return this.#elapsedMs >= this.#budgetMs;
   }
@@ -209,7 +239,9 @@ export class Scheduler {
     return this.#wait(this.#lanes[lane], lane === "short" ? SHORT_STEP_MS : Infinity);
   }
 
-  /** {@link next} for a request that has completed `steps` steps. Short requests overtake long ones. */
+  /**
+   * {@link next} for a request that has completed `steps` steps. Short requests overtake long ones.
+   */
   nextAfter(steps: number): Promise<void> {
     return this.next(steps <= SHORT_STEPS_MAX ? "short" : "request");
   }
@@ -221,8 +253,8 @@ export class Scheduler {
   }
 
   /**
-   * Admits a step whose work follows an `await`. {@link isTimeUp} cannot bound such steps, because a thousand of them
-   * could check the clock before the first one runs.
+   * Admits a step whose work follows an `await`. {@link isTimeUp} cannot bound such steps, because
+   * a thousand of them could check the clock before the first one runs.
    *
    * @returns `undefined` if the step may start now, or a promise that resolves when it may start.
    */
@@ -238,7 +270,10 @@ export class Scheduler {
     return undefined;
   }
 
-  /** Reports that an admitted step has finished. The clock now reflects it, so another step may start in this turn. */
+  /**
+   * Reports that an admitted step has finished. The clock now reflects it, so another step may
+   * start in this turn.
+   */
   finish(lane: Lane, estimateMs: number): void {
     const state = this.#lanes[lane];
     state.reservedMs = Math.max(0, state.reservedMs - estimateMs);
@@ -247,7 +282,9 @@ export class Scheduler {
     if (mayRun && !this.#isTimeUpFor(state)) state.resumeFitting(this.#budgetMs);
   }
 
-  /** Charges completed work to a lane, in milliseconds. The value may be an estimate based on bytes. */
+  /**
+   * Charges completed work to a lane, in milliseconds. The value may be an estimate based on bytes.
+   */
   spend(lane: Lane, workMs: number): void {
     const state = this.#lanes[lane];
     state.spentMs += workMs;
@@ -255,7 +292,10 @@ export class Scheduler {
     this.#scheduleTurn();
   }
 
-  /** Whether the lane is throttled or has exhausted its budget, in this turn or through an earlier overrun. */
+  /**
+   * Whether the lane is throttled or has exhausted its budget, in this turn or through an earlier
+   * overrun.
+   */
   isSpent(lane: Lane): boolean {
     const state = this.#lanes[lane];
     return state.spentMs >= state.budgetMs || state.isThrottled || this.#isPaused(state);
@@ -266,7 +306,10 @@ export class Scheduler {
     this.#lanes[lane].largeStepMs = this.#clock.nowMs();
   }
 
-  /** Stops or resumes the allocation-heavy lanes until the next call, so that the garbage collector can catch up. */
+  /**
+   * Stops or resumes the allocation-heavy lanes until the next call, so that the garbage collector
+   * can catch up.
+   */
   throttle({ afterLargeStepMs, isStopped }: Throttle): void {
     const nowMs = this.#clock.nowMs();
     for (const state of this.#allLanes) {
@@ -277,9 +320,11 @@ export class Scheduler {
   }
 
   /**
-   * Calls `visit` for each item, as background work. The first items are visited before this returns.
+   * Calls `visit` for each item, as background work. The first items are visited before this
+   * returns.
    *
-   * The items may change between turns. The iterator of a `Map` or a `Set` skips removed entries, and includes new ones.
+   * The items may change between turns. The iterator of a `Map` or a `Set` skips removed entries,
+   * and includes new ones.
    */
   async forEach<T>(items: Iterable<T>, visit: (item: T) => void | Promise<void>): Promise<void> {
     let count = 0;
@@ -293,7 +338,10 @@ export class Scheduler {
     }
   }
 
-  /** Runs each step in a separate turn as background work, and returns the result. The first step runs immediately. */
+  /**
+   * Runs each step in a separate turn as background work, and returns the result. The first step
+   * runs immediately.
+   */
   async run<T>(steps: Iterator<void, T>): Promise<T> {
     for (;; await this.next("background")) {
       const { done, value } = steps.next();
@@ -335,7 +383,8 @@ export class Scheduler {
       for (const resume of this.#nextTurnWaiters) resume();
       this.#nextTurnWaiters = [];
     }
-    // Serve one non-urgent lane first. Urgent lanes always run, and could otherwise use up the turn's budget.
+    // Serve one non-urgent lane first. Urgent lanes always run, and could otherwise use up the
+    // turn's budget.
     const at = this.#rotation.findIndex(this.#isReady);
     const sliceMs = this.#nextSliceMs(nowMs);
     this.#isLaneDelayed = at >= 0 && (this.#recoveryEndMs !== null || sliceMs === null);
@@ -351,13 +400,17 @@ export class Scheduler {
     for (const state of this.#urgentLanes) if (state.waiters.length > 0) this.#serve(state);
   };
 
-  /** Ends the last turn's slice. Returns the budget of the next one, or `null` while bulk work yields. */
+  /**
+   * Ends the last turn's slice. Returns the budget of the next one, or `null` while bulk work
+   * yields.
+   */
   #nextSliceMs(nowMs: number): number | null {
     const startMs = this.#sliceStartMs ?? nowMs;
     const turnEndMs = this.#clock.lastTurnEndMs?.() ?? nowMs;
     const lastSliceMs = (turnEndMs >= startMs ? turnEndMs : nowMs) - startMs;
     this.#sliceStartMs = null;
-    // Short slices gain nothing if the runtime polls for I/O, because it does so only every few milliseconds.
+    // Short slices gain nothing if the runtime polls for I/O, because it does so only every few
+    // milliseconds.
     if (this.#clock.isQuiet === undefined) return TURN_MS;
     if (this.#yielding === null && lastSliceMs < SHORT_STEP_MS) return SLICE_MS.min;
     this.#yielding ??= { sinceMs: nowMs, untilMs: nowMs + Math.min(lastSliceMs, SLICE_MS.max) };

@@ -1,6 +1,6 @@
 /**
- * Injectable temporary files, for state that a process can rebuild. They are never synced, and end with the process.
- * Calls are synchronous, because the page cache serves nearly all of them.
+ * Injectable temporary files, for state that a process can rebuild. They are never synced, and end
+ * with the process. Calls are synchronous, because the page cache serves nearly all of them.
  *
  * @module
  */
@@ -11,14 +11,20 @@ export interface ScratchFile {
   read(buffer: Uint8Array, fileOffset: number): void;
   /** The caller must not modify `bytes` afterwards. */
   write(bytes: Uint8Array, fileOffset: number): void;
-  /** Frees the space from `sizeBytes` onward. At 0, the file holds no descriptor, and the call doesn't throw. */
+  /**
+   * Frees the space from `sizeBytes` onward. At 0, the file holds no descriptor, and the call
+   * doesn't throw.
+   */
   truncate(sizeBytes: number): void;
 }
 
 /** Provides temporary files. The real implementation is `scratchIn()`. */
 export interface Scratch {
   newFile(): ScratchFile;
-  /** A secret seed for the indexes of these files, which prevents clients from choosing colliding keys. */
+  /**
+   * A secret seed for the indexes of these files, which prevents clients from choosing colliding
+   * keys.
+   */
   readonly hashSeed: number;
 }
 

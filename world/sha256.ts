@@ -19,7 +19,10 @@ export const sha256Field: Field<string> = {
 /** The state of an incremental digest. */
 export type Sha256 = Hash;
 
-/** Starts a digest. `node:crypto` is loaded lazily, because an import would slow down every command and worker. */
+/**
+ * Starts a digest. `node:crypto` is loaded lazily, because an import would slow down every command
+ * and worker.
+ */
 export function newSha256(): Sha256 {
   return process.getBuiltinModule("node:crypto").createHash("sha256");
 }

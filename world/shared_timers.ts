@@ -12,8 +12,8 @@ import { Link, LinkedList } from "./linked_list.ts";
 const RESOLUTION_MS = 50;
 
 /**
- * Timers that may fire up to 50 ms late. Timers with similar deadlines share one clock timer, which takes several
- * microseconds to set and cancel. Most timeouts are cancelled before they fire.
+ * Timers that may fire up to 50 ms late. Timers with similar deadlines share one clock timer, which
+ * takes several microseconds to set and cancel. Most timeouts are cancelled before they fire.
  */
 export class SharedTimers {
   readonly #clock: Clock;
@@ -24,7 +24,9 @@ export class SharedTimers {
     this.#clock = clock;
   }
 
-  /** Runs `task` once, at least `delayMs` from now. A short delay gets a precise timer of its own. */
+  /**
+   * Runs `task` once, at least `delayMs` from now. A short delay gets a precise timer of its own.
+   */
   after(delayMs: number, task: () => void): Timer {
     if (delayMs < 2 * RESOLUTION_MS) return this.#clock.after(delayMs, task);
     const nowMs = this.#clock.nowMs();

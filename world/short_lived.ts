@@ -1,8 +1,9 @@
 /**
  * Lists and maps for request-scoped objects, designed to avoid promotion by V8's garbage collector.
  *
- * V8 treats a young object as live if any old object points to it, even a dead one. A container in the old generation
- * thus retains its items until a full collection. With thousands of partitions, that promoted 100 MB per second.
+ * V8 treats a young object as live if any old object points to it, even a dead one. A container in
+ * the old generation thus retains its items until a full collection. With thousands of partitions,
+ * that promoted 100 MB per second.
  *
  * @module
  */
@@ -10,12 +11,18 @@
 /** An empty list for {@link withItem}. */
 export const NO_ITEMS: readonly never[] = Object.freeze([]);
 
-/** Use this instead of an array literal. If a literal's arrays often survive a GC, V8 allocates them in old space. */
+/**
+ * Use this instead of an array literal. If a literal's arrays often survive a GC, V8 allocates them
+ * in old space.
+ */
 export function listOf<Item>(...items: Item[]): Item[] {
   return items;
 }
 
-/** Appends to a list that started as {@link NO_ITEMS}, and returns it. Pushing to `[]` would allocate 17 slots. */
+/**
+ * Appends to a list that started as {@link NO_ITEMS}, and returns it. Pushing to `[]` would
+ * allocate 17 slots.
+ */
 export function withItem<Item>(list: readonly Item[], item: Item): readonly Item[] {
   if (list.length === 0) return listOf(item);
   (list as Item[]).push(item);
@@ -26,8 +33,9 @@ export function withItem<Item>(list: readonly Item[], item: Item): readonly Item
 const DELETIONS_MIN = 16;
 
 /**
- * A map with high churn. V8 replaces the hash table of such a `Map` every few changes, and the old table retains its
- * values and points to the new one. This class breaks that chain by periodically switching to a new `Map`.
+ * A map with high churn. V8 replaces the hash table of such a `Map` every few changes, and the old
+ * table retains its values and points to the new one. This class breaks that chain by periodically
+ * switching to a new `Map`.
  */
 export class ShortLivedMap<Key, Value> {
   #map: Map<Key, Value> = new Map();

@@ -1,6 +1,6 @@
 /**
- * Validates the arguments of the library's and the client's public calls. JavaScript callers have no type checker, so
- * a misplaced value or a misspelled option would otherwise select a default.
+ * Validates the arguments of the library's and the client's public calls. JavaScript callers have
+ * no type checker, so a misplaced value or a misspelled option would otherwise select a default.
  *
  * @module
  */
@@ -61,7 +61,9 @@ export class Signature {
     return new TypeError(`Invalid call: ${problem}. Usage: ${this.#usage}`);
   }
 
-  /** Returns the text that follows the value's name in the error, or `null` if the value is valid. */
+  /**
+   * Returns the text that follows the value's name in the error, or `null` if the value is valid.
+   */
   #problemOf(value: unknown, { accepts, expected, fields }: Rule): string | null {
     if (!accepts(value)) return ` must be ${expected}, not ${this.#describe(value)}`;
     if (fields === undefined || !isRecord(value)) return null;
@@ -85,13 +87,18 @@ export class Signature {
   }
 }
 
-/** Whether the last arguments are an element, its index and its array, as `Array.map()` passes them. */
+/**
+ * Whether the last arguments are an element, its index and its array, as `Array.map()` passes them.
+ */
 function isArrayCallback(values: ArrayLike<unknown>): boolean {
   const [element, index, array] = Array.from(values).slice(-3);
   return Array.isArray(array) && typeof index === "number" && array[index] === element;
 }
 
-/** Returns whether the value is an object, but no built-in one such as an array, a `Map` or a promise. */
+/**
+ * Returns whether the value is an object, but no built-in one such as an array, a `Map` or a
+ * promise.
+ */
 export function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && Object.prototype.toString.call(value) === "[object Object]";
 }

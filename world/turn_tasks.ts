@@ -6,15 +6,18 @@
 
 import type { Clock } from "./clock.ts";
 
-/** An object with work for the end of the turn. Passing an existing object is cheaper than allocating a closure. */
+/**
+ * An object with work for the end of the turn. Passing an existing object is cheaper than
+ * allocating a closure.
+ */
 export interface TurnTask {
   /** ⚠ Must not throw, or the remaining tasks of the turn would not run. */
   endTurn(): void;
 }
 
 /**
- * Runs tasks like `Clock.soon`, but with a single call for all tasks of a turn. Thousands of partitions may have work
- * in each turn.
+ * Runs tasks like `Clock.soon`, but with a single call for all tasks of a turn. Thousands of
+ * partitions may have work in each turn.
  */
 export class TurnTasks {
   readonly #clock: Pick<Clock, "soon">;
@@ -24,7 +27,10 @@ export class TurnTasks {
     this.#clock = clock;
   }
 
-  /** Runs the task after the I/O events that are already pending. Tasks run in the order in which they were added. */
+  /**
+   * Runs the task after the I/O events that are already pending. Tasks run in the order in which
+   * they were added.
+   */
   add(task: TurnTask): void {
     if (this.#tasks.push(task) === 1) this.#clock.soon(() => this.#run());
   }

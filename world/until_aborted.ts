@@ -1,14 +1,16 @@
 /**
  * Waits for an abort. Request code must use this instead of adding its own listener.
  *
- * An exception in an `AbortSignal` listener has no caller, so it crashes the process. This listener only resolves a
- * promise. The reacting code runs in the caller's promise chain, where an exception fails only the caller.
+ * An exception in an `AbortSignal` listener has no caller, so it crashes the process. This listener
+ * only resolves a promise. The reacting code runs in the caller's promise chain, where an exception
+ * fails only the caller.
  *
  * @module
  */
 
 /**
- * Resolves when one of the signals aborts or `work` settles. Removes its listeners, and never rejects.
+ * Resolves when one of the signals aborts or `work` settles. Removes its listeners, and never
+ * rejects.
  *
  * @example
  * ```ts

@@ -5,8 +5,8 @@
  */
 
 /**
- * Creates a generator whose `return` aborts `ending`, so that it can be cancelled while it waits for a value. Otherwise
- * `return` would wait for the pending `next`.
+ * Creates a generator whose `return` aborts `ending`, so that it can be cancelled while it waits
+ * for a value. Otherwise `return` would wait for the pending `next`.
  */
 export function untilReturned<T>(
   create: (ending: AbortController) => AsyncGenerator<T, void, undefined>,

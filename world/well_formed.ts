@@ -1,7 +1,7 @@
 /**
- * Validates strings that are stored as UTF-8. A JavaScript string may contain a lone surrogate, for example after
- * `slice` splits an emoji. UTF-8 cannot represent it, so an encoder substitutes U+FFFD. The string then changes on a
- * round trip, and two different topic names could collide.
+ * Validates strings that are stored as UTF-8. A JavaScript string may contain a lone surrogate, for
+ * example after `slice` splits an emoji. UTF-8 cannot represent it, so an encoder substitutes
+ * U+FFFD. The string then changes on a round trip, and two different topic names could collide.
  *
  * @module
  */
@@ -23,8 +23,9 @@ export function textProblem(text: string, what: string): string | null {
 }
 
 /**
- * Returns an error message if `value` is not a `Uint8Array`, or `null` if it is. An untyped caller may pass anything,
- * and other views or objects would be stored incorrectly because their length differs or is missing.
+ * Returns an error message if `value` is not a `Uint8Array`, or `null` if it is. An untyped caller
+ * may pass anything, and other views or objects would be stored incorrectly because their length
+ * differs or is missing.
  */
 export function bytesProblem(value: unknown, what: string): string | null {
   if (value instanceof Uint8Array) return null;

@@ -18,9 +18,13 @@ export interface World {
   disk: Disk;
   logger: Logger;
   /**
-   * A hardware-accelerated CRC-32C, if available. The fallback, storage/common/crc32c.ts, documents the arguments.
+   * A hardware-accelerated CRC-32C, if available. The fallback, storage/common/crc32c.ts, documents
+   * the arguments.
    */
   crc32c?: (bytes: Uint8Array, start: number, end: number, seed: number) => number;
-  /** The host's boot id. If it is unchanged after a restart, only the process crashed, and not the host. */
+  /**
+   * The host's boot id. If it is unchanged after a restart, only the process crashed, and not the
+   * host.
+   */
   bootId?: string;
 }

@@ -1,8 +1,9 @@
 /**
- * `deno task benchmarks failover [NAME …] [--json] [--other FILE]`: measures three local nodes. It reports how long a
- * topic is unavailable after a leader crash, a network partition (`cuts`, requires root) or a rollover. It also reports
- * the throughput with three nodes and with two, and the rate of empty polls. `--other` takes the `main.ts` of another
- * version, and compares the poll rates.
+ * `deno task benchmarks failover [NAME …] [--json] [--other FILE]`: measures three local nodes. It
+ * reports how long a topic is unavailable after a leader crash, a network partition (`cuts`,
+ * requires root) or a rollover. It also reports the throughput with three nodes and with two, and
+ * the rate of empty polls. `--other` takes the `main.ts` of another version, and compares the poll
+ * rates.
  *
  * @module
  */
@@ -68,8 +69,9 @@ const POLL_WARM_ROUNDS = 3;
 type Report = Record<string, unknown>;
 
 /**
- * Measures the time from kill −9 of a segment's leader to the first acknowledgement in the next segment. The producer
- * uses another node, with one request in flight. About a third of the kills also hit the Raft leader.
+ * Measures the time from kill −9 of a segment's leader to the first acknowledgement in the next
+ * segment. The producer uses another node, with one request in flight. About a third of the kills
+ * also hit the Raft leader.
  */
 async function measureKills(running: RunningCluster): Promise<Report> {
   const ports = running.clientPorts;
@@ -116,7 +118,10 @@ async function measureCoordinator(running: RunningCluster): Promise<Report> {
   await registerTopics(ports[0]!, ["read"]);
   const partitions = [{ partitionIndex: 0, committedOffset: 0 }];
   const offsets = { groupId: "g", memberId: "", topics: [{ name: "read", partitions }] };
-  /** Finds the coordinator and commits to it, as a client does. Returns the coordinator, or `null` on failure. */
+  /**
+   * Finds the coordinator and commits to it, as a client does. Returns the coordinator, or `null`
+   * on failure.
+   */
   const commit = async (port: number) => {
     const ask = async <T>(port: number, call: (client: KafkaConnection) => Promise<T>) => {
       const client = await connectKafka(port);
@@ -149,8 +154,8 @@ async function measureCoordinator(running: RunningCluster): Promise<Report> {
 }
 
 /**
- * Measures the time from the isolation of a segment's leader to the first acknowledgement in the next segment. Requests
- * to the isolated node hang, so each attempt uses a new connection.
+ * Measures the time from the isolation of a segment's leader to the first acknowledgement in the
+ * next segment. Requests to the isolated node hang, so each attempt uses a new connection.
  */
 async function measureCuts(running: RunningCluster, network: Namespaces): Promise<Report> {
   const ports = running.clientPorts;
@@ -185,8 +190,8 @@ async function measureCuts(running: RunningCluster, network: Namespaces): Promis
 }
 
 /**
- * Measures the gaps between acknowledgements for a producer with one request in flight, with rollovers and, as a
- * baseline, without.
+ * Measures the gaps between acknowledgements for a producer with one request in flight, with
+ * rollovers and, as a baseline, without.
  */
 async function measureRollovers(running: RunningCluster): Promise<Report> {
   const [port] = running.clientPorts as [number];
@@ -200,7 +205,8 @@ async function measureRollovers(running: RunningCluster): Promise<Report> {
     await registerTopics(quietPort, ["quiet"]);
     control = await gapsOf(quietPort, "quiet", rolling.length);
   });
-  // A rollover gap runs from the last response of a full segment to the first of the next. Message 0 has no gap.
+  // A rollover gap runs from the last response of a full segment to the first of the next. Message
+  // 0 has no gap.
   const between = rolling.filter((_, i) => (i + 1) % ROLLOVER_ENTRIES === 0);
   return {
     rollovers: segment - 1,
@@ -225,7 +231,9 @@ async function gapsOf(port: number, topic: string, count: number): Promise<numbe
   return gapsMs;
 }
 
-/** Measures rollovers and memory growth with segments of ten messages and a producer on each node. */
+/**
+ * Measures rollovers and memory growth with segments of ten messages and a producer on each node.
+ */
 async function measureStorm(running: RunningCluster): Promise<Report> {
   const ports = running.clientPorts;
   await registerTopics(ports[0]!, ["storm"]);
@@ -325,8 +333,8 @@ async function measureLoad(running: RunningCluster): Promise<Report> {
 }
 
 /**
- * Measures PUT alternately with all nodes and with one node down, so that other load on the host affects both cases.
- * Each round kills a different node, and then lets it catch up.
+ * Measures PUT alternately with all nodes and with one node down, so that other load on the host
+ * affects both cases. Each round kills a different node, and then lets it catch up.
  */
 async function measureDegraded(running: RunningCluster): Promise<Report> {
   await load(running, { seconds: WARM_UP_SECONDS, topicPrefix: "warm" });
@@ -350,8 +358,8 @@ async function measureDegraded(running: RunningCluster): Promise<Report> {
 type Poller = () => Promise<{ poll: () => Promise<void>; close: () => void }>;
 
 /**
- * Measures the rate of empty polls by {@link POLLERS} clients. With `--other`, a cluster of that version also runs, and
- * the two are measured alternately.
+ * Measures the rate of empty polls by {@link POLLERS} clients. With `--other`, a cluster of that
+ * version also runs, and the two are measured alternately.
  */
 async function measurePolls(running: RunningCluster): Promise<Report> {
   const versions = [await pollersOf(running)];
@@ -379,7 +387,10 @@ async function measurePolls(running: RunningCluster): Promise<Report> {
   return report;
 }
 
-/** Measures both protocols, on a partition leader that is the Raft leader and on one that is a Raft follower. */
+/**
+ * Measures both protocols, on a partition leader that is the Raft leader and on one that is a Raft
+ * follower.
+ */
 async function pollersOf(running: RunningCluster): Promise<Record<string, Poller>> {
   const ports = running.clientPorts;
   const topics = Array.from({ length: 2 * ports.length }, (_, i) => `polls-${i}`);

@@ -45,8 +45,8 @@ function showRequests(name: string, counts: Record<string, number>, times: numbe
 }
 
 /**
- * Counts the bucket calls of several backup cycles in a simulated cluster, with messages and limits scaled down
- * equally.
+ * Counts the bucket calls of several backup cycles in a simulated cluster, with messages and limits
+ * scaled down equally.
  */
 async function callsOfRounds(
   partitions: number,
@@ -96,7 +96,10 @@ async function callsOfRounds(
   return Object.fromEntries(calls.map(([kind, count]) => [kind, count - (before[kind] ?? 0)]));
 }
 
-/** Extrapolates a day from several backup cycles (one request per call) and from one large object of each size. */
+/**
+ * Extrapolates a day from several backup cycles (one request per call) and from one large object of
+ * each size.
+ */
 async function requests([partitions, dayBytes]: typeof DAYS[number]): Promise<void> {
   print(`${partitions} partitions, ${dayBytes / 1e9} GB per day`);
   showRequests(

@@ -1,5 +1,6 @@
 /**
- * Helpers for all comparisons: the order in which servers run, and the formatting of per-round values.
+ * Helpers for all comparisons: the order in which servers run, and the formatting of per-round
+ * values.
  *
  * @module
  */

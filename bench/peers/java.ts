@@ -1,5 +1,6 @@
 /**
- * Runs a Java program that uses the Kafka clients. One process serves all rounds, so JIT compilation happens only once.
+ * Runs a Java program that uses the Kafka clients. One process serves all rounds, so JIT
+ * compilation happens only once.
  *
  * @module
  */

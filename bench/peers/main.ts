@@ -1,6 +1,7 @@
 /**
- * `deno task benchmarks compare`: measures this version alternately with other servers and another version, and prints
- * values, ratios and goals. README.md describes the method, and `--help` lists the rows.
+ * `deno task benchmarks compare`: measures this version alternately with other servers and another
+ * version, and prints values, ratios and goals. README.md describes the method, and `--help` lists
+ * the rows.
  *
  * @module
  */

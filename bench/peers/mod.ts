@@ -1,5 +1,6 @@
 /**
- * Builds and runs the storage engines that Walrus is compared with (peers). All are optional. See README.md.
+ * Builds and runs the storage engines that Walrus is compared with (peers). All are optional. See
+ * README.md.
  *
  * @module
  */
@@ -46,7 +47,9 @@ export type BuiltPeer =
 const HERE = fileURLToPath(new URL(".", import.meta.url));
 /** The build directory, which git ignores. */
 const BUILD_DIRECTORY = fileURLToPath(new URL("../../.cache/peers", import.meta.url));
-/** Length of the output tail that is shown for a failed program. The cause is usually at the end. */
+/**
+ * Length of the output tail that is shown for a failed program. The cause is usually at the end.
+ */
 const REASON_CHARACTERS_MAX = 300;
 
 /** Builds one peer if its source has changed since the last build. */

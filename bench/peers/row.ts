@@ -1,6 +1,6 @@
 /**
- * A row of the comparison table: a workload, the servers that run it alternately, and its goals. The rows are in
- * `rows/`.
+ * A row of the comparison table: a workload, the servers that run it alternately, and its goals.
+ * The rows are in `rows/`.
  *
  * @module
  */
@@ -23,7 +23,9 @@ const MEMORY_EVERY_MS = 100;
 const SETTLE_SHARE = 0.15;
 /** Number of messages in the first turn, before the rate is known. */
 const FIRST_COUNT = 2000;
-/** Maximum growth factor of the message count between turns, because early rate estimates are rough. */
+/**
+ * Maximum growth factor of the message count between turns, because early rate estimates are rough.
+ */
 const COUNT_GROWTH_MAX = 10;
 
 /** The ratio of two values, computed per round. */
@@ -88,7 +90,10 @@ export interface Turn {
   readonly seconds: number;
   /** The directory that contains the data of all servers. */
   readonly dir: string;
-  /** The row's disk budget per second of load, for all replicas. Only the rows of `everyday.ts` apply it. */
+  /**
+   * The row's disk budget per second of load, for all replicas. Only the rows of `everyday.ts`
+   * apply it.
+   */
   readonly diskBytesPerSecondMax: number;
   /** Syncs the disk, and waits until all servers are idle. */
   untilQuiet(): Promise<void>;
@@ -102,7 +107,10 @@ export interface Turn {
   keep(name: string, value: number): void;
 }
 
-/** Estimates how many messages fill a turn, from the previous turn's rate. Used by loads with a fixed message count. */
+/**
+ * Estimates how many messages fill a turn, from the previous turn's rate. Used by loads with a
+ * fixed message count.
+ */
 export class Counts {
   readonly #counts: Map<string, number> = new Map();
 
@@ -123,7 +131,10 @@ export function named(load: string, value: string): string {
   return load === "" ? value : `${load}: ${value}`;
 }
 
-/** Runs `work`. Returns its result, the CPU time of the server's processes, and their highest peak memory. */
+/**
+ * Runs `work`. Returns its result, the CPU time of the server's processes, and their highest peak
+ * memory.
+ */
 export async function metered<T>(
   { server }: Turn,
   work: () => Promise<T>,
@@ -152,7 +163,10 @@ export type Load = Pick<LoadPlan, "connections" | "group"> & Partial<LoadPlan> &
   readonly unit?: "message" | "batch";
 };
 
-/** Runs the load generator, and records the rate, latencies and CPU time. Returns the rate and the memory. */
+/**
+ * Runs the load generator, and records the rate, latencies and CPU time. Returns the rate and the
+ * memory.
+ */
 export async function generate(
   turn: Turn,
   load: Load,

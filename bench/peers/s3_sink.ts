@@ -1,7 +1,7 @@
 /**
- * A minimal S3 server for benchmarks. It counts requests, and stores only the end of large objects, which contains the
- * index. A real server on the same host would compete with the nodes for disk and CPU. It prints its port. `GET
- * /counts` returns the request counts by method and prefix.
+ * A minimal S3 server for benchmarks. It counts requests, and stores only the end of large objects,
+ * which contains the index. A real server on the same host would compete with the nodes for disk
+ * and CPU. It prints its port. `GET /counts` returns the request counts by method and prefix.
  *
  * @module
  */

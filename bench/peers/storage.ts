@@ -1,10 +1,10 @@
 /**
- * `deno task benchmarks compare-storage [--seconds N] [--rounds N] [--gigabytes N] [--dir D] [--json]`:
- * compares the Walrus storage engine with other engines. All engines run the same workload sequentially, in several
- * rounds. Peers that fail to build are reported and skipped.
+ * `deno task benchmarks compare-storage [--seconds N] [--rounds N] [--gigabytes N] [--dir D]
+ * [--json]`: compares the Walrus storage engine with other engines. All engines run the same
+ * workload sequentially, in several rounds. Peers that fail to build are reported and skipped.
  *
- * `--baseline VERSION` sets the commit or directory that the library is compared with. `--library` runs only the
- * library's rows.
+ * `--baseline VERSION` sets the commit or directory that the library is compared with. `--library`
+ * runs only the library's rows.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Measures one row: starts its servers, warms them up, and loads them alternately. All servers run until the row ends.
+ * Measures one row: starts its servers, warms them up, and loads them alternately. All servers run
+ * until the row ends.
  *
  * @module
  */
@@ -113,7 +114,10 @@ function loadSeconds(peers: ReadonlyMap<string, Peer>, timing: Timing): number {
   return warmUpTurns * each + peers.size * timing.rounds * timing.seconds;
 }
 
-/** The server with the most remaining time runs next. All warm-ups therefore end together, with warm clients. */
+/**
+ * The server with the most remaining time runs next. All warm-ups therefore end together, with warm
+ * clients.
+ */
 async function warmUp(row: Row, remainingMs: Map<Turn, number>): Promise<void> {
   // The clients' start does not count as the warm-up of any server.
   if (row.java) await row.load([...remainingMs.keys()].at(-1)!);
@@ -188,7 +192,8 @@ async function reserveFirstCpu(stack: AsyncDisposableStack): Promise<void> {
 }
 
 /**
- * Waits for the background work of earlier turns. Otherwise Kafka's writeback would overlap with another server's turn.
+ * Waits for the background work of earlier turns. Otherwise Kafka's writeback would overlap with
+ * another server's turn.
  */
 async function untilQuiet(servers: readonly Server[], dir: string): Promise<void> {
   await runProgram("sync", ["-f", dir]);

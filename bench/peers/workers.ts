@@ -1,8 +1,8 @@
 /**
- * `deno task benchmarks compare-workers`: runs the same share consumers against Apache Kafka and Walrus, and prints how
- * many valid (non-poison) messages they process on each. The consumers crash, throw, stop or are slow
- * (`tests/conformance/kafka/workers.sh`). Exits with 0 if all valid messages are processed on Walrus. Requires Java and
- * Maven.
+ * `deno task benchmarks compare-workers`: runs the same share consumers against Apache Kafka and
+ * Walrus, and prints how many valid (non-poison) messages they process on each. The consumers
+ * crash, throw, stop or are slow (`tests/conformance/kafka/workers.sh`). Exits with 0 if all valid
+ * messages are processed on Walrus. Requires Java and Maven.
  *
  * @module
  */
@@ -14,7 +14,9 @@ import { kafka, type ServerKind, walrus } from "./wire/servers.ts";
 import { findTools } from "./wire/tools.ts";
 
 const SCRIPT = fileURLToPath(new URL("../../tests/conformance/kafka/workers.sh", import.meta.url));
-/** Idle time after which a worker exits, in milliseconds. A crashed member is removed within 6 s. */
+/**
+ * Idle time after which a worker exits, in milliseconds. A crashed member is removed within 6 s.
+ */
 const IDLE_MS = 30_000;
 
 const { missing, tools } = await findTools(new Set(["kafka"]));

@@ -1,13 +1,14 @@
 /**
- * Measures a node whose cluster has millions of segments in its bucket: memory, the longest event loop pause after
- * startup, and the join of a second node. The benchmark reads offloaded messages, waits for a verification and a sweep
- * of the entire bucket, and then restores the backup. Exits with 1 if a goal is missed. Requires Linux, and takes about
- * 40 minutes.
+ * Measures a node whose cluster has millions of segments in its bucket: memory, the longest event
+ * loop pause after startup, and the join of a second node. The benchmark reads offloaded messages,
+ * waits for a verification and a sweep of the entire bucket, and then restores the backup. Exits
+ * with 1 if a goal is missed. Requires Linux, and takes about 40 minutes.
  *
  * `deno task benchmarks aged-metadata [segments] [partitions] [seconds]`
  *
- * With `seconds`, it observes the verification and the sweep only for that time, and skips the restore. Pauses are
- * measured in CPU time of the main thread, so other load on the host does not inflate them.
+ * With `seconds`, it observes the verification and the sweep only for that time, and skips the
+ * restore. Pauses are measured in CPU time of the main thread, so other load on the host does not
+ * inflate them.
  *
  * @module
  */
@@ -103,7 +104,8 @@ class ProbedNode {
 }
 
 /**
- * Copies the first restore point to nine days earlier. Without an expired one, the sweep would not list the segments.
+ * Copies the first restore point to nine days earlier. Without an expired one, the sweep would not
+ * list the segments.
  */
 function addExpiredRestorePoint(bucket: AgedBucket, folder: string): void {
   const { put } = bucket;

@@ -1,6 +1,7 @@
 /**
- * Denial-of-service attacks by unauthenticated clients and by a user with few ACLs. The user `mallory` is authorized
- * for topics, groups and transactional ids with the prefix `mallory`, and can read the topic `shared`.
+ * Denial-of-service attacks by unauthenticated clients and by a user with few ACLs. The user
+ * `mallory` is authorized for topics, groups and transactional ids with the prefix `mallory`, and
+ * can read the topic `shared`.
  *
  * @module
  */
@@ -19,8 +20,9 @@ const HOUR_MS = 3_600_000;
 const ENCODER = new TextEncoder();
 
 /**
- * Prepares an attack, and returns the function that runs it. When attacks run concurrently, all are prepared first.
- * Otherwise one attack could exhaust the user's partition limit, and the others would have no topic.
+ * Prepares an attack, and returns the function that runs it. When attacks run concurrently, all are
+ * prepared first. Otherwise one attack could exhaust the user's partition limit, and the others
+ * would have no topic.
  */
 export type Attack = (attacker: Attacker) => Run | Promise<Run>;
 type Run = () => Promise<unknown>;

@@ -32,7 +32,10 @@ export interface RawRecord {
 export class Attacker {
   /** Prefix of this attack's topics and groups. */
   readonly name: string;
-  /** Response counts by HTTP status or first word. They confirm that the attack has reached its target. */
+  /**
+   * Response counts by HTTP status or first word. They confirm that the attack has reached its
+   * target.
+   */
   readonly outcomes: Map<string, number> = new Map();
   readonly port: number;
 
@@ -65,7 +68,10 @@ export class Attacker {
     this.note(/^\w*/.exec(await client.ask(request))![0].slice(0, 8));
   }
 
-  /** Sends an HTTP request to a path under `/v1/`. Returns the response body, or `null` if the request failed. */
+  /**
+   * Sends an HTTP request to a path under `/v1/`. Returns the response body, or `null` if the
+   * request failed.
+   */
   async http(method: string, path: string, body?: unknown): Promise<ArrayBuffer | null> {
     const isBytes = body instanceof Uint8Array;
     const response = await fetch(`http://127.0.0.1:${this.port}/v1/${path}`, {
@@ -78,12 +84,15 @@ export class Attacker {
       body: isBytes ? new Uint8Array(body) : JSON.stringify(body) ?? null,
     }).catch(() => null);
     const bytes = await response?.arrayBuffer().catch(() => null) ?? null;
-    // The node disconnects a client whose request holds memory for too long while other requests wait for it.
+    // The node disconnects a client whose request holds memory for too long while other requests
+    // wait for it.
     this.note(bytes === null ? "closed" : `${response!.status}`);
     return response?.ok ? bytes : null;
   }
 
-  /** Acquires messages, and returns their receipts. `queue` is a path with an optional query string. */
+  /**
+   * Acquires messages, and returns their receipts. `queue` is a path with an optional query string.
+   */
   async take(queue: string): Promise<string[]> {
     const bytes = await this.http("POST", queue);
     if (bytes === null) return [];
@@ -127,7 +136,10 @@ export class Attacker {
     await sleep(UNREAD_MS);
   }
 
-  /** Sends an HTTP request to a path under `/v1/` over many connections, and never reads the responses. */
+  /**
+   * Sends an HTTP request to a path under `/v1/` over many connections, and never reads the
+   * responses.
+   */
   httpUnread(count: number, { method, path }: { method: string; path: string }): Promise<void> {
     const head =
       `${method} /v1/${path} HTTP/1.1\r\nhost: 127.0.0.1\r\nauthorization: ${AUTHORIZATION}\r\n\r\n`;

@@ -1,14 +1,16 @@
 /**
- * `deno task benchmarks attacks [--together] [--memory MIB] [--only REGEX] [--script FILE]`: measures the latency of a
- * well-behaved client, which sends a `PUT` every 10 ms, while the node is under attack.
+ * `deno task benchmarks attacks [--together] [--memory MIB] [--only REGEX] [--script FILE]`:
+ * measures the latency of a well-behaved client, which sends a `PUT` every 10 ms, while the node is
+ * under attack.
  *
- * Each attack (attack_list.ts) runs against a new node. With `--together`, all attacks run concurrently against one
- * node, and the exit code is 1 if the node exits or the p99 is 100 ms or more. The p99 is that of the first minute or
- * of the entire run, whichever is higher, because most attacks finish within a minute. `--memory` runs the node in a
- * cgroup with that limit. `--script` takes the `main.ts` of another version to measure.
+ * Each attack (attack_list.ts) runs against a new node. With `--together`, all attacks run
+ * concurrently against one node, and the exit code is 1 if the node exits or the p99 is 100 ms or
+ * more. The p99 is that of the first minute or of the entire run, whichever is higher, because most
+ * attacks finish within a minute. `--memory` runs the node in a cgroup with that limit. `--script`
+ * takes the `main.ts` of another version to measure.
  *
- * Latency measurements need an idle host. The CPU time of the node's main thread during a `PUT` is less sensitive to
- * other processes.
+ * Latency measurements need an idle host. The CPU time of the node's main thread during a `PUT` is
+ * less sensitive to other processes.
  *
  * @module
  */
@@ -50,7 +52,9 @@ const EARLY_PUTS = 60_000 / PUT_EVERY_MS;
 const REJECTION = /^([45]\d\d|ERR|closed)$/;
 /** Timeout of an attack, including its preparation, in milliseconds. */
 const PROCESS_MS_MAX = 480_000;
-/** Time to keep measuring after the attacks, because the work that they caused may still be running. */
+/**
+ * Time to keep measuring after the attacks, because the work that they caused may still be running.
+ */
 const AFTER_MS = 3000;
 const MIB = 1024 * 1024;
 

@@ -1,7 +1,7 @@
 /**
- * `deno task benchmarks groups [--groups N] [--members N] [--seconds N]`: measures the cost of many consumer groups on
- * one node. All members join concurrently and send a heartbeat every three seconds, as Kafka clients do. Then one
- * member of each group leaves.
+ * `deno task benchmarks groups [--groups N] [--members N] [--seconds N]`: measures the cost of many
+ * consumer groups on one node. All members join concurrently and send a heartbeat every three
+ * seconds, as Kafka clients do. Then one member of each group leaves.
  *
  * @module
  */

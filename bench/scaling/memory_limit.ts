@@ -1,6 +1,7 @@
 /**
- * Runs one node with a bucket in a cgroup, under full load from well-behaved Kafka clients. Fails if the kernel kills
- * the node, or if a client fails. Requires kcat, and write access to the cgroup file system.
+ * Runs one node with a bucket in a cgroup, under full load from well-behaved Kafka clients. Fails
+ * if the kernel kills the node, or if a client fails. Requires kcat, and write access to the cgroup
+ * file system.
  *
  * `deno task benchmarks memory-limit [limit in MiB] [seconds]`
  *
@@ -58,7 +59,10 @@ async function main(): Promise<void> {
     onLine: (line) => /WARN|ERROR|Memory budget/.test(line) && console.log(line),
   });
 
-  /** Runs a shell command in which `$KCAT` is stopped at the end of the load. Returns whether it ran until then. */
+  /**
+   * Runs a shell command in which `$KCAT` is stopped at the end of the load. Returns whether it ran
+   * until then.
+   */
   async function runClient(command: string): Promise<boolean> {
     const kcat = `timeout ${seconds} kcat -b ${node.clientAddress} -X message.max.bytes=16000000 ` +
       "-X queue.buffering.max.kbytes=32768";

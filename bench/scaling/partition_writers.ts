@@ -1,5 +1,6 @@
 /**
- * Writes to thousands of partitions concurrently over a few connections, and tracks when each one accepts a message.
+ * Writes to thousands of partitions concurrently over a few connections, and tracks when each one
+ * accepts a message.
  *
  * @module
  */
@@ -21,7 +22,9 @@ export class PartitionWriters {
     this.#writers = writers;
   }
 
-  /** Connects to the nodes round-robin. `partitions` contains names in the format of `PUT logs/3 …`. */
+  /**
+   * Connects to the nodes round-robin. `partitions` contains names in the format of `PUT logs/3 …`.
+   */
   static async connect(
     addresses: readonly string[],
     { connections, partitions, payload }: {
@@ -41,15 +44,19 @@ export class PartitionWriters {
   }
 
   /**
-   * Sends one message to each partition, and retries until it is acknowledged. Returns the time of the last
-   * acknowledgement (from `performance.now()`, in milliseconds) and the number of failed attempts.
+   * Sends one message to each partition, and retries until it is acknowledged. Returns the time of
+   * the last acknowledgement (from `performance.now()`, in milliseconds) and the number of failed
+   * attempts.
    */
   async untilAllAccepted(): Promise<{ endMs: number; rejected: number }> {
     const rejected = await Promise.all(this.#writers.map((writer) => writer.untilAllAccepted()));
     return { endMs: performance.now(), rejected: rejected.reduce((sum, count) => sum + count, 0) };
   }
 
-  /** Keeps `depth` requests in flight per connection, round-robin over the partitions. Returns messages per second. */
+  /**
+   * Keeps `depth` requests in flight per connection, round-robin over the partitions. Returns
+   * messages per second.
+   */
   async rate({ depth, warmUpMs, forMs }: {
     depth: number;
     warmUpMs: number;

@@ -1,8 +1,8 @@
 /**
- * `deno task benchmarks partitions [--partitions N] [--only one|three] [--rate-seconds N] [--script FILE]`: measures
- * the cost of thousands of partitions on a single node, and on three nodes with replication factor 3. It reports
- * memory, restart time, and the time to fail over all partitions of a killed node. `--script` replaces `main.ts`, for
- * example with a version that runs a profiler.
+ * `deno task benchmarks partitions [--partitions N] [--only one|three] [--rate-seconds N] [--script
+ * FILE]`: measures the cost of thousands of partitions on a single node, and on three nodes with
+ * replication factor 3. It reports memory, restart time, and the time to fail over all partitions
+ * of a killed node. `--script` replaces `main.ts`, for example with a version that runs a profiler.
  *
  * @module
  */

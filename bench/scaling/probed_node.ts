@@ -1,9 +1,10 @@
 /**
  * Runs `walrus` with a probe, for use as `LocalNodeOptions.script`. Requires Linux.
  *
- * - On SIGUSR2, it prints a line with {@link PROBE_PREFIX} and a {@link Probe}, and resets the measurements.
- * - On SIGWINCH, Raft takes a snapshot at its next entry. With a large state, that otherwise happens only every few
- *   weeks.
+ * - On SIGUSR2, it prints a line with {@link PROBE_PREFIX} and a {@link Probe}, and resets the
+ *   measurements.
+ * - On SIGWINCH, Raft takes a snapshot at its next entry. With a large state, that otherwise
+ *   happens only every few weeks.
  *
  * @module
  */
@@ -15,7 +16,9 @@ export const PROBE_PREFIX = "PROBE ";
 
 /** The measurements since the previous line. */
 export interface Probe {
-  /** Maximum CPU time of the main thread between two timer ticks. Other processes do not affect it. */
+  /**
+   * Maximum CPU time of the main thread between two timer ticks. Other processes do not affect it.
+   */
   readonly pauseMs: number;
   /** Size of the main thread's heap and buffers. */
   readonly heapBytes: number;

@@ -1,7 +1,8 @@
 /**
- * Compares a node that stores terabytes of sealed segments with an empty node: startup time, memory, and checkpoint
- * size. It then restarts such a node on a full disk, and frees space by deleting a topic. Exits with 1 if a goal is
- * missed. The full disk is a tmpfs in a mount namespace, which requires `unshare`.
+ * Compares a node that stores terabytes of sealed segments with an empty node: startup time,
+ * memory, and checkpoint size. It then restarts such a node on a full disk, and frees space by
+ * deleting a topic. Exits with 1 if a goal is missed. The full disk is a tmpfs in a mount
+ * namespace, which requires `unshare`.
  *
  * `deno task benchmarks terabytes [terabytes] [--only-start | --only-full-disk]`
  *
@@ -46,7 +47,10 @@ const HEADROOM_BYTES = 100 * MIB;
 /** The environment variable with the tmpfs path, which is set in the child process. */
 const MOUNT_VARIABLE = "TERABYTES_MOUNT";
 
-/** Writes the data directory of a single-node cluster whose topic `old` has the given size in terabytes. */
+/**
+ * Writes the data directory of a single-node cluster whose topic `old` has the given size in
+ * terabytes.
+ */
 async function writeDirectory(directory: string, terabytes: number): Promise<void> {
   const disk = await openDisk({ directory });
   const clock = new RealClock();
@@ -121,7 +125,8 @@ class MeasuredNode {
   }
 
   /**
-   * Returns the startup time in seconds, both as CPU time (largely independent of other load) and as wall-clock time.
+   * Returns the startup time in seconds, both as CPU time (largely independent of other load) and
+   * as wall-clock time.
    */
   async start(): Promise<{ processor: number; clock: number }> {
     const startMs = performance.now();
@@ -235,7 +240,10 @@ async function measure(terabytes: number) {
   }
 }
 
-/** Fills the disk and restarts the node. Returns whether the node accepts messages again after a topic deletion. */
+/**
+ * Fills the disk and restarts the node. Returns whether the node accepts messages again after a
+ * topic deletion.
+ */
 async function isFreedAfterRestart(mount: string, terabytes: number): Promise<boolean> {
   const node = new MeasuredNode(`${mount}/data`);
   try {

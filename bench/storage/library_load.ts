@@ -1,6 +1,7 @@
 /**
- * `library_load.ts SOURCE DIRECTORY`: appends to the library of the source tree without sync, reads the entries back,
- * and prints both rates as JSON. Each run is a new process, so that two versions share neither a heap nor a shim.
+ * `library_load.ts SOURCE DIRECTORY`: appends to the library of the source tree without sync, reads
+ * the entries back, and prints both rates as JSON. Each run is a new process, so that two versions
+ * share neither a heap nor a shim.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
  * `deno task benchmarks storage [ROW…] [--seconds N] [--gigabytes N] [--dir D] [--file] [--json]`.
- * `--gigabytes` sets the size of the sustained load, and of the larger store in the reopen benchmark.
+ * `--gigabytes` sets the size of the sustained load, and of the larger store in the reopen
+ * benchmark.
  *
  * @module
  */

@@ -95,7 +95,10 @@ export class Workbench {
     });
   }
 
-  /** Generates batches of `perBatch` random entries, each of `sizeBytes` or, by default, 500 to 1024 bytes. */
+  /**
+   * Generates batches of `perBatch` random entries, each of `sizeBytes` or, by default, 500 to 1024
+   * bytes.
+   */
   batches(perBatch: number, sizeBytes?: number): RecordBatch[] {
     return Array.from({ length: BATCHES }, (_, index) => {
       const builder = new RecordBatchBuilder();
@@ -111,7 +114,10 @@ export class Workbench {
     });
   }
 
-  /** Keeps `inFlight` appends outstanding, round-robin over all logs, until the time limit or `bytesMax` is reached. */
+  /**
+   * Keeps `inFlight` appends outstanding, round-robin over all logs, until the time limit or
+   * `bytesMax` is reached.
+   */
   async append(
     row: string,
     work: {
@@ -159,7 +165,10 @@ export class Workbench {
   }
 }
 
-/** Returns the highest p99.9 of all windows, or 0 if there is only one. The last window includes the remainder. */
+/**
+ * Returns the highest p99.9 of all windows, or 0 if there is only one. The last window includes the
+ * remainder.
+ */
 function worstWindow(samples: number[], ends: readonly number[]): number {
   if (ends.length < 2) return 0;
   let worst = 0;

@@ -97,7 +97,10 @@ Deno.test("ConnectionLoad names the node that closed the connection", async () =
   await rejects(load.run(), /The node at 127\.0\.0\.1:9091 closed the connection/);
 });
 
-/** Repeats the measurement for longer if it counted too few messages, because the host may have been busy. */
+/**
+ * Repeats the measurement for longer if it counted too few messages, because the host may have been
+ * busy.
+ */
 async function benchUntil(messages: number, plan: BenchPlan): Promise<BenchResult> {
   for (let { seconds } = plan;; seconds *= 2) {
     const result = await runBench({ ...plan, seconds }, world);

@@ -1,6 +1,6 @@
 /**
- * The Kafka requests of `walrus bench`: Produce and Fetch. They use partition 0 of a topic. Any node serves them, even
- * if it isn't the partition leader.
+ * The Kafka requests of `walrus bench`: Produce and Fetch. They use partition 0 of a topic. Any
+ * node serves them, even if it isn't the partition leader.
  *
  * @module
  */
@@ -25,7 +25,10 @@ const ERROR_CODE_AT = 4 + 4 + 2 + 4 + 4; // correlation id, topic count, name le
 const PRODUCE_TIMEOUT_MS = 30_000;
 const NO_PRODUCER = { producerId: -1n, epoch: -1, sequence: -1 } as const;
 
-/** Authenticates with SASL/PLAIN if a password is set. @throws {FailureError} if authentication fails. */
+/**
+ * Authenticates with SASL/PLAIN if a password is set.
+ * @throws {FailureError} if authentication fails.
+ */
 export async function logIn(
   connection: Connection,
   { password, user = "" }: Pick<ClientOptions, "password" | "user">,
@@ -40,7 +43,9 @@ export async function logIn(
   }
 }
 
-/** Builds a Produce request with `acks=all` and one batch that contains the payload `count` times. */
+/**
+ * Builds a Produce request with `acks=all` and one batch that contains the payload `count` times.
+ */
 export function produceRequest(
   topic: string,
   { count, payload, timestampMs }: { count: number; payload: Uint8Array; timestampMs: number },

@@ -1,7 +1,8 @@
 /**
- * Open-loop load on one connection. Requests are scheduled at fixed times, regardless of outstanding responses, and
- * latency is measured from the scheduled time. If a node stalls, all requests scheduled during the stall count as slow.
- * A closed loop would send one request, wait, and count only that one (coordinated omission).
+ * Open-loop load on one connection. Requests are scheduled at fixed times, regardless of
+ * outstanding responses, and latency is measured from the scheduled time. If a node stalls, all
+ * requests scheduled during the stall count as slow. A closed loop would send one request, wait,
+ * and count only that one (coordinated omission).
  *
  * @module
  */
@@ -20,7 +21,9 @@ export interface OpenLoadOptions {
   intervalMs: number;
   /** Scheduled time of the first request. */
   startMs: number;
-  /** Maximum number of requests in flight. Further requests wait, and the wait counts as latency. */
+  /**
+   * Maximum number of requests in flight. Further requests wait, and the wait counts as latency.
+   */
   inFlightMax: number;
   sink: LatencySink;
 }
@@ -28,7 +31,9 @@ export interface OpenLoadOptions {
 /** Maximum number of requests per write. */
 const WRITE_REQUESTS_MAX = 64;
 
-/** Sends the due requests on each `pump()`, until `stop()` is called. `run()` reads the responses. */
+/**
+ * Sends the due requests on each `pump()`, until `stop()` is called. `run()` reads the responses.
+ */
 export class OpenLoad {
   /** Number of `OK` responses. The first `EMPTY` response stops the load. */
   responseCount = 0;
@@ -118,7 +123,10 @@ export class OpenLoad {
     return count;
   }
 
-  /** Records latencies. Responses arrive in request order, so a response's index gives its scheduled send time. */
+  /**
+   * Records latencies. Responses arrive in request order, so a response's index gives its scheduled
+   * send time.
+   */
   #recordLatencies(responses: number, nowMs: number): void {
     const { startMs, intervalMs, sink } = this.#options;
     for (let i = 0; i < responses; i++) {
@@ -137,8 +145,8 @@ export class Pacer {
   }
 
   /**
-   * Resolves after `stop()`. Busy-polls on one core, because a timer can fire two milliseconds late, and the benchmark
-   * would attribute that delay to the node.
+   * Resolves after `stop()`. Busy-polls on one core, because a timer can fire two milliseconds
+   * late, and the benchmark would attribute that delay to the node.
    */
   async run(): Promise<void> {
     while (!this.#isStopped) {

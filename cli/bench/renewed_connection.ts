@@ -29,8 +29,8 @@ interface Session {
 }
 
 /**
- * Writes to a new connection whenever the token changes, and reads the outstanding responses of the old one first.
- * Each write must contain whole requests.
+ * Writes to a new connection whenever the token changes, and reads the outstanding responses of the
+ * old one first. Each write must contain whole requests.
  */
 export class RenewedConnection implements LoadConnection {
   readonly remote: string;

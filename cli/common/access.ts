@@ -1,6 +1,6 @@
 /**
- * TLS and authentication options for nodes and for client commands: the flags, their environment variables, and the
- * files that they refer to.
+ * TLS and authentication options for nodes and for client commands: the flags, their environment
+ * variables, and the files that they refer to.
  *
  * @module
  */
@@ -21,13 +21,19 @@ export interface AccessFlags {
   /** A string is the URL of an HTTP proxy. */
   addr?: readonly (Address | string)[];
   tlsCa?: string;
-  /** ⛔ Not `--tls-cert`: in a node's environment, `WALRUS_TLS_CERT` is the node's certificate, which is no login. */
+  /**
+   * ⛔ Not `--tls-cert`: in a node's environment, `WALRUS_TLS_CERT` is the node's certificate, which
+   * is no login.
+   */
   clientCert?: string;
   clientKey?: string;
   user?: string;
   passwordFile?: string;
   tokenFile?: string;
-  /** From `WALRUS_TOKEN`. It has no flag, because other users of the host can see a process's arguments. */
+  /**
+   * From `WALRUS_TOKEN`. It has no flag, because other users of the host can see a process's
+   * arguments.
+   */
   token?: string;
   /** Data directory of a local node. Overrides the address, TLS and credentials. */
   dataDir?: string;
@@ -104,8 +110,9 @@ export function hasLogin(flags: AccessFlags): boolean {
 }
 
 /**
- * Locates the saved login. ⛔ It is bound to the addresses and the CA, so that its token reaches no other server and never
- * loses TLS. It is also bound to the client certificate's path, because it would override any certificate's principal.
+ * Locates the saved login. ⛔ It is bound to the addresses and the CA, so that its token reaches no
+ * other server and never loses TLS. It is also bound to the client certificate's path, because it
+ * would override any certificate's principal.
  */
 export function savedLoginOf(flags: AccessFlags): SavedLogin | null {
   return SavedLogin.of({
@@ -116,7 +123,10 @@ export function savedLoginOf(flags: AccessFlags): SavedLogin | null {
   });
 }
 
-/** Returns the TLS options. Each connection reads the client certificate again. @throws {FailureError | UsageError} */
+/**
+ * Returns the TLS options. Each connection reads the client certificate again.
+ * @throws {FailureError | UsageError}
+ */
 export function tlsOf({ clientCert, clientKey, tlsCa }: AccessFlags): Pick<Access, "tls"> {
   const tls = tlsCa ? { authority: readPem("--tls-ca", tlsCa) } : null;
   if (!clientCert && !clientKey) return tls ? { tls } : {};
@@ -149,7 +159,10 @@ function loginOf(
   return user ? { user, password: promptPassword(user) } : {};
 }
 
-/** Returns a function that prompts for a user's password. It throws `FailureError` if stdin is not a terminal. */
+/**
+ * Returns a function that prompts for a user's password. It throws `FailureError` if stdin is not a
+ * terminal.
+ */
 export function passwordPrompt(output: Pick<Output, "error">): (user: string) => string {
   return (user) => {
     if (Deno.stdin.isTerminal()) return promptSecretAtTerminal(output, `Password for ${user}: `);
@@ -157,7 +170,10 @@ export function passwordPrompt(output: Pick<Output, "error">): (user: string) =>
   };
 }
 
-/** Reads one password per line. Senders use the first one; a node accepts any of them. @throws {FailureError} */
+/**
+ * Reads one password per line. Senders use the first one; a node accepts any of them.
+ * @throws {FailureError}
+ */
 export function readPasswords(flag: string, path: string): string[] {
   const lines = passwordText(flag, path).split(/\r?\n/).filter((line) => line !== "");
   if (lines.length === 0) {
@@ -179,7 +195,10 @@ export function readPem(flag: string, path: string): string {
   throw new FailureError(`${flag} ${path} is not a PEM file: no -----BEGIN …----- line found.`);
 }
 
-/** Rejects invalid UTF-8. Invalid bytes would all decode to U+FFFD, so different passwords could match. */
+/**
+ * Rejects invalid UTF-8. Invalid bytes would all decode to U+FFFD, so different passwords could
+ * match.
+ */
 function passwordText(flag: string, path: string): string {
   const bytes = readFile(flag, path);
   try {

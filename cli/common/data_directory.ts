@@ -16,8 +16,9 @@ import { FailureError } from "./exit.ts";
 const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mountinfo" };
 
 /**
- * Validates the data directory, and creates it if it will contain a log file. Rejects a new directory that contains
- * unrelated files. Also rejects an empty directory whose disk isn't mounted, because the node would start without data.
+ * Validates the data directory, and creates it if it will contain a log file. Rejects a new
+ * directory that contains unrelated files. Also rejects an empty directory whose disk isn't
+ * mounted, because the node would start without data.
  *
  * @throws {FailureError}
  */
@@ -56,8 +57,9 @@ export async function prepareDataDirectory(
 }
 
 /**
- * Gives the node's files that root has created to the directory's owner, because the node runs as that user.
- * ⛔ Other files keep their owner. A used directory may also contain root's keys or scripts.
+ * Gives the node's files that root has created to the directory's owner, because the node runs as
+ * that user. ⛔ Other files keep their owner. A used directory may also contain root's keys or
+ * scripts.
  */
 export async function chownToDirectoryOwner(dataDir: string): Promise<void> {
   if (Deno.uid() !== 0) return;
@@ -76,8 +78,8 @@ function isNodeFile(name: string): boolean {
 }
 
 /**
- * Returns an unrelated file in a directory that no node has used yet. A used directory may contain other files. Its
- * lock file may be missing, because some backup tools skip empty files.
+ * Returns an unrelated file in a directory that no node has used yet. A used directory may contain
+ * other files. Its lock file may be missing, because some backup tools skip empty files.
  */
 async function findUnexpectedFile(
   dataDir: string,
@@ -118,7 +120,10 @@ async function findUnmounted(
     );
 }
 
-/** A nested Btrfs subvolume, such as `@/var` below the root `@`, looks like a directory that is bound onto itself. */
+/**
+ * A nested Btrfs subvolume, such as `@/var` below the root `@`, looks like a directory that is
+ * bound onto itself.
+ */
 function isMountedSubvolume(
   [, point = "", , options = ""]: readonly string[],
   mountInfo: readonly string[][],
@@ -128,7 +133,10 @@ function isMountedSubvolume(
     mountInfo.some(([, , , root, at]) => root === resolve("/", subvolume) && at === resolve(point));
 }
 
-/** Omits directories that are bound onto themselves. systemd's sandbox does that with the data directory. */
+/**
+ * Omits directories that are bound onto themselves. systemd's sandbox does that with the data
+ * directory.
+ */
 function mountedDisks(mountInfo: readonly string[][]): string[] {
   const mounts = mountInfo.map(([id, parentId, device, root = "", point = ""]) => (
     { id, parentId, device, root, point }
@@ -141,7 +149,10 @@ function mountedDisks(mountInfo: readonly string[][]): string[] {
   }).map(({ point }) => point);
 }
 
-/** Returns the fields of each line, or no lines if the file doesn't exist. Spaces and tabs are escaped in octal. */
+/**
+ * Returns the fields of each line, or no lines if the file doesn't exist. Spaces and tabs are
+ * escaped in octal.
+ */
 async function readMountTable(table: string): Promise<string[][]> {
   const unescape = (field: string) =>
     field.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(parseInt(code, 8)));
@@ -150,7 +161,10 @@ async function readMountTable(table: string): Promise<string[][]> {
     .map((line) => line.split(/\s+/).map(unescape));
 }
 
-/** Returns the size and free space of the directory's file system, or `null` if they are unavailable. */
+/**
+ * Returns the size and free space of the directory's file system, or `null` if they are
+ * unavailable.
+ */
 export async function volumeOf(
   directory: string,
 ): Promise<{ sizeBytes: number; freeBytes: number } | null> {

@@ -1,6 +1,7 @@
 /**
- * Gets tokens with the device flow (RFC 8628), refreshes them, and revokes them (RFC 7009). All functions throw
- * `FailureError`. Import this module dynamically, because most commands don't need its library.
+ * Gets tokens with the device flow (RFC 8628), refreshes them, and revokes them (RFC 7009). All
+ * functions throw `FailureError`. Import this module dynamically, because most commands don't need
+ * its library.
  *
  * @module
  */
@@ -18,7 +19,9 @@ import {
 import { sendHttpRequest } from "../../world/real/http_client.ts";
 import { FailureError } from "./exit.ts";
 
-/** The timeout is below the default of `--timeout`, so that a command can still use its old token. */
+/**
+ * The timeout is below the default of `--timeout`, so that a command can still use its old token.
+ */
 const LIMITS = { bytesMax: 512 * 1024, timeoutMs: 8000 };
 /** The default polling interval, and its increase after `slow_down` (RFC 8628, section 3.5). */
 const POLL_MS = 5000;
@@ -32,7 +35,9 @@ interface Provider {
   readonly authorities: string | undefined;
 }
 
-/** Tokens, and the provider that issued them. ⛔ A node never chooses where a refresh token is sent. */
+/**
+ * Tokens, and the provider that issued them. ⛔ A node never chooses where a refresh token is sent.
+ */
 export interface ProviderLogin extends Provider {
   readonly accessToken: string;
   readonly refreshToken: string | undefined;
@@ -58,7 +63,8 @@ export function authorize(
     );
     const client = { client_id: clientId };
     const caller = [server, client, oauth.None()] as const;
-    // Keycloak can require PKCE here too, and Auth0 needs the audience. Unknown parameters are ignored (RFC 6749).
+    // Keycloak can require PKCE here too, and Auth0 needs the audience. Unknown parameters are
+    // ignored (RFC 6749).
     const verifier = oauth.generateRandomCodeVerifier();
     const started = await oauth.deviceAuthorizationRequest(...caller, {
       audience,

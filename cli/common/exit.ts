@@ -56,7 +56,10 @@ const USER_ERROR_NAMES: ReadonlySet<string> = new Set([
   "UnstableDiskError",
 ]);
 
-/** The text protocol's and HTTP's errors for an unauthenticated client. The CLI replaces them with `LOGIN_HINT`. */
+/**
+ * The text protocol's and HTTP's errors for an unauthenticated client. The CLI replaces them with
+ * `LOGIN_HINT`.
+ */
 const LOGIN_NEEDED =
   /password required: send AUTH <password> first|authentication required: use curl -u NAME:PASSWORD/g;
 const LOGIN_HINT =
@@ -76,7 +79,10 @@ const HINTS: readonly (readonly [words: string, hint: string])[] = [
   ],
 ];
 
-/** Returns the operating system's text for a file error, without the call details that the runtime appends. */
+/**
+ * Returns the operating system's text for a file error, without the call details that the runtime
+ * appends.
+ */
 export function systemReason(error: unknown): string {
   return errorMessage(error).split(" (os error ")[0]!;
 }

@@ -1,5 +1,6 @@
 /**
- * Parsers for the values of flags and environment variables. Each parser throws if the value is invalid.
+ * Parsers for the values of flags and environment variables. Each parser throws if the value is
+ * invalid.
  *
  * @module
  */
@@ -89,7 +90,10 @@ export function host(text: string): string {
   throw new InvalidArgumentError("Expected a host name or an IP address, without a port.");
 }
 
-/** Parses `HOST:PORT`. @param example Shown in the error. Its port indicates which of a node's ports is expected. */
+/**
+ * Parses `HOST:PORT`.
+ * @param example Shown in the error. Its port indicates which of a node's ports is expected.
+ */
 export function address(text: string, example: string = ADDRESS_DEFAULT): Address {
   const parsed = parseAddress(text);
   if (parsed !== undefined) return parsed;
@@ -138,7 +142,10 @@ export function segmentRange(text: string): SegmentRange {
   throw new InvalidArgumentError("Expected a segment number or a range: 4, 4-9 or 4-.");
 }
 
-/** Creates a repeatable `--config` option, as in the Kafka tools. Its value maps setting names to values. */
+/**
+ * Creates a repeatable `--config` option, as in the Kafka tools. Its value maps setting names to
+ * values.
+ */
 export function configOption(description: string): Option {
   return new Option("--config <name=value>", description).argParser((text, previous?: object) => {
     const [, name, value] = /^([^=]+)=(.*)$/.exec(text) ?? [];
@@ -152,7 +159,9 @@ export const ADDRESS_DEFAULT = "127.0.0.1:8080";
 
 const ADDRESS_VARIABLE = "WALRUS_ADDR";
 
-/** Creates the `--addr` option for client commands. An empty environment variable counts as unset. */
+/**
+ * Creates the `--addr` option for client commands. An empty environment variable counts as unset.
+ */
 export function addressOption(description: string, parse = addressesOrUrls): Option {
   const option = new Option("--addr <host:port,…>", description)
     .argParser(parse)

@@ -1,5 +1,6 @@
 /**
- * Code shared by all commands: exit codes, flag parsers, terminal I/O and parser setup. Uses `client/` and `server/`.
+ * Code shared by all commands: exit codes, flag parsers, terminal I/O and parser setup. Uses
+ * `client/` and `server/`.
  *
  * @module
  */

@@ -7,7 +7,9 @@
 /** Maximum edit distance of a suggestion. */
 const EDITS_MAX = 2;
 
-/** Returns the candidate most similar to `word`, ignoring case, or `undefined` if none is similar. */
+/**
+ * Returns the candidate most similar to `word`, ignoring case, or `undefined` if none is similar.
+ */
 export function nearest(word: string, candidates: readonly string[]): string | undefined {
   const lower = word.toLowerCase();
   const prefixMatches = candidates.filter((candidate) => candidate.toLowerCase().startsWith(lower));

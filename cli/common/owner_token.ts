@@ -1,6 +1,6 @@
 /**
- * The owner token in a node's data directory. Anyone who can read it has superuser access to that node. This lets an
- * operator create the first user, and recover from a lockout.
+ * The owner token in a node's data directory. Anyone who can read it has superuser access to that
+ * node. This lets an operator create the first user, and recover from a lockout.
  *
  * @module
  */
@@ -42,8 +42,8 @@ export function readOwnerToken(dataDir: string): string {
 }
 
 /**
- * Reads a file without following symlinks. The caller may be root, and the node's OS user could replace the token with
- * a link to a file that only root can read.
+ * Reads a file without following symlinks. The caller may be root, and the node's OS user could
+ * replace the token with a link to a file that only root can read.
  */
 function readRegularFile(path: string): string {
   const pathStat = Deno.lstatSync(path);

@@ -1,5 +1,6 @@
 /**
- * Configuration and error messages of the command parser, for the command line and the interactive shell.
+ * Configuration and error messages of the command parser, for the command line and the interactive
+ * shell.
  *
  * @module
  */
@@ -11,7 +12,10 @@ import type { Output } from "./terminal.ts";
 /** Width of the help text, unless the terminal is wider. */
 export const HELP_COLUMNS = 80;
 
-/** Maximum width of the column of flags and commands. A longer one has its description on the next line. */
+/**
+ * Maximum width of the column of flags and commands. A longer one has its description on the next
+ * line.
+ */
 const TERM_COLUMNS_MAX = 34;
 
 /** Returns the command and all its subcommands, recursively. */
@@ -26,7 +30,10 @@ export interface ParserOutput {
   printError: (line: string, command: Command) => void;
 }
 
-/** Configures a command so that it never exits the process, prints one-line errors, and hides upper-case aliases. */
+/**
+ * Configures a command so that it never exits the process, prints one-line errors, and hides
+ * upper-case aliases.
+ */
 export function prepare(command: Command, { output, printError }: ParserOutput): void {
   command
     .exitOverride()
@@ -93,7 +100,10 @@ export function formatArgument(argument: Argument): string {
   return argument.required ? `<${name}>` : `[${name}]`;
 }
 
-/** Omits the environment variable, which the help lists at the end, and the quotes around default values. */
+/**
+ * Omits the environment variable, which the help lists at the end, and the quotes around default
+ * values.
+ */
 function descriptionOf(option: Option): string {
   return new Help().optionDescription(option).replace(/ \(env: \w+\)$/, "")
     .replace(/, env: \w+\)$/, ")").replaceAll('"', "");

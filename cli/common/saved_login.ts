@@ -1,5 +1,6 @@
 /**
- * The tokens that `walrus cli login` saves for later commands. They are in `logins/` of the user's state directory:
+ * The tokens that `walrus cli login` saves for later commands. They are in `logins/` of the user's
+ * state directory:
  *
  * | file | content |
  * | --- | --- |

@@ -14,7 +14,10 @@ const CTRL_C = "\x03";
 const CTRL_D = "\x04";
 const CTRL_U = "\x15";
 
-/** Prompts for a secret on stdin, which must be a terminal. @throws {FailureError} on Ctrl-C or Ctrl-D. */
+/**
+ * Prompts for a secret on stdin, which must be a terminal.
+ * @throws {FailureError} on Ctrl-C or Ctrl-D.
+ */
 export function promptSecretAtTerminal(output: Pick<Output, "error">, question: string): string {
   const keys = new Uint8Array(KEY_BYTES_MAX);
   const decoder = new TextDecoder();

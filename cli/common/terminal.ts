@@ -18,7 +18,10 @@ export type Paint = (style: Style, text: string) => string;
 /** Writing the output failed, for example because the disk is full or the terminal was closed. */
 export class OutputError extends FailureError {}
 
-/** The output streams of a command. Errors and diagnostics go to `error`, so that `out` can be piped. */
+/**
+ * The output streams of a command. Errors and diagnostics go to `error`, so that `out` can be
+ * piped.
+ */
 export interface Output {
   /** Whether `out` is a terminal. */
   isTerminal: boolean;
@@ -79,7 +82,9 @@ export function screenSize(): { columns: number; rows: number } {
   return { columns: 80, rows: 24 };
 }
 
-/** Colours are enabled only on a terminal, and only if `NO_COLOR` is empty or unset (no-color.org). */
+/**
+ * Colours are enabled only on a terminal, and only if `NO_COLOR` is empty or unset (no-color.org).
+ */
 function isColourEnabled(isTerminal: boolean): boolean {
   return isTerminal && !Deno.env.get("NO_COLOR") && Deno.env.get("TERM") !== "dumb";
 }

@@ -11,7 +11,10 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
-/** Parses a duration such as `90s`, `10m`, `12h` or `7d`. Returns milliseconds, or `null` if it is invalid. */
+/**
+ * Parses a duration such as `90s`, `10m`, `12h` or `7d`. Returns milliseconds, or `null` if it is
+ * invalid.
+ */
 export function parseDuration(text: string): number | null {
   const [, count, unit] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   return count === undefined ? null : Number(count) * UNITS_MS[unit!]!;
@@ -21,8 +24,9 @@ export function parseDuration(text: string): number | null {
 export const TIME_FORMS = "2h (ago), 10:30, 2026-12-20 or 2026-12-20T10:30Z";
 
 /**
- * Parses a relative time (`2h` means two hours ago; also `s`, `m` and `d`), a time today (`10:30`), a date, or a date
- * and time. Times are local unless they have a zone suffix such as `Z` or `+01:00`.
+ * Parses a relative time (`2h` means two hours ago; also `s`, `m` and `d`), a time today (`10:30`),
+ * a date, or a date and time. Times are local unless they have a zone suffix such as `Z` or
+ * `+01:00`.
  *
  * @returns Milliseconds since the Unix epoch, or `null` if the time is invalid or in the future.
  */
@@ -44,7 +48,10 @@ function localDay(nowMs: number): string {
   return parts.map((part) => String(part).padStart(2, "0")).join("-");
 }
 
-/** Formats a time in the local zone, in a form that {@link parseTime} accepts: `2026-12-20 10:30:05`. */
+/**
+ * Formats a time in the local zone, in a form that {@link parseTime} accepts:
+ * `2026-12-20 10:30:05`.
+ */
 export function timeText(ms: number): string {
   const date = new Date(ms);
   const parts = [date.getHours(), date.getMinutes(), date.getSeconds()];

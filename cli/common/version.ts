@@ -9,7 +9,10 @@ import config from "../../deno.json" with { type: "json" };
 /** The version of the package. */
 export const VERSION: string = config.version;
 
-/** Build information. An executable's entry point provides it; there is none when running from source. */
+/**
+ * Build information. An executable's entry point provides it; there is none when running from
+ * source.
+ */
 export interface BuildInfo {
   form: "source" | "deno compile" | "launcher" | "npm" | "image";
   /** Abbreviated commit hash, with `+changes` if the working tree was modified. */

@@ -1,6 +1,6 @@
 /**
- * The checks of `walrus check-bucket`. They call each `ObjectStore` method and verify the result. All test objects are
- * under one new prefix, which is deleted at the end.
+ * The checks of `walrus check-bucket`. They call each `ObjectStore` method and verify the result.
+ * All test objects are under one new prefix, which is deleted at the end.
  *
  * @module
  */
@@ -32,7 +32,9 @@ const SKEW_MS_MAX = 60_000;
 /** Backoff between listings. An eventually consistent listing may omit the newest objects. */
 const LIST_BACKOFF = new Backoff({ minMs: 2500, maxMs: 10_000 });
 const LIST_RETRIES_MAX = 3;
-/** Contains the special characters of real object names, which the request signature must encode. */
+/**
+ * Contains the special characters of real object names, which the request signature must encode.
+ */
 const SMALL_OBJECT_NAME = "segments/=orders~1/small_0.a";
 
 const KIND_ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
@@ -55,7 +57,9 @@ export interface BucketCheckOptions {
 /** A check returns nothing if it passes, returns a warning, or throws if it fails. */
 type Check = () => Promise<Omit<StoreFinding, "status"> | void>;
 
-/** Runs all checks and yields their findings. Object store errors become findings, not exceptions. */
+/**
+ * Runs all checks and yields their findings. Object store errors become findings, not exceptions.
+ */
 export async function* checkBucket(
   store: ObjectStore,
   options: BucketCheckOptions,
@@ -124,7 +128,8 @@ class BucketChecks {
       const text = `test objects may remain: ${(error as Error).message}`;
       return { status: "warn", text, advice };
     }
-    // A node doesn't need permission to delete versions, so a failure is harmless. `review()` reports versioning.
+    // A node doesn't need permission to delete versions, so a failure is harmless. `review()`
+    // reports versioning.
     const keepsVersions = await store.deleteVersions?.(prefix).then(() => false, () => true);
     const note = keepsVersions ? ` (with versioning, old versions remain in ${prefix}/)` : "";
     return { status: "ok", text: `delete the test objects${note}` };
@@ -167,7 +172,8 @@ class BucketChecks {
     const localMs = clock.wallMs();
     const storeMs = await this.#store.nowMs();
     const modifiedMs = head?.modifiedMs ?? NaN;
-    // Bucket garbage collection compares these two times to decide whether an object is old enough to delete.
+    // Bucket garbage collection compares these two times to decide whether an object is old enough
+    // to delete.
     if (!(modifiedMs >= beforeMs - SKEW_MS_MAX && modifiedMs <= storeMs + SKEW_MS_MAX)) {
       const text =
         "the modification time of a new object differs from the object store's current time";
@@ -240,7 +246,10 @@ class BucketChecks {
     await this.#verifyObject(name, patternOf(large === null ? SMALL_BYTES : LARGE_BYTES));
   }
 
-  /** Each object has its own prefix, so both the object listing and the prefix listing need a second page. */
+  /**
+   * Each object has its own prefix, so both the object listing and the prefix listing need a second
+   * page.
+   */
   async #checkPaging(): ReturnType<Check> {
     if (!this.#canDelete) {
       return { text: "skipped, because the 1,001 test objects could not be deleted" };
@@ -330,7 +339,10 @@ async function failsWith(kind: ObjectStoreErrorKind, call: Promise<unknown>): Pr
   });
 }
 
-/** Returns bytes that depend on their position and the length, to expose a shifted range or a stale object. */
+/**
+ * Returns bytes that depend on their position and the length, to expose a shifted range or a stale
+ * object.
+ */
 function patternOf(lengthBytes: number): Uint8Array {
   const bytes = new Uint8Array(lengthBytes);
   for (let at = 0; at < lengthBytes; at++) {

@@ -4,7 +4,9 @@ import { SimBucket } from "../../tests/sim/world/sim_bucket.ts";
 import type { ObjectStore } from "../../world/mod.ts";
 import { checkBucket } from "./bucket_checks.ts";
 
-/** Runs the checks on a simulated bucket. `change` returns overrides for the object store's methods. */
+/**
+ * Runs the checks on a simulated bucket. `change` returns overrides for the object store's methods.
+ */
 async function problemsOf(
   change: (bucket: SimBucket, store: ObjectStore) => Partial<ObjectStore> | void,
   signal = new AbortController().signal,

@@ -15,7 +15,9 @@ import type { WorkerSource } from "../workers/mod.ts";
 import { counted } from "../../world/units.ts";
 import { interruptibleBySignals } from "../shell/signals.ts";
 
-/** Runs the checks and prints each finding immediately. Returns the exit code: 1 if a check failed. */
+/**
+ * Runs the checks and prints each finding immediately. Returns the exit code: 1 if a check failed.
+ */
 export async function runCheckBucket(
   { json, url }: { url: string; json: boolean },
   { output, worker }: { output: Output; worker?: WorkerSource | undefined },
@@ -45,8 +47,8 @@ export async function runCheckBucket(
 }
 
 /**
- * Returns the staging directory that a directory store will create, or `null`. The check must remove it afterwards,
- * because a node couldn't write to it if root ran the check.
+ * Returns the staging directory that a directory store will create, or `null`. The check must
+ * remove it afterwards, because a node couldn't write to it if root ran the check.
  */
 function newStagingDirectory(url: string): string | null {
   const path = `${url.slice("file://".length)}/${UNFINISHED}`;

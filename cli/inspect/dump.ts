@@ -27,7 +27,9 @@ import { Outcomes, producerOf } from "./dump_outcomes.ts";
 import { JOURNAL, scanDataDirectory } from "./verify.ts";
 import { consecutiveRanges } from "../shell/show.ts";
 
-/** Size of the output buffer. One system call per message would cost more than reading the message. */
+/**
+ * Size of the output buffer. One system call per message would cost more than reading the message.
+ */
 const WRITE_BYTES = 64 * 1024;
 const STORE_PROBLEMS: ReadonlyMap<string, string> = new Map([
   [COLD_LIST_NAME, "The index of sealed logs is corrupt"],
@@ -37,7 +39,10 @@ const STORE_PROBLEMS: ReadonlyMap<string, string> = new Map([
 /** Flags of `walrus dump`. */
 export interface DumpFlags extends FormatFlags {
   dataDir: string;
-  /** Restricts the output to these segments. A directory created by the embedded library has no segments. */
+  /**
+   * Restricts the output to these segments. A directory created by the embedded library has no
+   * segments.
+   */
   segments?: SegmentRange;
   /** Whether to print the messages of transactions with an unknown outcome. */
   includeUndecided?: boolean;
@@ -48,7 +53,8 @@ export interface DumpFlags extends FormatFlags {
 /**
  * Prints all readable messages, segment by segment, and writes a summary to stderr.
  *
- * @returns The exit code: 0 if all data was readable, 1 if some was not, 3 if the topic was not found.
+ * @returns The exit code: 0 if all data was readable, 1 if some was not, 3 if the topic was not
+ * found.
  * @throws {FailureError | DiskError | ForeignDirectoryError}
  */
 export async function runDump(topic: string, flags: DumpFlags, output: Output): Promise<number> {
@@ -74,8 +80,8 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
   const choose = (names: readonly string[]) =>
     (flags.tails ? tailsOf : logsOf)(topic, names, flags.segments);
   const report = await scanDataDirectory(flags.dataDir, async (scan) => {
-    // The first pass prints records until it finds a transactional batch. From there on it only collects transaction
-    // markers, and a second pass prints the remaining records.
+    // The first pass prints records until it finds a transactional batch. From there on it only
+    // collects transaction markers, and a second pass prints the remaining records.
     let printed = 0;
     const take: EntryVisitor["take"] = (log, offset, entry) => {
       hasTransactions ||= producerOf(log, entry) !== null;
@@ -98,7 +104,8 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
 }
 
 /**
- * Prints each topic of a node's disk, and the number of partitions up to the last one with data. Returns the exit code.
+ * Prints each topic of a node's disk, and the number of partitions up to the last one with data.
+ * Returns the exit code.
  *
  * @throws {FailureError | DiskError | ForeignDirectoryError}
  */
@@ -125,8 +132,8 @@ function storeProblemsOf({ bad, missing }: VerifyReport): string[] {
 }
 
 /**
- * Returns the logs of a topic or partition (`logs/3`), ordered by partition and segment. In a directory created by the
- * embedded library, each topic has a single log.
+ * Returns the logs of a topic or partition (`logs/3`), ordered by partition and segment. In a
+ * directory created by the embedded library, each topic has a single log.
  */
 function logsOf(
   name: string,

@@ -14,7 +14,10 @@ import {
 import { decodeStep, parseSegmentLogName } from "../../server/replication/segment/mod.ts";
 import type { VerifyReport, VisitedEntry } from "../../storage/mod.ts";
 
-/** Returns a key for the producer and partition of a transactional batch or marker, or `null` for other records. */
+/**
+ * Returns a key for the producer and partition of a transactional batch or marker, or `null` for
+ * other records.
+ */
 export function producerOf(
   log: string,
   { bytes, end, isBatch, isBlank, start }: VisitedEntry,
@@ -33,15 +36,19 @@ interface Marker {
 }
 
 /**
- * Tracks transaction outcomes. Both passes visit the same records, and identify them by their index.
+ * Tracks transaction outcomes. Both passes visit the same records, and identify them by their
+ * index.
  *
- * The producer's next marker determines the outcome of a batch, unless records are missing between the two. The missing
- * records may include an abort marker, and the next marker then belongs to a later transaction.
+ * The producer's next marker determines the outcome of a batch, unless records are missing between
+ * the two. The missing records may include an abort marker, and the next marker then belongs to a
+ * later transaction.
  */
 export class Outcomes {
   /** Transaction markers by {@link producerOf} key. The second pass removes them from the end. */
   readonly #markers: Map<string, Marker[]> = new Map();
-  /** The indexes of the records that follow missing ones. The second pass removes them from the end. */
+  /**
+   * The indexes of the records that follow missing ones. The second pass removes them from the end.
+   */
   readonly #gaps: number[] = [];
   /** The offset and the index after the last visited record of each log. */
   readonly #ends: Map<string, { offset: number; index: number }> = new Map();
@@ -49,7 +56,10 @@ export class Outcomes {
   /** See {@link Marker}. From the latest control record. */
   #lastHiddenOffset = -1;
 
-  /** Called for each control record in the first pass. After data loss, a commit may exclude earlier batches. */
+  /**
+   * Called for each control record in the first pass. After data loss, a commit may exclude earlier
+   * batches.
+   */
   visitControl(payload: Uint8Array): void {
     this.#lastHiddenOffset = decodeStep(payload)?.aborts?.ranges.at(-1)?.last ?? -1;
   }

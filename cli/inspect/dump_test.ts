@@ -180,7 +180,10 @@ Deno.test("runDump() reads a backup without the empty lock file", async () => {
   await Deno.remove(dataDir, { recursive: true });
 });
 
-/** Creates a disk with the given segments. Each record is a word and a producer id, and has its own frame. */
+/**
+ * Creates a disk with the given segments. Each record is a word and a producer id, and has its own
+ * frame.
+ */
 async function transactionalDirectory(segments: Record<string, string[]>): Promise<string> {
   const dataDir = await Deno.makeTempDir();
   const disk = await openDisk({ directory: dataDir });

@@ -1,6 +1,7 @@
 /**
- * Commands that examine storage without a running node: `walrus verify`, `walrus dump` and `walrus check-bucket`.
- * `check_bucket.ts` is loaded separately, because the other two must run with only the permission to read.
+ * Commands that examine storage without a running node: `walrus verify`, `walrus dump` and
+ * `walrus check-bucket`. `check_bucket.ts` is loaded separately, because the other two must run
+ * with only the permission to read.
  *
  * @module
  */

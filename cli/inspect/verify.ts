@@ -38,7 +38,10 @@ export async function runVerify(args: VerifyArgs, out: Pick<Output, "out">): Pro
 /** Name of the log store's journal in the report. */
 export const JOURNAL = "catalog";
 
-/** Opens a data directory read-only. `use` may scan it several times. @throws {FailureError} if it has no data. */
+/**
+ * Opens a data directory read-only. `use` may scan it several times.
+ * @throws {FailureError} if it has no data.
+ */
 export async function scanDataDirectory(
   dataDir: string,
   use: (

@@ -6,7 +6,10 @@
 
 import { type Logger, onBrokenInvariant } from "../../world/mod.ts";
 
-/** Logs unhandled errors before they terminate the process. A failed assertion also terminates the process. */
+/**
+ * Logs unhandled errors before they terminate the process. A failed assertion also terminates the
+ * process.
+ */
 export function logCrashes(logger: Logger): void {
   const log = (error: unknown) =>
     logger.log("error", "unhandled error; the process is exiting", {
@@ -14,6 +17,7 @@ export function logCrashes(logger: Logger): void {
     });
   globalThis.addEventListener("unhandledrejection", ({ reason }) => log(reason));
   globalThis.addEventListener("error", ({ error }) => log(error));
-  // ⛔ Report a failed assertion as unhandled. Otherwise the request or job that triggered it would catch it.
+  // ⛔ Report a failed assertion as unhandled. Otherwise the request or job that triggered it would
+  // catch it.
   onBrokenInvariant((error) => reportError(error));
 }

@@ -1,6 +1,7 @@
 /**
- * Disables the debugger that Deno opens on SIGUSR1. Many logrotate scripts send that signal, and the debugger lets
- * every local user run code in the process. Deno has no flag for this, and a signal listener doesn't prevent it.
+ * Disables the debugger that Deno opens on SIGUSR1. Many logrotate scripts send that signal, and
+ * the debugger lets every local user run code in the process. Deno has no flag for this, and a
+ * signal listener doesn't prevent it.
  *
  * @module
  */
@@ -12,7 +13,9 @@ const SYSTEMS: Readonly<Record<string, { libc: string; sigusr1: number }>> = {
 const SIG_IGN = 1n;
 /** Lower bound of the time at which Deno starts to listen for the signal. Its timer is 500 ms. */
 const LISTENING_AFTER_MS = 400;
-/** Without FFI: the interval at which a process that has received the signal closes the debugger. */
+/**
+ * Without FFI: the interval at which a process that has received the signal closes the debugger.
+ */
 const CLOSE_INTERVAL_MS = 100;
 /** The signal always opens this address. */
 const DEBUGGER_ADDRESS = "ws://127.0.0.1:9229/";
@@ -21,8 +24,8 @@ const DEBUGGER_ADDRESS = "ws://127.0.0.1:9229/";
 export async function ignoreDebuggerSignal(): Promise<void> {
   const system = SYSTEMS[Deno.build.os];
   if (system === undefined) return;
-  // ⛔ Deno installs a signal's handler once, for the first listener. Trigger that now. Otherwise the debugger's
-  // listener would be the first, and its handler would replace SIG_IGN.
+  // ⛔ Deno installs a signal's handler once, for the first listener. Trigger that now. Otherwise
+  // the debugger's listener would be the first, and its handler would replace SIG_IGN.
   let timer: ReturnType<typeof setInterval> | undefined;
   const listener = () => {
     // The runtime may open the debugger before or after it calls this listener.

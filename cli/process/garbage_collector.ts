@@ -1,7 +1,7 @@
 /**
- * Controls V8's garbage collector and glibc's allocator. V8's GC flags work only on the runtime's command line, so this
- * module triggers collections by allocating a large buffer (a ballast). The ballast is never read or written, so it
- * uses no physical memory.
+ * Controls V8's garbage collector and glibc's allocator. V8's GC flags work only on the runtime's
+ * command line, so this module triggers collections by allocating a large buffer (a ballast). The
+ * ballast is never read or written, so it uses no physical memory.
  *
  * @module
  */
@@ -11,13 +11,24 @@ import { runInNewContext } from "node:vm";
 import { openLibc } from "../../world/real/mod.ts";
 
 const MIB = 1024 * 1024;
-/** V8 starts marking, at the latest, when heap and buffers have grown by `factor` times the heap plus `bytes`. */
+/**
+ * V8 starts marking, at the latest, when heap and buffers have grown by `factor` times the heap
+ * plus `bytes`.
+ */
 const MARKING_GROWTH = { factor: 4, bytes: 256 * MIB } as const;
-/** A ballast of this fraction of the heap and buffer size causes no long pause, even while V8 is marking. */
+/**
+ * A ballast of this fraction of the heap and buffer size causes no long pause, even while V8 is
+ * marking.
+ */
 const SAFE_BALLAST_RATIO = 0.4;
-/** Above about this multiple of the heap limit, V8 marks in a single pause. The limit can be low in a container. */
+/**
+ * Above about this multiple of the heap limit, V8 marks in a single pause. The limit can be low in
+ * a container.
+ */
 const HEAP_LIMIT_RATIO_MAX = 1.4;
-/** When young buffers reach this total size, the next buffer allocation triggers a young collection. */
+/**
+ * When young buffers reach this total size, the next buffer allocation triggers a young collection.
+ */
 const YOUNG_BYTES = 64 * MIB;
 /** A buffer size that is large enough to be allocated outside the V8 heap. */
 const EXTERNAL_BYTES = 1024;
@@ -34,7 +45,10 @@ const COLLECTION_MS_MAX = 2000;
 /** Triggers collections and detects their end. `serve` creates it for `watchMemory`. */
 export class GarbageCollector {
   #collectAll: (() => void) | undefined;
-  /** Objects whose finalization signals the end of a collection. This array retains them until V8 has tenured them. */
+  /**
+   * Objects whose finalization signals the end of a collection. This array retains them until V8
+   * has tenured them.
+   */
   readonly #sentinels = [{}, {}, {}];
   readonly #finalizers = new FinalizationRegistry<null>(() => {
     this.#isNearLimit ||= this.#startedMs === null;
@@ -43,7 +57,10 @@ export class GarbageCollector {
   });
   /** Start time of the current collection, or `null` if there is none. */
   #startedMs: number | null = null;
-  /** Whether V8 has started a collection on its own. If so, the heap is near its limit, and marking may be active. */
+  /**
+   * Whether V8 has started a collection on its own. If so, the heap is near its limit, and marking
+   * may be active.
+   */
   #isNearLimit = false;
 
   constructor() {
@@ -61,15 +78,18 @@ export class GarbageCollector {
   }
 
   /**
-   * Collects the young generation if it uses more than `bytesMax`. V8 grows this generation to 64 MiB, but pages that
-   * are never used don't become resident.
+   * Collects the young generation if it uses more than `bytesMax`. V8 grows this generation to 64
+   * MiB, but pages that are never used don't become resident.
    */
   limitYoung(bytesMax: number): void {
     const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space");
     if ((young?.space_used_size ?? 0) > bytesMax) this.collectYoung();
   }
 
-  /** Starts an incremental collection of the entire heap. Marking takes about 1 ms per MiB of heap in total. */
+  /**
+   * Starts an incremental collection of the entire heap. Marking takes about 1 ms per MiB of heap
+   * in total.
+   */
   begin(): void {
     if (this.isCollecting) return;
     // The previous ballast was too small to trigger a collection.
@@ -104,14 +124,20 @@ export function exposeCollector(): () => void {
   return runInNewContext("gc");
 }
 
-/** Returns free memory to the operating system. Otherwise glibc retains the memory of collected buffers. */
+/**
+ * Returns free memory to the operating system. Otherwise glibc retains the memory of collected
+ * buffers.
+ */
 export function trimMalloc(): void {
   const libc = openLibc({ malloc_trim: { parameters: ["usize"], result: "i32" } });
   libc?.symbols.malloc_trim(0n);
   libc?.close();
 }
 
-/** Makes glibc unmap large buffers when they are freed. Each new large buffer then incurs page faults. */
+/**
+ * Makes glibc unmap large buffers when they are freed. Each new large buffer then incurs page
+ * faults.
+ */
 export function unmapLargeBuffers(): void {
   const libc = openLibc({ mallopt: { parameters: ["i32", "i32"], result: "i32" } });
   libc?.symbols.mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
@@ -120,8 +146,9 @@ export function unmapLargeBuffers(): void {
 }
 
 /**
- * Runs `work` while a ballast is allocated. Free the ballast immediately, and never use a large one during a
- * collection. If V8 is far above its limit while marking, it finishes the collection in one long pause.
+ * Runs `work` while a ballast is allocated. Free the ballast immediately, and never use a large one
+ * during a collection. If V8 is far above its limit while marking, it finishes the collection in
+ * one long pause.
  */
 function withBallast(bytes: number, work: () => void): void {
   try {

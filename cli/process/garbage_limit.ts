@@ -1,6 +1,6 @@
 /**
- * Keeps `walrus cli` small while it streams messages. It often runs in a node's container, and V8 would
- * let its garbage grow to 200 MiB.
+ * Keeps `walrus cli` small while it streams messages. It often runs in a node's container, and V8
+ * would let its garbage grow to 200 MiB.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Determines the memory budget of `walrus serve` from `--memory`, the cgroup limit, or the host's memory.
+ * Determines the memory budget of `walrus serve` from `--memory`, the cgroup limit, or the host's
+ * memory.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import type { Logger } from "../../world/mod.ts";
 import { readTextOrNull } from "../../world/real/mod.ts";
 
 const MIB = 1024 * 1024;
-/** Default fraction of host memory for a node. The remainder is left for the page cache and other processes. */
+/**
+ * Default fraction of host memory for a node. The remainder is left for the page cache and other
+ * processes.
+ */
 const HOST_FRACTION = 1 / 2;
 
 /** The memory limits of the process, in bytes. */
@@ -29,8 +33,8 @@ export function readMemoryLimits(): MemoryLimits {
 }
 
 /**
- * Returns the lowest memory limit of the process's cgroup and its visible ancestors, for cgroup v1 or v2. In v2,
- * `memory.high` also counts, because the kernel throttles the process above it.
+ * Returns the lowest memory limit of the process's cgroup and its visible ancestors, for cgroup v1
+ * or v2. In v2, `memory.high` also counts, because the kernel throttles the process above it.
  */
 export function cgroupLimitBytes(read: ReadText): number {
   const limits = [Infinity];
@@ -44,7 +48,8 @@ export function cgroupLimitBytes(read: ReadText): number {
     if (!isV1 && type !== "cgroup2") continue;
     const pattern = isV1 ? /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/ : /^0::(.*)$/;
     const path = memberships.map((line) => pattern.exec(line)?.[1]).find(Boolean) ?? "/";
-    // In a container, the mount point may be the container's cgroup, while the path is relative to the host's root.
+    // In a container, the mount point may be the container's cgroup, while the path is relative to
+    // the host's root.
     const names = path.startsWith(root) ? path.slice(root.length).split("/").filter(Boolean) : [];
     for (let depth = 0; depth <= names.length; depth++) {
       for (const file of isV1 ? ["memory.limit_in_bytes"] : ["memory.max", "memory.high"]) {

@@ -1,12 +1,14 @@
 /**
- * Keeps the process, including uncollected garbage, within the memory budget (docs/internals/memory.md).
+ * Keeps the process, including uncollected garbage, within the memory budget
+ * (docs/internals/memory.md).
  *
- * The server's memory limits bound only live data. V8 schedules collections by heap size and frees buffers only during
- * a collection, and glibc retains freed memory. Neither is aware of the budget. So this module monitors the resident
- * size of the process, including worker threads. Near the budget it throttles allocation-heavy work, so that V8 can
- * collect incrementally.
+ * The server's memory limits bound only live data. V8 schedules collections by heap size and frees
+ * buffers only during a collection, and glibc retains freed memory. Neither is aware of the budget.
+ * So this module monitors the resident size of the process, including worker threads. Near the
+ * budget it throttles allocation-heavy work, so that V8 can collect incrementally.
  *
- * A "large step" is a scheduler task that allocates megabytes, such as processing one large message.
+ * A "large step" is a scheduler task that allocates megabytes, such as processing one large
+ * message.
  *
  * @module
  */
@@ -17,31 +19,46 @@ import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_
 
 const MIB = 1024 * 1024;
 /**
- * The collection types, from cheapest to most expensive. A collection is due when the resident size exceeds `threshold`
- * and has grown by `growth` since the last collection of that type. Both are fractions of the budget.
+ * The collection types, from cheapest to most expensive. A collection is due when the resident size
+ * exceeds `threshold` and has grown by `growth` since the last collection of that type. Both are
+ * fractions of the budget.
  */
 const COLLECTIONS = {
   /** Collects only the young generation, where most large messages die. */
   young: { threshold: 0.65, growth: 0.025, method: "collectYoung" },
   /** Collects the entire heap incrementally. Follows a young collection that didn't free enough. */
   incremental: { threshold: 0.72, growth: 0.06, method: "begin" },
-  /** Collects the entire heap in one pause. Its threshold applies only to memory that the kernel can't evict. */
+  /**
+   * Collects the entire heap in one pause. Its threshold applies only to memory that the kernel
+   * can't evict.
+   */
   full: { threshold: 0.94, growth: 0.03, method: "collectAll" },
 } as const;
-/** Above this fraction of the budget, work that allocates megabytes waits for each collection to finish. */
+/**
+ * Above this fraction of the budget, work that allocates megabytes waits for each collection to
+ * finish.
+ */
 const THROTTLE_THRESHOLD = 0.78;
-/** Above this fraction there is no headroom for a large step. Processing a 16 MiB message can use 70 MiB. */
+/**
+ * Above this fraction there is no headroom for a large step. Processing a 16 MiB message can use 70
+ * MiB.
+ */
 const NO_HEADROOM_THRESHOLD = 0.89;
 /**
- * A large step may still run while unevictable memory is below `threshold`, a fraction of the budget. The kernel may
- * have to evict code pages to make room, so the next large step is delayed by up to `pauseMs`.
+ * A large step may still run while unevictable memory is below `threshold`, a fraction of the
+ * budget. The kernel may have to evict code pages to make room, so the next large step is delayed
+ * by up to `pauseMs`.
  */
 const EVICTION = { threshold: 0.82, pauseMs: 5000 } as const;
-/** Growth, as a fraction of the budget, that triggers an incremental collection while there is no headroom. */
+/**
+ * Growth, as a fraction of the budget, that triggers an incremental collection while there is no
+ * headroom.
+ */
 const NO_HEADROOM_GROWTH = 0.025;
 /**
- * Time without headroom after which a full collection runs, which also shrinks the V8 heap. It must be shorter than
- * the longest delay in `LARGE_STEP_PAUSES`. Otherwise a large step would start at the limit.
+ * Time without headroom after which a full collection runs, which also shrinks the V8 heap. It must
+ * be shorter than the longest delay in `LARGE_STEP_PAUSES`. Otherwise a large step would start at
+ * the limit.
  */
 const NO_HEADROOM_MS_MAX = 28_000;
 /** Delay after a large step, for each memory threshold. The delay ends early if memory is freed. */
@@ -79,7 +96,10 @@ export interface MemoryAction {
   readonly throttle: Throttle;
 }
 
-/** Decides when to collect. Live data above a threshold must not cause endless collections or endless throttling. */
+/**
+ * Decides when to collect. Live data above a threshold must not cause endless collections or
+ * endless throttling.
+ */
 export class MemoryPressure {
   readonly #budgetBytes: number;
   /** Lowest resident size since the last collection of each type. */
@@ -89,9 +109,15 @@ export class MemoryPressure {
   /** Type of the last collection. Cleared by the first measurement after it ends. */
   #lastCollection: Collection | null = null;
   #wasStopped = false;
-  /** Deadline for a full collection. `null` if there is headroom; `Infinity` if a full collection freed too little. */
+  /**
+   * Deadline for a full collection. `null` if there is headroom; `Infinity` if a full collection
+   * freed too little.
+   */
   #fullDeadlineMs: number | null = null;
-  /** Whether to repeat a collection, because the task that triggered it was still using its memory at the time. */
+  /**
+   * Whether to repeat a collection, because the task that triggered it was still using its memory
+   * at the time.
+   */
   #isFollowUpDue = false;
 
   constructor(budgetBytes: number) {
@@ -120,7 +146,10 @@ export class MemoryPressure {
     return { collection, throttle: { isStopped, afterLargeStepMs } };
   }
 
-  /** Returns the delay until the next measurement: the time to reach the lowest threshold at the peak growth rate. */
+  /**
+   * Returns the delay until the next measurement: the time to reach the lowest threshold at the
+   * peak growth rate.
+   */
   intervalMs(residentBytes: number): number {
     const freeBytes = COLLECTIONS.young.threshold * this.#budgetBytes - residentBytes;
     return Math.max(
@@ -158,8 +187,8 @@ export class MemoryPressure {
       this.#isFollowUpDue = false;
       if (isThrottling) return "incremental";
     }
-    // Let throttled work run for one interval before the next collection. Otherwise garbage from other work could
-    // trigger one collection after another, and the throttled work would starve.
+    // Let throttled work run for one interval before the next collection. Otherwise garbage from
+    // other work could trigger one collection after another, and the throttled work would starve.
     return (isYoungDue || isIncrementalDue) && !this.#wasStopped ? "young" : null;
   }
 
@@ -218,7 +247,10 @@ export function watchMemory(
   measure();
 }
 
-/** Returns the resident size of mapped files (mostly the runtime's code) in bytes, or 0 if it is unavailable. */
+/**
+ * Returns the resident size of mapped files (mostly the runtime's code) in bytes, or 0 if it is
+ * unavailable.
+ */
 function readFileBytes(): number {
   const status = readTextOrNull("/proc/self/status") ?? "";
   return 1024 * Number(/^RssFile:\s*(\d+) kB$/m.exec(status)?.[1] ?? 0);

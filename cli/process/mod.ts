@@ -1,6 +1,6 @@
 /**
- * Prepares and tunes the process: runtime checks, V8 flags, signals, memory, open files and crash reports.
- * `start.ts` imports its few files directly, so that `walrus --version` stays fast.
+ * Prepares and tunes the process: runtime checks, V8 flags, signals, memory, open files and crash
+ * reports. `start.ts` imports its few files directly, so that `walrus --version` stays fast.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The limit on open files. Each connection needs one, and the usual soft limit is 1,024. `deno run` raises that limit,
- * but the runtime of `deno compile` doesn't.
+ * The limit on open files. Each connection needs one, and the usual soft limit is 1,024. `deno run`
+ * raises that limit, but the runtime of `deno compile` doesn't.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Checks the runtime and the operating system. This file has no imports, so that an old Deno can load it.
+ * Checks the runtime and the operating system. This file has no imports, so that an old Deno can
+ * load it.
  *
  * @module
  */

@@ -16,7 +16,9 @@ import { EXIT } from "../common/mod.ts";
 /** Set by the launcher if it has blocked signals until this process installs its handlers. */
 const SIGNALS_BLOCKED_VARIABLE = "WALRUS_SIGNALS_HELD";
 
-/** Timeout of a graceful shutdown. It is below one minute, after which supervisors kill the process. */
+/**
+ * Timeout of a graceful shutdown. It is below one minute, after which supervisors kill the process.
+ */
 const SHUTDOWN_TIMEOUT_MS = 50_000;
 /** One Ctrl-C can arrive several times: from the terminal, from npm and from `deno task`. */
 const DUPLICATE_SIGNAL_MS = 500;
@@ -27,8 +29,9 @@ export class StopRequest extends Error {
 }
 
 /**
- * Installs the signal handlers on construction. Until the handlers are installed, a signal terminates the process. If
- * the process is PID 1, as in a container, such an early signal either crashes the process or is ignored.
+ * Installs the signal handlers on construction. Until the handlers are installed, a signal
+ * terminates the process. If the process is PID 1, as in a container, such an early signal either
+ * crashes the process or is ignored.
  */
 export class ProcessSignals {
   readonly #stop = new AbortController();

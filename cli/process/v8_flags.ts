@@ -1,18 +1,23 @@
 /**
- * The V8 flags of a node. They work only on the runtime's command line. The packaged forms pass them, and a node that
- * runs from source replaces its process once.
+ * The V8 flags of a node. They work only on the runtime's command line. The packaged forms pass
+ * them, and a node that runs from source replaces its process once.
  *
  * @module
  */
 
 /**
- * - After a quiet period of eight seconds, V8's memory reducer discards the optimized code of the request path. The
- *   next requests then run several times slower. `memory_watch.ts` enforces the budget instead.
- * - V8 collects a small heap after a few MiB of garbage, because it reserves room for the entire young generation.
+ * - After a quiet period of eight seconds, V8's memory reducer discards the optimized code of the
+ *   request path. The next requests then run several times slower. `memory_watch.ts` enforces the
+ *   budget instead.
+ * - V8 collects a small heap after a few MiB of garbage, because it reserves room for the entire
+ *   young generation.
  */
 export const V8_FLAGS = "--v8-flags=--no-memory-reducer,--initial-old-space-size=128";
 
-/** Returns the command line of `deno run` with the flags, or `null` if it has them or is another command. */
+/**
+ * Returns the command line of `deno run` with the flags, or `null` if it has them or is another
+ * command.
+ */
 export function withV8Flags([program, command, ...rest]: readonly string[]): string[] | null {
   const isOwn = (word: string) => word.startsWith("--v8-flags=");
   const own = rest.find(isOwn);
@@ -24,7 +29,10 @@ export function withV8Flags([program, command, ...rest]: readonly string[]): str
   return [program!, command, flags, ...rest.filter((word) => word !== own)];
 }
 
-/** Runs the same command again in this process, with the flags. Returns if that is not needed or not possible. */
+/**
+ * Runs the same command again in this process, with the flags. Returns if that is not needed or not
+ * possible.
+ */
 export function maybeRestartWithV8Flags(): void {
   try {
     const words = withV8Flags(Deno.readTextFileSync("/proc/self/cmdline").split("\0").slice(0, -1));

@@ -34,7 +34,10 @@ import {
 import { withProgress } from "./download_progress.ts";
 import { bytesText, counted, grouped } from "../../world/units.ts";
 
-/** Prints what a restore would recover, and returns the exit code. Reads only object listings and indexes. */
+/**
+ * Prints what a restore would recover, and returns the exit code. Reads only object listings and
+ * indexes.
+ */
 export function describeBackup(flags: RestoreFlags, deps: RestoreDeps): Promise<number> {
   return withPlan(flags, deps, async (plan) => {
     const { backup: { restorePoints }, coordinator, partitions, state } = plan;
@@ -114,7 +117,9 @@ export function verifyBackup(
   });
 }
 
-/** Prints the committed messages of a topic or partition. Returns the same exit codes as `runDump`. */
+/**
+ * Prints the committed messages of a topic or partition. Returns the same exit codes as `runDump`.
+ */
 export function dumpBackup(
   name: string,
   flags: BackupFlags & FormatFlags,
@@ -151,7 +156,10 @@ export function dumpBackup(
   });
 }
 
-/** Reads the committed messages of each partition in order. Returns the offset ranges missing from the backup. */
+/**
+ * Reads the committed messages of each partition in order. Returns the offset ranges missing from
+ * the backup.
+ */
 export async function readPartitions(
   plan: RestorePlan,
   { onProgress, take }: {

@@ -9,7 +9,9 @@ import { offsetsText } from "../../server/features/salvage/loss_text.ts";
 import { hasLogins, isCompacted, isInternal, logStartOffsetOf } from "../../server/metadata/mod.ts";
 import { bytesText, counted } from "../../world/units.ts";
 
-/** Returns one line per finding. The list is complete, because it is the only record of the loss. */
+/**
+ * Returns one line per finding. The list is complete, because it is the only record of the loss.
+ */
 export function describeDirectory(plan: DirectoryPlan): string {
   const sections = {
     SOURCE: sourcesOf(plan),

@@ -1,5 +1,6 @@
 /**
- * Replaces a node's files with restored ones. The directory may be a mount point, so the files move one by one.
+ * Replaces a node's files with restored ones. The directory may be a mount point, so the files move
+ * one by one.
  *
  * | step | after an interruption |
  * | ---- | --------------------- |
@@ -8,7 +9,8 @@
  * | 3. Move the old files to `.old-TIME`, and rename `.restore-new` to `.restore-ready`. | As before. |
  * | 4. Move the new files in, with the identity files last. | As before, with step 4. |
  *
- * ⛔ The mark is `unfit`, not `restoring`: a restore from a bucket would overwrite a directory with the latter.
+ * ⛔ The mark is `unfit`, not `restoring`: a restore from a bucket would overwrite a directory with
+ * the latter.
  *
  * @module
  */
@@ -41,7 +43,10 @@ export class DirectorySwap {
     this.#rename = rename;
   }
 
-  /** Deletes the output of an earlier attempt. ⛔ Call it only if the identity has no `oldFilesDirectory`. */
+  /**
+   * Deletes the output of an earlier attempt. ⛔ Call it only if the identity has no
+   * `oldFilesDirectory`.
+   */
   async discard(): Promise<void> {
     for (const path of [this.staging, this.#ready]) {
       if (existsSync(path)) await Deno.remove(path, { recursive: true });

@@ -12,7 +12,10 @@ const TERMINAL_INTERVAL_MS = 200;
 const LINE_INTERVAL_MS = 10_000;
 const CLEAR_LINE = "\r\x1b[K";
 
-/** Runs `work`, which reports the bytes completed so far. The first reported value is excluded from the rate. */
+/**
+ * Runs `work`, which reports the bytes completed so far. The first reported value is excluded from
+ * the rate.
+ */
 export async function withProgress<T>(
   { output, totalBytes }: { output: Pick<Output, "error" | "isTerminal">; totalBytes: number },
   work: (onProgress: (bytes: number) => void) => Promise<T>,
@@ -37,7 +40,10 @@ export async function withProgress<T>(
   }
 }
 
-/** Formats a progress line: `[######                  ]  25 %  1.0 GB of 4.0 GB, 200 MB/s, 15 s left`. */
+/**
+ * Formats a progress line:
+ * `[######                  ]  25 %  1.0 GB of 4.0 GB, 200 MB/s, 15 s left`.
+ */
 export function progressText(
   { bytesPerMs, done, totalBytes }: { done: number; totalBytes: number; bytesPerMs: number },
 ): string {

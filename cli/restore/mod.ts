@@ -1,6 +1,6 @@
 /**
- * `walrus restore`, from a bucket or a data directory, and the read-only commands for backups. `restore_command.ts`
- * defines the flags, and loads the implementation that they select.
+ * `walrus restore`, from a bucket or a data directory, and the read-only commands for backups.
+ * `restore_command.ts` defines the flags, and loads the implementation that they select.
  *
  * @module
  */

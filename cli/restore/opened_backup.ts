@@ -89,7 +89,10 @@ export function restorePointLine({ backup, bytes, restorePoint, partitions }: Re
     `${counted(partitions.length, "partition")}, ${bytesText(bytes)}\n`;
 }
 
-/** Returns warnings about partitions that are stale or excluded in the restore point. Requires no download. */
+/**
+ * Returns warnings about partitions that are stale or excluded in the restore point. Requires no
+ * download.
+ */
 export function warningsOf({ cursors, partitions }: RestorePlan): string[] {
   const all = cursors === null ? partitions : [cursors, ...partitions];
   const silent = all.filter(({ status }) => status === "silent");
@@ -106,7 +109,10 @@ export function warningsOf({ cursors, partitions }: RestorePlan): string[] {
   ].map((text) => `NOTE ${text}\n`);
 }
 
-/** Describes the data that is missing from the backup. With `isPartial`, each range may be only partly missing. */
+/**
+ * Describes the data that is missing from the backup. With `isPartial`, each range may be only
+ * partly missing.
+ */
 export function describeLosses(
   { lostOffsetsSegments }: RestorePlan,
   holes: readonly Hole[],
@@ -125,14 +131,18 @@ export function describeLosses(
   return texts.map((text) => `BAD  ${text}\n`);
 }
 
-/** Returns a line that suggests the latest complete restore point before an incomplete one, or "" if none exists. */
+/**
+ * Returns a line that suggests the latest complete restore point before an incomplete one, or "" if
+ * none exists.
+ */
 export async function suggestRestorePoint(
   { backup, restorePoint, records }: RestorePlan,
   topic?: string,
 ): Promise<string> {
   const search = { timeMs: restorePoint.timeMs, topic, lostObjects: records.lostObjects };
   const timeMs = await lastCompleteBefore(backup, search).catch((error) => {
-    // The command has already done its work, so if the bucket is unavailable, only the suggestion is omitted.
+    // The command has already done its work, so if the bucket is unavailable, only the suggestion
+    // is omitted.
     if (error instanceof ObjectStoreError) return null;
     throw error;
   });

@@ -1,7 +1,8 @@
 /**
- * Flags of the commands that read a backup: `walrus restore`, and `dump` and `verify` with `--bucket`.
- * `restore_into_directory.ts` creates a data directory, `restore_into_cluster.ts` imports a topic into a running
- * cluster, and `backup_inspection.ts` has the read-only commands. They use `server/features/backup/restore/`.
+ * Flags of the commands that read a backup: `walrus restore`, and `dump` and `verify` with
+ * `--bucket`. `restore_into_directory.ts` creates a data directory, `restore_into_cluster.ts`
+ * imports a topic into a running cluster, and `backup_inspection.ts` has the read-only commands.
+ * They use `server/features/backup/restore/`.
  *
  * @module
  */
@@ -58,7 +59,10 @@ export function addBackupOptions(command: Command, description: string): Command
     .option("--cluster <id>", "cluster id, if the bucket holds several clusters");
 }
 
-/** Returns whether `dump` or `verify` should read a backup. @throws {UsageError} if the flags conflict. */
+/**
+ * Returns whether `dump` or `verify` should read a backup.
+ * @throws {UsageError} if the flags conflict.
+ */
 export function selectsBackup<Flags extends Partial<BackupFlags>>(
   flags: Flags,
   command: Command,
@@ -153,7 +157,10 @@ export function makeRestoreCommand(
   });
 }
 
-/** Parses `--at`. A time with an explicit zone may be ahead of the local clock, since the bucket has its own clock. */
+/**
+ * Parses `--at`. A time with an explicit zone may be ahead of the local clock, since the bucket has
+ * its own clock.
+ */
 function time(text: string): number {
   const ms = parseTime(text, /\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) ? Infinity : Date.now());
   if (ms !== null) return ms;

@@ -34,7 +34,10 @@ import { describePausedMirror } from "./opened_backup.ts";
 import { freeSpaceOf } from "./restore_into_directory.ts";
 import { oldFilesDirectoryAt, shellWord } from "./start_remedy.ts";
 
-/** The estimate of the new store's size: a factor for frames and preallocation, plus the journal and the reserve. */
+/**
+ * The estimate of the new store's size: a factor for frames and preallocation, plus the journal and
+ * the reserve.
+ */
 const SPACE_FACTOR = 1.15;
 const SPACE_BYTES_MIN = 64e6;
 

@@ -1,5 +1,6 @@
 /**
- * `walrus restore --topic --as`: imports a topic's committed messages into a running cluster, preserving offsets.
+ * `walrus restore --topic --as`: imports a topic's committed messages into a running cluster,
+ * preserving offsets.
  *
  * @module
  */
@@ -29,7 +30,10 @@ import {
 import { withProgress } from "./download_progress.ts";
 import { consumersText, sendConsumers } from "./restored_consumers.ts";
 
-/** Request timeout. It is long because the final request waits for thousands of logs and a metadata update. */
+/**
+ * Request timeout. It is long because the final request waits for thousands of logs and a metadata
+ * update.
+ */
 const TIMEOUT_MS = 60_000;
 /** Keep-alive interval. A node deletes an import that is idle for ten times this interval. */
 const KEEP_ALIVE_MS = 60_000;
@@ -38,7 +42,10 @@ const REQUEST_BYTES = 1024 * 1024;
 
 const NO_RECORDS: Uint8Array = new Uint8Array(0);
 
-/** Runs the import and returns the exit code. @throws {FailureError | RestoreError | ClientError} */
+/**
+ * Runs the import and returns the exit code.
+ * @throws {FailureError | RestoreError | ClientError}
+ */
 export async function restoreIntoCluster(
   flags: RestoreFlags,
   deps: RestoreDeps,
@@ -118,7 +125,8 @@ async function sendAll(
     if (batch.count > 0) await post(position.partition, position.offset, batch.bytes);
     batch.clear();
   };
-  // Keep the import alive, because scanning for transaction markers can be slow. The next request reports any failure.
+  // Keep the import alive, because scanning for transaction markers can be slow. The next request
+  // reports any failure.
   const timer = setInterval(
     () => post(0, plan.partitions[0]!.endOffset).catch(() => {}),
     KEEP_ALIVE_MS,

@@ -30,8 +30,8 @@ import { withProgress } from "./download_progress.ts";
 import { bytesText, durationText } from "../../world/units.ts";
 
 /**
- * By default, backups up to this size are downloaded completely. The download takes only minutes, and the restored
- * node then doesn't depend on the bucket.
+ * By default, backups up to this size are downloaded completely. The download takes only minutes,
+ * and the restored node then doesn't depend on the bucket.
  */
 const FULL_DOWNLOAD_BYTES_MAX = 16e9;
 
@@ -91,7 +91,10 @@ export async function restoreIntoDirectory(
   });
 }
 
-/** Decides which segments stay in the bucket. @throws {FailureError} if the others don't fit on the disk. */
+/**
+ * Decides which segments stay in the bucket.
+ * @throws {FailureError} if the others don't fit on the disk.
+ */
 export async function planDownload(
   fullPlan: RestorePlan,
   { dataDir, disk, download }: {
@@ -115,7 +118,9 @@ export async function freeSpaceOf(dataDir: string, disk: RealDisk): Promise<numb
   return (await disk.list()).reduce((sum, { sizeBytes }) => sum + sizeBytes, freeBytes);
 }
 
-/** Fails early if the backup doesn't fit. Otherwise the restore could run for hours before it fails. */
+/**
+ * Fails early if the backup doesn't fit. Otherwise the restore could run for hours before it fails.
+ */
 function requireFreeSpace(
   { bytes }: RestorePlan,
   { dataDir, availableBytes }: { dataDir: string; availableBytes: number },

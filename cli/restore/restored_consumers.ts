@@ -15,7 +15,9 @@ import { counted } from "../../world/units.ts";
 /** Maximum number of committed offsets per request. */
 const REQUEST_OFFSETS = 1000;
 
-/** Returns a text such as "the offsets of 2 groups and 1 queue", or `null` if the topic had neither. */
+/**
+ * Returns a text such as "the offsets of 2 groups and 1 queue", or `null` if the topic had neither.
+ */
 export function consumersText({ coordinator, partitions, state }: RestorePlan): string | null {
   const groups = new Set(
     partitions.flatMap(({ info }) => coordinator.offsetsOf(info).map(({ group }) => group)),
@@ -26,7 +28,8 @@ export function consumersText({ coordinator, partitions, state }: RestorePlan): 
 }
 
 /**
- * Passes the consumers of each partition to `send`. Returns lines about what could not be restored exactly.
+ * Passes the consumers of each partition to `send`. Returns lines about what could not be restored
+ * exactly.
  *
  * @param options.isSameTopic Whether the import has the original's cluster and name.
  */

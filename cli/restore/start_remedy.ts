@@ -1,6 +1,6 @@
 /**
- * The commands that rebuild a single node whose data directory is too damaged to start. The lower layers advise
- * replacing the node, which needs other nodes.
+ * The commands that rebuild a single node whose data directory is too damaged to start. The lower
+ * layers advise replacing the node, which needs other nodes.
  *
  * @module
  */
@@ -19,7 +19,10 @@ export interface RefusedNode {
   wallMs: number;
 }
 
-/** Replaces the advice for an unusable directory if the node is the only one. Returns other errors unchanged. */
+/**
+ * Replaces the advice for an unusable directory if the node is the only one. Returns other errors
+ * unchanged.
+ */
 export function withSingleNodeRemedy(error: unknown, node: RefusedNode): unknown {
   const { clusterId, oldFilesDirectory, peers, unfit } = node.identity;
   const unusable = UnusableDirectoryError.of(error);
@@ -77,7 +80,10 @@ function stepsOf(
   ];
 }
 
-/** Names the subdirectory for a node's old files. A mount point can't be renamed, and the node ignores hidden names. */
+/**
+ * Names the subdirectory for a node's old files. A mount point can't be renamed, and the node
+ * ignores hidden names.
+ */
 export function oldFilesDirectoryAt(wallMs: number): string {
   return `.old-${new Date(wallMs).toISOString().replace(/[-:.]/g, "")}`;
 }

@@ -11,7 +11,10 @@ import { PROCESS_SETTINGS } from "./process_settings.ts";
 import { LOGIN_SETTINGS } from "./login_options.ts";
 import { REGISTRY_SETTINGS } from "./schema_registry.ts";
 
-/** Returns all settings, ordered by scope. Settings that `walrus serve` reads at startup have a `variable`. */
+/**
+ * Returns all settings, ordered by scope. Settings that `walrus serve` reads at startup have a
+ * `variable`.
+ */
 export function allSettings(): (Setting & { readonly variable?: string })[] {
   const dynamic = [TOPIC_SETTINGS, GROUP_SETTINGS].flatMap(Object.values<Setting>);
   const atStart = [

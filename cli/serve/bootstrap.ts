@@ -1,5 +1,6 @@
 /**
- * Applies `walrus serve --bootstrap` to the bucket, after the node has found that no cluster exists.
+ * Applies `walrus serve --bootstrap` to the bucket, after the node has found that no cluster
+ * exists.
  *
  * @module
  */
@@ -41,7 +42,10 @@ interface BootstrapDeps {
   worker: WorkerSource;
 }
 
-/** Restores the selected backup. If none is selected, the bucket must have none. @throws {FailureError | RestoreError} */
+/**
+ * Restores the selected backup. If none is selected, the bucket must have none.
+ * @throws {FailureError | RestoreError}
+ */
 export async function checkOrRestoreBackup(
   { bootstrap, bucket, config: { nodeId }, dataDir }: ServePlan & { dataDir: string },
   { disk, hasCluster, logger, objectStore, worker }: BootstrapDeps,
@@ -82,7 +86,10 @@ export async function checkOrRestoreBackup(
   });
 }
 
-/** ⛔ The old volumes may have returned during the download. Two clusters would then acknowledge the same offsets. */
+/**
+ * ⛔ The old volumes may have returned during the download. Two clusters would then acknowledge the
+ * same offsets.
+ */
 async function requireNoCluster(
   hasCluster: () => Promise<boolean>,
   dataDir: string,
@@ -108,7 +115,10 @@ function mustListBackups(store: ReadOnlyStore): ReturnType<typeof listBackups> {
   });
 }
 
-/** ⛔ The flag may be left over from an earlier restore. Obeying it would drop everything written since then. */
+/**
+ * ⛔ The flag may be left over from an earlier restore. Obeying it would drop everything written
+ * since then.
+ */
 function requireNewest(
   { backup: { clusterId } }: RestorePlan,
   { ignoreNewer, newest = clusterId }: BootstrapRestore & { newest: string | undefined },

@@ -8,7 +8,9 @@
 import { InvalidArgumentError } from "commander";
 import { parseTime } from "../common/mod.ts";
 
-/** `guarded` creates an empty cluster only if no other node has data, and the bucket has no backup. */
+/**
+ * `guarded` creates an empty cluster only if no other node has data, and the bucket has no backup.
+ */
 export type BootstrapMode = "empty" | "guarded" | BootstrapRestore;
 
 /** Selects the backup from which the cluster is created. */

@@ -1,5 +1,6 @@
 /**
- * Parses a node's TLS certificate and key, and warns before the certificate expires and connections start to fail.
+ * Parses a node's TLS certificate and key, and warns before the certificate expires and connections
+ * start to fail.
  *
  * @module
  */
@@ -54,9 +55,11 @@ export interface Identity {
 }
 
 /**
- * Extracts a node's certificate chain and key from two PEM files. As in HAProxy, one file may hold both, in any order.
+ * Extracts a node's certificate chain and key from two PEM files. As in HAProxy, one file may hold
+ * both, in any order.
  *
- * Rejects a key that doesn't match the certificate. With such a key, every new connection would fail.
+ * Rejects a key that doesn't match the certificate. With such a key, every new connection would
+ * fail.
  *
  * @throws {FailureError}
  */
@@ -85,9 +88,10 @@ export function parseIdentity(files: { certificate: string; key: string }): Iden
 }
 
 /**
- * Returns the time at which a node's certificate can no longer be verified, in milliseconds since the Unix epoch. That
- * is the earliest expiry on the path to a root (RFC 5280, section 6.1). With several paths, as during the renewal of a
- * CA, the longest-lived one counts. Unrelated certificates in a bundle don't count.
+ * Returns the time at which a node's certificate can no longer be verified, in milliseconds since
+ * the Unix epoch. That is the earliest expiry on the path to a root (RFC 5280, section 6.1). With
+ * several paths, as during the renewal of a CA, the longest-lived one counts. Unrelated
+ * certificates in a bundle don't count.
  *
  * @param chain The result of {@link parseIdentity}.
  * @param authorities The contents of the CA files.
@@ -99,8 +103,8 @@ export function chainExpiryMs(chain: string, authorities: readonly string[]): nu
 }
 
 /**
- * Splits the file of `--tls-client-ca`. ⛔ The TLS library lets each of its certificates sign others. So a client whose
- * own certificate is listed could log in as anyone.
+ * Splits the file of `--tls-client-ca`. ⛔ The TLS library lets each of its certificates sign
+ * others. So a client whose own certificate is listed could log in as anyone.
  *
  * @throws {FailureError}
  */

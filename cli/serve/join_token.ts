@@ -1,5 +1,6 @@
 /**
- * `walrus join-token`: creates a join token for a new node from the data directory of a cluster member.
+ * `walrus join-token`: creates a join token for a new node from the data directory of a cluster
+ * member.
  *
  * @module
  */

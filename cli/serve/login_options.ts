@@ -231,7 +231,8 @@ function issuerOf(
       ...all(scopeList).length > 0 ? all(scopeList) : scopeList.default.split(","),
     ]),
   ].join(" ");
-  // Nothing is fetched from such an issuer, so it is only a name. That of AD FS begins with `http:`.
+  // Nothing is fetched from such an issuer, so it is only a name. That of AD FS begins with
+  // `http:`.
   const isOnlyName = one(keys) !== undefined && (clientId ?? cliClientId) === undefined &&
     isSecureUrl(url.replace(/^http:/, "https:"));
   return {

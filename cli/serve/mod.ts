@@ -1,6 +1,7 @@
 /**
- * `walrus serve` and `walrus join-token`. `serve_options.ts` turns flags into a plan. `serve.ts` runs a node by that
- * plan, and is loaded only then. Uses `process/`, `workers/`, and `restore/` for `--bootstrap`.
+ * `walrus serve` and `walrus join-token`. `serve_options.ts` turns flags into a plan. `serve.ts`
+ * runs a node by that plan, and is loaded only then. Uses `process/`, `workers/`, and `restore/`
+ * for `--bootstrap`.
  *
  * @module
  */

@@ -7,7 +7,10 @@
 import process from "node:process";
 import { counter, defineMetrics, gauge, type Metrics } from "../../server/metrics/mod.ts";
 
-/** Defines the metrics. `certificateExpiryMs` returns milliseconds since the Unix epoch, or `null` without TLS. */
+/**
+ * Defines the metrics. `certificateExpiryMs` returns milliseconds since the Unix epoch, or `null`
+ * without TLS.
+ */
 export function processMetrics(certificateExpiryMs: () => number | null): Metrics {
   return [defineMetrics({
     // Standard Prometheus names, so that generic dashboards work.

@@ -1,5 +1,6 @@
 /**
- * The process's part of `walrus cli bug-report`: its recent log lines, its host and its startup options.
+ * The process's part of `walrus cli bug-report`: its recent log lines, its host and its startup
+ * options.
  *
  * @module
  */
@@ -27,7 +28,10 @@ export class RecentLog {
   }
 }
 
-/** ⛔ Names each option that it reports. The arguments and the environment can contain tokens and keys. */
+/**
+ * ⛔ Names each option that it reports. The arguments and the environment can contain tokens and
+ * keys.
+ */
 export function describeProcess(plan: ServePlan, { lines }: RecentLog): ProcessReport {
   const { bucket, config: { clients, join, raft }, dataDir, memoryBytes, passwordFile, tls } = plan;
   return {

@@ -1,6 +1,7 @@
 /**
- * Process-level settings of `walrus serve`. They are environment variables, not `--config` names, because other threads
- * and commands also read them. The S3 client reads its settings with the AWS variables (world/real/s3/settings.ts).
+ * Process-level settings of `walrus serve`. They are environment variables, not `--config` names,
+ * because other threads and commands also read them. The S3 client reads its settings with the AWS
+ * variables (world/real/s3/settings.ts).
  *
  * @module
  */

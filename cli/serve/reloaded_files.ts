@@ -1,6 +1,6 @@
 /**
- * A running node reloads its certificates and passwords when their files change. SIGHUP reloads them immediately, and
- * also reopens the log files.
+ * A running node reloads its certificates and passwords when their files change. SIGHUP reloads
+ * them immediately, and also reopens the log files.
  *
  * @module
  */
@@ -8,7 +8,10 @@
 import type { BackgroundJob, JobDefinition } from "../../server/common/mod.ts";
 import type { Clock, Logger, Timer } from "../../world/mod.ts";
 
-/** Interval between checks for changed files, in milliseconds. inotify misses changes on network file systems. */
+/**
+ * Interval between checks for changed files, in milliseconds. inotify misses changes on network
+ * file systems.
+ */
 const POLL_MS = 2000;
 /** Number of checks after which a failed reload is retried. */
 const RETRY_POLLS = 15;
@@ -21,7 +24,10 @@ export interface ReloadedFile {
   changes?: FileChanges;
 }
 
-/** A file that fails to reload would also fail the next startup, so `walrus cli check` reports it immediately. */
+/**
+ * A file that fails to reload would also fail the next startup, so `walrus cli check` reports it
+ * immediately.
+ */
 export const RELOAD_JOB: JobDefinition = {
   name: "file-reload",
   impact: "the node still uses the previous file, and may fail to restart",
@@ -48,7 +54,10 @@ export class FileChanges {
     return new FileChanges(given, await stateOf(given));
   }
 
-  /** Returns true once for each change, when the files are as at the previous call. That skips half-written files. */
+  /**
+   * Returns true once for each change, when the files are as at the previous call. That skips
+   * half-written files.
+   */
   async poll(): Promise<boolean> {
     const previous = this.#seen;
     this.#seen = await stateOf(this.#paths);
@@ -59,13 +68,19 @@ export class FileChanges {
     return true;
   }
 
-  /** Reports the last change again later. A valid file can fail to load, for example without a free descriptor. */
+  /**
+   * Reports the last change again later. A valid file can fail to load, for example without a free
+   * descriptor.
+   */
   retryLater(): void {
     this.#pollsUntilRetry = RETRY_POLLS;
   }
 }
 
-/** Follows symbolic links, which Kubernetes and certbot replace. Ignores a pipe, which can be read only once. */
+/**
+ * Follows symbolic links, which Kubernetes and certbot replace. Ignores a pipe, which can be read
+ * only once.
+ */
 async function stateOf(paths: readonly string[]): Promise<string> {
   const states = paths.map((path) =>
     Deno.stat(path).then(
@@ -95,7 +110,9 @@ export function watchFiles(
   };
 }
 
-/** Reloads all files. One failure doesn't prevent the other reloads. `job` is `null` during startup. */
+/**
+ * Reloads all files. One failure doesn't prevent the other reloads. `job` is `null` during startup.
+ */
 export function reloadFiles(
   files: readonly ReloadedFile[],
   { cause, job, logger }: {

@@ -40,7 +40,10 @@ export const REGISTRY_SETTINGS = defineSettings("process", {
   },
 });
 
-/** Returns `NodeWorld.openSchemas`, if there is a registry. Its files are read for each request. @throws {UsageError} */
+/**
+ * Returns `NodeWorld.openSchemas`, if there is a registry. Its files are read for each request.
+ * @throws {UsageError}
+ */
 export function registryOf(values: SettingValues): (() => Promise<SchemaWorld>) | undefined {
   const { registryCa, registryCredentials, registryUrl } = REGISTRY_SETTINGS;
   const text = values[registryUrl.name];

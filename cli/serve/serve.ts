@@ -268,7 +268,8 @@ async function serveFrom(
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
       ...createOwnerToken(dataDir, logger),
     };
-    // Listen only now. Otherwise a waiting CLI would connect with the previous token, and its login would fail.
+    // Listen only now. Otherwise a waiting CLI would connect with the previous token, and its login
+    // would fail.
     ownerListener = await openOwnerSocket(dataDir, logger);
     if (ownerListener !== null) world.ownerListener = ownerListener;
     const node = await startNode(config, world, { signal: signals.stop }).catch((error) => {
@@ -299,14 +300,18 @@ async function serveFrom(
     certificateWatch.cancel();
     fileWatch.cancel();
     objectStore?.close();
-    // Remove the socket while the directory is locked. Afterwards it may belong to the next process.
+    // Remove the socket while the directory is locked. Afterwards it may belong to the next
+    // process.
     await ownerListener?.[Symbol.asyncDispose]();
     await disk.close();
     reactor?.close();
   }
 }
 
-/** Creates the owner socket. The node runs without it if the disk is full, read-only or doesn't support sockets. */
+/**
+ * Creates the owner socket. The node runs without it if the disk is full, read-only or doesn't
+ * support sockets.
+ */
 function openOwnerSocket(dataDir: string, logger: Logger): Promise<UnixListener | null> {
   return listenOnOwnerSocket(dataDir).catch((error) => {
     logger.log("warn", "failed to create the owner socket; walrus cli --data-dir will not work", {
@@ -354,7 +359,8 @@ async function runNode(
 ): Promise<number> {
   const address = formatAddress(node.clientAddress);
   const others = node.clientAddresses.slice(1).map(formatAddress);
-  // `performance.now()` counts from process start. Users' tests parse this line: see docs/guides/integration-tests.md.
+  // `performance.now()` counts from process start. Users' tests parse this line: see
+  // docs/guides/integration-tests.md.
   logger.log("info", `Ready in ${Math.round(performance.now())} ms`, {
     clients: address,
     raft: formatAddress(node.raftAddress),
@@ -403,7 +409,10 @@ function openLogFile(path: string | null): LogFile | null {
   }
 }
 
-/** Creates the audit logger. Programs parse its output, so it is always JSON and ignores `WALRUS_LOG_LEVEL`. */
+/**
+ * Creates the audit logger. Programs parse its output, so it is always JSON and ignores
+ * `WALRUS_LOG_LEVEL`.
+ */
 function auditLoggerTo({ sink }: LogFile): Logger {
   return new LineLogger({ format: "json", threshold: "info", sink, clock: new RealClock() });
 }

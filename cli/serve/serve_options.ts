@@ -1,5 +1,6 @@
 /**
- * The flags and environment variables of `walrus serve`, and their translation into a node configuration.
+ * The flags and environment variables of `walrus serve`, and their translation into a node
+ * configuration.
  *
  * @module
  */
@@ -54,11 +55,17 @@ import { REGISTRY_SETTINGS, registryOf } from "./schema_registry.ts";
 
 const NODE_ID_DEFAULT = 1;
 const LOOPBACK = "127.0.0.1";
-/** Wildcard listen addresses. They can't be advertised, because a peer would connect to its own host. */
+/**
+ * Wildcard listen addresses. They can't be advertised, because a peer would connect to its own
+ * host.
+ */
 const WILDCARD_HOSTS: readonly string[] = ["0.0.0.0", "::"];
 const RAFT_PORT_DEFAULT = 6000;
 const CLIENT_PORT_DEFAULT = 8080;
-/** Default entry limit per segment. It applies only to `PUT`, as in the original Walrus, unless set explicitly. */
+/**
+ * Default entry limit per segment. It applies only to `PUT`, as in the original Walrus, unless set
+ * explicitly.
+ */
 const TEXT_SEGMENT_ENTRIES_DEFAULT = 1_000_000;
 
 /** The parsed flags. */
@@ -104,7 +111,10 @@ const LOG_FORMATS: readonly LogFormat[] = ["text", "json"];
 /** Returns the value of an environment variable, or `undefined` if it isn't set. */
 export type Environment = (name: string) => string | undefined;
 
-/** The complete configuration of a `walrus serve` process: the node configuration and process-level settings. */
+/**
+ * The complete configuration of a `walrus serve` process: the node configuration and process-level
+ * settings.
+ */
 export interface ServePlan {
   config: NodeConfig;
   /** `null` selects a temporary directory, which is removed when the node stops. */
@@ -120,7 +130,10 @@ export interface ServePlan {
   tls: TlsFiles | null;
   /** File with one cluster password per line, or `null` if the cluster has no password. */
   passwordFile: string | null;
-  /** Value of `--memory` in bytes, or `null` to derive the budget from the cgroup limit or host memory. */
+  /**
+   * Value of `--memory` in bytes, or `null` to derive the budget from the cgroup limit or host
+   * memory.
+   */
   memoryBytes: number | null;
   disableUring: boolean;
   logThreshold: LogThreshold;
@@ -128,7 +141,9 @@ export interface ServePlan {
   logFormat: LogFormat;
   /** Audit log file for changes to users, ACLs, topics and nodes, or `null` to disable auditing. */
   auditLog: string | null;
-  /** Directory for a trace that tests check against the specification, or `null` to disable tracing. */
+  /**
+   * Directory for a trace that tests check against the specification, or `null` to disable tracing.
+   */
   traceDirectory: string | null;
   /** Absent without a schema registry. */
   openSchemas?: ReturnType<typeof registryOf>;
@@ -231,8 +246,8 @@ Examples:
 }
 
 /**
- * Creates a flag that can also be set in the environment, such as `WALRUS_NODE_ID` for `--node-id`. An empty variable
- * counts as unset, because container templates often produce empty values.
+ * Creates a flag that can also be set in the environment, such as `WALRUS_NODE_ID` for `--node-id`.
+ * An empty variable counts as unset, because container templates often produce empty values.
  */
 function makeOption(flags: string, description?: string): Option {
   const option = new Option(flags, description);
@@ -258,7 +273,9 @@ function optionOf(setting: Setting): Option {
   );
 }
 
-/** An additional client listener, for clients on a different network than those of `--client-port`. */
+/**
+ * An additional client listener, for clients on a different network than those of `--client-port`.
+ */
 export interface OtherListener {
   port: number;
   /** Address advertised to this listener's clients. */
@@ -266,9 +283,9 @@ export interface OtherListener {
 }
 
 /**
- * Parses `HOST:PORT`, an advertised address whose port is also the listen port. With port translation,
- * `PORT=HOST:PORT` specifies a different listen port. The flag can be repeated, and the environment variable accepts a
- * comma-separated list.
+ * Parses `HOST:PORT`, an advertised address whose port is also the listen port. With port
+ * translation, `PORT=HOST:PORT` specifies a different listen port. The flag can be repeated, and
+ * the environment variable accepts a comma-separated list.
  */
 function otherListeners(text: string, previous: OtherListener[] = []): OtherListener[] {
   return text.split(",").reduce((listeners, item) => {
@@ -290,7 +307,10 @@ function joinToken(text: string): string {
   throw new InvalidArgumentError("Expected a token printed by walrus join-token.");
 }
 
-/** Parses a comma-separated list of web origins. ⛔ A wildcard would open a node without users to every site. */
+/**
+ * Parses a comma-separated list of web origins. ⛔ A wildcard would open a node without users to
+ * every site.
+ */
 function origins(text: string, earlier: string[] = []): string[] {
   return earlier.concat(
     text.split(",").map((item) => {
@@ -312,7 +332,10 @@ function trustedProxies(text: string): TrustedProxies {
   }
 }
 
-/** Parses a size such as `512MiB`. As in systemd, Docker and the JVM, `M` and `G` are powers of 1024. */
+/**
+ * Parses a size such as `512MiB`. As in systemd, Docker and the JVM, `M` and `G` are powers
+ * of 1024.
+ */
 function memorySize(text: string): number {
   const [, number, prefix = "", suffix = ""] =
     /^(\d+(?:\.\d+)?) ?(?:([KMGT])(iB|i|B)?)?$/i.exec(text) ?? [];
@@ -417,8 +440,9 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
 }
 
 /**
- * Returns the level in `RUST_LOG`, which the original Walrus reads: a list of `LEVEL` or `TARGET=LEVEL`. A level for
- * Walrus overrides the general one. Anything else is ignored, because the variable may be meant for another program.
+ * Returns the level in `RUST_LOG`, which the original Walrus reads: a list of `LEVEL` or
+ * `TARGET=LEVEL`. A level for Walrus overrides the general one. Anything else is ignored, because
+ * the variable may be meant for another program.
  */
 function rustLogThreshold(text: string): LogThreshold | null {
   const { type } = PROCESS_SETTINGS.logThreshold;
@@ -431,8 +455,8 @@ function rustLogThreshold(text: string): LogThreshold | null {
 }
 
 /**
- * Returns the client listeners and their advertised addresses. If the node listens on a wildcard address, it
- * advertises its Raft host by default.
+ * Returns the client listeners and their advertised addresses. If the node listens on a wildcard
+ * address, it advertises its Raft host by default.
  *
  * @throws {UsageError}
  */
@@ -460,8 +484,9 @@ function isWildcardHost(host: string): boolean {
 }
 
 /**
- * Returns the nodes to join. Nodes deployed from one template share the same `--join` list, and each ignores its own
- * address. The first node in the list bootstraps the cluster, unless another listed node is already a member.
+ * Returns the nodes to join. Nodes deployed from one template share the same `--join` list, and
+ * each ignores its own address. The first node in the list bootstraps the cluster, unless another
+ * listed node is already a member.
  */
 function otherNodes(
   { join = [], raftHost, raftPort }: ServeFlags,
@@ -481,7 +506,9 @@ function joinFlagOf({ initialPeer, join, joinToken }: ServeFlags): ServePlan["jo
   return initialPeer === undefined ? null : "--initial-peer";
 }
 
-/** Returns how long to wait before bootstrapping. With `--dev` there are no other nodes to wait for. */
+/**
+ * Returns how long to wait before bootstrapping. With `--dev` there are no other nodes to wait for.
+ */
 function bootstrapWaitMs({ dev }: ServeFlags, raftAdvertiseHost: string): number {
   if (dev === true) return 0;
   return isLoopback(raftAdvertiseHost) ? BOOTSTRAP_WAIT_LOOPBACK_MS : BOOTSTRAP_WAIT_MS;
@@ -519,7 +546,10 @@ function checkTimeouts({ failureTimeoutMs, repairAfterMs }: NodeSettingValues): 
   );
 }
 
-/** Returns the cluster settings among the configured values. @throws {UsageError} if they are contradictory. */
+/**
+ * Returns the cluster settings among the configured values.
+ * @throws {UsageError} if they are contradictory.
+ */
 function clusterSettingsIn(configured: SettingValues): SettingValues {
   try {
     const defaults = topicDefaultsIn(configured);
@@ -557,8 +587,8 @@ function checkPorts(flags: ServeFlags): void {
 }
 
 /**
- * Returns the explicitly configured values of a settings table. The precedence is: the setting's own flag, `--config`,
- * then its environment variable. An empty variable counts as unset.
+ * Returns the explicitly configured values of a settings table. The precedence is: the setting's
+ * own flag, `--config`, then its environment variable. An empty variable counts as unset.
  *
  * @throws {UsageError}
  */

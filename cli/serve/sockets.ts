@@ -1,6 +1,6 @@
 /**
- * Selects a node's socket implementation: the native event loop (`Reactor` in `ffi/`) if it is available, otherwise the
- * runtime's sockets.
+ * Selects a node's socket implementation: the native event loop (`Reactor` in `ffi/`) if it is
+ * available, otherwise the runtime's sockets.
  *
  * @module
  */
@@ -27,7 +27,9 @@ export interface Sockets {
   reason: string;
 }
 
-/** A clock whose `soon` runs a task after the reactor's pending I/O, even if the process is busy. */
+/**
+ * A clock whose `soon` runs a task after the reactor's pending I/O, even if the process is busy.
+ */
 class ReactorClock extends RealClock {
   override readonly scheduler: Scheduler;
   readonly #reactor: Reactor;
@@ -48,7 +50,10 @@ class ReactorClock extends RealClock {
   }
 }
 
-/** Opens the reactor, or falls back to the runtime's sockets. @param options `isDisabled` forces the fallback. */
+/**
+ * Opens the reactor, or falls back to the runtime's sockets.
+ * @param options `isDisabled` forces the fallback.
+ */
 export async function openSockets({ isDisabled }: { isDisabled: boolean }): Promise<Sockets> {
   const tcp = new TcpNetwork();
   const fallback = (reason: string) => ({ reactor: null, clock: new ServerClock(), tcp, reason });

@@ -1,5 +1,6 @@
 /**
- * `bug-report`: collects the versions, problems, settings, metrics and recent logs of all nodes in one JSON file.
+ * `bug-report`: collects the versions, problems, settings, metrics and recent logs of all nodes in
+ * one JSON file.
  *
  * @module
  */
@@ -36,7 +37,10 @@ export function bugReportCommand(deps: ShellDeps): Command {
     });
 }
 
-/** Only the queried node must respond, because reports come from broken clusters. Other failures are recorded. */
+/**
+ * Only the queried node must respond, because reports come from broken clusters. Other failures are
+ * recorded.
+ */
 async function collect(client: WalrusClient, deps: ShellDeps) {
   const recordFailure = (part: string) => (error: unknown) => {
     if (!(error instanceof ClientError)) throw error;

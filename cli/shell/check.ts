@@ -1,6 +1,6 @@
 /**
- * `check`: verifies that all nodes are live, all segments are fully replicated, and no background job is failing.
- * Operators and scripts run it before they stop a node.
+ * `check`: verifies that all nodes are live, all segments are fully replicated, and no background
+ * job is failing. Operators and scripts run it before they stop a node.
  *
  * @module
  */
@@ -18,7 +18,10 @@ import { counted } from "../../world/units.ts";
 import { listOf } from "./lists.ts";
 
 const POLL_MS = 500;
-/** Maximum time to wait for pending results, such as the backup lag after a restart, even without `--within`. */
+/**
+ * Maximum time to wait for pending results, such as the backup lag after a restart, even without
+ * `--within`.
+ */
 const PENDING_MS_MAX = 10_000;
 
 /** Options of {@link checkCluster}. */
@@ -36,7 +39,8 @@ export interface CheckOptions {
 }
 
 /**
- * Polls until the cluster is healthy, `endMs` passes or `signal` aborts. Prints the last result. Returns the exit code.
+ * Polls until the cluster is healthy, `endMs` passes or `signal` aborts. Prints the last result.
+ * Returns the exit code.
  *
  * @throws {ClientError} if the last request failed.
  */

@@ -10,7 +10,9 @@ const JOBS = [
   { node: 2, name: "scrub", state: "ok", lastSuccess: null, lastError: { time: "T2", text: "no" } },
 ];
 
-/** Runs `check`. Each response has the given problems, or fails. Returns the exit code and output. */
+/**
+ * Runs `check`. Each response has the given problems, or fails. Returns the exit code and output.
+ */
 async function check(
   answers: (ClusterProblem[] | Error)[],
   withinMs = 0,

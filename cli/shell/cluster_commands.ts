@@ -1,5 +1,6 @@
 /**
- * Commands that inspect or change the cluster: `state`, `nodes`, `metrics`, `check`, `watch`, `backup`.
+ * Commands that inspect or change the cluster: `state`, `nodes`, `metrics`, `check`, `watch`,
+ * `backup`.
  *
  * @module
  */

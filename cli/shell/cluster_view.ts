@@ -69,7 +69,10 @@ export function nodesTable(
 /** Minimum length of a shortened name, even if the table then exceeds the width. */
 const NAME_CHARS_MIN = 20;
 
-/** Returns one line per topic. Shortens long names to fit into `columns`, so that the numbers stay visible. */
+/**
+ * Returns one line per topic. Shortens long names to fit into `columns`, so that the numbers stay
+ * visible.
+ */
 function screenTopicsTable(topics: readonly Topic[], columns: number): string[] {
   const lines = topicsTable(topics);
   const excess = maxLength(lines) - columns;
@@ -132,13 +135,17 @@ export function clusterScreen(
   return lines.slice(0, rows);
 }
 
-/** Lines besides the node and topic rows: the summary, two blank lines, two headers and the omitted-topic count. */
+/**
+ * Lines besides the node and topic rows: the summary, two blank lines, two headers and the
+ * omitted-topic count.
+ */
 const FIXED_LINES = 6;
 
 /** Returns a one-line summary of the cluster. */
 export function clusterLine({ now, before }: ClusterChange): string {
   const { nodes, segmentCount, time, topicCount } = now.cluster;
-  // Only the queried node can report a storage failure, because a node with failed storage stops contacting its peers.
+  // Only the queried node can report a storage failure, because a node with failed storage stops
+  // contacting its peers.
   const failed = nodes.filter((node) => node.storageFailure !== null)
     .map(({ id }) => `STORAGE FAILED on node ${id}, `).join("");
   const live = nodes.filter((node) => node.isLive).length;
@@ -163,7 +170,10 @@ function countsOf(node: Node, change: ClusterChange): string[] {
   ];
 }
 
-/** Returns the appends per second, or `null` if the node is missing from a snapshot or has restarted. */
+/**
+ * Returns the appends per second, or `null` if the node is missing from a snapshot or has
+ * restarted.
+ */
 function rateOf({ appended, id }: Node, { now, before }: ClusterChange): number | null {
   const from = before?.cluster.nodes.find((node) => node.id === id)?.appended?.messageCount;
   const seconds = (Date.parse(now.cluster.time) - Date.parse(before?.cluster.time ?? "")) / 1000;

@@ -15,7 +15,10 @@ export interface CompletionNames {
   paths: (prefix: string) => string[];
 }
 
-/** Returns the completions of the last word of `line`, and that word. Complete words end with a space. */
+/**
+ * Returns the completions of the last word of `line`, and that word. Complete words end with a
+ * space.
+ */
 export function complete(
   line: string,
   commands: readonly Command[],
@@ -63,7 +66,8 @@ function candidatesFor(
     );
     return [...flags, "--help"].map(completeWord);
   }
-  // Count the positional arguments. A flag's value is miscounted as an argument, which only suppresses a suggestion.
+  // Count the positional arguments. A flag's value is miscounted as an argument, which only
+  // suppresses a suggestion.
   const argumentIndex = precedingWords.filter((word) => !word.startsWith("-")).length;
   if (argumentIndex > 0) return [];
   if (command.commands.length > 0) {

@@ -29,7 +29,10 @@ import {
 import { pause } from "./signals.ts";
 
 const POLL_MS = 200;
-/** Time for which all remaining segments must keep failing before the command gives up, in milliseconds. */
+/**
+ * Time for which all remaining segments must keep failing before the command gives up, in
+ * milliseconds.
+ */
 const FAILING_MS_MAX = 10_000;
 
 type Segment = Damage["segments"][number];

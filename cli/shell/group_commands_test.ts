@@ -7,7 +7,10 @@ import { runProgram } from "../program.ts";
 
 type Cli = (...args: string[]) => Promise<string>;
 
-/** Starts a node on which these groups have just committed. `cli` is anonymous, and `owner` has the owner token. */
+/**
+ * Starts a node on which these groups have just committed. `cli` is anonymous, and `owner` has the
+ * owner token.
+ */
 function withGroups(names: string[], test: (cli: Cli, owner: Cli) => Promise<void>): Promise<void> {
   return inFolder(async (dataDir) => {
     await using started = await startTestNode({}, { dataDir });

@@ -16,7 +16,10 @@ export function historyPath(environment: (name: string) => string | undefined): 
   return statePath("history", environment);
 }
 
-/** Returns the lines newest first, as the line editor expects. Returns no lines if the file is unreadable. */
+/**
+ * Returns the lines newest first, as the line editor expects. Returns no lines if the file is
+ * unreadable.
+ */
 export function loadHistory(path: string | null): string[] {
   if (path === null) return [];
   try {

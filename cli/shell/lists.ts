@@ -50,7 +50,10 @@ export async function listOf<Name extends keyof Lists>(
   return items;
 }
 
-/** Prints a list. Warns if the queried node's storage has failed, because the list may then be stale. */
+/**
+ * Prints a list. Warns if the queried node's storage has failed, because the list may then be
+ * stale.
+ */
 export function printList<Name extends "nodes" | "topics">(
   deps: ShellDeps,
   { json, name: id, order }: NounFlags & { order?: (a: Lists[Name], b: Lists[Name]) => number },

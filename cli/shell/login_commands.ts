@@ -1,5 +1,6 @@
 /**
- * `login` and `logout`: single sign-on for a terminal. The interactive shell lacks them, because it keeps its client.
+ * `login` and `logout`: single sign-on for a terminal. The interactive shell lacks them, because it
+ * keeps its client.
  *
  * @module
  */

@@ -10,7 +10,8 @@
  * | hex | a hex dump with 16 bytes per line |
  * | template | the text of `--format` with its placeholders replaced; escaped on a terminal, like text |
  *
- * JSON objects have the following keys. For invalid UTF-8, `base64` replaces `text` and `key_base64` replaces `key`.
+ * JSON objects have the following keys. For invalid UTF-8, `base64` replaces `text` and
+ * `key_base64` replaces `key`.
  *
  * | key | value |
  * | --- | ----- |

@@ -1,5 +1,6 @@
 /**
- * Formats the plan and the status of a mirror. Long lists show their most important items, unless `all` is set.
+ * Formats the plan and the status of a mirror. Long lists show their most important items, unless
+ * `all` is set.
  *
  * @module
  */
@@ -121,7 +122,10 @@ function bulletList(title: string, items: readonly string[]): string[] {
   return items.length === 0 ? [] : [title, ...items.map((item) => `  - ${item}`)];
 }
 
-/** Separates blocks by empty lines. Escapes control characters, because the source supplies some of the text. */
+/**
+ * Separates blocks by empty lines. Escapes control characters, because the source supplies some of
+ * the text.
+ */
 function paragraphs(blocks: readonly string[][]): string[] {
   return blocks.flatMap((lines) => lines.length === 0 ? [] : ["", ...lines]).slice(1)
     .map((line) => printableText(line));

@@ -1,6 +1,6 @@
 /**
- * Maps the commands of rpk, nats, kcat and redis-cli to ours. The result is only a hint in an error message, because
- * their semantics differ. It never repeats an argument, which may be a password.
+ * Maps the commands of rpk, nats, kcat and redis-cli to ours. The result is only a hint in an error
+ * message, because their semantics differ. It never repeats an argument, which may be a password.
  *
  * @module
  */
@@ -63,7 +63,10 @@ const KCAT_MODES: ReadonlyMap<string, string> = new Map([["-C", READ], ["-G", RE
 ], ["-P", PUT]]);
 const ADDRESS_FLAGS = ["-b", "--brokers", "-h", "-p", "-s", "--server"];
 
-/** Returns the usage of the command that `words` probably mean. `commands` are those of `walrus cli`. */
+/**
+ * Returns the usage of the command that `words` probably mean. `commands` are those of
+ * `walrus cli`.
+ */
 export function equivalentOf(
   words: readonly string[],
   commands: readonly Command[],

@@ -1,5 +1,6 @@
 /**
- * The context in which a command runs (command line or interactive shell), and helpers for defining commands.
+ * The context in which a command runs (command line or interactive shell), and helpers for defining
+ * commands.
  *
  * @module
  */
@@ -22,16 +23,16 @@ export interface ShellDeps {
   /** `null` in the interactive shell, which reads standard input itself. */
   standardInput: (() => AsyncIterable<Uint8Array>) | null;
   /**
-   * Runs `action` with a connected client. `action` may resolve to an exit code. If no node accepts connections,
-   * retries until `connectUntilMs` (a `performance.now()` time).
+   * Runs `action` with a connected client. `action` may resolve to an exit code. If no node accepts
+   * connections, retries until `connectUntilMs` (a `performance.now()` time).
    */
   withClient(
     action: (client: WalrusClient) => Promise<number | void>,
     options?: { connectUntilMs: number },
   ): Promise<void>;
   /**
-   * Runs `action` with a signal that aborts on Ctrl-C, or when `key` is pressed on a terminal. The process or the shell
-   * keeps running.
+   * Runs `action` with a signal that aborts on Ctrl-C, or when `key` is pressed on a terminal. The
+   * process or the shell keeps running.
    */
   interruptible<T>(action: Interruptible<T>, options?: { key?: string }): Promise<T>;
   /** Prompts for confirmation. `null` if standard input is not a terminal. */
@@ -158,7 +159,10 @@ export function printTable<T>(
   output.out(lines.map((line) => `${line}\n`).join(""));
 }
 
-/** Returns the items that `describe` names, or all for `list`. @throws {FailureError} if there is none. */
+/**
+ * Returns the items that `describe` names, or all for `list`.
+ * @throws {FailureError} if there is none.
+ */
 export function selected<T>(
   items: T[],
   { deps, name, namesOf, noun }: {
@@ -190,11 +194,17 @@ export function topicName(text: string): string {
   throw new UsageError(`Invalid topic name ${JSON.stringify(text)}: ${TOPIC_NAME_RULE}.`);
 }
 
-/** Prompts on a terminal before an irreversible step, unless `yes` is set. Throws `cancelMessage` if declined. */
+/**
+ * Prompts on a terminal before an irreversible step, unless `yes` is set. Throws `cancelMessage` if
+ * declined.
+ */
 export async function requireConfirmation(
   { confirm }: ShellDeps,
   { question, cancelMessage = "Nothing was changed.", yes }: YesFlag & {
-    /** A function is called only if the user can be asked. It returns `null` if there is nothing to confirm. */
+    /**
+     * A function is called only if the user can be asked. It returns `null` if there is nothing to
+     * confirm.
+     */
     question: string | (() => Promise<string | null> | string | null);
     cancelMessage?: string;
   },

@@ -1,5 +1,6 @@
 /**
- * Commands of the interactive shell: all `walrus cli` commands, plus `ping`, `auth`, `help`, `exit` and `quit`.
+ * Commands of the interactive shell: all `walrus cli` commands, plus `ping`, `auth`, `help`, `exit`
+ * and `quit`.
  *
  * @module
  */
@@ -81,7 +82,10 @@ export function isAuthLine(line: string): boolean {
   return /^\s*["']?auth\b/i.test(line);
 }
 
-/** Returns the command's arguments, which begin at `start`. Messages and passwords are not split into words. */
+/**
+ * Returns the command's arguments, which begin at `start`. Messages and passwords are not split
+ * into words.
+ */
 export function argumentsOf(
   command: Command,
   { line, start, warn }: Pick<ShellDeps, "warn"> & { line: string; start: number },
@@ -94,7 +98,10 @@ export function argumentsOf(
   return splitWords(line).slice(1);
 }
 
-/** Finds the command that the first word names, ignoring case. @throws {UsageError} with a suggestion if it is unknown. */
+/**
+ * Finds the command that the first word names, ignoring case.
+ * @throws {UsageError} with a suggestion if it is unknown.
+ */
 export function requireCommand(
   commands: readonly Command[],
   words: readonly [string, ...string[]],

@@ -1,5 +1,6 @@
 /**
- * Parses the arguments of `put` in the interactive shell. The message is stored as typed, unless it is one quoted string.
+ * Parses the arguments of `put` in the interactive shell. The message is stored as typed, unless it
+ * is one quoted string.
  *
  * @module
  */
@@ -19,7 +20,8 @@ const SHORT_FLAG_WITH_VALUE = /^-[^-]./;
 /**
  * Converts the text after `put` to arguments for the parser. `options` are the flags of `put`.
  *
- * @throws {UsageError} if a quote in the topic or a flag is not closed, or a help flag follows the message.
+ * @throws {UsageError} if a quote in the topic or a flag is not closed, or a help flag follows the
+ * message.
  */
 export function putArguments(
   line: string,

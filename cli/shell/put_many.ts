@@ -9,11 +9,14 @@ import type { Bytes, NewMessage } from "../../client/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import { consecutiveRanges } from "./show.ts";
 
-/** Maximum number of messages in flight. With more, their state would survive young collections and cost more CPU. */
+/**
+ * Maximum number of messages in flight. With more, their state would survive young collections and
+ * cost more CPU.
+ */
 export const IN_FLIGHT_MAX = 2048;
 /**
- * Maximum number of bytes in flight. It limits the number of large messages, so that a slow link can transfer them
- * within the request timeout.
+ * Maximum number of bytes in flight. It limits the number of large messages, so that a slow link
+ * can transfer them within the request timeout.
  */
 const BYTES_IN_FLIGHT_MAX = 1024 * 1024;
 
@@ -24,8 +27,8 @@ const RANGES_SHOWN_MAX = 10;
 export type Put<M = Bytes | NewMessage> = (message: M) => Promise<unknown>;
 
 /**
- * Appends all messages in order, and returns their count. Stops sending after the first failure. `unit` is the word
- * for a message in errors: "line" or "record".
+ * Appends all messages in order, and returns their count. Stops sending after the first failure.
+ * `unit` is the word for a message in errors: "line" or "record".
  *
  * @throws {FailureError} with the first failed message and the number of acknowledged messages.
  */
@@ -41,8 +44,9 @@ export async function putMany<M extends Bytes | NewMessage>(
 }
 
 /**
- * Tracks the messages of one {@link putMany} call. It uses counters instead of a promise per message: everything that
- * is allocated for a message in flight survives garbage collections, which are the largest cost of `put`.
+ * Tracks the messages of one {@link putMany} call. It uses counters instead of a promise per
+ * message: everything that is allocated for a message in flight survives garbage collections, which
+ * are the largest cost of `put`.
  */
 class Sender<M extends Bytes | NewMessage> {
   readonly failed = Promise.withResolvers<void>();
@@ -88,7 +92,8 @@ class Sender<M extends Bytes | NewMessage> {
     // Client errors end with a period, but server errors don't.
     const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
     const caveat = ` The unacknowledged ${unit}s may or may not have been written.`;
-    // Messages after the first failure may still be acknowledged, so list the numbers of all failed messages.
+    // Messages after the first failure may still be acknowledged, so list the numbers of all failed
+    // messages.
     const numbers = failedNumbers.length > 1 ? `: ${rangesText(failedNumbers)}` : "";
     throw new FailureError(
       `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${reason} Of ${sent} ${unit}s sent, ` +

@@ -29,12 +29,17 @@ export type PutSource =
 
 /** Selects standard input when used as the message or the file name. */
 const STANDARD_INPUT = "-";
-/** Deno replaces invalid UTF-8 in arguments with this character. In files, the character is allowed. */
+/**
+ * Deno replaces invalid UTF-8 in arguments with this character. In files, the character is allowed.
+ */
 const REPLACEMENT_CHARACTER = "\ufffd";
 /** Larger input is rejected before it is fully buffered. Nodes accept at most 16 MiB. */
 const MESSAGE_BYTES_MAX = 256 * 1024 * 1024;
 
-/** Returns a function that opens the source. @throws {UsageError} if the arguments and flags conflict. */
+/**
+ * Returns a function that opens the source.
+ * @throws {UsageError} if the arguments and flags conflict.
+ */
 export function sourceOf(
   words: readonly string[],
   flags: PutFlags,

@@ -44,7 +44,10 @@ const TOPICS_MAX = 1000;
 export interface ReplOptions {
   client: WalrusClient;
   output: Output;
-  /** If true, prints a greeting and a prompt, and enables line editing. If false, any failed line causes exit code 1. */
+  /**
+   * If true, prints a greeting and a prompt, and enables line editing. If false, any failed line
+   * causes exit code 1.
+   */
   isInteractive: boolean;
   /** Name of the node in the greeting. Default: its address. */
   targetName?: string | undefined;
@@ -81,8 +84,8 @@ export async function runRepl(options: ReplOptions): Promise<number> {
     editor.prompt();
   });
   if (isInteractive) {
-    // Interrupt the running command on Ctrl-D or a closed terminal. Don't do this for a script, whose input is closed
-    // before its last command has run.
+    // Interrupt the running command on Ctrl-D or a closed terminal. Don't do this for a script,
+    // whose input is closed before its last command has run.
     editor.on("close", () => session.interrupt());
     await session.fetchCompletionNames();
     const hint = "Type help for a list of commands, Tab to complete, Ctrl-D to quit.";
@@ -208,7 +211,8 @@ class ReplSession {
       await root.parseAsync([command.name(), ...args], { from: "user" });
       this.#cacheTopic(command, words[0]);
     } catch (error) {
-      // Stop if the output is closed. Otherwise later commands would consume messages and discard them.
+      // Stop if the output is closed. Otherwise later commands would consume messages and discard
+      // them.
       if (error instanceof Deno.errors.BrokenPipe || error instanceof OutputError) throw error;
       if (!(error instanceof CommanderError)) {
         return this.#printError(describeError(error, { withStack: false }));
@@ -289,7 +293,8 @@ class ReplSession {
 }
 
 /**
- * Yields the input lines. The `readline` iterator would lose lines that arrive together with the end of input.
+ * Yields the input lines. The `readline` iterator would lose lines that arrive together with the
+ * end of input.
  */
 async function* linesOf(editor: readline.Interface): AsyncGenerator<string> {
   const lines: string[] = [];

@@ -13,7 +13,10 @@ const WALRUS = `"${Deno.execPath()}" run -q -A --config "${CONFIG}" "${MAIN}"`;
 const RESPONSE_TIMEOUT_MS = 60_000;
 /** On a busy host, the fake node may be slow to accept a connection. */
 const WAITING = "--wait 60s";
-/** `script` runs its command with the user's shell, which may be `/usr/sbin/nologin` or have other exit behaviour. */
+/**
+ * `script` runs its command with the user's shell, which may be `/usr/sbin/nologin` or have other
+ * exit behaviour.
+ */
 const SHELL = "/bin/sh";
 /** Switches back from the terminal's alternate screen. */
 const LEFT_SCREEN = "\x1b[?1049l";
@@ -162,7 +165,8 @@ test("walrus cli watch exits on q and on Ctrl-C", async () => {
 test("walrus cli watch keeps running in the background if its output is a file", async () => {
   await using standIn = await startTestNode();
   const watch = `${WALRUS} cli ${WAITING} watch --json --count 1`;
-  // `set -m` gives the job its own process group, as an interactive shell does. `wait` also returns if the job stops.
+  // `set -m` gives the job its own process group, as an interactive shell does. `wait` also returns
+  // if the job stops.
   const script = `bash -c 'set -m; ${watch} > /dev/null & wait $!'`;
   const { code } = await new Deno.Command("script", {
     args: ["-qec", script, "/dev/null"],

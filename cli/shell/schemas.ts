@@ -25,7 +25,10 @@ export async function isDecoding(client: WalrusClient, flags: FormatFlags): Prom
     (await client.http<api.Session>("GET /v1/session")).hasSchemaRegistry;
 }
 
-/** Adds `decoded` to the messages. ⛔ A group must not read ahead, because it commits a message when it takes the next. */
+/**
+ * Adds `decoded` to the messages. ⛔ A group must not read ahead, because it commits a message when
+ * it takes the next.
+ */
 export async function* decodeAll(
   messages: AsyncIterable<PrintedMessage>,
   { client, mayReadAhead, topic }: { client: WalrusClient; topic: string; mayReadAhead: boolean },

@@ -74,7 +74,8 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
   let cached: Access | null = null;
   const access = () => {
     const flags = shell.opts<ShellFlags>();
-    // Cache the credentials to prompt only once. Don't cache the owner token, which changes at each restart.
+    // Cache the credentials to prompt only once. Don't cache the owner token, which changes at each
+    // restart.
     if (cached === null || flags.dataDir) cached = accessOf(flags, passwordPrompt(output));
     return cached;
   };
@@ -125,7 +126,8 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
 }
 
 /**
- * Connects to a node, which must also be ready if `--wait` is set. Retries until `connectUntilMs` or `--wait` expires.
+ * Connects to a node, which must also be ready if `--wait` is set. Retries until `connectUntilMs`
+ * or `--wait` expires.
  *
  * @throws {ClientError} if no node accepts a connection in time.
  */
@@ -136,7 +138,8 @@ async function connect(
   const { WalrusClient } = await import("../../client/mod.ts");
   const readyUntilMs = performance.now() + wait;
   const endMs = Math.max(readyUntilMs, connectUntilMs);
-  // Rotate the addresses on each pass, because the first node to respond may not be the first to become ready.
+  // Rotate the addresses on each pass, because the first node to respond may not be the first to
+  // become ready.
   for (
     let addressOrder = dataDir ? [OWNER_SOCKET_ADDRESS] : addr;;
     addressOrder = [...addressOrder.slice(1), addressOrder[0]!]

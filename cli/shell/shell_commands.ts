@@ -17,7 +17,10 @@ import { userCommands } from "./user_commands.ts";
 import { whoamiCommand } from "./whoami.ts";
 import { clientsCommand } from "./clients_command.ts";
 
-/** Creates new command objects on each call, because a command retains the values that it has parsed. */
+/**
+ * Creates new command objects on each call, because a command retains the values that it has
+ * parsed.
+ */
 export function shellCommands(deps: ShellDeps): Command[] {
   const commands = [
     registerCommand(deps),

@@ -8,8 +8,8 @@ import { printableJson, printableText } from "../../world/mod.ts";
 import type { Paint } from "../common/mod.ts";
 
 /**
- * Converts a message to printable text. Valid UTF-8 is unchanged. Control characters and invalid bytes are escaped
- * (`\r`, `\x1b`, `\xff`).
+ * Converts a message to printable text. Valid UTF-8 is unchanged. Control characters and invalid
+ * bytes are escaped (`\r`, `\x1b`, `\xff`).
  */
 export function printable(message: Uint8Array): string {
   const decoder = new TextDecoder();

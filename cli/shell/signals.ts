@@ -10,8 +10,8 @@ import { untilAborted } from "../../world/mod.ts";
 const SIGNALS: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"];
 
 /**
- * Runs `action`. The first SIGINT or SIGTERM aborts `action`, and the second terminates the process. Pressing `key`
- * also aborts `action`, if standard input and output are both terminals.
+ * Runs `action`. The first SIGINT or SIGTERM aborts `action`, and the second terminates the
+ * process. Pressing `key` also aborts `action`, if standard input and output are both terminals.
  */
 export async function interruptibleBySignals<T>(
   action: Interruptible<T>,
@@ -26,8 +26,8 @@ export async function interruptibleBySignals<T>(
     removeListeners();
   };
   for (const signal of signals) Deno.addSignalListener(signal, stop);
-  // Don't read keys if the output is redirected. In a background job (`watch --json > rates &`) that would suspend the
-  // process, and with a pager the keys belong to the pager.
+  // Don't read keys if the output is redirected. In a background job (`watch --json > rates &`)
+  // that would suspend the process, and with a pager the keys belong to the pager.
   const readsKeys = key !== undefined && Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
   if (readsKeys) watchKey(key, () => controller.abort()).catch(() => {});
   try {
@@ -38,7 +38,9 @@ export async function interruptibleBySignals<T>(
   }
 }
 
-/** Calls `onKey` whenever `key` is pressed, without waiting for Enter. Ctrl-C still raises a signal. */
+/**
+ * Calls `onKey` whenever `key` is pressed, without waiting for Enter. Ctrl-C still raises a signal.
+ */
 async function watchKey(key: string, onKey: () => void): Promise<void> {
   Deno.stdin.setRaw(true, { cbreak: Deno.build.os !== "windows" });
   for await (const keys of Deno.stdin.readable) {

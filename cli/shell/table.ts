@@ -1,6 +1,6 @@
 /**
- * Formats tables. A table that is wider than the terminal loses no text: long cells wrap, and the remaining columns
- * continue in another block below.
+ * Formats tables. A table that is wider than the terminal loses no text: long cells wrap, and the
+ * remaining columns continue in another block below.
  *
  * @module
  */
@@ -90,7 +90,10 @@ function wrap(text: string, width: number): string[] {
   return text.match(new RegExp(`[^ ].{0,${width - 1}}(?= |$)|[^ ]{${width}}`, "gsu")) ?? [""];
 }
 
-/** Returns the greatest length. `Math.max(...)` would exceed the argument limit if there are many rows. */
+/**
+ * Returns the greatest length. `Math.max(...)` would exceed the argument limit if there are many
+ * rows.
+ */
 export function maxLength(items: readonly { length: number }[]): number {
   return items.reduce((longest, { length }) => Math.max(longest, length), 0);
 }

@@ -98,7 +98,10 @@ export function registerCommand(deps: ShellDeps): Command {
     );
 }
 
-/** Parses a setting in the syntax of the text protocol, and appends it to the previous ones. @throws {UsageError} */
+/**
+ * Parses a setting in the syntax of the text protocol, and appends it to the previous ones.
+ * @throws {UsageError}
+ */
 function addSetting(text: string, previous: readonly [string, string][] = []): [string, string][] {
   const equals = text.indexOf("=");
   if (equals > 0) return [...previous, [text.slice(0, equals), text.slice(equals + 1)]];
@@ -141,7 +144,10 @@ async function registerQuestion(
   }
 }
 
-/** Returns the question for an irreversible change to a topic, or `null` if the change is reversible. */
+/**
+ * Returns the question for an irreversible change to a topic, or `null` if the change is
+ * reversible.
+ */
 async function changeQuestion(
   client: WalrusClient,
   { change, topic }: { change: object; topic: string },
@@ -268,7 +274,8 @@ function deleteCommand(deps: ShellDeps): Command {
       const { id, isCompacted, messageCount } = await client.http<TopicDetails>(
         `GET /v1/topics/${topic}`,
       );
-      // The message count is unknown if a partition has no leader, but the topic can still be deleted.
+      // The message count is unknown if a partition has no leader, but the topic can still be
+      // deleted.
       const count = messageCountText({ count: messageCount, isUpperBound: isCompacted });
       await warnOfUnfinished(client, { deps, name: topic, target: { to: "latest" } });
       const question = `Delete ${topic} with ${count}?`;

@@ -1,5 +1,6 @@
 /**
- * `transactions`: lists open transactions and the consumer groups that they block, and aborts a transaction.
+ * `transactions`: lists open transactions and the consumer groups that they block, and aborts a
+ * transaction.
  *
  * @module
  */

@@ -66,7 +66,10 @@ function parseTarget(text: string): Target {
   );
 }
 
-/** ⛔ Deletes exactly what it has shown, also if more messages arrive or the topic is re-created meanwhile. */
+/**
+ * ⛔ Deletes exactly what it has shown, also if more messages arrive or the topic is re-created
+ * meanwhile.
+ */
 async function trimWithPreview(
   client: WalrusClient,
   { deps, dryRun, name, target, yes }: Trim,

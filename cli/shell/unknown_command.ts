@@ -8,7 +8,10 @@ import { Command, type ErrorOptions, type HelpContext } from "commander";
 import { nearest, pathOf, UsageError } from "../common/mod.ts";
 import { equivalentOf } from "./other_tools.ts";
 
-/** Maps the command names of other tools to their equivalents. The first one that exists at that level applies. */
+/**
+ * Maps the command names of other tools to their equivalents. The first one that exists at that
+ * level applies.
+ */
 const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   ack: ["queues accept", "accept"],
   add: ["create", "set"],
@@ -28,7 +31,10 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   take: ["queues acquire", "acquire"],
 };
 
-/** A command that reports an unknown subcommand. The parser would report excess arguments or an unknown option. */
+/**
+ * A command that reports an unknown subcommand. The parser would report excess arguments or an
+ * unknown option.
+ */
 export class SuggestingCommand extends Command {
   override error(message: string, options?: ErrorOptions): never {
     const { args: [word], commands, registeredArguments } = this;
@@ -59,7 +65,10 @@ export class CliCommand extends SuggestingCommand {
   }
 }
 
-/** Takes words that are not a valid command. @throws {UsageError} if `walrus cli` has an equivalent. */
+/**
+ * Takes words that are not a valid command.
+ * @throws {UsageError} if `walrus cli` has an equivalent.
+ */
 export function rejectGuess(words: readonly string[], cli: Command): void {
   const [word = "", next = "-"] = words;
   // `-h` requests help, unless a host follows it as in redis-cli.
@@ -78,7 +87,10 @@ export function rejectGuess(words: readonly string[], cli: Command): void {
   throw new UsageError(`${problem}. Did you mean ${pathOf(cli)} ${equivalent}?`);
 }
 
-/** Creates the error for an unknown command. It suggests `equivalent`, a similar one of `commands`, or `fallback`. */
+/**
+ * Creates the error for an unknown command. It suggests `equivalent`, a similar one of `commands`,
+ * or `fallback`.
+ */
 export function unknownCommandError(
   word: string,
   { commands, equivalent, fallback, helpHint }: {

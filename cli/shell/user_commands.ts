@@ -163,7 +163,8 @@ function addCommand(deps: ShellDeps): Command {
           `User ${name} already exists. To change the password, run: ${deps.prefix}users password ${name}`,
         );
       }
-      // ⛔ Advise from the cluster's state. With a cluster password, a grant to `anonymous` would open the cluster.
+      // ⛔ Advise from the cluster's state. With a cluster password, a grant to `anonymous` would
+      // open the cluster.
       const { hasClientCa, isClusterOpen } = await client.http<Session>("GET /v1/session");
       if (hasClientCa && users.some((user) => user.name === name) && !flags.yes) {
         throw new FailureError(
@@ -189,7 +190,10 @@ function addCommand(deps: ShellDeps): Command {
     });
 }
 
-/** Returns the `grant` command with `--data-dir`. In an open cluster, only the owner token can grant ACLs. */
+/**
+ * Returns the `grant` command with `--data-dir`. In an open cluster, only the owner token can grant
+ * ACLs.
+ */
 function ownerGrant({ prefix }: ShellDeps): string {
   return `${prefix === "" ? "" : `${prefix}--data-dir <path> `}grant`;
 }
@@ -395,7 +399,10 @@ function parseChoice<Word extends string>(
   throw new UsageError(`Unknown ${what} ${word}: ${expected}${hintFor(word, choices)}`);
 }
 
-/** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */
+/**
+ * Warns if no superuser remains. The owner token can still create one.
+ * @param left The remaining users.
+ */
 function warnIfLastSuperuser(
   remaining: readonly User[],
   { hasClientCa, warn }: ShellDeps & { hasClientCa: boolean },
@@ -413,7 +420,10 @@ function warnIfLastSuperuser(
   );
 }
 
-/** Rejects revoking an ACL that doesn't exist, which would otherwise appear to succeed. @throws {FailureError} */
+/**
+ * Rejects revoking an ACL that doesn't exist, which would otherwise appear to succeed.
+ * @throws {FailureError}
+ */
 function requireAcls(acls: readonly AclBinding[], user: User, deps: ShellDeps): void {
   const textOf = (acl: AclBinding) => aclsByResource([acl])[0]!;
   const grantedAcls = user.acls.map(textOf);
@@ -454,7 +464,10 @@ function withPassword(command: ShellCommand): ShellCommand {
     .option("--new-password-file <path>", "read the password from the first line of a file");
 }
 
-/** Reads a new password. @throws {FailureError} if it is empty or too long, or the confirmation doesn't match. */
+/**
+ * Reads a new password.
+ * @throws {FailureError} if it is empty or too long, or the confirmation doesn't match.
+ */
 async function newPassword(
   name: string,
   { newPasswordFile: file }: PasswordFlags,

@@ -8,7 +8,9 @@ import { runProgram } from "../program.ts";
 
 type Cli = (...args: string[]) => Promise<[code: number, out: string, error: string]>;
 
-/** Runs `walrus cli` commands with a node's owner token. `password` is the path of a password file. */
+/**
+ * Runs `walrus cli` commands with a node's owner token. `password` is the path of a password file.
+ */
 async function withCli(
   test: (cli: Cli, password: string) => Promise<void>,
   config: Parameters<typeof startTestNode>[0] = {},

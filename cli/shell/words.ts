@@ -9,8 +9,9 @@ import { UsageError } from "../common/mod.ts";
 const ESCAPES: Record<string, string> = { n: "\n", r: "\r", t: "\t", "0": "\0" };
 
 /**
- * Splits at whitespace, except within `"…"` and `'…'`. Double quotes support the escapes `\n`, `\r`, `\t`, `\0`, `\"`
- * and `\\`. A JSON object or array at the start of a word is preserved verbatim.
+ * Splits at whitespace, except within `"…"` and `'…'`. Double quotes support the escapes `\n`,
+ * `\r`, `\t`, `\0`, `\"` and `\\`. A JSON object or array at the start of a word is preserved
+ * verbatim.
  *
  * @throws {UsageError} if a quote is not closed.
  */
@@ -45,7 +46,10 @@ export function requireWord(line: string, start: number): { text: string; end: n
   return { text, end: at };
 }
 
-/** Returns the index after the bracket that matches the one at `start`, or `start` if there is no such pair. */
+/**
+ * Returns the index after the bracket that matches the one at `start`, or `start` if there is no
+ * such pair.
+ */
 export function endOfJson(line: string, start: number): number {
   if (line[start] !== "{" && line[start] !== "[") return start;
   let depth = 0;

@@ -1,6 +1,7 @@
 /**
- * An object store that runs in a worker thread, so that signing, checksums, TLS and file I/O don't delay clients. The
- * worker also reads the logs and builds the objects. The main thread only sends it the locations of the records.
+ * An object store that runs in a worker thread, so that signing, checksums, TLS and file I/O don't
+ * delay clients. The worker also reads the logs and builds the objects. The main thread only sends
+ * it the locations of the records.
  *
  * @module
  */
@@ -16,7 +17,10 @@ import {
 } from "../../world/mod.ts";
 import { workerInSource, type WorkerSource } from "./mod.ts";
 
-/** A call fails if the worker makes no progress on it for this many milliseconds. A network mount can hang. */
+/**
+ * A call fails if the worker makes no progress on it for this many milliseconds. A network mount
+ * can hang.
+ */
 const STALL_TIMEOUT_MS = 300_000;
 /** Maximum number of body bytes that the main thread copies in one event loop turn. */
 const CHUNK_BYTES = 1024 * 1024;
@@ -34,14 +38,17 @@ export interface BucketSettings {
 export type BucketMethod = Exclude<keyof ObjectStore, "url"> | "buildObject";
 
 /**
- * A message to the worker, sent after the settings. `next` is the stream item that the worker requested with
- * `wantsNext`, or `null` if the stream failed.
+ * A message to the worker, sent after the settings. `next` is the stream item that the worker
+ * requested with `wantsNext`, or `null` if the stream failed.
  */
 export type ToBucket =
   | { id: number; method: BucketMethod; args: unknown[] }
   | { id: number; next: IteratorResult<unknown> | null };
 
-/** A message from the worker. `wantsNext` requests the next item of the call's stream: a body chunk or a plan step. */
+/**
+ * A message from the worker. `wantsNext` requests the next item of the call's stream: a body chunk
+ * or a plan step.
+ */
 export type FromBucket =
   | { id: number; wantsNext: true }
   | { id: number; fingerprint: Fingerprint }
@@ -60,7 +67,10 @@ export interface OpenBucket extends Required<ObjectStore> {
   close(): void;
 }
 
-/** Opens an `s3://…` or `file://…` URL, as returned by `bucketUrl()`. The worker starts on the first call. */
+/**
+ * Opens an `s3://…` or `file://…` URL, as returned by `bucketUrl()`. The worker starts on the first
+ * call.
+ */
 export function openBucket(
   url: string,
   source: WorkerSource = workerInSource,
@@ -103,7 +113,10 @@ interface Call extends Request, PromiseWithResolvers<unknown> {
 class BucketThread {
   readonly #settings: BucketSettings;
   readonly #source: WorkerSource;
-  /** Pending calls. Each references its result, which can be a listing page or megabytes of object data. */
+  /**
+   * Pending calls. Each references its result, which can be a listing page or megabytes of object
+   * data.
+   */
   readonly #calls = new ShortLivedMap<number, Call>();
   #worker: Promise<Worker> | null = null;
   #nextId = 0;

@@ -1,5 +1,6 @@
 /**
- * The worker thread that builds objects from the logs and accesses the bucket. `bucket_thread.ts` is its client.
+ * The worker thread that builds objects from the logs and accesses the bucket. `bucket_thread.ts`
+ * is its client.
  *
  * @module
  */
@@ -29,8 +30,8 @@ import { GarbageCollector } from "../process/garbage_collector.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
 /**
- * Size limit for this thread's young generation. `node:worker_threads` has an option for this limit, but is not used
- * because it transfers bytes slowly.
+ * Size limit for this thread's young generation. `node:worker_threads` has an option for this
+ * limit, but is not used because it transfers bytes slowly.
  */
 const YOUNG_BYTES_MAX = 6 * 1024 * 1024;
 

@@ -1,5 +1,6 @@
 /**
- * Runs the log cleaner in a worker thread, so that decompression and key lookups don't delay clients.
+ * Runs the log cleaner in a worker thread, so that decompression and key lookups don't delay
+ * clients.
  *
  * @module
  */
@@ -7,11 +8,17 @@
 import type { CleanerThread } from "../../server/features/compaction/mod.ts";
 import type { WorkerSource } from "./mod.ts";
 
-/** Starts a worker that handles one call at a time. After an error or `close()`, all calls are rejected. */
+/**
+ * Starts a worker that handles one call at a time. After an error or `close()`, all calls are
+ * rejected.
+ */
 export function startCleanerThread(source: WorkerSource): CleanerThread {
   let pendingCall: PromiseWithResolvers<unknown> | null = null;
   let failure: Error | null = null;
-  /** Buffer that is transferred to the worker and back. Reusing it avoids frequent collections on the main thread. */
+  /**
+   * Buffer that is transferred to the worker and back. Reusing it avoids frequent collections on
+   * the main thread.
+   */
   let memory = new ArrayBuffer(0);
   const fail = (error: Error) => {
     failure ??= error;

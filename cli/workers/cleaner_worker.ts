@@ -1,5 +1,6 @@
 /**
- * The worker thread that processes record batches for log compaction. `cleaner_thread.ts` is its client.
+ * The worker thread that processes record batches for log compaction. `cleaner_thread.ts` is its
+ * client.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Runs conversions with schemas in a child process without permissions. A worker thread would not do: if V8 runs out of
- * memory in it, the entire process ends.
+ * Runs conversions with schemas in a child process without permissions. A worker thread would not
+ * do: if V8 runs out of memory in it, the entire process ends.
  *
  * @module
  */
@@ -14,7 +14,9 @@ import { SANDBOX_COMMAND } from "./mod.ts";
 const START_MS_MAX = 60_000;
 const CONVERSION_MS_MAX = 5000;
 const IDLE_MS_MAX = 60_000;
-/** Maximum private memory of the process, in KiB, and the interval of its check, in milliseconds. */
+/**
+ * Maximum private memory of the process, in KiB, and the interval of its check, in milliseconds.
+ */
 const MEMORY_KIB_MAX = 256 * 1024;
 const CHECK_MS = 10;
 /** Maximum size of a response, in bytes. */
@@ -26,7 +28,10 @@ interface Child {
   readonly lines: AsyncGenerator<Uint8Array>;
 }
 
-/** Owns the child process. It starts on demand, and ends when it is idle, exceeds a limit, or the node exits. */
+/**
+ * Owns the child process. It starts on demand, and ends when it is idle, exceeds a limit, or the
+ * node exits.
+ */
 export class SchemaSandbox {
   #child: Child | null = null;
   #idleTimer: ReturnType<typeof setTimeout> | undefined;
@@ -93,7 +98,10 @@ export class SchemaSandbox {
   }
 }
 
-/** Waits for a line. It counts checks instead of time, so that a stall of the node doesn't exceed the limit. */
+/**
+ * Waits for a line. It counts checks instead of time, so that a stall of the node doesn't exceed
+ * the limit.
+ */
 async function readLine({ lines, process }: Child, limitMs: number): Promise<string> {
   const { promise: exceeded, reject } = Promise.withResolvers<never>();
   let leftMs = limitMs;

@@ -1,5 +1,6 @@
 /**
- * The process that converts messages with schemas. `schema_sandbox.ts` starts it, and limits its memory.
+ * The process that converts messages with schemas. `schema_sandbox.ts` starts it, and limits its
+ * memory.
  *
  * @module
  */
@@ -10,9 +11,15 @@ import { readLines } from "../../world/lines.ts";
 import { exposeCollector } from "../process/garbage_collector.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
-/** Time after which a request ends the process, in milliseconds. It matters only if the node has died meanwhile. */
+/**
+ * Time after which a request ends the process, in milliseconds. It matters only if the node has
+ * died meanwhile.
+ */
 const ORPHAN_MS = 30_000;
-/** Growth of the heap and its buffers that starts a collection, in bytes. The compiled form can't limit the heap. */
+/**
+ * Growth of the heap and its buffers that starts a collection, in bytes. The compiled form can't
+ * limit the heap.
+ */
 const GROWTH_BYTES_MAX = 16 * 1024 * 1024;
 
 /** ⛔ Gives up all permissions for good. Call it before the first schema is read. */
@@ -24,7 +31,9 @@ export function revokePermissions(): void {
   }
 }
 
-/** Prints an empty line when it is ready. Then it answers each line of its input, until that ends. */
+/**
+ * Prints an empty line when it is ready. Then it answers each line of its input, until that ends.
+ */
 export async function serveConversions(): Promise<void> {
   lowerPriority();
   // If the host runs out of memory, Linux then kills this process instead of the node.

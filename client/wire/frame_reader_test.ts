@@ -16,7 +16,10 @@ function header(length: number): Uint8Array {
   return bytes;
 }
 
-/** Feeds `chunk` to the reader as a socket would: fills the free space, reads the frames, and repeats. */
+/**
+ * Feeds `chunk` to the reader as a socket would: fills the free space, reads the frames, and
+ * repeats.
+ */
 function feed(
   reader: FrameReader,
   chunk: Uint8Array,

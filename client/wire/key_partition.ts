@@ -11,8 +11,8 @@ const WORD_BYTES = 4;
 const SIGN_CLEAR_MASK = 0x7fffffff;
 
 /**
- * Returns the partition for a key, using Kafka's default partitioner. Messages with the same key therefore go to the
- * same partition, regardless of the client.
+ * Returns the partition for a key, using Kafka's default partitioner. Messages with the same key
+ * therefore go to the same partition, regardless of the client.
  */
 export function partitionOfKey(key: Uint8Array, partitions: number): number {
   return (murmur2(key) & SIGN_CLEAR_MASK) % partitions;

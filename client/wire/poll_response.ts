@@ -13,7 +13,9 @@
 import { getInt32, putInt32 } from "../../world/big_endian.ts";
 import { concatBytes } from "../../world/bytes.ts";
 
-/** Maximum number of partitions in one poll. It bounds the work of a request in one event loop turn. */
+/**
+ * Maximum number of partitions in one poll. It bounds the work of a request in one event loop turn.
+ */
 export const POLL_PARTITIONS_MAX = 2000;
 const LENGTH_BYTES = 4;
 
@@ -32,7 +34,10 @@ export interface PollResponse {
   readonly trimmed: { partition: number; logStartOffset: number }[];
   /** Partitions that the node cannot read now. */
   readonly unavailable: number[];
-  /** A partition whose read was abandoned, because it delayed the others. The client should poll it separately. */
+  /**
+   * A partition whose read was abandoned, because it delayed the others. The client should poll it
+   * separately.
+   */
   readonly slow: number | null;
 }
 

@@ -25,8 +25,8 @@ export interface TopicState {
   /** Details of the newest segments, by segment number. */
   segments?: Record<string, SegmentState>;
   /**
-   * All partitions, if the topic has more than one. The other keys describe the requested partition (`STATE logs/3`),
-   * or partition 0 by default.
+   * All partitions, if the topic has more than one. The other keys describe the requested partition
+   * (`STATE logs/3`), or partition 0 by default.
    */
   partitions?: { partition: number; leader_node: number; current_segment: number }[];
   [more: string]: unknown;
@@ -41,15 +41,26 @@ export interface SegmentState {
   bytes: number | null;
   /** Whether the segment has fewer replicas than its replication factor. */
   under_replicated: boolean;
-  /** Seal time in milliseconds since the Unix epoch, or `null` if the segment is open or the time is unknown. */
+  /**
+   * Seal time in milliseconds since the Unix epoch, or `null` if the segment is open or the time is
+   * unknown.
+   */
   sealed_ms: number | null;
-  /** Whether acknowledged messages may have been lost. Set if too many replicas may have lost data before the seal. */
+  /**
+   * Whether acknowledged messages may have been lost. Set if too many replicas may have lost data
+   * before the seal.
+   */
   may_have_lost: boolean;
-  /** Present if this entry summarizes a range of offloaded segments. The counts are then totals for the range. */
+  /**
+   * Present if this entry summarizes a range of offloaded segments. The counts are then totals for
+   * the range.
+   */
   folded?: { last_segment: number; segment_count: number };
 }
 
-/** The response to `METRICS`: the node's Raft state. `GET /v1/metrics` returns all other metrics. */
+/**
+ * The response to `METRICS`: the node's Raft state. `GET /v1/metrics` returns all other metrics.
+ */
 export interface NodeMetrics {
   /** Id of the responding node. */
   id: number;
@@ -64,6 +75,8 @@ export interface NodeMetrics {
     membership: { configs: number[][]; nodes: Record<string, unknown> };
     [more: string]: unknown;
   };
-  /** Last metadata log index of each node, by node id. `null` unless this node is the Raft leader. */
+  /**
+   * Last metadata log index of each node, by node id. `null` unless this node is the Raft leader.
+   */
   replication: Record<string, { index: number | null }> | null;
 }

@@ -1,5 +1,6 @@
 /**
- * Topic name validation, and a cache that interns names so that their bytes aren't decoded for every request.
+ * Topic name validation, and a cache that interns names so that their bytes aren't decoded for
+ * every request.
  *
  * @module
  */
@@ -24,7 +25,10 @@ const SLASH = 0x2f;
 const ZERO = 0x30;
 const NINE = 0x39;
 
-/** Splits `logs/3` into topic and partition. For `logs`, the partition is `null`. Returns `null` if it is invalid. */
+/**
+ * Splits `logs/3` into topic and partition. For `logs`, the partition is `null`. Returns `null` if
+ * it is invalid.
+ */
 export function splitPartition(text: string): { topic: string; partition: number | null } | null {
   const slash = text.indexOf("/");
   const topic = slash < 0 ? text : text.slice(0, slash);
@@ -33,7 +37,9 @@ export function splitPartition(text: string): { topic: string; partition: number
   return { topic, partition: number === null ? null : Number(number) };
 }
 
-/** Returns the end of a partition suffix such as `/3` that starts at `at`, or `at` if there is none. */
+/**
+ * Returns the end of a partition suffix such as `/3` that starts at `at`, or `at` if there is none.
+ */
 export function partitionEnd(bytes: Uint8Array, at: number, end: number): number {
   if (at >= end || bytes[at] !== SLASH) return at;
   let numberEnd = at + 1;
@@ -54,8 +60,8 @@ export function isTopicByte(byte: number): boolean {
 const INTERNED_NAMES_MAX = 16 * 1024;
 
 /**
- * Interns topic names. All connections share one instance, because any of them may use any topic. Usually a name equals
- * the previous one, and then nothing is allocated or decoded.
+ * Interns topic names. All connections share one instance, because any of them may use any topic.
+ * Usually a name equals the previous one, and then nothing is allocated or decoded.
  */
 export class TopicNames {
   readonly #byHash = new Map<number, string>();
@@ -90,7 +96,10 @@ function equals(name: string, bytes: Uint8Array, start: number, end: number): bo
   return true;
 }
 
-/** FNV-1a, which suits short names and needs no state. The result has 30 bits, so V8 stores it as a small integer. */
+/**
+ * FNV-1a, which suits short names and needs no state. The result has 30 bits, so V8 stores it as a
+ * small integer.
+ */
 function hashOf(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);

@@ -1,5 +1,6 @@
 /**
- * Time series that the console samples while it is open. Nodes provide the samples from before it was opened.
+ * Time series that the console samples while it is open. Nodes provide the samples from before it
+ * was opened.
  *
  * @module
  */
@@ -56,7 +57,10 @@ export class History {
     return older.length === 0 ? recent : [...older, ...recent];
   }
 
-  /** Returns the samples of a series, with the nodes' samples wherever the console has none of its own. */
+  /**
+   * Returns the samples of a series, with the nodes' samples wherever the console has none of its
+   * own.
+   */
   withTrend(name: string, trend: readonly Sample[]): readonly Sample[] {
     const own = this.samplesOf(name);
     const missing = trend.filter(({ atMs }) =>
@@ -65,7 +69,9 @@ export class History {
     return [...missing, ...own].sort((a, b) => a.atMs - b.atMs);
   }
 
-  /** Returns a counter's rate per second, or `null` if it has fewer than two samples or was reset. */
+  /**
+   * Returns a counter's rate per second, or `null` if it has fewer than two samples or was reset.
+   */
   rateOf(name: string): number | null {
     const samples = this.samplesOf(name);
     const last = samples.at(-1);

@@ -1,6 +1,6 @@
 /**
- * The console's API client: requests, polling, pagination and time series. It uses only the `/v1` routes, whose types
- * are defined in server/protocols/http/api.ts.
+ * The console's API client: requests, polling, pagination and time series. It uses only the `/v1`
+ * routes, whose types are defined in server/protocols/http/api.ts.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Paginated lists. Pages load as the user scrolls, and only visible pages are refreshed. The API sorts by name, so any
- * other sort order loads all pages.
+ * Paginated lists. Pages load as the user scrolls, and only visible pages are refreshed. The API
+ * sorts by name, so any other sort order loads all pages.
  *
  * @module
  */
@@ -89,7 +89,8 @@ export class PagedList<Page extends ListPage, Item> {
     const first = Math.floor(this.#visibleRange.from / PAGE_ITEMS);
     const last = Math.floor(Math.max(0, this.#visibleRange.to - 1) / PAGE_ITEMS);
     for (let index = first; index <= last; index++) {
-      // Use the previous page's current cursor. A stale one would skip or repeat items after an insertion or deletion.
+      // Use the previous page's current cursor. A stale one would skip or repeat items after an
+      // insertion or deletion.
       const after = index === 0 ? undefined : this.#pages[index - 1]?.next ?? null;
       if (after === null) break;
       await this.#read(index, after, signal);
@@ -134,7 +135,10 @@ export class PagedList<Page extends ListPage, Item> {
   }
 }
 
-/** Returns the list for a selection, and refreshes it periodically. `source` must keep its identity across renders. */
+/**
+ * Returns the list for a selection, and refreshes it periodically. `source` must keep its identity
+ * across renders.
+ */
 export function usePagedList<Page extends ListPage, Item>(
   source: ListSource<Page, Item>,
   { search, sort }: ListSelection,

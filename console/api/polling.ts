@@ -17,7 +17,9 @@ export interface Polled<T> {
   readonly value: T | null;
   /** Error of the latest request. If it is set, `value` may be stale. */
   readonly error: RequestError | null;
-  /** Polls again. Resolves when a poll that began after the call has ended, or if the tab is hidden. */
+  /**
+   * Polls again. Resolves when a poll that began after the call has ended, or if the tab is hidden.
+   */
   refresh(): Promise<void>;
 }
 
@@ -54,8 +56,8 @@ export function usePolled<T>(path: string | null, everyMs: number): Polled<T> {
 }
 
 /**
- * Calls `read` immediately, and then every `everyMs` while the tab is visible, with backoff after failures. Restarts
- * when `key` changes. Returns a function like {@link Polled.refresh}.
+ * Calls `read` immediately, and then every `everyMs` while the tab is visible, with backoff after
+ * failures. Restarts when `key` changes. Returns a function like {@link Polled.refresh}.
  */
 export function usePolling(
   read: (signal: AbortSignal) => Promise<void>,

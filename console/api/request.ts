@@ -27,12 +27,14 @@ export interface RequestOptions {
   signal?: AbortSignal;
 }
 
-/** Query parameters. Empty and `undefined` values are omitted, and an array repeats its parameter. */
+/**
+ * Query parameters. Empty and `undefined` values are omitted, and an array repeats its parameter.
+ */
 export type Query = Record<string, string | number | readonly string[] | undefined>;
 
 /**
- * Builds an API path with escaped segments: `apiPath(["topics", name], { limit: 10 })`. The path is relative to the
- * page, because a proxy may serve the console under a path prefix.
+ * Builds an API path with escaped segments: `apiPath(["topics", name], { limit: 10 })`. The path is
+ * relative to the page, because a proxy may serve the console under a path prefix.
  */
 export function apiPath(segments: readonly string[], query: Query = {}): string {
   return `v1/${encodePath(segments, query)}`;

@@ -9,7 +9,10 @@ import { useContext } from "preact/hooks";
 import { isSuperuserAcl, operationsAllowedBy } from "../../server/common/acls.ts";
 import type { AclBinding, Session } from "../../server/protocols/http/api.ts";
 
-/** Checks the user's ACLs. Without a name, it checks whether any resource of the type allows the operation. */
+/**
+ * Checks the user's ACLs. Without a name, it checks whether any resource of the type allows the
+ * operation.
+ */
 export type May = (
   operation: AclBinding["operation"],
   resource: AclBinding["resource"],

@@ -8,7 +8,10 @@ import { useContext, useRef } from "preact/hooks";
 import { type Cluster, type History, HistoryContext, type Node } from "../api/mod.ts";
 import type { Line } from "../ui/mod.ts";
 
-/** Records each new cluster snapshot. It runs during rendering, not in an effect, so the same render charts it. */
+/**
+ * Records each new cluster snapshot. It runs during rendering, not in an effect, so the same render
+ * charts it.
+ */
 export function useClusterHistory(cluster: Cluster | null): void {
   const history = useContext(HistoryContext);
   const last = useRef<Cluster | null>(null);
@@ -34,7 +37,9 @@ function addLastHour(history: History, id: number, lastHour: Node["lastHour"]): 
   }
 }
 
-/** Returns one chart line per node. With `as: "rates"`, counters are converted to rates per second. */
+/**
+ * Returns one chart line per node. With `as: "rates"`, counters are converted to rates per second.
+ */
 export function nodeLines(
   history: History,
   nodes: readonly Node[],

@@ -78,7 +78,10 @@ function MirrorSection({ error, mirror }: { error: Error | null; mirror: Mirror 
   );
 }
 
-/** Returns the state, or the time left. That follows from the lag's decrease, because the source may keep growing. */
+/**
+ * Returns the state, or the time left. That follows from the lag's decrease, because the source may
+ * keep growing.
+ */
 function useOutlook(mirror: Mirror): string {
   const samples = useRef<{ atMs: number; lag: number }[]>([]).current;
   return useMemo(() => {

@@ -1,5 +1,6 @@
 /**
- * The cluster overview: problems with recommended actions, node status, segment leadership and throughput.
+ * The cluster overview: problems with recommended actions, node status, segment leadership and
+ * throughput.
  *
  * @module
  */

@@ -26,7 +26,10 @@ export function isDiskLow({ disk }: Node): boolean {
   return Boolean(disk && disk.freeBytes < FREE_RATIO_MIN * disk.totalBytes);
 }
 
-/** Returns the problems, worst first. Adds low disk space, which must not fail `check` and block a restart. */
+/**
+ * Returns the problems, worst first. Adds low disk space, which must not fail `check` and block a
+ * restart.
+ */
 export function allProblems({ nodes, problems }: Cluster): ClusterProblem[] {
   const disks = nodes.filter((node) => isDiskLow(node) && !node.isDiskFull).map((
     { disk, id, storedBytes },
@@ -42,7 +45,9 @@ export function allProblems({ nodes, problems }: Cluster): ClusterProblem[] {
   );
 }
 
-/** Lists the problems. Similar ones are grouped, because one failed node affects many partitions. */
+/**
+ * Lists the problems. Similar ones are grouped, because one failed node affects many partitions.
+ */
 export function Problems({ cluster }: { cluster: Cluster }): JSX.Element {
   const groups = Map.groupBy(
     allProblems(cluster),

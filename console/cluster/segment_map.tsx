@@ -1,6 +1,6 @@
 /**
- * A map of the leaders and replicas of recent segments. Each partition has one lane per node, and time runs from left
- * to right, so rotating leadership appears as a staircase.
+ * A map of the leaders and replicas of recent segments. Each partition has one lane per node, and
+ * time runs from left to right, so rotating leadership appears as a staircase.
  *
  * @module
  */

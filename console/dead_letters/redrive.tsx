@@ -1,5 +1,6 @@
 /**
- * The dialogs that redrive one dead letter or all, and the buttons of a message in a dead-letter topic.
+ * The dialogs that redrive one dead letter or all, and the buttons of a message in a dead-letter
+ * topic.
  *
  * @module
  */
@@ -27,7 +28,9 @@ export function pathOf({ name, topic }: QueueName, ...more: string[]): string[] 
   return ["topics", topic, "queues", name, ...more];
 }
 
-/** Returns the queue that wrote a message as a dead letter, or `null` if it is an ordinary message. */
+/**
+ * Returns the queue that wrote a message as a dead letter, or `null` if it is an ordinary message.
+ */
 export function sourceQueueOf(
   deadLetterTopic: string,
   { headers, partition }: Message,
@@ -39,7 +42,10 @@ export function sourceQueueOf(
   return typeof name === "string" && typeof topic === "string" ? { name, topic } : null;
 }
 
-/** Offers to redrive the message at `offset` of the dead-letter topic `topic`, or says why that is impossible. */
+/**
+ * Offers to redrive the message at `offset` of the dead-letter topic `topic`, or says why that is
+ * impossible.
+ */
 export function RedriveButtons(
   { offset, queue, topic }: { queue: QueueName; topic: string; offset: number },
 ): JSX.Element | null {
@@ -57,8 +63,8 @@ export function RedriveButtons(
   };
   if (page.error !== null) return <Notice isWarning>Cannot redrive: {page.error.message}</Notice>;
   if (page.value === null) return null;
-  // ⛔ The route takes an offset in the queue's current dead-letter topic. In another topic, it means another message.
-  // Any producer can forge the headers that name the queue.
+  // ⛔ The route takes an offset in the queue's current dead-letter topic. In another topic, it
+  // means another message. Any producer can forge the headers that name the queue.
   const isCurrent = page.value.topic === topic;
   const deadLetter = isCurrent &&
     page.value.deadLetters.find((each) => each.deadLetterOffset === offset);
@@ -107,7 +113,9 @@ export function RedriveOneDialog(
   );
 }
 
-/** Confirms and redrives all dead letters of a queue. It stays open if some could not be redriven. */
+/**
+ * Confirms and redrives all dead letters of a queue. It stays open if some could not be redriven.
+ */
 export function RedriveAllDialog(
   { onClose, queue }: { queue: Queue; onClose: () => void },
 ): JSX.Element {

@@ -43,7 +43,10 @@ export function cellsOf(message: Message, columns: readonly string[]): string[] 
   });
 }
 
-/** Whether a path can contain this field name. Paths are separated by dots, and followed by an operator. */
+/**
+ * Whether a path can contain this field name. Paths are separated by dots, and followed by an
+ * operator.
+ */
 export function isPathName(name: string): boolean {
   return /^[^.=!<>]+$/.test(name);
 }

@@ -1,7 +1,8 @@
 /**
  * Builds the `curl` and `kcat` commands for a message or a search.
  *
- * ⛔ Producers control a message, and the author of a link controls a search. Every such word must pass `quoteForShell`.
+ * ⛔ Producers control a message, and the author of a link controls a search. Every such word must
+ * pass `quoteForShell`.
  *
  * @module
  */
@@ -35,7 +36,8 @@ export function messageCommands(
 ): Commands {
   const { headers, key, offset, partition, value } = message;
   const path = ["topics", topic, "messages"];
-  // Escape everything but printable ASCII, because terminals interpret control characters when they are pasted.
+  // Escape everything but printable ASCII, because terminals interpret control characters when they
+  // are pasted.
   const body = JSON.stringify({ key, value, headers }).slice(0, TEXT_CHARACTERS_MAX)
     .replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
   return {
@@ -51,7 +53,10 @@ export function messageCommands(
   };
 }
 
-/** Returns the commands that print all messages of a view, oldest first. kcat can't filter by content. */
+/**
+ * Returns the commands that print all messages of a view, oldest first. kcat can't filter by
+ * content.
+ */
 export function searchCommands(connection: Connection, view: View): Commands {
   const { fields, filter, headers, key, partition, since, start, topic, until } = view;
   const path = apiPath(["topics", topic, "messages"], firstPageQuery(view));

@@ -1,5 +1,6 @@
 /**
- * Turns keys, values and headers into text. The node decodes those with a schema: see {@link shown}.
+ * Turns keys, values and headers into text. The node decodes those with a schema: see
+ * {@link shown}.
  *
  * @module
  */
@@ -64,7 +65,10 @@ export type Format = keyof typeof DECODERS;
 /** All formats. */
 export const FORMATS = Object.keys(DECODERS) as readonly Format[];
 
-/** Returns the decoded JSON of a key or a value, unless it has none or the user has chosen a format for its bytes. */
+/**
+ * Returns the decoded JSON of a key or a value, unless it has none or the user has chosen a format
+ * for its bytes.
+ */
 export function shown(
   message: Message,
   part: "key" | "value",
@@ -78,7 +82,9 @@ export function formatsOf(bytes: Bytes): Format[] {
   return FORMATS.filter((format) => DECODERS[format].decode(bytes) !== null);
 }
 
-/** Decodes bytes in the preferred format if they can have it, and otherwise in the most likely one. */
+/**
+ * Decodes bytes in the preferred format if they can have it, and otherwise in the most likely one.
+ */
 export function decode(
   bytes: Bytes,
   preferred: Format | null = null,
@@ -113,7 +119,10 @@ export function literalOf(bytes: Bytes): string {
   return isLiteral ? text : `0x${firstBytes(bytes, Infinity).toHex()}`;
 }
 
-/** Whether the bytes are not plain text. Small integers are valid UTF-8, so the API sends them as strings. */
+/**
+ * Whether the bytes are not plain text. Small integers are valid UTF-8, so the API sends them as
+ * strings.
+ */
 export function isBinary(bytes: Bytes): boolean {
   return controlFractionOf(bytes) > 0;
 }

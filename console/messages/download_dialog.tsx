@@ -11,11 +11,17 @@ import type { Display } from "./columns.ts";
 import { csvHead, csvRow, pagesOf, saveFile } from "./download.ts";
 import type { MessageWindow, View } from "./message_window.ts";
 
-/** A download ends with the page that reaches this size, because the browser holds the file in memory. */
+/**
+ * A download ends with the page that reaches this size, because the browser holds the file in
+ * memory.
+ */
 const FILE_BYTES_MAX = 100_000_000;
 const FILE_TYPES = ["JSON Lines", "CSV"] as const;
 
-/** Saves the listed messages, or reads and saves all that match. Closing the dialog cancels the download. */
+/**
+ * Saves the listed messages, or reads and saves all that match. Closing the dialog cancels the
+ * download.
+ */
 export function DownloadDialog({ display, onClose, view, window }: {
   view: View;
   display: Display;

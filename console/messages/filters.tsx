@@ -1,5 +1,6 @@
 /**
- * The filters of the message browser: a button and a dialog for each kind, and a chip for each active filter.
+ * The filters of the message browser: a button and a dialog for each kind, and a chip for each
+ * active filter.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Highlights search matches in messages. It uses the CSS Custom Highlight API, so components need no extra markup.
+ * Highlights search matches in messages. It uses the CSS Custom Highlight API, so components need
+ * no extra markup.
  *
  * @module
  */
@@ -9,7 +10,10 @@ import { useEffect } from "preact/hooks";
 /** Name of the highlight in the style sheet. */
 const NAME = "found";
 
-/** Highlights `text` in the element that matches `selector`, after each render of the calling component. */
+/**
+ * Highlights `text` in the element that matches `selector`, after each render of the calling
+ * component.
+ */
 export function useHighlight(selector: string, text: string): void {
   useEffect(() => {
     const highlights = globalThis.CSS?.highlights;

@@ -13,8 +13,8 @@ import { countValues, truncateText } from "./values.ts";
 /** Maximum number of members shown per array or object. */
 const MEMBERS_MAX = 500;
 /**
- * Approximate maximum number of values shown, divided evenly among the members. Without a limit, a large matrix would
- * freeze the browser.
+ * Approximate maximum number of values shown, divided evenly among the members. Without a limit, a
+ * large matrix would freeze the browser.
  */
 const VALUES_MAX = 10_000;
 

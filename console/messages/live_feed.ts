@@ -11,10 +11,16 @@ import { filterQuery, type MessageWindow, type View } from "./message_window.ts"
 
 /** Messages are batched for this interval, so that the list renders only a few times per second. */
 const BATCH_INTERVAL_MS = 200;
-/** Reconnect backoff after the browser stops retrying. The first delay is short, because nodes start quickly. */
+/**
+ * Reconnect backoff after the browser stops retrying. The first delay is short, because nodes start
+ * quickly.
+ */
 const BACKOFF = new Backoff({ minMs: 250, maxMs: 5000 });
 
-/** Adds new messages to `window` while `isEnabled` is true. Returns whether the feed is reconnecting. */
+/**
+ * Adds new messages to `window` while `isEnabled` is true. Returns whether the feed is
+ * reconnecting.
+ */
 export function useLiveFeed(window: MessageWindow, view: View, isEnabled: boolean): boolean {
   const [isReconnecting, setReconnecting] = useState(false);
   const canStart = isEnabled && window.after !== null;
@@ -57,8 +63,8 @@ class LiveFeed {
     const source = new EventSource(path);
     source.onerror = () => {
       this.#onReconnecting(true);
-      // The browser reconnects automatically with Last-Event-ID, except after an HTTP error, such as 503 from a
-      // starting node or 502 from a proxy.
+      // The browser reconnects automatically with Last-Event-ID, except after an HTTP error, such
+      // as 503 from a starting node or 502 from a proxy.
       if (source.readyState !== EventSource.CLOSED) return;
       const delayMs = BACKOFF.ceilingMs(++this.#failures);
       this.#reconnectTimer = Number(

@@ -1,6 +1,6 @@
 /**
- * A sliding window over a topic's messages. It loads pages in either direction and evicts pages at the opposite end,
- * so memory use is bounded for a topic of any size.
+ * A sliding window over a topic's messages. It loads pages in either direction and evicts pages at
+ * the opposite end, so memory use is bounded for a topic of any size.
  *
  * @module
  */
@@ -62,13 +62,19 @@ export type Page = Pick<MessagePage, "messages" | "unreadable" | "before" | "aft
 /** Requests one page from the API. */
 type ReadPage = (path: string, options: { signal: AbortSignal }) => Promise<MessagePage>;
 
-/** Holds the loaded messages of one view. The messages page creates a new window when the view changes. */
+/**
+ * Holds the loaded messages of one view. The messages page creates a new window when the view
+ * changes.
+ */
 export class MessageWindow {
   /** Ordered by timestamp. */
   messages: readonly Message[] = [];
   /** Offset ranges in the window that the node could not decode. */
   unreadable: MessagePage["unreadable"] = [];
-  /** Virtual index of the first message. Prepending messages decreases it, and evicting old ones increases it. */
+  /**
+   * Virtual index of the first message. Prepending messages decreases it, and evicting old ones
+   * increases it.
+   */
   base = 0;
   /** Directions in which a load is in progress. */
   readonly loading: Set<Direction> = new Set();
@@ -120,7 +126,8 @@ export class MessageWindow {
 
   /** Loads a page of messages. With a filter, this may take many requests. */
   async load(direction: Direction): Promise<void> {
-    // Without this check, a list scrolled to its end would retry an unreachable node in a tight loop.
+    // Without this check, a list scrolled to its end would retry an unreachable node in a tight
+    // loop.
     if (this.error !== null || this.isStopped) return;
     if (this.loading.has(direction) || this.ended.has(direction)) return;
     this.loading.add(direction);
@@ -178,8 +185,8 @@ export class MessageWindow {
     const page = await this.#read(this.#pathOf("newer", { limit: 1 }), {
       signal,
     }).catch(() => null);
-    // Ignore the page if the window has advanced meanwhile. `page.before` can't show that, because it may differ from
-    // `after` just by listing newly added partitions.
+    // Ignore the page if the window has advanced meanwhile. `page.before` can't show that, because
+    // it may differ from `after` just by listing newly added partitions.
     if (page === null || page.messages.length === 0 || after !== this.after) return;
     this.hasNew = true;
     this.#onChange();
@@ -264,7 +271,10 @@ export function firstPageQuery(view: View): Query {
   };
 }
 
-/** Converts a start position to the API's parameters. Without any, the API starts at the newest messages. */
+/**
+ * Converts a start position to the API's parameters. Without any, the API starts at the newest
+ * messages.
+ */
 function startQuery({ at, ...position }: Start): Query {
   return at === "oldest" ? { offset: 0 } : position;
 }

@@ -36,7 +36,10 @@ import { ShareDialog } from "./share_dialog.tsx";
 import { Toolbar } from "./toolbar.tsx";
 import { displayOf, displayQuery, queryOf, viewOf } from "./view_query.ts";
 
-/** A live view that was hidden for longer than this restarts at the newest messages instead of resuming. */
+/**
+ * A live view that was hidden for longer than this restarts at the newest messages instead of
+ * resuming.
+ */
 const ABSENCE_MS_MAX = 60_000;
 
 /** Maximum number of unreadable offset ranges that are listed. */
@@ -100,7 +103,8 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
     // In live mode the feed delivers the message, so loading it would duplicate it.
     if (!isLive) void window.loadNew();
   };
-  // A link to a message selects its partition and offset. A search from there must cover the entire topic.
+  // A link to a message selects its partition and offset. A search from there must cover the entire
+  // topic.
   const search = (change: Partial<View>) =>
     show({ ...opensFirst && { partition: null, start: { at: "newest" } }, ...change });
   const setDisplay = (next: Display) =>
@@ -246,8 +250,9 @@ function ResultActions({ display, onDisplay, view, window }: {
 }
 
 /**
- * Returns whether the tab is hidden, and how often a live view was shown again after a long absence. Hidden tabs must
- * close their streams: a browser allows six connections per host, so six hidden tabs would block all requests.
+ * Returns whether the tab is hidden, and how often a live view was shown again after a long
+ * absence. Hidden tabs must close their streams: a browser allows six connections per host, so six
+ * hidden tabs would block all requests.
  */
 function useTabVisibility(isLive: boolean): { isHidden: boolean; resumeCount: number } {
   const [{ hiddenSinceMs, resumeCount }, setState] = useState({
@@ -269,8 +274,9 @@ function useTabVisibility(isLive: boolean): { isHidden: boolean; resumeCount: nu
 }
 
 /**
- * Opens a window for the view, and checks for new messages when the topic's end offset advances. A live window starts
- * at the newest messages, because millions may have arrived while the tab was hidden.
+ * Opens a window for the view, and checks for new messages when the topic's end offset advances. A
+ * live window starts at the newest messages, because millions may have arrived while the tab was
+ * hidden.
  */
 function useMessageWindow(
   view: View,
@@ -289,7 +295,8 @@ function useMessageWindow(
   useEffect(() => {
     window.checkForNew();
   }, [window, topic.appended]);
-  // A new topic snapshot shows that the node is reachable again. After a laptop wakes, the first load often fails.
+  // A new topic snapshot shows that the node is reachable again. After a laptop wakes, the first
+  // load often fails.
   useEffect(() => {
     if (/^(unreachable|unavailable)$/.test(window.error?.code ?? "")) void window.retry();
   }, [topic]);

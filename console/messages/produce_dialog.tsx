@@ -36,7 +36,10 @@ export interface ProduceDialogProps {
   partitionCount: number;
   /** The message to resend, or `null` for a new message. */
   original: Message | null;
-  /** A message of the topic. A new message gets a schema for the parts in which this one has a schema. */
+  /**
+   * A message of the topic. A new message gets a schema for the parts in which this one has a
+   * schema.
+   */
   sample: Message | undefined;
   onClose: () => void;
   /** Called after the message is acknowledged. */
@@ -58,7 +61,9 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   );
   const [partition, setPartition] = useState("");
   const [position, setPosition] = useState<MessagePosition | null>(null);
-  /** A retry of the same message reuses its idempotency key, so a lost response causes no duplicate. */
+  /**
+   * A retry of the same message reuses its idempotency key, so a lost response causes no duplicate.
+   */
   const attempt = useRef({ text: "", key: "" });
   const hasRegistry = usePolled<Session>(apiPath(["session"]), SESSION_REFRESH_MS).value
     ?.hasSchemaRegistry;

@@ -22,7 +22,8 @@ export function ShareDialog({ commandsOf, link, onClose, title }: {
   const session = usePolled<Session>(apiPath(["session"]), REFRESH_MS);
   const cluster = usePolled<Cluster>(apiPath(["cluster"]), REFRESH_MS);
   const pageUrl = location.origin + location.pathname;
-  // A user who may not describe the cluster gets the console's address, which is the node's unless there is a proxy.
+  // A user who may not describe the cluster gets the console's address, which is the node's unless
+  // there is a proxy.
   const broker = cluster.value?.nodes.find(({ id }) => id === cluster.value!.servedBy)?.address ??
     location.host;
   const commands = session.value && (cluster.value ?? cluster.error) &&

@@ -93,7 +93,10 @@ function StartField(
 function TimeField(
   { onChange, time }: { time: string; onChange: (time: string) => void },
 ): JSX.Element {
-  /** The input's text, and the time last reported for it. Setting any other text would discard partial input. */
+  /**
+   * The input's text, and the time last reported for it. Setting any other text would discard
+   * partial input.
+   */
   const [draft, setDraft] = useState({ text: "", time: "" });
   const change = (text: string) => {
     const next = text === "" ? time : new Date(text).toISOString();

@@ -17,7 +17,10 @@ export const TEXT_CHARACTERS_MAX = 100_000;
 const HEX_COLUMNS = 8;
 /** Longer values are not parsed, because that would freeze the browser. */
 const JSON_CHARACTERS_MAX = 2_000_000;
-/** Deeper values are shown as text. Otherwise one value could overflow the stack and break the topic's page. */
+/**
+ * Deeper values are shown as text. Otherwise one value could overflow the stack and break the
+ * topic's page.
+ */
 const JSON_DEPTH_MAX = 100;
 
 /** Returns the size of a value in bytes. */
@@ -27,7 +30,10 @@ export function lengthOf(value: Bytes): number {
   return 3 * base64.length / 4 - (base64.endsWith("==") ? 2 : base64.endsWith("=") ? 1 : 0);
 }
 
-/** Returns up to `length` bytes from the start of a value. `length` must be a multiple of three, or `Infinity`. */
+/**
+ * Returns up to `length` bytes from the start of a value. `length` must be a multiple of three, or
+ * `Infinity`.
+ */
 export function firstBytes(value: Bytes, length: number): Uint8Array<ArrayBuffer> {
   if (typeof value === "string") return ENCODER.encode(value.slice(0, length)).subarray(0, length);
   return Uint8Array.fromBase64(value.base64.slice(0, 4 * length / 3));

@@ -15,7 +15,10 @@ export function signOn(url: string): void {
   location.assign(`${url}?${new URLSearchParams({ page: location.hash })}`);
 }
 
-/** Prompts for a user name and password, and creates a session. It also offers single sign-on, if the node has that. */
+/**
+ * Prompts for a user name and password, and creates a session. It also offers single sign-on, if
+ * the node has that.
+ */
 export function LoginPage(
   { onLoggedIn, signOnUrl }: { onLoggedIn: () => void; signOnUrl: string | null },
 ): JSX.Element {

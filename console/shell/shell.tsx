@@ -112,7 +112,10 @@ function Health({ cluster: { error, value } }: { cluster: Polled<Cluster> }): JS
   );
 }
 
-/** Warns if the serving node is unreachable or can't report the cluster status, and links to the other live nodes. */
+/**
+ * Warns if the serving node is unreachable or can't report the cluster status, and links to the
+ * other live nodes.
+ */
 function Unreachable(
   { cluster: { error, value } }: { cluster: Polled<Cluster> },
 ): JSX.Element | null {

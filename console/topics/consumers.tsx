@@ -36,7 +36,10 @@ const QUEUE_COLUMNS: readonly Column<Queue>[] = [
   ["Oldest", ({ oldestTime }) => ago(oldestTime), "quiet"],
 ];
 
-/** Lists the groups and queues of a topic that the user may describe, and the shared cursor if it is in use. */
+/**
+ * Lists the groups and queues of a topic that the user may describe, and the shared cursor if it is
+ * in use.
+ */
 export function Consumers({ topic }: { topic: TopicDetails }): JSX.Element {
   const query = { topic: topic.name, limit: ROWS_MAX };
   const groups = usePolled<GroupPage>(apiPath(["groups"], { ...query, trend: "true" }), REFRESH_MS);

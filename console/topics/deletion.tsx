@@ -39,7 +39,8 @@ export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JS
       isDisabled={!count || !isConfirmed}
       onClose={onClose}
       onSubmit={async () => {
-        // ⛔ Send the previewed offsets. "All" or a time would also delete messages that have arrived since.
+        // ⛔ Send the previewed offsets. "All" or a time would also delete messages that have
+        // arrived since.
         const offsets = preview.value!.changes.map(({ partition, to }) => ({
           partition,
           offset: to,

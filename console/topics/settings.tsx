@@ -148,7 +148,10 @@ export function Settings({ nodeCount, onChanged, topic }: {
   );
 }
 
-/** Returns the replication factors to offer. @param nodeCount `null` if the user may not describe the cluster. */
+/**
+ * Returns the replication factors to offer.
+ * @param nodeCount `null` if the user may not describe the cluster.
+ */
 export function replicaCounts(nodeCount: number | null): string[] {
   const length = Math.min(nodeCount ?? Infinity, REPLICAS_OFFERED_MAX);
   return Array.from({ length }, (_, i) => `${i + 1}`);
@@ -173,7 +176,10 @@ async function warningsOf(topic: TopicDetails, update: Update): Promise<string[]
   return warnings;
 }
 
-/** Confirms an irreversible update. The focus starts on Close, so that a second Enter doesn't confirm. */
+/**
+ * Confirms an irreversible update. The focus starts on Close, so that a second Enter doesn't
+ * confirm.
+ */
 function ChangeDialog({ body: { settings }, topic, warnings, ...props }: {
   body: Update;
   topic: TopicDetails;

@@ -1,5 +1,6 @@
 /**
- * The facts at the top of a topic's page, and the reasons why a consumer reads less than the topic holds.
+ * The facts at the top of a topic's page, and the reasons why a consumer reads less than the topic
+ * holds.
  *
  * @module
  */
@@ -16,7 +17,10 @@ import {
 } from "../api/mod.ts";
 import { bytesText, count, counted, durationText, linkTo, Notice, rate } from "../ui/mod.ts";
 
-/** Interval of the check for open transactions. It grows with the partitions, because each needs a lookup. */
+/**
+ * Interval of the check for open transactions. It grows with the partitions, because each needs a
+ * lookup.
+ */
 const CHECK_MS = 2000;
 const CHECK_MS_PER_PARTITION = 5;
 
@@ -35,7 +39,10 @@ export function replicasText({ replicaCount, replicationFactor }: Topic): string
   return (replicaCount < replicationFactor ? `${replicaCount} of ` : "") + replicationFactor;
 }
 
-/** Shows a topic's size, rate and retention. @param perSecond Appended messages; `null` until it is known. */
+/**
+ * Shows a topic's size, rate and retention.
+ * @param perSecond Appended messages; `null` until it is known.
+ */
 export function Summary(
   { isSingleNode, perSecond, topic }: {
     isSingleNode: boolean;
@@ -105,7 +112,10 @@ function CountHelp({ topic }: { topic: TopicDetails }): JSX.Element {
   );
 }
 
-/** Warns if a last stable offset is behind and hasn't moved between two checks. Short transactions are normal. */
+/**
+ * Warns if a last stable offset is behind and hasn't moved between two checks. Short transactions
+ * are normal.
+ */
 function OpenTransactions({ topic }: { topic: TopicDetails }): JSX.Element | null {
   const { value } = usePolled<TopicOffsets>(
     apiPath(["topics", topic.name, "offsets"]),

@@ -1,5 +1,6 @@
 /**
- * The transactions page: open transactions, their producers, the groups that they block, and a button to abort them.
+ * The transactions page: open transactions, their producers, the groups that they block, and a
+ * button to abort them.
  *
  * @module
  */

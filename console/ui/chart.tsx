@@ -120,7 +120,10 @@ export function Chart(
   );
 }
 
-/** Formats axis labels. If rounding makes two labels equal (0.5 B and 1 B), only the higher one is shown. */
+/**
+ * Formats axis labels. If rounding makes two labels equal (0.5 B and 1 B), only the higher one is
+ * shown.
+ */
 function ticksOf(values: readonly number[], format: (value: number) => string): string[] {
   const texts = values.map(format);
   return texts.map((text, i) => text === texts[i + 1] ? "" : text);

@@ -139,7 +139,10 @@ export function SearchField(
   const latest = useRef(onChange);
   latest.current = onChange;
   const [text, setText] = useState(value);
-  /** The last text passed to `onChange`. When it comes back as `value`, it must not overwrite newer input. */
+  /**
+   * The last text passed to `onChange`. When it comes back as `value`, it must not overwrite newer
+   * input.
+   */
   const lastReported = useRef(value);
   useEffect(() => {
     if (value !== lastReported.current) {

@@ -80,7 +80,9 @@ export interface RequestDialogProps
   next?: readonly string[];
 }
 
-/** A dialog that sends one request, by default a `POST`. A `DELETE` is always shown as dangerous. */
+/**
+ * A dialog that sends one request, by default a `POST`. A `DELETE` is always shown as dangerous.
+ */
 export function RequestDialog(
   { body, method = "POST", next, path, ...props }: RequestDialogProps,
 ): JSX.Element {

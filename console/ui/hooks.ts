@@ -22,7 +22,10 @@ export function useListener<E extends Event>(
   }, [target, type]);
 }
 
-/** Runs an action, such as a form's request. `problem` is the error message of the last run, or `null`. */
+/**
+ * Runs an action, such as a form's request. `problem` is the error message of the last run, or
+ * `null`.
+ */
 export function useAction<Input>(
   action: (input: Input) => Promise<void>,
 ): { run: (input: Input) => void; isBusy: boolean; problem: string | null } {

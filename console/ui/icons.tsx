@@ -34,7 +34,10 @@ const PATHS = {
 /** The name of an icon. */
 export type IconName = keyof typeof PATHS;
 
-/** A decorative icon, hidden from screen readers. Adjacent text or the button's label must convey its meaning. */
+/**
+ * A decorative icon, hidden from screen readers. Adjacent text or the button's label must convey
+ * its meaning.
+ */
 export function Icon({ name }: { name: IconName }): JSX.Element {
   return (
     <svg class="icon" viewBox="0 0 20 20" aria-hidden="true">

@@ -18,7 +18,9 @@ const ROW_HEIGHT_PX = 40;
 
 /** Props of {@link ListView}. */
 export interface ListViewProps<Page extends ListPage, Item> {
-  /** The list endpoint. Its path is also the page's route. It must keep its identity across renders. */
+  /**
+   * The list endpoint. Its path is also the page's route. It must keep its identity across renders.
+   */
   source: ListSource<Page, Item>;
   /** Singular noun for an item, such as `topic`. */
   one: string;
@@ -28,7 +30,10 @@ export interface ListViewProps<Page extends ListPage, Item> {
   badges?: (item: Item) => ComponentChildren;
   /** The button that creates an item. */
   button?: JSX.Element | false;
-  /** Whether the first item must be created outside the console. If so, an empty list has no search field or button. */
+  /**
+   * Whether the first item must be created outside the console. If so, an empty list has no search
+   * field or button.
+   */
   isCreatedExternally?: boolean;
   /** Content for an empty list. */
   whenEmpty: JSX.Element;
@@ -48,7 +53,10 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
   const { list, refresh } = usePagedList(source, { search, sort });
   const select = (selection: Partial<ListSelection>) =>
     go(linkTo([path], { search, sort, ...selection }), { replaceHistory: true });
-  /** A column is sortable if an order has its name. The menu also offers the columns that a phone hides. */
+  /**
+   * A column is sortable if an order has its name. The menu also offers the columns that a phone
+   * hides.
+   */
   const heading = (head: string, kind?: string) => {
     const order = head === "Name" ? "" : head.toLowerCase();
     const isActive = order === sort;

@@ -1,5 +1,6 @@
 /**
- * Shared UI components: lists, dialogs, form controls, icons, notices, routing and formatting. They depend on no page.
+ * Shared UI components: lists, dialogs, form controls, icons, notices, routing and formatting. They
+ * depend on no page.
  *
  * @module
  */

@@ -93,7 +93,10 @@ export function Failure(
   );
 }
 
-/** Warns that the content is stale because a refresh failed. The shell reports an unreachable node instead. */
+/**
+ * Warns that the content is stale because a refresh failed. The shell reports an unreachable node
+ * instead.
+ */
 export function Outdated(
   { error, one }: {
     error: RequestError | null;

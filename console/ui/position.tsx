@@ -1,5 +1,6 @@
 /**
- * The form that the reset, seek and trim dialogs share: the partition, the target position and the dry run.
+ * The form that the reset, seek and trim dialogs share: the partition, the target position and the
+ * dry run.
  *
  * @module
  */
@@ -19,7 +20,10 @@ type Target = keyof typeof GROUP_TARGETS;
 export interface OffsetResetOptions {
   /** Label of the target position. */
   label: string;
-  /** The positions to offer, with their labels. The first one is selected. Default: all absolute ones. */
+  /**
+   * The positions to offer, with their labels. The first one is selected. Default: all absolute
+   * ones.
+   */
   targets?: Partial<Record<Target, string>>;
   path: readonly string[];
   /** The topic, if the path doesn't specify it. */
@@ -29,7 +33,10 @@ export interface OffsetResetOptions {
   partitions: readonly { partition: number }[];
 }
 
-/** Returns the form fields, the request body (`null` while a value is missing), and the result of its dry run. */
+/**
+ * Returns the form fields, the request body (`null` while a value is missing), and the result of
+ * its dry run.
+ */
 export function useOffsetReset<Changes>(
   { isPaused, label, partitions, path, targets = TARGETS, topic }: OffsetResetOptions,
 ): { fields: JSX.Element; body: object | null; preview: DryRun<Changes> } {

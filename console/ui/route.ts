@@ -1,5 +1,6 @@
 /**
- * Hash-based routing, as in `#/topics/logs?filter=error`. Every view has a URL, and the node serves only one HTML page.
+ * Hash-based routing, as in `#/topics/logs?filter=error`. Every view has a URL, and the node serves
+ * only one HTML page.
  *
  * @module
  */
@@ -36,11 +37,15 @@ export function linkTo(path: readonly string[], query: Query = {}): string {
   return `#/${encodePath(path, query)}`;
 }
 
-/** Navigates to a URL. With `replaceHistory`, it replaces the current history entry instead of adding one. */
+/**
+ * Navigates to a URL. With `replaceHistory`, it replaces the current history entry instead of
+ * adding one.
+ */
 export function go(address: string, { replaceHistory = false } = {}): void {
   if (replaceHistory) history.replaceState(null, "", address);
   else if (address !== location.hash) history.pushState(null, "", address);
-  // Dispatch synchronously. With the browser's deferred event, the page would first render with stale field values.
+  // Dispatch synchronously. With the browser's deferred event, the page would first render with
+  // stale field values.
   globalThis.dispatchEvent(new Event("hashchange"));
 }
 

@@ -48,7 +48,10 @@ export function Table<Row>(
   );
 }
 
-/** A table that renders its first rows, and more on request. Unlike `VirtualTable`, it can share a page. */
+/**
+ * A table that renders its first rows, and more on request. Unlike `VirtualTable`, it can share a
+ * page.
+ */
 export function LongTable<Row>({ rows, ...props }: Parameters<typeof Table<Row>>[0]): JSX.Element {
   const [shown, setShown] = useState(FIRST_ROWS);
   return (

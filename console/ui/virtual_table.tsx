@@ -31,7 +31,9 @@ export interface VirtualTableProps {
   onNear?: (edge: "top" | "bottom") => void;
   /** For tables that grow at both ends. */
   growing?: {
-    /** Decreases by one for each prepended row. The table scrolls to keep the visible rows in place. */
+    /**
+     * Decreases by one for each prepended row. The table scrolls to keep the visible rows in place.
+     */
     base: number;
     /** Whether to stay scrolled to the end while rows are added. */
     isAtEnd: boolean;

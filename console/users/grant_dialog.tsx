@@ -29,7 +29,8 @@ export function GrantDialog({ onClose }: { onClose: () => void }): JSX.Element {
     const add = operations?.map((each) => aclEntryOf(each, "topic", topic)) ?? COMMON_ACLS[preset]!;
     if (add.length === 0 && !hasPassword) throw new Error("Choose some ACLs, or set a password.");
     if (hasPassword && created.current !== name) {
-      // Without this header, the request would change the password of an existing user with this name.
+      // Without this header, the request would change the password of an existing user with this
+      // name.
       const headers = { "if-none-match": "*" };
       await request(apiPath(["users", name]), { method: "PUT", headers, body: { password } });
       created.current = name;

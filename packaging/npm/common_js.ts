@@ -1,6 +1,6 @@
 /**
- * Adds a CommonJS build to the library's package. On Node.js, `import` and `require` both load it, so
- * `instanceof` holds across the two. Bundlers, and `import` on Deno, load the ES modules.
+ * Adds a CommonJS build to the library's package. On Node.js, `import` and `require` both load it,
+ * so `instanceof` holds across the two. Bundlers, and `import` on Deno, load the ES modules.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Stages the npm packages and packs them. `npm pack` fixes the order, owners and times, so the tarballs are reproducible.
+ * Stages the npm packages and packs them. `npm pack` fixes the order, owners and times, so the
+ * tarballs are reproducible.
  *
  * @module
  */
@@ -28,7 +29,10 @@ const STAGING = `${DIST}/build/npm`;
 /** Paths of prebuilt shims for Linux. On other platforms, the server uses the file backend. */
 type Shims = Partial<Record<"x86_64" | "aarch64", string>>;
 
-/** Returns the paths of the tarballs: the library, then the server. @throws {BuildError} if npm is missing. */
+/**
+ * Returns the paths of the tarballs: the library, then the server.
+ * @throws {BuildError} if npm is missing.
+ */
 export async function buildNpmPackages(
   { outputDir, shims }: { outputDir: string; shims: Shims },
 ): Promise<string[]> {
@@ -41,7 +45,10 @@ export function buildLibraryPackage(outputDir: string): Promise<string> {
   return exclusively(() => pack(stageLibrary, outputDir));
 }
 
-/** `stage` writes a package's files to {@link STAGING}, and returns its own fields of `package.json`. */
+/**
+ * `stage` writes a package's files to {@link STAGING}, and returns its own fields of
+ * `package.json`.
+ */
 async function pack(stage: () => Promise<{ name: string }>, outputDir: string): Promise<string> {
   await rm(STAGING, { recursive: true, force: true });
   for (const folder of [STAGING, outputDir]) await Deno.mkdir(folder, { recursive: true });

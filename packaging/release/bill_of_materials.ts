@@ -1,6 +1,6 @@
 /**
- * Generates the software bill of materials of a release, in CycloneDX 1.6. A scanner can't do this, because bundling and
- * static linking remove the package metadata.
+ * Generates the software bill of materials of a release, in CycloneDX 1.6. A scanner can't do this,
+ * because bundling and static linking remove the package metadata.
  *
  * @module
  */

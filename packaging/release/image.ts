@@ -1,5 +1,6 @@
 /**
- * Builds the multi-architecture container image as an OCI archive. It needs no registry, daemon or emulator.
+ * Builds the multi-architecture container image as an OCI archive. It needs no registry, daemon or
+ * emulator.
  *
  * @module
  */
@@ -25,7 +26,9 @@ export async function mustHaveBuildah(): Promise<void> {
   );
 }
 
-/** Writes the image to `output`, with the version as its tag. All temporary files are in `staging`. */
+/**
+ * Writes the image to `output`, with the version as its tag. All temporary files are in `staging`.
+ */
 export async function buildImage(
   targets: readonly Target[],
   { output, staging, epochSeconds }: { output: string; staging: string; epochSeconds: number },

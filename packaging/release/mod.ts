@@ -1,5 +1,6 @@
 /**
- * `deno task release`: builds all files of a release into `dist/release`. Two builds of one commit are identical.
+ * `deno task release`: builds all files of a release into `dist/release`. Two builds of one commit
+ * are identical.
  *
  * @module
  */
@@ -34,7 +35,8 @@ async function buildRelease(form: Form): Promise<void> {
   print("Preparing the pinned tools. The first build downloads them.");
   const targets = await releaseTargets();
   for (const target of targets) await buildPackages(target, { epochSeconds, form });
-  // nfpm writes a prerelease as `1.0.0~rc.1`. GitHub would rename such a file, and SHA256SUMS would not cover it.
+  // nfpm writes a prerelease as `1.0.0~rc.1`. GitHub would rename such a file, and SHA256SUMS would
+  // not cover it.
   for (const name of outputNames()) {
     await Deno.rename(`${OUTPUT}/${name}`, `${OUTPUT}/${name.replaceAll("~", ".")}`);
   }

@@ -48,21 +48,29 @@ import { ExternalCaller, SharedAcls } from "./external_caller.ts";
 import type { SignOn, TokenVerifier } from "./oidc/mod.ts";
 import type { CertificateLogins } from "./certificate_logins.ts";
 
-/** Rate limit for log lines about refused logins: one per minute for each host and kind of reason. */
+/**
+ * Rate limit for log lines about refused logins: one per minute for each host and kind of reason.
+ */
 const REFUSAL_LOG_LIMIT = { intervalMs: 60_000, keysMax: 20 };
 
 /** Dependencies of {@link AccessControl}. */
 export interface AccessControlDeps {
   /** Records each change that a client makes (audit_log.ts). */
   readonly auditLog?: AuditLog | undefined;
-  /** Returns the current broker. Called for each request, because the broker is replaced at startup and shutdown. */
+  /**
+   * Returns the current broker. Called for each request, because the broker is replaced at startup
+   * and shutdown.
+   */
   readonly broker: () => Broker;
   readonly users: () => UserTable;
   /** Returns the ACLs of unauthenticated clients. */
   readonly publicAcls: () => readonly AclBinding[];
   /** Whether the cluster has users or external logins, as far as this node knows. */
   readonly hasLogins: () => boolean;
-  /** Returns the verifier of tokens, or `null` if the node has no issuer. It is final once the users are known. */
+  /**
+   * Returns the verifier of tokens, or `null` if the node has no issuer. It is final once the users
+   * are known.
+   */
   readonly verifier?: () => Pick<TokenVerifier, "signOn" | "verify"> | null;
   /** Likewise for client certificates. */
   readonly certificates?: () => CertificateLogins | null;
@@ -70,13 +78,18 @@ export interface AccessControlDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   /**
-   * Whether {@link users} is up to date. ⛔ A node that has just started may have a stale or empty user table, which
-   * would make a secured cluster look open.
+   * Whether {@link users} is up to date. ⛔ A node that has just started may have a stale or empty
+   * user table, which would make a secured cluster look open.
    */
   readonly areUsersKnown: () => boolean;
-  /** Whether the node has left the cluster. It misses changes of users, so it refuses logins and anonymous requests. */
+  /**
+   * Whether the node has left the cluster. It misses changes of users, so it refuses logins and
+   * anonymous requests.
+   */
   readonly isRemoved?: () => boolean;
-  /** Whether the cluster may have users, while {@link areUsersKnown} is false. `null` if unknown. */
+  /**
+   * Whether the cluster may have users, while {@link areUsersKnown} is false. `null` if unknown.
+   */
   readonly mayHaveUsers: () => boolean | null;
   /** The accepted cluster passwords. */
   readonly passwords: Passwords;
@@ -95,7 +108,10 @@ interface Owner {
   readonly passwords: Passwords;
 }
 
-/** Owns the node's callers and verifies credentials. The client listener calls {@link open} for each connection. */
+/**
+ * Owns the node's callers and verifies credentials. The client listener calls {@link open} for each
+ * connection.
+ */
 export class AccessControl {
   readonly #deps: AccessControlDeps;
   readonly #owners: readonly Owner[];
@@ -127,7 +143,10 @@ export class AccessControl {
     });
   }
 
-  /** Whether authentication is disabled because the cluster has no users, no external logins and no password. */
+  /**
+   * Whether authentication is disabled because the cluster has no users, no external logins and no
+   * password.
+   */
   get isOpen(): boolean {
     const { areUsersKnown, hasLogins, mayHaveUsers, passwords } = this.#deps;
     return !passwords.areNeeded && !hasLogins() &&
@@ -144,7 +163,8 @@ export class AccessControl {
   /**
    * Creates the `Access` of a new client.
    *
-   * @param onLogIn Called after each successful authentication. If it throws, the authentication fails.
+   * @param onLogIn Called after each successful authentication. If it throws, the authentication
+   * fails.
    * @param forwardedFor Value of the `X-Forwarded-For` header.
    */
   open(
@@ -159,7 +179,8 @@ export class AccessControl {
         ? remote
         : forwardedClient(remote, { forwardedFor, isProxy }),
     };
-    // The address of a client behind an untrusted proxy is unknown, so the client doesn't count as local.
+    // The address of a client behind an untrusted proxy is unknown, so the client doesn't count as
+    // local.
     const isKnown = forwardedFor === null || client.remote !== remote;
     return new ClientAccess({
       ...this.#deps,
@@ -172,7 +193,9 @@ export class AccessControl {
     });
   }
 
-  /** Invalidates cached ACLs and callers after a metadata change. `null` invalidates all of them. */
+  /**
+   * Invalidates cached ACLs and callers after a metadata change. `null` invalidates all of them.
+   */
   usersChanged(change: Change | null): void {
     if (change !== null && change.kind !== "user") return;
     this.#sharedAcls = new SharedAcls();
@@ -187,7 +210,10 @@ export class AccessControl {
     }
   }
 
-  /** Returns the caller for the cluster password or the owner token, or `null` if the secret is neither. */
+  /**
+   * Returns the caller for the cluster password or the owner token, or `null` if the secret is
+   * neither.
+   */
   verifyOwner(secret: Uint8Array): BrokerCaller | null {
     // An empty set of passwords accepts any secret, so skip it.
     const matching = this.#owners.filter(({ passwords }) =>
@@ -197,8 +223,8 @@ export class AccessControl {
   }
 
   /**
-   * See `Access.keyScope`. The scope of the cluster password and of the owner token omits the cluster-wide secret,
-   * because their scope must not change when the first user is created.
+   * See `Access.keyScope`. The scope of the cluster password and of the owner token omits the
+   * cluster-wide secret, because their scope must not change when the first user is created.
    */
   keyScopeOf(name: string): string {
     const hasSecret = name !== ANONYMOUS && this.#ownerNamed(name) === undefined;
@@ -267,7 +293,10 @@ export class AccessControl {
     );
   }
 
-  /** Returns the caller of a session token, or `null` if the token is invalid. @throws {UnavailableError} */
+  /**
+   * Returns the caller of a session token, or `null` if the token is invalid.
+   * @throws {UnavailableError}
+   */
   async callerWithToken(token: string, nowMs: number): Promise<BrokerCaller | null> {
     const found = await this.tokens.verify(token, nowMs);
     if (found === null) {
@@ -296,7 +325,10 @@ export class AccessControl {
     return this.#deps.users().byName.has(name);
   }
 
-  /** Returns the user's caller, or `null` if the password is incorrect. @throws {UnavailableError} */
+  /**
+   * Returns the user's caller, or `null` if the password is incorrect.
+   * @throws {UnavailableError}
+   */
   async verifyUser(
     name: string,
     password: Uint8Array,
@@ -307,7 +339,8 @@ export class AccessControl {
     // An unknown user has a dummy credential, so that timing doesn't reveal which users exist.
     const attempts = this.scramCredentialsOf(name, mechanism)
       .map((credential) => ({ credential, password, host: networkOf(client) }));
-    // Only correct passwords are cached, so a client with the old one would otherwise always pay for the first check.
+    // Only correct passwords are cached, so a client with the old one would otherwise always pay
+    // for the first check.
     if (attempts.length > 1 && checks.isCached(attempts[1]!)) attempts.shift();
     for (const attempt of attempts) {
       if (await checks.check(attempt)) return this.callerOf(name, attempt.credential);
@@ -315,13 +348,19 @@ export class AccessControl {
     return null;
   }
 
-  /** Returns a user's valid passwords, newest first. @throws {UnavailableError} if the user table may be stale. */
+  /**
+   * Returns a user's valid passwords, newest first.
+   * @throws {UnavailableError} if the user table may be stale.
+   */
   #passwordsOf(name: string): UserPassword[] {
     const user = this.#knownUsers().byName.get(name);
     return user === undefined ? [] : user.old === null ? [user] : [user, user.old];
   }
 
-  /** Returns the user's credentials for the mechanism, or a dummy credential that matches no password. */
+  /**
+   * Returns the user's credentials for the mechanism, or a dummy credential that matches no
+   * password.
+   */
   scramCredentialsOf(name: string, mechanism: ScramMechanism): ScramCredential[] {
     const found = this.#passwordsOf(name).flatMap(({ credentials }) => credentials)
       .filter((credential) => credential.mechanism === mechanism);
@@ -332,7 +371,10 @@ export class AccessControl {
     return unknownUserCredential(name, { mechanism, secret: this.#deps.users().secret });
   }
 
-  /** Returns the caller for a verified credential, or `null` if that was revoked during authentication. */
+  /**
+   * Returns the caller for a verified credential, or `null` if that was revoked during
+   * authentication.
+   */
   callerOf(name: string, { storedKey }: ScramCredential): BrokerCaller | null {
     const key = storedKey.toBase64();
     const version = passwordVersionOf(this.#knownUsers().byName.get(name), key);

@@ -377,7 +377,8 @@ Deno.test("A node that has just started doesn't treat a cluster with users as op
   world.mayHaveUsers = true;
   const access = world.open();
   assert.ok(access.mustLogIn);
-  // Kafka clients then try another node. They may have anonymous access, and would treat a denial as fatal.
+  // Kafka clients then try another node. They may have anonymous access, and would treat a denial
+  // as fatal.
   assert.ok(access.broker().isNotServing);
   await assert.rejects(access.logIn("alice", bytes("sesame")), UnavailableError);
   assert.equal(world.loginThrottle.count, 0);

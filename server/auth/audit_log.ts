@@ -1,5 +1,6 @@
 /**
- * The audit log. It records logins and attempted changes to users, ACLs, topics, groups and nodes, for all protocols.
+ * The audit log. It records logins and attempted changes to users, ACLs, topics, groups and nodes,
+ * for all protocols.
  *
  * | field | value |
  * | --- | --- |
@@ -29,15 +30,24 @@ import { ANONYMOUS } from "../metadata/mod.ts";
 /** Maximum number of failed actions that are recorded per user in {@link FAILURE_WINDOW_MS}. */
 export const FAILURES_MAX = 100;
 const FAILURE_WINDOW_MS = 60_000;
-/** Maximum length of each string in the record of a failed action, in characters. Longer strings are truncated. */
+/**
+ * Maximum length of each string in the record of a failed action, in characters. Longer strings are
+ * truncated.
+ */
 export const FAILURE_CHARS_MAX = 1000;
 
-/** Minimum interval between two recorded logins of the same user from the same host, in milliseconds. */
+/**
+ * Minimum interval between two recorded logins of the same user from the same host, in
+ * milliseconds.
+ */
 const LOGIN_INTERVAL_MS = 3_600_000;
 /** Maximum number of (user, host) pairs that are tracked for that interval. */
 const LOGINS_MAX = 10_000;
 
-/** Writes and rate-limits the node's audit records. `ClientAccess` and {@link auditedBroker} call it. */
+/**
+ * Writes and rate-limits the node's audit records. `ClientAccess` and {@link auditedBroker} call
+ * it.
+ */
 export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Clock;
@@ -56,7 +66,10 @@ export class AuditLog {
     this.#logger.log("info", action, fields);
   }
 
-  /** Records a successful login. Repeats are suppressed, because HTTP clients authenticate on each connection. */
+  /**
+   * Records a successful login. Repeats are suppressed, because HTTP clients authenticate on each
+   * connection.
+   */
   recordLogin(
     { displayName, name: user }: Pick<ExternalIdentity, "displayName" | "name">,
     { remote: client }: Pick<Connection, "remote">,
@@ -69,8 +82,8 @@ export class AuditLog {
   }
 
   /**
-   * Records a failed login. Count the failure against `anonymous`. Otherwise an attacker would get a separate rate
-   * limit for each username that it tries.
+   * Records a failed login. Count the failure against `anonymous`. Otherwise an attacker would get
+   * a separate rate limit for each username that it tries.
    */
   recordFailedLogin(
     name: string,
@@ -86,7 +99,10 @@ export class AuditLog {
     });
   }
 
-  /** Records a failed action. Rate-limit and truncate it. Otherwise an unauthenticated client could fill the disk. */
+  /**
+   * Records a failed action. Rate-limit and truncate it. Otherwise an unauthenticated client could
+   * fill the disk.
+   */
   recordFailure(action: string, { user, ...fields }: LogFields & { user: string }): void {
     const nowMs = this.#clock.nowMs();
     if (nowMs >= this.#windowEndMs) {

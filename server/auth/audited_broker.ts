@@ -1,5 +1,6 @@
 /**
- * Decides which broker calls the audit log records. Routine requests of producers and consumers are not audited.
+ * Decides which broker calls the audit log records. Routine requests of producers and consumers are
+ * not audited.
  *
  * @module
  */
@@ -31,7 +32,10 @@ type Change = readonly [action: string, resource: string, details?: string | und
 /** Starts a call, and records its outcome for each change. */
 type Audit = <T>(call: () => Promise<T>, ...changes: Change[]) => Promise<T>;
 
-/** Wraps the result of `authorizedBroker()` so that the client's changes are written to the audit log. */
+/**
+ * Wraps the result of `authorizedBroker()` so that the client's changes are written to the audit
+ * log.
+ */
 export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
   const audit = auditOf(client);
   const { imports, transactionAdmin: admin } = broker;

@@ -1,9 +1,11 @@
 /**
- * Wraps the broker with the ACLs of one caller. All authorization happens here and in `authorized_features.ts`: lists
- * omit resources that the caller is not authorized to describe, and other calls fail with `ForbiddenError`.
+ * Wraps the broker with the ACLs of one caller. All authorization happens here and in
+ * `authorized_features.ts`: lists omit resources that the caller is not authorized to describe, and
+ * other calls fail with `ForbiddenError`.
  *
- * The required ACLs match Kafka's. A caller without `describe` on a topic cannot find out whether the topic exists.
- * ACLs are checked on each call, so a change takes effect immediately, even on open connections.
+ * The required ACLs match Kafka's. A caller without `describe` on a topic cannot find out whether
+ * the topic exists. ACLs are checked on each call, so a change takes effect immediately, even on
+ * open connections.
  *
  * @module
  */
@@ -36,13 +38,19 @@ import {
   visibleStatus,
 } from "./visible_reports.ts";
 
-/** Returns a broker that applies the quota of `caller`, and then its ACLs. All connections of a user may share it. */
+/**
+ * Returns a broker that applies the quota of `caller`, and then its ACLs. All connections of a user
+ * may share it.
+ */
 export function authorizedBroker(broker: Broker, caller: Caller): Broker {
   const check = new Authorizer(broker, caller);
   return throttledBroker(withAcls(check), check);
 }
 
-/** Checks such as `topic()` throw, or return the underlying broker. `async` turns their errors into rejections. */
+/**
+ * Checks such as `topic()` throw, or return the underlying broker. `async` turns their errors into
+ * rejections.
+ */
 function withAcls(check: Authorizer): Broker {
   const {
     broker,
@@ -122,12 +130,14 @@ function withAcls(check: Authorizer): Broker {
 
     async register(name, spec, options) {
       if (!check.may("describeConfigs", "topic", name)) topic("create", name);
-      // ⛔ Also check a caller that has only `create`. Otherwise it could alter a topic that it cannot describe.
+      // ⛔ Also check a caller that has only `create`. Otherwise it could alter a topic that it
+      // cannot describe.
       const existing = await broker.describeTopic(name);
       if (existing === null) topic("create", name);
       else if ((spec?.partitions ?? 0) > existing.partitions.length) topic("alter", name);
       else if (wouldAlter(existing, spec)) topic("alterConfigs", name);
-      // ⛔ Authorize again when the change is applied. Another client may create or delete the topic meanwhile.
+      // ⛔ Authorize again when the change is applied. Another client may create or delete the topic
+      // meanwhile.
       await broker.register(name, spec, {
         ...owned({ ...options }),
         authorize: (what) => topic(what, name),
@@ -140,7 +150,8 @@ function withAcls(check: Authorizer): Broker {
       await topic("alterConfigs", name).changeSettings(name, settings, owned({ ...options })),
     previewSettings: async (name, ...rest) =>
       await topic("alterConfigs", name).previewSettings(name, ...rest),
-    // A reassignment moves data between nodes, so `alter` on the topic is not sufficient. Kafka has the same rule.
+    // A reassignment moves data between nodes, so `alter` on the topic is not sufficient. Kafka has
+    // the same rule.
     reassign: async (name, target) => await cluster("alter").reassign(name, target),
     deleteTopic: async (name, id) => await topic("delete", name).deleteTopic(name, id),
     deleteRecords: async (name, ...rest) =>
@@ -239,8 +250,8 @@ function withAcls(check: Authorizer): Broker {
 }
 
 /**
- * ⛔ Only a superuser changes the backup's settings, because the backup undoes the mistakes of other users. Kafka's
- * AlterConfigs lists all settings, so unchanged ones are dropped instead of denied.
+ * ⛔ Only a superuser changes the backup's settings, because the backup undoes the mistakes of other
+ * users. Kafka's AlterConfigs lists all settings, so unchanged ones are dropped instead of denied.
  */
 async function authorizedChanges(
   check: Authorizer,
@@ -291,8 +302,9 @@ function authorizedPartitions(check: Authorizer): Broker["partitions"] {
 }
 
 /**
- * Requires `write` on the topic, and `create` if it doesn't exist. `call` starts synchronously unless a lookup is needed.
- * ⛔ Without the second check, a text client's `PUT` could auto-create a topic without authorization.
+ * Requires `write` on the topic, and `create` if it doesn't exist. `call` starts synchronously
+ * unless a lookup is needed. ⛔ Without the second check, a text client's `PUT` could auto-create a
+ * topic without authorization.
  */
 async function asWriter<T>(check: Authorizer, name: string, call: () => Promise<T>): Promise<T> {
   const broker = check.topic("write", name);

@@ -21,7 +21,8 @@ export function authorizedGroups(check: Authorizer): GroupApi {
     for (const name of topics ?? []) topic("describe", name);
     return groups;
   };
-  // ⛔ A pattern or a classic subscription can select any topic, and its assignment would reveal that topic.
+  // ⛔ A pattern or a classic subscription can select any topic, and its assignment would reveal
+  // that topic.
   const filtered = <Request>(request: Request) => ({
     ...request,
     isVisible: caller.canDescribeTopic,
@@ -99,7 +100,8 @@ export function authorizedTransactionAdmin(check: Authorizer): TransactionAdminA
       const report = await transactionAdmin.describe(id);
       return report && (visibleTransactions(check, [report])[0] ?? null);
     },
-    // `write` is sufficient, because the caller could also abort by starting a producer with this id.
+    // `write` is sufficient, because the caller could also abort by starting a producer with this
+    // id.
     abort: async (id) =>
       await check.must("write", "transactionalId", id).transactionAdmin.abort(id),
     abortHanging: async (...args) => await cluster("alter").transactionAdmin.abortHanging(...args),
@@ -114,7 +116,8 @@ export function authorizedQueues(check: Authorizer): QueueApi {
   const { caller, canDescribeGroup, canDescribeTopic, consumer, group, loggedIn, owned, topic } =
     check;
   const worker = (name: QueueName) => consumer(name.queue, [name.topic]).queues;
-  // ⛔ Check `write` on the source topic. Otherwise a caller could forge a dead letter and redrive it into that topic.
+  // ⛔ Check `write` on the source topic. Otherwise a caller could forge a dead letter and redrive
+  // it into that topic.
   const redrive = (name: QueueName) => ({ mayAppend: check.may("write", "topic", name.topic) });
   return {
     async take(request) {
@@ -152,12 +155,14 @@ export function authorizedQueues(check: Authorizer): QueueApi {
       await worker(name).redriveSingle(owned(name), { ...options, ...redrive(name) }),
     async deadLetters(name, options) {
       const page = await worker(name).deadLetters(owned(name), options);
-      // ⛔ A dead letter outlives the original message, so `read` on the source topic doesn't authorize the preview.
+      // ⛔ A dead letter outlives the original message, so `read` on the source topic doesn't
+      // authorize the preview.
       if (check.may("read", "topic", page.topic)) return page;
       return { ...page, deadLetters: page.deadLetters.map((each) => ({ ...each, preview: null })) };
     },
     settings: (name, options) => group("describe", name.queue).queues.settings(name, options),
-    // Returns `null` for an unauthorized caller. Its subsequent `take` call fails with the authorization error.
+    // Returns `null` for an unauthorized caller. Its subsequent `take` call fails with the
+    // authorization error.
     rejectionOf(name, options) {
       const { queues } = loggedIn();
       const isVisible = canDescribeGroup(name.queue) && canDescribeTopic(name.topic);
@@ -166,7 +171,8 @@ export function authorizedQueues(check: Authorizer): QueueApi {
     configured: async () => (await loggedIn().queues.configured()).filter(canDescribeGroup),
     explicitSettings: async (name) =>
       await group("describeConfigs", name).queues.explicitSettings(name),
-    // ⛔ Require topic ACLs too, because queue settings control where messages are copied and when they are dropped.
+    // ⛔ Require topic ACLs too, because queue settings control where messages are copied and when
+    // they are dropped.
     async configure(queue, changes) {
       const { queues } = group("alterConfigs", queue);
       const deadLetters = changes[GROUP_SETTINGS.deadLetterTopic.name];
@@ -200,7 +206,8 @@ export function authorizedTables({ owned, topic }: Authorizer): TableApi {
     newest: async (name, key, how) => await reader(name).newest(name, key, owned({ ...how })),
     changed: async (name, key, how) => await reader(name).changed(name, key, owned(how)),
     page: async (name, selection) => await reader(name).page(name, owned(selection)),
-    // Used for deletes. The result only selects the partitions for tombstones and is not sent to the client.
+    // Used for deletes. The result only selects the partitions for tombstones and is not sent to
+    // the client.
     partitionsWith: async (name, keys, how) =>
       await topic("write", name).tables.partitionsWith(name, keys, owned({ ...how })),
   };
@@ -216,7 +223,9 @@ export function authorizedImports({ cluster, owned }: Authorizer): ImportApi {
   };
 }
 
-/** ⛔ Only superusers manage mirrors. A mirror reads files of the nodes, and connects to any address. */
+/**
+ * ⛔ Only superusers manage mirrors. A mirror reads files of the nodes, and connects to any address.
+ */
 export function authorizedMirrors({ cluster }: Authorizer): Mirrors {
   return {
     plan: async (...args) => await cluster("alter").mirrors.plan(...args),

@@ -23,23 +23,34 @@ import type { StorageQuotas } from "../quotas/mod.ts";
 export interface Caller {
   /** Name of the principal, used in error messages. */
   readonly name: string;
-  /** The principals whose ACLs apply, for `grantedAclsOf()`. `null` if the caller has full access without ACLs. */
+  /**
+   * The principals whose ACLs apply, for `grantedAclsOf()`. `null` if the caller has full access
+   * without ACLs.
+   */
   readonly grantee: string | null;
   /** Whether the caller must authenticate before any request is served. */
   readonly mustLogIn: boolean;
   /** Whether the caller is authorized to change users and ACLs. */
   readonly mayChangeUsers: boolean;
-  /** Whether the caller is authorized to describe a topic. The function is replaced whenever the ACLs change. */
+  /**
+   * Whether the caller is authorized to describe a topic. The function is replaced whenever the
+   * ACLs change.
+   */
   readonly canDescribeTopic: (topic: string) => boolean;
-  /** Throttles the caller's calls that store state. Absent if the caller is not a user and so has no quota. */
+  /**
+   * Throttles the caller's calls that store state. Absent if the caller is not a user and so has no
+   * quota.
+   */
   readonly storageQuotas?: Pick<StorageQuotas, "run"> | undefined;
-  /** Checks an ACL. `name` is a topic, partition, group or transactional id, or "" for the cluster. */
+  /**
+   * Checks an ACL. `name` is a topic, partition, group or transactional id, or "" for the cluster.
+   */
   may(operation: Operation, resource: Resource, name: string): boolean;
 }
 
 /**
- * Authorization checks. A check returns the underlying broker, or throws `ForbiddenError` or `UnauthenticatedError`.
- * Nothing is cached, because ACLs can change at any time.
+ * Authorization checks. A check returns the underlying broker, or throws `ForbiddenError` or
+ * `UnauthenticatedError`. Nothing is cached, because ACLs can change at any time.
  */
 export class Authorizer {
   readonly canDescribeTopic = (topic: string): boolean => this.may("describe", "topic", topic);
@@ -90,8 +101,9 @@ export class Authorizer {
   };
 
   /**
-   * Requires `write` on the transactional id. ⛔ Reject the ids that the broker reserves for HTTP transactions. A
-   * producer with such an id would fence another client's transaction and erase its stored result.
+   * Requires `write` on the transactional id. ⛔ Reject the ids that the broker reserves for HTTP
+   * transactions. A producer with such an id would fence another client's transaction and erase its
+   * stored result.
    */
   readonly producer = (id: string): Broker => {
     this.must("write", "transactionalId", id);

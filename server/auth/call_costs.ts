@@ -1,8 +1,8 @@
 /**
  * The cost of each broker call against the caller's storage quota (`quotas/storage_quotas.ts`).
  *
- * An unlisted call is throttled and charged as {@link COMMAND}, so a new call cannot bypass the quota.
- * List a call as {@link FREE} if it stores nothing, or only the messages in its request.
+ * An unlisted call is throttled and charged as {@link COMMAND}, so a new call cannot bypass the
+ * quota. List a call as {@link FREE} if it stores nothing, or only the messages in its request.
  *
  * docs/internals/quotas.md defines rule L3.
  *
@@ -16,13 +16,13 @@ import { type CallCost, OVERDRAFT_MS } from "../quotas/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
 
 /**
- * Maximum throttle delay of a call, in milliseconds. Earlier calls can exceed the quota by at most `OVERDRAFT_MS` worth
- * of writes, so the quota recovers within half of this time.
+ * Maximum throttle delay of a call, in milliseconds. Earlier calls can exceed the quota by at most
+ * `OVERDRAFT_MS` worth of writes, so the quota recovers within half of this time.
  */
 const WAIT_MS_MAX = 2 * OVERDRAFT_MS;
 /**
- * Maximum throttle delay of a coordinator call, in milliseconds. Keep it short: the member's heartbeats queue behind
- * the delayed call, and its session timeout can be as low as 6 s.
+ * Maximum throttle delay of a coordinator call, in milliseconds. Keep it short: the member's
+ * heartbeats queue behind the delayed call, and its session timeout can be as low as 6 s.
  */
 const COORDINATOR_WAIT_MS_MAX = 1000;
 /** Size of one new partition in a metadata command, in bytes. */
@@ -40,13 +40,19 @@ const FINISH: CallCost = { ...START, priority: "finish" };
 const COORDINATOR_START: CallCost = { ...START, waitMsMax: COORDINATOR_WAIT_MS_MAX };
 const COORDINATOR_FINISH: CallCost = { ...FINISH, waitMsMax: COORDINATOR_WAIT_MS_MAX };
 
-/** An entry in a cost table. A function receives the call's arguments and the broker without authorization. */
+/**
+ * An entry in a cost table. A function receives the call's arguments and the broker without
+ * authorization.
+ */
 type Cost<Args> = CallCost | null | ((args: Args, broker: Broker) => CallCost | null);
 
 type AsyncCall = (...args: never[]) => Promise<unknown>;
 type AnyCall = (...args: never[]) => unknown;
 
-/** A cost table. Synchronous calls cannot be throttled, so each must be listed as free and must store nothing. */
+/**
+ * A cost table. Synchronous calls cannot be throttled, so each must be listed as free and must
+ * store nothing.
+ */
 type Costs<Calls> =
   & {
     readonly [Name in keyof Calls as Calls[Name] extends AsyncCall ? Name : never]?: Cost<
@@ -66,8 +72,9 @@ function free<const Name extends string>(...names: Name[]): Record<Name, typeof 
 }
 
 /**
- * L3: a large offset commit is split into chunks. Chunks after the first are throttled but never rejected. Otherwise
- * the client would retry the entire commit and never succeed. Each chunk renews the member's session.
+ * L3: a large offset commit is split into chunks. Chunks after the first are throttled but never
+ * rejected. Otherwise the client would retry the entire commit and never succeed. Each chunk renews
+ * the member's session.
  */
 function costOfCommit(offsets: readonly OffsetToCommit[]): CallCost {
   const cost = { ...COORDINATOR_START, expectedBytes: OFFSET_BYTES * offsets.length };
@@ -107,9 +114,11 @@ const BROKER_COSTS: Costs<Broker> = {
   ...free("nodes", "metrics", "raftReport", "status", "allStatuses", "overview", "nodeSettings"),
   ...free("clients", "groupPage", "inspectGroup", "lagHistory", "queueHistory"),
   ...free("groupReports", "describeGroup", "reassignments", "previewSettings", "restorePoints"),
-  // The text protocol's GET persists its read position: at most one small record per message, and never twice.
+  // The text protocol's GET persists its read position: at most one small record per message, and
+  // never twice.
   consume: FREE,
-  // Kafka's Metadata request auto-creates topics with this call, and heartbeats may queue behind it.
+  // Kafka's Metadata request auto-creates topics with this call, and heartbeats may queue behind
+  // it.
   describeTopic: ([name, options], broker) =>
     options?.create && !broker.partitions.isKnown(name)
       ? { ...COMMAND, waitMsMax: COORDINATOR_WAIT_MS_MAX }
@@ -131,7 +140,8 @@ const COMPONENT_COSTS: {
   // Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause.
   groups: {
     ...free("coordinator", "list", "fetchOffsets", "mustBeMember"),
-    // A classic group writes its state when the last member leaves, and a share group writes nothing.
+    // A classic group writes its state when the last member leaves, and a share group writes
+    // nothing.
     ...free("heartbeat", "leave", "shareHeartbeat"),
     join: ([, { memberId }]) => memberId === "" ? COORDINATOR_START : COORDINATOR_FINISH,
     sync: COORDINATOR_FINISH,
@@ -155,15 +165,17 @@ const COMPONENT_COSTS: {
     ...free("list", "reports", "unfinished", "deadLetters"),
     take: START,
     acknowledge: FINISH,
-    // L3: these calls are never retried, so a rejection would waste a delivery attempt. They need no throttling,
-    // because each one reverts a `take` that was already throttled.
+    // L3: these calls are never retried, so a rejection would waste a delivery attempt. They need
+    // no throttling, because each one reverts a `take` that was already throttled.
     ...free("giveBack", "releaseAll"),
   },
   // A throttled superuser must still be able to raise its own quota.
   users: free("list", "put"),
 };
 
-/** Delays the calls of `authorized` while the caller exceeds its quota. Free calls stay as they are. */
+/**
+ * Delays the calls of `authorized` while the caller exceeds its quota. Free calls stay as they are.
+ */
 export function throttledBroker(authorized: Broker, { broker, caller }: Authorizer): Broker {
   const { name: user, storageQuotas } = caller;
   if (storageQuotas === undefined) return authorized;

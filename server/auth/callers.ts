@@ -1,5 +1,6 @@
 /**
- * The principals that call the broker: users, the anonymous caller, and holders of the cluster password or owner token.
+ * The principals that call the broker: users, the anonymous caller, and holders of the cluster
+ * password or owner token.
  *
  * @module
  */
@@ -34,7 +35,10 @@ const SUPERUSER_ACL: Readonly<AclBinding> = {
   isPrefix: false,
 };
 
-/** A principal with its cached ACLs and its authorized broker. All connections of a user share one instance. */
+/**
+ * A principal with its cached ACLs and its authorized broker. All connections of a user share one
+ * instance.
+ */
 export abstract class BrokerCaller implements Caller {
   abstract readonly name: string;
   abstract readonly mustLogIn: boolean;
@@ -75,7 +79,10 @@ export abstract class BrokerCaller implements Caller {
     this.#canDescribeTopic = null;
   }
 
-  /** Returns the broker wrapped with this caller's ACLs. The wrapper is cached until the broker is replaced. */
+  /**
+   * Returns the broker wrapped with this caller's ACLs. The wrapper is cached until the broker is
+   * replaced.
+   */
   view(broker: Broker): Broker {
     if (this.#cachedView?.broker !== broker) {
       this.#cachedView = { broker, authorized: authorizedBroker(broker, this) };
@@ -102,10 +109,15 @@ export class OwnerCaller extends BrokerCaller {
   }
 }
 
-/** An authenticated user. `version` and `key` identify the password and the credential that the user authenticated with. */
+/**
+ * An authenticated user. `version` and `key` identify the password and the credential that the user
+ * authenticated with.
+ */
 export class UserCaller extends BrokerCaller {
   readonly name: string;
-  /** `undefined` after a revocation. ⛔ That is final, because the cached ACLs are no longer updated. */
+  /**
+   * `undefined` after a revocation. ⛔ That is final, because the cached ACLs are no longer updated.
+   */
   #version: number | undefined;
   readonly #key: string;
   readonly storageQuotas: Caller["storageQuotas"];
@@ -146,7 +158,10 @@ export function grantsOf({ acls }: UserTable, principals: readonly string[]): Ac
   return [...principals, EVERYONE].flatMap((name) => acls.get(name) ?? []);
 }
 
-/** Returns the current ACLs of a `Caller.grantee`, for background work that has no caller. A removed user has none. */
+/**
+ * Returns the current ACLs of a `Caller.grantee`, for background work that has no caller. A removed
+ * user has none.
+ */
 export function grantedAclsOf(
   state: Pick<MetadataState, "users">,
   grantee: string,
@@ -186,15 +201,19 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   /**
-   * False until the node can determine whether authentication is enabled. Clients treat an authentication error as
-   * fatal, so Kafka producers would drop their messages because of a transient state.
+   * False until the node can determine whether authentication is enabled. Clients treat an
+   * authentication error as fatal, so Kafka producers would drop their messages because of a
+   * transient state.
    */
   get mustLogIn(): boolean {
     const { areUsersKnown, isOpen, isOpenUnknown } = this.#deps;
     return !isOpen() && !isOpenUnknown() && (!areUsersKnown() || this.granted.hasNoAcls);
   }
 
-  /** Fail with a retriable error until the users are loaded. Kafka clients treat an authorization error as fatal. */
+  /**
+   * Fail with a retriable error until the users are loaded. Kafka clients treat an authorization
+   * error as fatal.
+   */
   override view(broker: Broker): Broker {
     if (this.#deps.isRemoved?.()) return this.#unavailableBroker;
     return this.#deps.isOpen() || this.#deps.areUsersKnown()
@@ -202,7 +221,10 @@ export class AnonymousCaller extends BrokerCaller {
       : this.#unavailableBroker;
   }
 
-  /** ⛔ False while authentication is disabled. Otherwise the first client to connect could make itself superuser. */
+  /**
+   * ⛔ False while authentication is disabled. Otherwise the first client to connect could make
+   * itself superuser.
+   */
   get mayChangeUsers(): boolean {
     return !this.#deps.isOpen() && this.may("alter", "cluster", "");
   }

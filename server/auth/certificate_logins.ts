@@ -18,7 +18,10 @@ import {
 import type { UserTable } from "../metadata/mod.ts";
 import { namesIn } from "./certificate_names.ts";
 
-/** Caches the names of each connection's certificate, because HTTP logs in for each request. `AccessControl` calls it. */
+/**
+ * Caches the names of each connection's certificate, because HTTP logs in for each request.
+ * `AccessControl` calls it.
+ */
 export class CertificateLogins {
   readonly #names = new WeakMap<VerifiedCertificate, string[]>();
 
@@ -42,7 +45,10 @@ export class CertificateLogins {
     );
   }
 
-  /** ⛔ These principals have no prefix, so that Kafka's ACLs apply. They must not gain the ACLs of any other kind. */
+  /**
+   * ⛔ These principals have no prefix, so that Kafka's ACLs apply. They must not gain the ACLs of
+   * any other kind.
+   */
   #problemWith(name: string, users: UserTable): string | null {
     if (!isPrincipal(name)) return PRINCIPAL_RULE;
     if (users.byName.get(name)?.credentials.length) {

@@ -1,5 +1,6 @@
 /**
- * Reads the names in a verified X.509 certificate (RFC 5280, section 4.1). Only a node with a client CA loads this.
+ * Reads the names in a verified X.509 certificate (RFC 5280, section 4.1). Only a node with a
+ * client CA loads this.
  *
  * @module
  */
@@ -35,7 +36,10 @@ const KEYWORDS: Readonly<Record<string, string>> = {
 /** The attributes that are less specific than a CN. */
 const CONTAINERS = ["C", "DC", "O", "OU"];
 
-/** Returns all values of the field. The subject has the form of Java's `X500Principal.getName()`, as in Kafka. */
+/**
+ * Returns all values of the field. The subject has the form of Java's `X500Principal.getName()`, as
+ * in Kafka.
+ */
 export function namesIn(der: Uint8Array, field: CertificateField): string[] {
   const fields = partsOf(partsOf(fromBER(der).result)[0]);
   const subject = partsOf(fields[SUBJECT_INDEX]);
@@ -51,8 +55,9 @@ export function namesIn(der: Uint8Array, field: CertificateField): string[] {
 }
 
 /**
- * The last RDN is the most specific, as `svc` in Active Directory's `CN=svc,CN=Users`. ⛔ Some CAs reverse the order.
- * Then all CNs are returned, because otherwise all their clients would be `Users`.
+ * The last RDN is the most specific, as `svc` in Active Directory's `CN=svc,CN=Users`. ⛔ Some CAs
+ * reverse the order. Then all CNs are returned, because otherwise all their clients would be
+ * `Users`.
  */
 function commonNamesOf(subject: readonly AsnType[]): AsnType[] {
   const names = subject.map((rdn) => valuesOf(partsOf(rdn), COMMON_NAME));

@@ -51,7 +51,10 @@ export interface ClientAccessDeps extends
 /** The public interface of {@link ClientAccess}, which sessions use. */
 export type Access = Pick<ClientAccess, keyof ClientAccess>;
 
-/** Holds the principal of one connection (for HTTP, of one request). Sessions get their broker from it. */
+/**
+ * Holds the principal of one connection (for HTTP, of one request). Sessions get their broker from
+ * it.
+ */
 export class ClientAccess {
   /** Why a valid certificate did not log the client in, or `null`. */
   certificateRefusal: string | null = null;
@@ -64,7 +67,10 @@ export class ClientAccess {
     this.#caller = deps.caller;
   }
 
-  /** The authenticated user, or `null`. It reverts to `null` if the user is deleted or the password changes. */
+  /**
+   * The authenticated user, or `null`. It reverts to `null` if the user is deleted or the password
+   * changes.
+   */
   get user(): string | null {
     return this.#caller.name === ANONYMOUS || this.mustLogIn ? null : this.#caller.name;
   }
@@ -89,13 +95,17 @@ export class ClientAccess {
     return this.mustLogIn ? [] : this.#caller.acls;
   }
 
-  /** Whether the client is authorized for the operation. Informational only: the broker authorizes each call. */
+  /**
+   * Whether the client is authorized for the operation. Informational only: the broker authorizes
+   * each call.
+   */
   may(operation: Operation, resource: Resource, name: string): boolean {
     return !this.mustLogIn && this.#caller.may(operation, resource, name);
   }
 
   /**
-   * Checks an ACL in advance, so that a request with several calls is denied before its first call changes anything.
+   * Checks an ACL in advance, so that a request with several calls is denied before its first call
+   * changes anything.
    *
    * @throws {ForbiddenError | UnauthenticatedError}
    */
@@ -104,16 +114,17 @@ export class ClientAccess {
   }
 
   /**
-   * The namespace of this user's idempotency keys. ⛔ It includes a cluster-wide secret. Otherwise a Kafka client, which
-   * can choose its producer id, could take the id that another user's key hashes to.
+   * The namespace of this user's idempotency keys. ⛔ It includes a cluster-wide secret. Otherwise a
+   * Kafka client, which can choose its producer id, could take the id that another user's key
+   * hashes to.
    */
   get keyScope(): string {
     return this.#deps.control.keyScopeOf(this.#caller.name);
   }
 
   /**
-   * Whether the client must authenticate before other requests are served. This can become true on an open connection,
-   * which the listener then closes.
+   * Whether the client must authenticate before other requests are served. This can become true on
+   * an open connection, which the listener then closes.
    */
   get mustLogIn(): boolean {
     return this.#caller.mustLogIn;
@@ -124,7 +135,10 @@ export class ClientAccess {
     return this.#deps.control.isOpen;
   }
 
-  /** Returns the broker with this user's ACLs. Call it for each request: startup and shutdown replace the broker. */
+  /**
+   * Returns the broker with this user's ACLs. Call it for each request: startup and shutdown
+   * replace the broker.
+   */
   broker(): Broker {
     const { auditLog: log, broker, client } = this.#deps;
     const view = this.#caller.view(broker());
@@ -143,8 +157,9 @@ export class ClientAccess {
   }
 
   /**
-   * Verifies a user's password. With an empty name, verifies the cluster password or the owner token. Failed attempts
-   * are logged and throttled. With the name `@token`, the password is an access token.
+   * Verifies a user's password. With an empty name, verifies the cluster password or the owner
+   * token. Failed attempts are logged and throttled. With the name `@token`, the password is an
+   * access token.
    *
    * @throws {UnauthenticatedError}
    * @throws {UnavailableError} if this node has not loaded the users yet. Another node may succeed.
@@ -155,10 +170,11 @@ export class ClientAccess {
   }
 
   /**
-   * Verifies an access token. Failures aren't throttled: a token can't be guessed, and a delay would affect the valid
-   * clients behind the same address.
+   * Verifies an access token. Failures aren't throttled: a token can't be guessed, and a delay
+   * would affect the valid clients behind the same address.
    *
-   * @param authzId The user that the client claims to be, with or without the issuer's name. Empty for no claim.
+   * @param authzId The user that the client claims to be, with or without the issuer's name. Empty
+   * for no claim.
    * @throws {UnauthenticatedError} with the reason.
    * @throws {UnavailableError} if the node can't verify the token now.
    */
@@ -183,14 +199,14 @@ export class ClientAccess {
   }
 
   /**
-   * Like {@link logIn}, for the text protocol's `AUTH`. The secret is the cluster password, the owner token, or a
-   * username and password separated by a space.
+   * Like {@link logIn}, for the text protocol's `AUTH`. The secret is the cluster password, the
+   * owner token, or a username and password separated by a space.
    */
   async logInWith(secret: Uint8Array): Promise<void> {
     const { auditLog, client, control } = this.#deps;
     const owner = this.#unlessRemoteOwner(control.verifyOwner(secret));
-    // The owner token cannot be guessed, so it bypasses login throttling. Otherwise failed logins by other programs on
-    // the same host would delay the operator.
+    // The owner token cannot be guessed, so it bypasses login throttling. Otherwise failed logins
+    // by other programs on the same host would delay the operator.
     if (owner?.name === LOCAL_OWNER) {
       this.#setCaller(owner);
       return auditLog?.recordLogin(owner, client);
@@ -225,7 +241,8 @@ export class ClientAccess {
   }
 
   /**
-   * Returns whether the connection has a certificate. ⛔ Call it after the first read, before any other login.
+   * Returns whether the connection has a certificate. ⛔ Call it after the first read, before any
+   * other login.
    *
    * @throws {UnauthenticatedError} if the certificate is invalid, or is required and missing.
    */
@@ -241,7 +258,10 @@ export class ClientAccess {
     throw new UnauthenticatedError(reason);
   }
 
-  /** Logs why the handshake has failed, if the certificate was the cause. Such a client can get no response. */
+  /**
+   * Logs why the handshake has failed, if the certificate was the cause. Such a client can get no
+   * response.
+   */
   reportFailedHandshake(): void {
     const { client, connection: { certificate }, control } = this.#deps;
     if (certificate?.problem) {
@@ -250,7 +270,8 @@ export class ClientAccess {
   }
 
   /**
-   * Logs in as the principal of the connection's certificate, if there is one. As in Kafka, a later login replaces it.
+   * Logs in as the principal of the connection's certificate, if there is one. As in Kafka, a later
+   * login replaces it.
    *
    * @throws {UnavailableError}
    */
@@ -318,14 +339,17 @@ export class ClientAccess {
     return await control.verifyUser(name, password, client);
   }
 
-  /** ⛔ Accept the owner token only from the node's host, because every copy of the data directory contains it. */
+  /**
+   * ⛔ Accept the owner token only from the node's host, because every copy of the data directory
+   * contains it.
+   */
   #unlessRemoteOwner(caller: BrokerCaller | null): BrokerCaller | null {
     return caller?.name === LOCAL_OWNER && !this.#deps.isLocal ? null : caller;
   }
 
   /**
-   * Runs one login attempt. The throttle delay precedes the check. Otherwise a fast response would reveal a correct
-   * password, and an attacker could skip the slow ones.
+   * Runs one login attempt. The throttle delay precedes the check. Otherwise a fast response would
+   * reveal a correct password, and an attacker could skip the slow ones.
    */
   async #attempt(
     name: string,
@@ -337,10 +361,12 @@ export class ClientAccess {
       if (error instanceof ScramError) return null;
       throw error;
     });
-    // A client that sends a password assumes that the cluster is secured, so reject it. Redis and Kafka do the same.
+    // A client that sends a password assumes that the cluster is secured, so reject it. Redis and
+    // Kafka do the same.
     if (caller === null && control.isOpen) throw new UnauthenticatedError(AUTHENTICATION_DISABLED);
     if (caller === null) {
-      // ⛔ An unknown name may be a password in the wrong field, or the first word of one. Don't log it.
+      // ⛔ An unknown name may be a password in the wrong field, or the first word of one. Don't log
+      // it.
       const userExists = control.hasUser(name);
       loginThrottle.recordFailure(client, name, { userExists });
       auditLog?.recordFailedLogin(userExists ? name : "", client);

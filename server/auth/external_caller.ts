@@ -33,7 +33,10 @@ export interface ExternalCallerDeps extends Pick<Caller, "storageQuotas"> {
   readonly sharedAcls: () => SharedAcls;
 }
 
-/** One connection owns it, and nothing else refers to it. So a principal without a connection uses no memory. */
+/**
+ * One connection owns it, and nothing else refers to it. So a principal without a connection uses
+ * no memory.
+ */
 export class ExternalCaller extends BrokerCaller {
   readonly name: string;
   readonly storageQuotas: Caller["storageQuotas"];
@@ -53,7 +56,10 @@ export class ExternalCaller extends BrokerCaller {
     return this.#identity;
   }
 
-  /** Continues with a new token. The caller stays the same, because fetch and share sessions hold its broker. */
+  /**
+   * Continues with a new token. The caller stays the same, because fetch and share sessions hold
+   * its broker.
+   */
   renew(identity: ExternalIdentity): void {
     this.#identity = identity;
     this.#cached = null;

@@ -1,8 +1,10 @@
 /**
- * Authentication, authorization and the audit log. Each session in `protocols/` gets an `Access` from
- * `access_control.ts` and makes no access decisions itself. Users and ACLs are stored in metadata.
+ * Authentication, authorization and the audit log. Each session in `protocols/` gets an `Access`
+ * from `access_control.ts` and makes no access decisions itself. Users and ACLs are stored in
+ * metadata.
  *
- * Uses `metadata/`, `quotas/` and the `Broker` interface. It implements the SASL mechanisms, but no client protocol.
+ * Uses `metadata/`, `quotas/` and the `Broker` interface. It implements the SASL mechanisms, but no
+ * client protocol.
  *
  * @module
  */

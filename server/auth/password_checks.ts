@@ -1,10 +1,12 @@
 /**
- * Verifies user passwords. Each check deliberately costs milliseconds of CPU, to slow down brute-force attacks on
- * stolen credentials. Three measures keep a connection storm from overloading the node:
+ * Verifies user passwords. Each check deliberately costs milliseconds of CPU, to slow down
+ * brute-force attacks on stolen credentials. Three measures keep a connection storm from
+ * overloading the node:
  *
  * - A correct password is cached as a keyed hash. The key never leaves this process.
  * - Concurrent attempts with the same password share one check.
- * - Concurrency is limited, and hosts are served round-robin, so that an attacking host doesn't delay the others.
+ * - Concurrency is limited, and hosts are served round-robin, so that an attacking host doesn't
+ *   delay the others.
  *
  * @module
  */
@@ -17,9 +19,10 @@ import { isPasswordOf, keyedHash } from "./scram.ts";
 /** Maximum number of concurrent checks. */
 const CONCURRENCY = 2;
 /**
- * Maximum number of queued checks per host, about one or two seconds of work. Above it, a random check is rejected.
- * Without the limit, a host could keep the CPU busy for hours after it disconnects. Rejecting the newest check
- * instead of a random one would let an attacker lock out all users behind the same address.
+ * Maximum number of queued checks per host, about one or two seconds of work. Above it, a random
+ * check is rejected. Without the limit, a host could keep the CPU busy for hours after it
+ * disconnects. Rejecting the newest check instead of a random one would let an attacker lock out
+ * all users behind the same address.
  */
 export const WAITING_MAX = 200;
 /** Maximum number of cached correct passwords. */
@@ -70,7 +73,10 @@ export class PasswordChecks {
     return this.#verified.has(keyedHash(this.#key, credential.storedKey, password));
   }
 
-  /** Returns whether the password is correct. @throws {UnavailableError} if the host has too many queued checks. */
+  /**
+   * Returns whether the password is correct.
+   * @throws {UnavailableError} if the host has too many queued checks.
+   */
   async check({ credential, host, password }: PasswordAttempt): Promise<boolean> {
     const hash = keyedHash(this.#key, credential.storedKey, password);
     if (this.#verified.has(hash)) {
@@ -105,7 +111,9 @@ export class PasswordChecks {
     });
   }
 
-  /** Gives the free slot to the host that has waited longest. Returns false if no check is queued. */
+  /**
+   * Gives the free slot to the host that has waited longest. Returns false if no check is queued.
+   */
   #startNext(): boolean {
     const [next] = this.#waiting;
     if (next === undefined) return false;

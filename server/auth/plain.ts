@@ -12,7 +12,10 @@ export interface PlainLogin {
   readonly password: Uint8Array;
 }
 
-/** Parses `[authzid] NUL authcid NUL passwd`. Returns `null` if it is malformed or `authzid` names another user. */
+/**
+ * Parses `[authzid] NUL authcid NUL passwd`. Returns `null` if it is malformed or `authzid` names
+ * another user.
+ */
 export function parsePlain(message: Uint8Array): PlainLogin | null {
   const first = message.indexOf(0);
   const second = message.indexOf(0, first + 1);

@@ -1,5 +1,6 @@
 /**
- * Tests the principals `*` and `anonymous` on a node, over HTTP, the text protocol and Kafka's protocol.
+ * Tests the principals `*` and `anonymous` on a node, over HTTP, the text protocol and Kafka's
+ * protocol.
  *
  * @module
  */
@@ -26,7 +27,10 @@ async function setUp() {
   });
   await broker.users.alterAcls("alice", { add: [{ ...writeAcl("own"), isPrefix: false }] });
 
-  /** Connects with all three protocols. The connections stay open, so that stale cached ACLs would show. */
+  /**
+   * Connects with all three protocols. The connections stay open, so that stale cached ACLs would
+   * show.
+   */
   const connect = async (user: string | null) => {
     const text = stack.adopt(await RawClient.connect(port), (client) => client.close());
     const kafka = stack.adopt(await connectKafka(port), (client) => client.close());

@@ -1,6 +1,6 @@
 /**
- * Both sides of SCRAM (RFC 5802, RFC 7677), in which a client proves that it knows a password without sending it.
- * This module does no I/O and has no access to the user table.
+ * Both sides of SCRAM (RFC 5802, RFC 7677), in which a client proves that it knows a password
+ * without sending it. This module does no I/O and has no access to the user table.
  *
  * | message | from | content |
  * | --- | --- | --- |
@@ -91,8 +91,8 @@ export function isProof(
 }
 
 /**
- * Returns a dummy credential for an unknown user, so that a client cannot tell whether the user exists. It is
- * deterministic for a name and secret, and matches no password.
+ * Returns a dummy credential for an unknown user, so that a client cannot tell whether the user
+ * exists. It is deterministic for a name and secret, and matches no password.
  */
 export function unknownUserCredential(
   name: string,
@@ -118,11 +118,16 @@ export interface ScramServerDeps {
   readonly mechanism: ScramMechanism;
   /** The server's half of the nonce: random printable ASCII without commas. */
   readonly nonce: string;
-  /** Returns a user's credentials, which have the same salt, or else an {@link unknownUserCredential}. */
+  /**
+   * Returns a user's credentials, which have the same salt, or else an
+   * {@link unknownUserCredential}.
+   */
   readonly find: (user: string) => readonly ScramCredential[];
 }
 
-/** The server side of one exchange. Pass each client message to {@link next} until {@link isDone}. */
+/**
+ * The server side of one exchange. Pass each client message to {@link next} until {@link isDone}.
+ */
 export class ScramServer {
   readonly #deps: ScramServerDeps;
   #first: FirstMessages | null = null;
@@ -132,7 +137,10 @@ export class ScramServer {
     this.#deps = deps;
   }
 
-  /** The username that the client sent, or `null` before its first message. Unverified until {@link isDone}. */
+  /**
+   * The username that the client sent, or `null` before its first message. Unverified until
+   * {@link isDone}.
+   */
   get user(): string | null {
     return this.#first?.user ?? null;
   }
@@ -147,7 +155,10 @@ export class ScramServer {
     return this.#verified;
   }
 
-  /** Processes a client message and returns the server's. @throws {ScramError} if the exchange fails. */
+  /**
+   * Processes a client message and returns the server's.
+   * @throws {ScramError} if the exchange fails.
+   */
   next(message: Uint8Array): Uint8Array {
     const text = DECODER.decode(message);
     return ENCODER.encode(this.#first === null ? this.#begin(text) : this.#end(text, this.#first));
@@ -192,7 +203,10 @@ export interface ScramClientOptions {
   readonly password: string;
   /** Random printable ASCII without commas. */
   readonly nonce: string;
-  /** Default: 4096. With a low count, a false server could guess the password from the proof cheaply. */
+  /**
+   * Default: 4096. With a low count, a false server could guess the password from the proof
+   * cheaply.
+   */
   readonly iterationsMin?: number;
 }
 
@@ -215,7 +229,10 @@ export class ScramClient {
     return `n,,${this.#firstBare}`;
   }
 
-  /** Returns the client-final message. Takes milliseconds, off the main thread. @throws {ScramError} */
+  /**
+   * Returns the client-final message. Takes milliseconds, off the main thread.
+   * @throws {ScramError}
+   */
   async final(serverFirst: string): Promise<string> {
     const mechanism = this.#mechanism;
     const { password } = this.#options;
@@ -265,7 +282,10 @@ interface FirstMessages {
   readonly authPrefix: string;
 }
 
-/** The GS2 header must specify no channel binding. An authorization id, if present, must equal the username. */
+/**
+ * The GS2 header must specify no channel binding. An authorization id, if present, must equal the
+ * username.
+ */
 const FIRST_MESSAGE = /^([ny],(?:a=([^,]*))?,)(n=([^,]*),r=([\x21-\x2b\x2d-\x7e]+)(?:,.*)?)$/s;
 
 function parseFirst(message: string) {

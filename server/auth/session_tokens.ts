@@ -1,14 +1,14 @@
 /**
- * Session tokens, which let a logged-in client authenticate on any node. They are stateless, so a load balancer can
- * send each browser request to a different node.
+ * Session tokens, which let a logged-in client authenticate on any node. They are stateless, so a
+ * load balancer can send each browser request to a different node.
  *
- * A token is `EXPIRY.NAME.PROOF`: the expiry in Unix seconds, the username, and a SCRAM client proof (scram.ts) over
- * the first two fields. Name and proof are in Base64url. As a result:
+ * A token is `EXPIRY.NAME.PROOF`: the expiry in Unix seconds, the username, and a SCRAM client
+ * proof (scram.ts) over the first two fields. Name and proof are in Base64url. As a result:
  *
  * - Changing the password or deleting the user invalidates the token on all nodes.
  * - A token cannot be forged from data that nodes store, such as a stolen backup.
- * - The holder cannot change the expiry or the name. It also cannot brute-force the password offline, because the
- *   signed message includes a cluster-wide secret.
+ * - The holder cannot change the expiry or the name. It also cannot brute-force the password
+ *   offline, because the signed message includes a cluster-wide secret.
  *
  * @module
  */
@@ -51,7 +51,10 @@ export class SessionTokens {
     throw new UnauthenticatedError("the password has changed: log in again");
   }
 
-  /** Returns the token's username and the credential that signed it, or `null` if the token is invalid or expired. */
+  /**
+   * Returns the token's username and the credential that signed it, or `null` if the token is
+   * invalid or expired.
+   */
   async verify(
     token: string,
     nowMs: number,
@@ -66,7 +69,10 @@ export class SessionTokens {
     return credential === undefined ? null : { name, credential };
   }
 
-  /** Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for both uses. */
+  /**
+   * Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for
+   * both uses.
+   */
   #messageToSign(payload: string): string {
     return `session ${payload} ${this.#deps.secret().toBase64()}`;
   }

@@ -1,6 +1,6 @@
 /**
- * Evaluates a user's ACLs. The first check of a topic or group matches it against all patterns. The result is cached,
- * so later checks cost one lookup.
+ * Evaluates a user's ACLs. The first check of a topic or group matches it against all patterns. The
+ * result is cached, so later checks cost one lookup.
  *
  * @module
  */
@@ -15,7 +15,10 @@ import { OPERATIONS, topicOfPartition } from "../metadata/mod.ts";
 
 /** Maximum number of cached results per resource type. */
 const CACHE_ENTRIES_MAX = 10_000;
-/** Maximum length of a cached name. No topic name is longer, and a Kafka client could fill memory with longer ones. */
+/**
+ * Maximum length of a cached name. No topic name is longer, and a Kafka client could fill memory
+ * with longer ones.
+ */
 const CACHED_NAME_CHARS_MAX = 300;
 const EVERYTHING = 2 ** OPERATIONS.length - 1;
 
@@ -47,7 +50,9 @@ export class UserAcls {
       this.#transactions.isEmpty;
   }
 
-  /** Checks an ACL. `name` is a topic, partition, group or transactional id, or "" for the cluster. */
+  /**
+   * Checks an ACL. `name` is a topic, partition, group or transactional id, or "" for the cluster.
+   */
   may(operation: Operation, resource: Resource, name: string): boolean {
     return (this.#maskOf(resource, name) & bitOf(operation)) !== 0;
   }
@@ -66,7 +71,10 @@ export class UserAcls {
 class NamePatterns {
   readonly #names: Map<string, Mask> = new Map();
   readonly #prefixes: Map<string, Mask> = new Map();
-  /** The distinct prefix lengths. A check costs one lookup per length, regardless of the number of ACLs. */
+  /**
+   * The distinct prefix lengths. A check costs one lookup per length, regardless of the number of
+   * ACLs.
+   */
   readonly #lengths: readonly number[];
   readonly #cache: Map<string, Mask> = new Map();
   readonly #nameOf: (requested: string) => string;

@@ -1,7 +1,9 @@
 /**
- * Filters reports by the caller's `describe` ACLs. `authorized_broker.ts` applies these filters to call results.
+ * Filters reports by the caller's `describe` ACLs. `authorized_broker.ts` applies these filters to
+ * call results.
  *
- * ⛔ Recompute totals from the remaining rows. Otherwise they leak information about the omitted rows.
+ * ⛔ Recompute totals from the remaining rows. Otherwise they leak information about the omitted
+ * rows.
  *
  * @module
  */
@@ -74,7 +76,8 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
   const { compaction: { keyless, waiting }, jobs, limits, openTransactions, queues } = status;
   const canDescribePartition = ({ partition }: { partition: string }) =>
     authorizer.canDescribeTopic(partition);
-  // Only callers with wildcard ACLs receive the names of users, and job errors, which can name any topic or group.
+  // Only callers with wildcard ACLs receive the names of users, and job errors, which can name any
+  // topic or group.
   const canDescribeAll = canDescribe(authorizer, { topic: "*", group: "*" });
   const { damage } = status;
   const visibleDamage = damage.filter((row) => canDescribe(authorizer, row));
@@ -124,8 +127,8 @@ function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
 }
 
 /**
- * Omits the transactional ids, partitions and groups that the caller cannot describe. A hanging transaction has no
- * transactional id, so it is filtered by partition.
+ * Omits the transactional ids, partitions and groups that the caller cannot describe. A hanging
+ * transaction has no transactional id, so it is filtered by partition.
  */
 export function visibleOpenTransactions(
   authorizer: Authorizer,

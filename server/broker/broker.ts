@@ -1,6 +1,7 @@
 /**
- * The broker interface: the typed operations that a node offers to clients. Protocol sessions (server/protocols)
- * translate requests to these calls, and results to responses. They contain no policy.
+ * The broker interface: the typed operations that a node offers to clients. Protocol sessions
+ * (server/protocols) translate requests to these calls, and results to responses. They contain no
+ * policy.
  *
  * A session's call passes through up to four wrappers, and then reaches `cluster_broker.ts`:
  *
@@ -83,14 +84,16 @@ import type { ReportedDamage } from "../features/salvage/mod.ts";
 import type { Mirrors } from "../features/mirror/mod.ts";
 
 /**
- * The operations that a node offers to clients. Partition 0 has the name of its topic, and partition 3 of `logs` is
- * `logs/3`. Errors have codes (common/errors.ts). A call with a `topicId` fails if the named topic has a different id.
- * Without an id, or with `null`, the call applies to the current topic of that name.
+ * The operations that a node offers to clients. Partition 0 has the name of its topic, and
+ * partition 3 of `logs` is `logs/3`. Errors have codes (common/errors.ts). A call with a `topicId`
+ * fails if the named topic has a different id. Without an id, or with `null`, the call applies to
+ * the current topic of that name.
  */
 export interface Broker {
   /**
-   * Whether clients should use another node, because this one is starting, stopping or permanently disconnected. Most
-   * calls then fail with `unavailable`. Disconnect clients that don't handle that error.
+   * Whether clients should use another node, because this one is starting, stopping or permanently
+   * disconnected. Most calls then fail with `unavailable`. Disconnect clients that don't handle
+   * that error.
    */
   readonly isNotServing: boolean;
   readonly partitions: PartitionChooser;
@@ -107,9 +110,15 @@ export interface Broker {
 
   /** Creates the append path of one connection. See {@link OrderedAppends}. */
   openAppends(options?: AppendSender): OrderedAppends;
-  /** Appends values atomically, and resolves with the first offset on commit. Don't modify the values until then. */
+  /**
+   * Appends values atomically, and resolves with the first offset on commit. Don't modify the
+   * values until then.
+   */
   put(name: string, values: readonly Uint8Array[], options?: AppendSender): Promise<number>;
-  /** Callback variant of {@link put}. Returns false, with no effect, if the partition isn't in local metadata. */
+  /**
+   * Callback variant of {@link put}. Returns false, with no effect, if the partition isn't in local
+   * metadata.
+   */
   maybePut(name: string, values: readonly Uint8Array[], waiter: PutWaiter): boolean;
   /** Allocates a producer id for an idempotent producer. */
   newProducerId(): bigint;
@@ -120,13 +129,17 @@ export interface Broker {
 
   /** Returns committed messages from an offset. The result is empty at the high watermark. */
   fetch(partition: string, spec: FetchSpec): Promise<FetchedMessages>;
-  /** Like {@link fetch}, if the newest messages are in local memory and within `maxBytes`. Otherwise returns `null`. */
+  /**
+   * Like {@link fetch}, if the newest messages are in local memory and within `maxBytes`. Otherwise
+   * returns `null`.
+   */
   fetchTail(partition: string, spec: FetchSpec): FetchedMessages | null;
   /** Starts a fetch for a consumer in the zone `rack`. `null` selects an ordinary fetch. */
   zoneFetch(rack: string, mayRead?: (partition: string) => boolean): ZoneFetch | null;
   /**
-   * Returns an empty result synchronously if `offset` is the end of the partition. Returns `null` if it isn't, or if
-   * only `fetch` can determine that. The result is valid only after {@link confirmLeadership} succeeds.
+   * Returns an empty result synchronously if `offset` is the end of the partition. Returns `null`
+   * if it isn't, or if only `fetch` can determine that. The result is valid only after
+   * {@link confirmLeadership} succeeds.
    */
   emptyFetchFrom(partition: string, offset: number, isolation?: Isolation): FetchedMessages | null;
   /** Starts a leadership check, which confirms that this node still leads its partitions. */
@@ -134,7 +147,10 @@ export interface Broker {
   /** Locates the advertised leader for the clients of a listener, according to local metadata. */
   leaderLocation(partition: string, listener: number): LeaderLocation;
   nodeCondition(): NodeCondition;
-  /** Replaces the locally known watermarks in a fetch response with those of the leaders. Never rejects. */
+  /**
+   * Replaces the locally known watermarks in a fetch response with those of the leaders. Never
+   * rejects.
+   */
   raiseLowerBounds(bounds: readonly LowerBound[]): Promise<void>;
   /** Waits for new data in any of the partitions (long poll). Call it after an empty fetch. */
   waitForData(
@@ -143,13 +159,15 @@ export interface Broker {
     options?: DataWaitOptions,
   ): DataWait;
   /**
-   * Consumes up to `count` messages from a partition, or from any partition of a topic. It advances the shared cursor,
-   * the read position that all `GET` requests share. `isExhausted` in the result means that no partition has more.
+   * Consumes up to `count` messages from a partition, or from any partition of a topic. It advances
+   * the shared cursor, the read position that all `GET` requests share. `isExhausted` in the result
+   * means that no partition has more.
    */
   consume(topic: string, count: number): Promise<ConsumedEntries>;
   /**
-   * Whether consumers of the offsets topic receive this record. A record is filtered out if its topic has since been
-   * re-created, because consumers would mistake it for an offset in the new topic.
+   * Whether consumers of the offsets topic receive this record. A record is filtered out if its
+   * topic has since been re-created, because consumers would mistake it for an offset in the new
+   * topic.
    */
   isOffsetVisible(key: OffsetRecordKey): boolean;
 
@@ -157,16 +175,28 @@ export interface Broker {
 
   /** Returns the partition's log start offset, high watermark and last stable offset. */
   listOffsets(partition: string, topicId?: string | null): Promise<TopicOffsets>;
-  /** Returns the log start offset from local metadata, after a short wait for `check`. Default: a new check. */
+  /**
+   * Returns the log start offset from local metadata, after a short wait for `check`. Default: a
+   * new check.
+   */
   logStartOffset(partition: string, check?: LeadershipCheck): Promise<number>;
-  /** Returns the local log start offset, and the last offset of the uploaded segments, or −1 if there are none. */
+  /**
+   * Returns the local log start offset, and the last offset of the uploaded segments, or −1 if
+   * there are none.
+   */
   tierOffsets(
     partition: string,
     check?: LeadershipCheck,
   ): Promise<{ firstLocal: number; lastUploaded: number }>;
-  /** Finds the first message at or after a timestamp, or the first with the largest timestamp. `null` if none. */
+  /**
+   * Finds the first message at or after a timestamp, or the first with the largest timestamp.
+   * `null` if none.
+   */
   offsetForTime(partition: string, time: number | "largest"): Promise<TimedOffset | null>;
-  /** Returns the end offset of a leader epoch. For the current epoch, the end offset is still advancing. */
+  /**
+   * Returns the end offset of a leader epoch. For the current epoch, the end offset is still
+   * advancing.
+   */
   offsetForLeaderEpoch(partition: string, leaderEpoch: number): Promise<EpochEnd>;
   /**
    * Rejects a leader epoch that is not the current one. Returns
@@ -176,7 +206,10 @@ export interface Broker {
 
   // Topic administration
 
-  /** Creates the topic, or adds partitions to it and applies the given settings. Read-only settings must match. */
+  /**
+   * Creates the topic, or adds partitions to it and applies the given settings. Read-only settings
+   * must match.
+   */
   register(topic: string, spec?: NewTopic, options?: RegisterOptions): Promise<void>;
   /**
    * Creates a topic. With `validateOnly`, only validates the request.
@@ -188,34 +221,51 @@ export interface Broker {
   addPartitions(topic: string, count: number, options?: ChangeOptions): Promise<void>;
   /** Replaces the given topic settings. */
   changeSettings(topic: string, settings: SettingChanges, options?: ChangeOptions): Promise<void>;
-  /** Validates changes to topic settings without applying them, and counts the messages that they would delete. */
+  /**
+   * Validates changes to topic settings without applying them, and counts the messages that they
+   * would delete.
+   */
   previewSettings(name: string, changes: SettingChanges): Promise<DeletedMessages>;
-  /** Changes the topic's replication factor or replica assignment. See {@link startReassignment}. */
+  /**
+   * Changes the topic's replication factor or replica assignment. See {@link startReassignment}.
+   */
   reassign(topic: string, target: ReassignmentTarget): Promise<void>;
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
   deleteTopic(topic: string, topicId?: string | null): Promise<void>;
-  /** Advances the log start offset to exactly `offset`, and returns the resulting log start offset. */
+  /**
+   * Advances the log start offset to exactly `offset`, and returns the resulting log start offset.
+   */
   deleteRecords(partition: string, offset: number, topicId?: string): Promise<number>;
 
   // Topic metadata
 
   /**
-   * Describes a topic. Returns `null` if it doesn't exist even after a metadata refresh. With `create`, auto-creates it
-   * if that is enabled. `isForSettings` promises that the client gets only the settings, which need another ACL.
+   * Describes a topic. Returns `null` if it doesn't exist even after a metadata refresh. With
+   * `create`, auto-creates it if that is enabled. `isForSettings` promises that the client gets
+   * only the settings, which need another ACL.
    */
   describeTopic(
     topic: string,
     options?: { create?: boolean; isForSettings?: boolean } & Owned,
   ): Promise<TopicDescription | null>;
-  /** Describes a topic after waiting for the failover of any partitions that have just lost their leader. */
+  /**
+   * Describes a topic after waiting for the failover of any partitions that have just lost their
+   * leader.
+   */
   awaitLeaders(topic: string): Promise<TopicDescription | null>;
   /** Describes all non-internal topics in local metadata. */
   describeTopics(): readonly TopicDescription[];
   /** Describes the offsets topic. Returns `null` until the first group has created it. */
   describeOffsetsTopic(): TopicDescription | null;
-  /** Reports a page of non-internal topics, sorted by name. It fetches the high watermarks from the leaders. */
+  /**
+   * Reports a page of non-internal topics, sorted by name. It fetches the high watermarks from the
+   * leaders.
+   */
   selectTopics(selection: TopicSelection): Promise<SelectedTopics>;
-  /** Returns the name of the topic with this id, or `null` if local metadata has none. The lookup is cached. */
+  /**
+   * Returns the name of the topic with this id, or `null` if local metadata has none. The lookup is
+   * cached.
+   */
   topicName(topicId: string): Promise<string | null>;
   /** Describes all settings of a topic, using this node's defaults. */
   settingValues(topic: TopicDescription): readonly DescribedSetting[];
@@ -228,7 +278,9 @@ export interface Broker {
 
   // Groups and transactions
 
-  /** Reports the members, committed offsets and lag of `group`. Default: the groups that are in use. */
+  /**
+   * Reports the members, committed offsets and lag of `group`. Default: the groups that are in use.
+   */
   groupReports(group?: string): Promise<readonly GroupReport[]>;
   /** Reports one page of all groups. */
   groupPage(query: GroupQuery): Promise<GroupReportPage>;
@@ -244,7 +296,9 @@ export interface Broker {
   resetGroup(group: string, target: ResetTarget, options?: Owned): Promise<OffsetChange[]>;
   /** Deletes an empty group with its offsets. */
   deleteGroup(group: string): Promise<void>;
-  /** Deletes the offsets of partitions that no member consumes. Returns an error or `null` for each. */
+  /**
+   * Deletes the offsets of partitions that no member consumes. Returns an error or `null` for each.
+   */
   deleteGroupOffsets(group: string, partitions: readonly string[]): Promise<readonly unknown[]>;
   /** Reports the transactions that are open or completing, and the groups that they block. */
   openTransactions(): Promise<TransactionsReport>;
@@ -252,11 +306,13 @@ export interface Broker {
   // Cluster state
 
   /**
-   * Describes the nodes, with their advertised addresses for the listener of this index. A client thus gets addresses in
-   * its own network.
+   * Describes the nodes, with their advertised addresses for the listener of this index. A client
+   * thus gets addresses in its own network.
    */
   describeCluster(listener: number): ClusterDescription;
-  /** Returns why the node is not ready for clients, or `null`. It never waits for queued reports. */
+  /**
+   * Returns why the node is not ready for clients, or `null`. It never waits for queued reports.
+   */
   notReadyReason(): string | null;
   /** Reports the cluster overview. `isVisible` filters the topics. By default all are visible. */
   overview(isVisible?: (topic: string) => boolean): Promise<ClusterOverview>;
@@ -284,8 +340,8 @@ export interface Broker {
   /** Replaces the given dynamic settings of a node, or the cluster-wide ones. */
   changeNodeSettings(node: number, changes: SettingChanges, how?: ChangeOptions): Promise<void>;
   /**
-   * Starts to drain a node, which leaves the cluster when it is empty. `acceptLoss` declares the node permanently lost,
-   * and is rejected while the node is reachable.
+   * Starts to drain a node, which leaves the cluster when it is empty. `acceptLoss` declares the
+   * node permanently lost, and is rejected while the node is reachable.
    */
   removeNode(id: number, options: { acceptLoss: boolean }): Promise<void>;
   /** Sets the expected cluster size. With fewer nodes, segments count as under-replicated. */
@@ -296,6 +352,9 @@ export interface Broker {
   rotateSecret(): Promise<RotatedSecret>;
   /** Continues the backup under a new prefix. */
   moveBackup(): Promise<MovedBackup>;
-  /** Gives up what a segment from {@link allStatuses} has lost. Resolves before the segment is rewritten. */
+  /**
+   * Gives up what a segment from {@link allStatuses} has lost. Resolves before the segment is
+   * rewritten.
+   */
   acceptLoss(damage: ReportedDamage): Promise<void>;
 }

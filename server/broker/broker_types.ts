@@ -11,7 +11,10 @@ import type { Assignments } from "../metadata/mod.ts";
 export interface TopicOffsets {
   logStartOffset: number;
   highWatermark: number;
-  /** The first offset of the oldest open transaction, or the high watermark. It bounds `read_committed`. */
+  /**
+   * The first offset of the oldest open transaction, or the high watermark. It bounds
+   * `read_committed`.
+   */
   lastStableOffset: number;
   topicId: string;
 }
@@ -84,11 +87,17 @@ export interface NewTopic {
   /** Partition count, or `null` for the default. */
   readonly partitions: number | null;
   readonly settings: SettingChanges;
-  /** Explicit replica assignment (see `PartitionInfo.assigned`). By default the cluster places the replicas. */
+  /**
+   * Explicit replica assignment (see `PartitionInfo.assigned`). By default the cluster places the
+   * replicas.
+   */
   readonly assigned?: Assignments | undefined;
 }
 
-/** Where Kafka clients find a partition's leader. It is also `here` if no other available node leads it. */
+/**
+ * Where Kafka clients find a partition's leader. It is also `here` if no other available node leads
+ * it.
+ */
 export type LeaderLocation = "here" | "sameAddress" | "otherAddress";
 
 /** The reasons for which a node sends its Kafka clients to other nodes. */

@@ -39,7 +39,9 @@ export interface DeletionView {
   checkMs: number;
 }
 
-/** Returns the number of messages that the settings would delete. ⛔ An unknown number is never 0. */
+/**
+ * Returns the number of messages that the settings would delete. ⛔ An unknown number is never 0.
+ */
 export function deletedCountOf(topic: TopicInfo, view: DeletionView): DeletedMessages {
   const retention = loweredLimitsOf(topic, view);
   const compacts = compactsMore(topic, view);
@@ -49,7 +51,8 @@ export function deletedCountOf(topic: TopicInfo, view: DeletionView): DeletedMes
   for (const partition of topic.partitions) {
     const end = view.ends.get(partition.name);
     if (end === undefined) return { count: null, isUpperBound: false, ranges };
-    // Only a scan could count the superseded values. After a concurrent roll, the report describes another segment.
+    // Only a scan could count the superseded values. After a concurrent roll, the report describes
+    // another segment.
     const { isUpperBound, offset } = compacts || end.segment !== openSegmentOf(partition).number
       ? { offset: end.next, isUpperBound: true }
       : expiredBefore(partition, { ...view, end, retention });
@@ -64,7 +67,10 @@ export function deletedCountOf(topic: TopicInfo, view: DeletionView): DeletedMes
   return total;
 }
 
-/** Returns only the limits that become lower. The others delete nothing that the topic would otherwise retain. */
+/**
+ * Returns only the limits that become lower. The others delete nothing that the topic would
+ * otherwise retain.
+ */
 function loweredLimitsOf(topic: TopicInfo, view: DeletionView): Retention {
   const before = retentionOf(topic);
   const after = retentionOf(view);
@@ -88,7 +94,8 @@ function expiredBefore(
 ): { offset: number; isUpperBound: boolean } {
   const openEntries = end.next - openSegmentOf(partition).baseOffset;
   const view = { openBytes: end.openBytes, openEntries, retention, wallMs: wallMs + checkMs };
-  // The leader seals an open segment whose first message has expired. Its later messages may be within the limit.
+  // The leader seals an open segment whose first message has expired. Its later messages may be
+  // within the limit.
   const openAgeMs = view.wallMs - (end.firstMessageMs ?? wallMs);
   if (openEntries > 0 && openAgeMs >= (retention.ms ?? Infinity)) {
     return { offset: end.next, isUpperBound: true };

@@ -1,6 +1,6 @@
 /**
- * The committed offsets, queues and shared cursors that a topic import brings along. Rule M11 is defined in
- * docs/internals/restore.md.
+ * The committed offsets, queues and shared cursors that a topic import brings along. Rule M11 is
+ * defined in docs/internals/restore.md.
  *
  * @module
  */
@@ -13,10 +13,16 @@ import type { StoredQueue } from "../features/queues/queue_state.ts";
 import type { Span } from "../features/queues/queue_types.ts";
 import { type CommandOf, partitionName, TOPIC_QUEUES_MAX } from "../metadata/mod.ts";
 
-/** Maximum size of the queue states of one import, in bytes. They stay in metadata as long as their queues. */
+/**
+ * Maximum size of the queue states of one import, in bytes. They stay in metadata as long as their
+ * queues.
+ */
 export const IMPORTED_QUEUES_BYTES_MAX: number = 1024 * 1024;
 
-/** Heap size of a group, of an offset and of non-empty commit metadata, excluding their text, in bytes. */
+/**
+ * Heap size of a group, of an offset and of non-empty commit metadata, excluding their text, in
+ * bytes.
+ */
 const GROUP_BYTES = 400;
 const COMMIT_BYTES = 96;
 const METADATA_BYTES = 96;
@@ -27,7 +33,10 @@ export interface PartitionConsumers {
   readonly partition: number;
   /** The shared cursor of `GET`. */
   readonly cursor: number;
-  /** The leader epoch under which running consumers have read these messages, or `null` for another topic name. */
+  /**
+   * The leader epoch under which running consumers have read these messages, or `null` for another
+   * topic name.
+   */
   readonly leaderEpoch: number | null;
   readonly offsets: readonly {
     readonly group: string;
@@ -64,8 +73,9 @@ export class ImportedConsumers {
   }
 
   /**
-   * Adds consumers of a partition whose imported messages span `range`. ⛔ M11: positions are moved into that range. An
-   * import drops a leading gap, and a position outside would reset its consumer or skip new messages.
+   * Adds consumers of a partition whose imported messages span `range`. ⛔ M11: positions are moved
+   * into that range. An import drops a leading gap, and a position outside would reset its consumer
+   * or skip new messages.
    *
    * @throws {RejectedError}
    */
@@ -104,7 +114,10 @@ function clamp(offset: number, { end, first }: Span): number {
   return Math.max(first, Math.min(offset, end));
 }
 
-/** Drops leases, and all that refers to the logs or the id of the original queue. @throws {RejectedError} */
+/**
+ * Drops leases, and all that refers to the logs or the id of the original queue.
+ * @throws {RejectedError}
+ */
 function clampedQueue(state: string, range: Span): StoredQueue {
   try {
     const queue = decodeStartState(Uint8Array.fromBase64(state));

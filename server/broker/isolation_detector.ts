@@ -1,5 +1,6 @@
 /**
- * Chooses the leaders that a node advertises while a network partition isolates it from the majority.
+ * Chooses the leaders that a node advertises while a network partition isolates it from the
+ * majority.
  *
  * @module
  */
@@ -9,7 +10,10 @@ import type { Random } from "../../world/mod.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import type { Peers } from "../rpc/mod.ts";
 
-/** Time in which the clients of an isolated node find another one: twice Kafka's default `request.timeout.ms`. */
+/**
+ * Time in which the clients of an isolated node find another one: twice Kafka's default
+ * `request.timeout.ms`.
+ */
 const CLIENT_MOVE_MS = 60_000;
 
 /** Dependencies of {@link IsolationDetector}. */
@@ -30,7 +34,10 @@ export class IsolationDetector {
     this.#deps = deps;
   }
 
-  /** Whether this node reaches fewer than half of the voters, so that the other voters may form a majority. */
+  /**
+   * Whether this node reaches fewer than half of the voters, so that the other voters may form a
+   * majority.
+   */
   get isNetworkIsolated(): boolean {
     const { isLive, raft } = this.#deps;
     const { voters } = raft.status.config;
@@ -39,20 +46,21 @@ export class IsolationDetector {
   }
 
   /**
-   * A random node to advertise as partition leader, or `null` if this node isn't isolated. A client that can't reach
-   * that node refreshes its metadata, and any live node accepts its requests. The choice varies because some clients,
-   * such as KafkaJS, never move away from an unresponsive node.
+   * A random node to advertise as partition leader, or `null` if this node isn't isolated. A client
+   * that can't reach that node refreshes its metadata, and any live node accepts its requests. The
+   * choice varies because some clients, such as KafkaJS, never move away from an unresponsive node.
    *
-   * If the others are down, clients can still read this node's local data. So it is also a candidate, but only if a
-   * peer's port is closed, or its clients have had time to move.
+   * If the others are down, clients can still read this node's local data. So it is also a
+   * candidate, but only if a peer's port is closed, or its clients have had time to move.
    */
   get fallbackLeader(): number | null {
     return this.#randomNode((id) => !this.#deps.isLive(id) || this.#mayPeerBeDown);
   }
 
   /**
-   * Like {@link fallbackLeader}, for the group coordinator and the controller. Both need a majority, which only the
-   * unreachable nodes can have. This node would reject such requests, and some clients exit on that error.
+   * Like {@link fallbackLeader}, for the group coordinator and the controller. Both need a
+   * majority, which only the unreachable nodes can have. This node would reject such requests, and
+   * some clients exit on that error.
    */
   get fallbackCoordinator(): number | null {
     return this.#randomNode((id) => !this.#deps.isLive(id));

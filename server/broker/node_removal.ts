@@ -8,8 +8,8 @@ import { RejectedError, UnavailableError } from "../common/mod.ts";
 import type { NodeContext } from "../features/mod.ts";
 
 /**
- * Starts to drain a node, which leaves the cluster when it is empty. `acceptLoss` declares the node permanently lost,
- * and is rejected while the node is reachable.
+ * Starts to drain a node, which leaves the cluster when it is empty. `acceptLoss` declares the node
+ * permanently lost, and is rejected while the node is reachable.
  *
  * @throws {UnavailableError} with recovery advice if no majority of voters is reachable.
  */

@@ -1,6 +1,6 @@
 /**
- * The effective settings of a running node. In order of precedence: the node's dynamic value, the cluster-wide dynamic
- * value, the static value, the default. Metadata stores the dynamic values.
+ * The effective settings of a running node. In order of precedence: the node's dynamic value, the
+ * cluster-wide dynamic value, the static value, the default. Metadata stores the dynamic values.
  *
  * Cluster settings have the same value on all nodes. See `metadata/cluster_settings.ts`.
  *
@@ -70,7 +70,10 @@ export class NodeSettings {
     this.#metadata = metadata;
   }
 
-  /** Returns a node's effective value. Static values of other nodes are unknown, so the local one is used instead. */
+  /**
+   * Returns a node's effective value. Static values of other nodes are unknown, so the local one is
+   * used instead.
+   */
   get<Key extends keyof NodeSettingValues>(
     key: Key,
     node = this.#config.nodeId,
@@ -93,7 +96,10 @@ export class NodeSettings {
     );
   }
 
-  /** Returns the value of a cluster setting. The local startup value applies only while metadata is empty. */
+  /**
+   * Returns the value of a cluster setting. The local startup value applies only while metadata is
+   * empty.
+   */
   ofCluster(key: keyof typeof CLUSTER_SETTINGS): number {
     const { state } = this.#metadata;
     const values = state.nodes.size > 0 ? clusterSettingsOf(state) : this.#config.clusterSettings;
@@ -149,7 +155,10 @@ export class NodeSettings {
     });
   }
 
-  /** Returns the topic defaults that depend on the node, and are therefore not in the settings table. */
+  /**
+   * Returns the topic defaults that depend on the node, and are therefore not in the settings
+   * table.
+   */
   #topicDefaults({ "segment.bytes": _, ...settings }: SettingValues): SettingValues {
     const segmentBytes = segmentBytesOf({ settings }, this.#config.maxSegmentBytes);
     return {
@@ -160,7 +169,10 @@ export class NodeSettings {
     };
   }
 
-  /** Describes a node's settings. It reports local static values, because Kafka clients query each node directly. */
+  /**
+   * Describes a node's settings. It reports local static values, because Kafka clients query each
+   * node directly.
+   */
   async describe(node: number): Promise<DescribedSetting[]> {
     await this.#dynamicValues(node);
     return this.describeLocally(node);

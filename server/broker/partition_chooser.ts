@@ -1,5 +1,6 @@
 /**
- * Resolves a name in a request to partitions. A name is a topic, `logs`, or one of its partitions, `logs/3`.
+ * Resolves a name in a request to partitions. A name is a topic, `logs`, or one of its partitions,
+ * `logs/3`.
  *
  * @module
  */
@@ -9,7 +10,10 @@ import type { Clock } from "../../world/mod.ts";
 import { PartitionRequiredError } from "../common/mod.ts";
 import { canonicalName, type MetadataState, type TopicInfo } from "../metadata/mod.ts";
 
-/** Time for which an earlier partition count is recent, in milliseconds. It outlasts the state of an idle producer. */
+/**
+ * Time for which an earlier partition count is recent, in milliseconds. It outlasts the state of an
+ * idle producer.
+ */
 const RECENT_MS = 26 * 3_600_000;
 
 /** Dependencies of {@link TopicPartitions}. */
@@ -28,7 +32,8 @@ export interface PartitionChooser {
   /** Whether local metadata has the partition or topic. Local metadata may be stale. */
   isKnown(name: string): boolean;
   /**
-   * Returns all partitions of a topic, or the named partition. An unknown name is returned as is, and fails on use.
+   * Returns all partitions of a topic, or the named partition. An unknown name is returned as is,
+   * and fails on use.
    *
    * @throws {UnavailableError}
    */
@@ -40,27 +45,34 @@ export interface PartitionChooser {
    */
   onlyOf(name: string): Promise<string>;
   /**
-   * Returns the partition for messages without a key. A connection always gets the same one, which preserves order.
+   * Returns the partition for messages without a key. A connection always gets the same one, which
+   * preserves order.
    *
    * @param connection A number that is unique to the connection.
    */
   forConnection(name: string, connection: number): string;
-  /** Returns the named partition, or the partition of the key. Creates the topic if auto-creation is enabled. */
+  /**
+   * Returns the named partition, or the partition of the key. Creates the topic if auto-creation is
+   * enabled.
+   */
   forKey(
     name: string,
     options: { key: Uint8Array | null; connection: number; owner?: string },
   ): Promise<string>;
   /**
-   * Returns the partition counts with which the first attempt of a request may have been routed, starting with the
-   * current one. Returns none if `name` is not a topic. Refreshes metadata, because another node may have used a
-   * newer count.
+   * Returns the partition counts with which the first attempt of a request may have been routed,
+   * starting with the current one. Returns none if `name` is not a topic. Refreshes metadata,
+   * because another node may have used a newer count.
    *
    * @throws {UnavailableError}
    */
   recentCounts(name: string): Promise<number[]>;
 }
 
-/** Resolves names for the protocol sessions. It returns canonical partition names (`partitionName()`). */
+/**
+ * Resolves names for the protocol sessions. It returns canonical partition names
+ * (`partitionName()`).
+ */
 export class TopicPartitions implements PartitionChooser {
   readonly #deps: PartitionChooserDeps;
 
@@ -88,7 +100,8 @@ export class TopicPartitions implements PartitionChooser {
   }
 
   forConnection(name: string, connection: number): string {
-    // Reuse the string from metadata. Its hash is cached, which speeds up lookups in maps keyed by partition.
+    // Reuse the string from metadata. Its hash is cached, which speeds up lookups in maps keyed by
+    // partition.
     if (!isTopic(name)) {
       return this.#deps.metadata.state.partitions.get(name)?.name ?? canonicalName(name);
     }

@@ -1,8 +1,9 @@
 /**
  * Changes a topic's replication factor or replica assignment, and reports the progress.
  *
- * Metadata stores only the target (metadata/reassignments.ts). Progress is derived from the segments, so no state has to
- * survive a failover. Sealed segments follow a new assignment later, as replica moves. Progress excludes those moves.
+ * Metadata stores only the target (metadata/reassignments.ts). Progress is derived from the
+ * segments, so no state has to survive a failover. Sealed segments follow a new assignment later,
+ * as replica moves. Progress excludes those moves.
  *
  * @module
  */
@@ -32,8 +33,8 @@ import type { NodeContext } from "../features/mod.ts";
 export interface ReassignmentTarget {
   readonly replicationFactor: number;
   /**
-   * Replica lists by partition, preferred leader first. To change the replication factor, list all partitions.
-   * With `null`, the cluster places all partitions.
+   * Replica lists by partition, preferred leader first. To change the replication factor, list all
+   * partitions. With `null`, the cluster places all partitions.
    */
   readonly assignments: readonly { index: number; nodes: readonly number[] }[] | null;
 }
@@ -63,9 +64,11 @@ export interface TopicReplication {
 type ReassignmentDeps = Pick<NodeContext, "clock" | "isUsable" | "metadata">;
 
 /**
- * Starts a reassignment, and resolves when the target is committed. Segments move in the background.
+ * Starts a reassignment, and resolves when the target is committed. Segments move in the
+ * background.
  *
- * @throws {UnknownTopicError | InvalidReplicationFactorError | InvalidAssignmentError} before any change.
+ * @throws {UnknownTopicError | InvalidReplicationFactorError | InvalidAssignmentError} before any
+ * change.
  * @throws {RejectedError} if another client has concurrently reassigned or deleted the topic.
  */
 export async function startReassignment(
@@ -94,8 +97,8 @@ export async function startReassignment(
 }
 
 /**
- * Raises the replication factor of the offsets topic, which earlier settings may have created with a lower one.
- * Only the topic's leader does so, because concurrent reassignments are rejected.
+ * Raises the replication factor of the offsets topic, which earlier settings may have created with
+ * a lower one. Only the topic's leader does so, because concurrent reassignments are rejected.
  */
 export async function maybeRaiseOffsetsFactor(
   metadata: ReassignmentDeps["metadata"],
@@ -114,13 +117,17 @@ export async function maybeRaiseOffsetsFactor(
   });
 }
 
-/** Reports the named topics, skipping unknown ones. `null` selects all topics that were ever reassigned. */
+/**
+ * Reports the named topics, skipping unknown ones. `null` selects all topics that were ever
+ * reassigned.
+ */
 export async function listReassignments(
   deps: ReassignmentDeps,
   names: readonly string[] | null,
 ): Promise<readonly TopicReplication[]> {
   const { clock, metadata } = deps;
-  // Tools poll right after their change, possibly on another node. Stale metadata would report completion.
+  // Tools poll right after their change, possibly on another node. Stale metadata would report
+  // completion.
   await metadata.refresh();
   const topics = names === null
     ? metadata.state.topics.values().filter(({ reassignments }) => reassignments > 0).toArray()
@@ -200,7 +207,10 @@ function validateAssignments(
   );
 }
 
-/** Returns `null` if the partition is at its target. A replica that stands in for a down node counts as on target. */
+/**
+ * Returns `null` if the partition is at its target. A replica that stands in for a down node counts
+ * as on target.
+ */
 function progressOf(
   { isUsable, metadata: { state } }: ReassignmentDeps,
   partition: PartitionInfo,

@@ -1,11 +1,11 @@
 /**
  * Creates, alters and deletes topics by proposing metadata commands.
  *
- * Each call refreshes metadata first. A command based on stale metadata could have the wrong effect, or none, while the
- * client gets a success response.
+ * Each call refreshes metadata first. A command based on stale metadata could have the wrong
+ * effect, or none, while the client gets a success response.
  *
- * ⛔ Internal topics are invisible to clients, which could otherwise delete the offsets of all groups. Only `register()`
- * accepts their names, because the node creates them with it.
+ * ⛔ Internal topics are invisible to clients, which could otherwise delete the offsets of all
+ * groups. Only `register()` accepts their names, because the node creates them with it.
  *
  * Rule M10 is defined in docs/internals/restore.md.
  *
@@ -66,9 +66,15 @@ import {
 import type { Placer } from "../cluster/placement/mod.ts";
 import type { MirroredTopics } from "../features/contract/mod.ts";
 
-/** A command with at least this many partitions blocks all nodes long enough to affect client latency. */
+/**
+ * A command with at least this many partitions blocks all nodes long enough to affect client
+ * latency.
+ */
 const MANY_PARTITIONS = 1000;
-/** Delay before this node's next large command, in milliseconds per partition. It is several times the actual cost. */
+/**
+ * Delay before this node's next large command, in milliseconds per partition. It is several times
+ * the actual cost.
+ */
 const MS_PER_PARTITION = 0.1;
 
 const COMPACTED_PARTITIONS_WARNING =
@@ -85,9 +91,15 @@ export interface TopicAdminDeps {
   placer: Pick<Placer, "placeFirst">;
   /** Fetches the high watermark from the partition's leader. */
   endOf: (partition: string) => Promise<number>;
-  /** The node's memory budget, in bytes. It limits the partitions that clients create through this node. */
+  /**
+   * The node's memory budget, in bytes. It limits the partitions that clients create through this
+   * node.
+   */
   memoryBytes: number;
-  /** Whether the caller is a mirror, which may change only its copies. Others may change only other topics. */
+  /**
+   * Whether the caller is a mirror, which may change only its copies. Others may change only other
+   * topics.
+   */
   isMirror?: boolean;
   /** See `MirrorFeature`. */
   onCreationRefused?: (topic: string, mirror: string) => void;
@@ -95,7 +107,10 @@ export interface TopicAdminDeps {
 
 /** Options for creating or altering a topic. */
 export interface ChangeOptions {
-  /** The user who creates or alters the topic (see `createTopic` in metadata/command.ts). Default: the cluster. */
+  /**
+   * The user who creates or alters the topic (see `createTopic` in metadata/command.ts). Default:
+   * the cluster.
+   */
   owner?: string;
   /** The address of the caller, for the log. */
   client?: string;
@@ -125,19 +140,21 @@ export class TopicAdmin implements MirroredTopics {
   }
 
   /**
-   * Creates a topic, or alters the existing one: it adds partitions and replaces mutable settings. Read-only settings
-   * must match.
+   * Creates a topic, or alters the existing one: it adds partitions and replaces mutable settings.
+   * Read-only settings must match.
    */
   async register(
     topic: string,
     { partitions, settings }: NewTopic = { partitions: null, settings: {} },
     { authorize, client = "", owner = "" }: RegisterOptions = {},
   ): Promise<void> {
-    // `propose` resolves after the command is applied locally, so each iteration reads current metadata.
+    // `propose` resolves after the command is applied locally, so each iteration reads current
+    // metadata.
     for (let existing = await this.#refreshAndFind(topic);; existing = this.#findLocally(topic)) {
       if (existing === undefined) {
         authorize?.("create");
-        // Another client may create it first with other settings, or delete it again, so check again.
+        // Another client may create it first with other settings, or delete it again, so check
+        // again.
         await this.#proposeCreation(
           this.creation(topic, { owner, partitions: partitions ?? 1, settings }),
         );
@@ -251,9 +268,11 @@ export class TopicAdmin implements MirroredTopics {
   }
 
   /**
-   * Returns the topic, or `undefined` if it doesn't exist. With `create`, auto-creates it if that is enabled.
+   * Returns the topic, or `undefined` if it doesn't exist. With `create`, auto-creates it if that
+   * is enabled.
    *
-   * @throws {UnknownTopicError} instead of creating a name that a mirror selects. The topic would keep its copy out.
+   * @throws {UnknownTopicError} instead of creating a name that a mirror selects. The topic would
+   * keep its copy out.
    */
   async find(
     topic: string,
@@ -311,7 +330,10 @@ export class TopicAdmin implements MirroredTopics {
     await this.#proposeSettings(existing, settings, options);
   }
 
-  /** Validates the changes without applying them. Returns the topic, and the settings that would be in effect. */
+  /**
+   * Validates the changes without applying them. Returns the topic, and the settings that would be
+   * in effect.
+   */
   async previewSettings(
     name: string,
     changes: SettingChanges,
@@ -348,9 +370,9 @@ export class TopicAdmin implements MirroredTopics {
     }
     if (offset > logStartOffsetOf(partition)) {
       this.#requireOwned(partition.topic);
-      // ⛔ Never trim beyond the high watermark, or future messages would be deleted too. Offsets in sealed segments
-      // are committed, so the leader need not be queried for them. A user can thus free space even when all disks are
-      // full and the partition has no leader.
+      // ⛔ Never trim beyond the high watermark, or future messages would be deleted too. Offsets in
+      // sealed segments are committed, so the leader need not be queried for them. A user can thus
+      // free space even when all disks are full and the partition has no leader.
       const { baseOffset } = openSegmentOf(partition);
       const end = offset <= baseOffset ? baseOffset : await endOf(name);
       if (offset > end) {
@@ -361,8 +383,9 @@ export class TopicAdmin implements MirroredTopics {
       const entry = segmentAt(partition, offset);
       const trim = { kind: "trimPartition" as const, partition: name, firstSegment: entry.number };
       await metadata.propose({ ...trim, firstOffset: offset });
-      // The entry may be a range of offloaded segments (a folded range). If that range was concurrently trimmed or
-      // split, its segment number now covers fewer offsets, and the trim must be retried.
+      // The entry may be a range of offloaded segments (a folded range). If that range was
+      // concurrently trimmed or split, its segment number now covers fewer offsets, and the trim
+      // must be retried.
       const info = metadata.state.partitions.get(name);
       const isShort = info?.topicEpoch === partition.topicEpoch && logStartOffsetOf(info) < offset;
       if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset, topicId);
@@ -371,8 +394,8 @@ export class TopicAdmin implements MirroredTopics {
   }
 
   /**
-   * Rejects a replication factor above the number of nodes, as Kafka does. `register` accepts it: the topic's segments
-   * then have fewer replicas until more nodes join.
+   * Rejects a replication factor above the number of nodes, as Kafka does. `register` accepts it:
+   * the topic's segments then have fewer replicas until more nodes join.
    */
   #requireEnoughNodes(replicas: number): void {
     const nodes = this.#deps.metadata.state.nodes.size;
@@ -383,7 +406,10 @@ export class TopicAdmin implements MirroredTopics {
     );
   }
 
-  /** Returns the topic with the `fsync` that this node describes, so that a client can write the description back. */
+  /**
+   * Returns the topic with the `fsync` that this node describes, so that a client can write the
+   * description back.
+   */
   #asDescribed(topic: TopicInfo): TopicInfo {
     return { ...topic, durability: topic.durability ?? this.#deps.defaults.get("durability") };
   }
@@ -406,7 +432,8 @@ export class TopicAdmin implements MirroredTopics {
   async #proposeCreation(command: CommandOf<"createTopic">): Promise<void> {
     const { owner, partitions, topic: name } = command;
     await this.#proposeWithinLimits(command, { name, owner }, partitions.length);
-    // The deletion of another topic may have raised the minimum topic epoch. The command then had no effect.
+    // The deletion of another topic may have raised the minimum topic epoch. The command then had
+    // no effect.
     const { firstSegmentMin: firstSegment, topics } = this.#deps.metadata.state;
     if (topics.has(name) || firstSegment <= command.firstSegment) return;
     await this.#proposeCreation({ ...command, firstSegment });
@@ -438,8 +465,8 @@ export class TopicAdmin implements MirroredTopics {
   }
 
   /**
-   * Enforces this node's partition limit. The cluster-wide limit assumes a memory budget of 1 GiB, and a node with a
-   * smaller budget has a lower limit.
+   * Enforces this node's partition limit. The cluster-wide limit assumes a memory budget of 1 GiB,
+   * and a node with a smaller budget has a lower limit.
    */
   #requireMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
     const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#deps;
@@ -464,12 +491,18 @@ export class TopicAdmin implements MirroredTopics {
     this.#requireMemory(topic, partitions);
   }
 
-  /** Builds the command that creates the topic. Throws if the specification is invalid or exceeds a limit. */
+  /**
+   * Builds the command that creates the topic. Throws if the specification is invalid or exceeds a
+   * limit.
+   */
   creation(
     topic: string,
     { assigned, isImport = false, owner, partitions, settings }: {
       assigned?: Assignments | undefined;
-      /** Whether `settings` are the complete settings of a restored topic, so that no defaults apply. */
+      /**
+       * Whether `settings` are the complete settings of a restored topic, so that no defaults
+       * apply.
+       */
       isImport?: boolean;
       owner: string;
       partitions: number;

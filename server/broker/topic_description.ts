@@ -1,5 +1,6 @@
 /**
- * Pure functions that describe a topic for clients: its settings, and each partition's leader and replicas.
+ * Pure functions that describe a topic for clients: its settings, and each partition's leader and
+ * replicas.
  *
  * @module
  */
@@ -62,7 +63,10 @@ export function topicDescriptionOf(
   };
 }
 
-/** Returns the node to which Kafka clients should send their requests. See `PartitionInfo.advertisedLeader`. */
+/**
+ * Returns the node to which Kafka clients should send their requests. See
+ * `PartitionInfo.advertisedLeader`.
+ */
 export function advertisedLeaderOf(
   partition: PartitionInfo,
   { rankOf, isUsable, state }: Pick<TopicView, "rankOf" | "isUsable" | "state">,
@@ -75,19 +79,22 @@ export function advertisedLeaderOf(
   }
   const { leader, replicas } = openSegmentOf(partition);
   if (rankOf(leader) !== RANK.impaired) return leader;
-  // The healthy replicas take over. Behind a slow link or disk, the leader itself may not learn that for minutes.
+  // The healthy replicas take over. Behind a slow link or disk, the leader itself may not learn
+  // that for minutes.
   const others = replicas.filter((id) => rankOf(id) !== RANK.impaired);
   if (2 * others.length <= replicas.length) return leader;
   return others.find((id) => rankOf(id) === RANK.healthy && isUsable(id)) ?? leader;
 }
 
 /**
- * Returns the replica list for Kafka clients: the open segment's replicas, and a placeholder for each missing one.
+ * Returns the replica list for Kafka clients: the open segment's replicas, and a placeholder for
+ * each missing one.
  *
- * The list doesn't shrink while a node is replaced. Tools read its length as the replication factor, and some
- * re-create a topic whose factor differs from their configuration.
+ * The list doesn't shrink while a node is replaced. Tools read its length as the replication
+ * factor, and some re-create a topic whose factor differs from their configuration.
  *
- * An explicit assignment keeps its order, because tools wait until they read back exactly the list that they sent.
+ * An explicit assignment keeps its order, because tools wait until they read back exactly the list
+ * that they sent.
  */
 export function listedReplicasOf(partition: PartitionInfo, state: ClusterNodes): readonly number[] {
   const { draining, expectedNodes, nodes } = state;
@@ -103,7 +110,8 @@ export function listedReplicasOf(partition: PartitionInfo, state: ClusterNodes):
   if (replicas.length === count) return replicas;
   const listed = new Set(replicas);
   for (const id of nodes.keys()) if (listed.size < count && !draining.has(id)) listed.add(id);
-  // Metadata doesn't retain the ids of removed nodes. Clients treat an unknown id as a broker that is down.
+  // Metadata doesn't retain the ids of removed nodes. Clients treat an unknown id as a broker that
+  // is down.
   for (let id = 1; listed.size < count; id++) listed.add(id);
   return [...listed];
 }

@@ -1,12 +1,12 @@
 /**
  * Imports topics while preserving message offsets, for `walrus restore --as`.
  *
- * The receiving node writes sealed segments for a topic that doesn't exist yet. They contain plain batches and gap
- * records, like compacted segments. One metadata command then creates the topic, so it appears atomically. Repair
- * replicates the segments to other nodes.
+ * The receiving node writes sealed segments for a topic that doesn't exist yet. They contain plain
+ * batches and gap records, like compacted segments. One metadata command then creates the topic, so
+ * it appears atomically. Repair replicates the segments to other nodes.
  *
- * ⛔ The logs of an import have a random generation. Their names therefore never collide with those of another import,
- * or of a topic that a client creates concurrently.
+ * ⛔ The logs of an import have a random generation. Their names therefore never collide with those
+ * of another import, or of a topic that a client creates concurrently.
  *
  * @module
  */
@@ -37,20 +37,25 @@ import type { GroupsFeature } from "../features/groups/feature.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
 import type { NodeContext } from "../features/mod.ts";
 
-/** Import generations range from this value to twice this value. Compaction generations start at 1. */
+/**
+ * Import generations range from this value to twice this value. Compaction generations start at 1.
+ */
 const GENERATION_MIN = 2 ** 30;
 /** Maximum number of concurrent imports on a node. */
 const IMPORTS_MAX = 16;
 /** Maximum number of segments in an import. They must fit into one metadata command. */
 const SEGMENTS_MAX = 25_000;
-/** The highest offset of an import. Offsets are exact up to 2^53, so 2^52 more messages can follow. */
+/**
+ * The highest offset of an import. Offsets are exact up to 2^53, so 2^52 more messages can follow.
+ */
 const OFFSET_MAX = 2 ** 52;
 /** Idle timeout of an import, in milliseconds. */
 const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
 /**
- * An import skips between one and two times this many topic epochs. ⛔ M11: its offsets are committed before its topic
- * exists. If it then fails, they must not apply to the next topic with that name. A full restore skips more.
+ * An import skips between one and two times this many topic epochs. ⛔ M11: its offsets are
+ * committed before its topic exists. If it then fails, they must not apply to the next topic with
+ * that name. A full restore skips more.
  */
 const SKIPPED_EPOCHS = 250;
 /** Maximum number of groups whose offsets are committed concurrently. */
@@ -92,19 +97,25 @@ export interface ImportApi {
   /** Starts an import and returns its id. @throws {TopicExistsError | RejectedError} */
   begin(topic: string, spec: NewTopic, options?: Owned): Promise<number>;
   /**
-   * Appends records to a partition, which starts at its first message. A partition without messages starts and ends after
-   * its last records. A failure aborts the import.
+   * Appends records to a partition, which starts at its first message. A partition without messages
+   * starts and ends after its last records. A failure aborts the import.
    *
    * @throws {RejectedError | DiskFullError}
    */
   append(id: number, records: ImportedRecords): Promise<void>;
-  /** Adds consumers of a partition, after all its records. A failure aborts the import. @throws {RejectedError} */
+  /**
+   * Adds consumers of a partition, after all its records. A failure aborts the import.
+   * @throws {RejectedError}
+   */
   addConsumers(id: number, added: PartitionConsumers): Promise<void>;
   /** Syncs the imported logs and creates the topic. @throws {RejectedError} */
   finish(id: number): Promise<void>;
 }
 
-/** Owns the node's imports in progress. The HTTP API drives them. The id of an import is its generation. */
+/**
+ * Owns the node's imports in progress. The HTTP API drives them. The id of an import is its
+ * generation.
+ */
 export class TopicImports implements ImportApi {
   readonly #deps: TopicImportsDeps;
   readonly #imports: Map<number, Import> = new Map();
@@ -260,7 +271,8 @@ export class TopicImports implements ImportApi {
           )),
         })),
       };
-      // ⛔ Retry until the outcome is known. The logs may be deleted only if the command was rejected.
+      // ⛔ Retry until the outcome is known. The logs may be deleted only if the command was
+      // rejected.
       while (!this.#isStopped) {
         try {
           await metadata.propose(command);
@@ -278,7 +290,10 @@ export class TopicImports implements ImportApi {
     throw new OutcomeUnknownError(`node ${node} stopped: check whether ${creation.topic} exists`);
   }
 
-  /** Deletes the logs of imports that a restart interrupted. Call only after this node epoch is registered. */
+  /**
+   * Deletes the logs of imports that a restart interrupted. Call only after this node epoch is
+   * registered.
+   */
   async deleteLeftovers(): Promise<void> {
     await Promise.all(this.#leftoverLogs.splice(0).map((name) => this.#deleteUnlessUsed(name)));
   }
@@ -321,9 +336,9 @@ interface LogSpan {
 }
 
 /**
- * Converts the records of a request to plain batches and gap records, and splits them across the partition's last log
- * and new logs. A log ends after {@link LOG_OFFSETS_MAX} offsets, even within a gap. Updates the partition's
- * `baseOffset` until its first message arrives.
+ * Converts the records of a request to plain batches and gap records, and splits them across the
+ * partition's last log and new logs. A log ends after {@link LOG_OFFSETS_MAX} offsets, even within
+ * a gap. Updates the partition's `baseOffset` until its first message arrives.
  *
  * @param options.bytesMax Payload size at which the next request starts a new log.
  * @param options.logsLeft Number of logs that the import can still create.
@@ -388,8 +403,9 @@ function* splitIntoLogs(
     end = offset + reader.offsets;
   }
   if (isEnd && !isEmpty && end < offset) {
-    // ⛔ M11: keep a trailing gap, or a running consumer would skip the messages that reuse its offsets. It ends with a
-    // marker, as after compaction, because consumers need a batch to reach the end.
+    // ⛔ M11: keep a trailing gap, or a running consumer would skip the messages that reuse its
+    // offsets. It ends with a marker, as after compaction, because consumers need a batch to reach
+    // the end.
     yield* skipTo(offset - 1, 1);
     const timestampMs = span.timestampMsMax;
     const marker = encodeGapMarker({ timestampMs, crc32c });

@@ -1,8 +1,9 @@
 /**
- * Validation of changes to topic settings. The settings are defined in `metadata/topic_settings.ts`.
+ * Validation of changes to topic settings. The settings are defined in
+ * `metadata/topic_settings.ts`.
  *
- * Metadata stores `replication.factor` and `fsync` as fields of the topic. Requests and descriptions list them with the
- * other settings.
+ * Metadata stores `replication.factor` and `fsync` as fields of the topic. Requests and
+ * descriptions list them with the other settings.
  *
  * @module
  */
@@ -19,7 +20,10 @@ import {
 import { TOPIC_SETTINGS, type TopicInfo, withSortedPolicies } from "../metadata/mod.ts";
 import type { NewTopic, TopicDescription } from "./broker_types.ts";
 
-/** @throws {InvalidSettingError} if a request's `min.insync.replicas` is above a majority of the replicas. */
+/**
+ * @throws {InvalidSettingError} if a request's `min.insync.replicas` is above a majority of the
+ * replicas.
+ */
 export function validateMinInSyncReplicas(requested: SettingChanges, replicas: number): void {
   const { name } = TOPIC_SETTINGS.minInSyncReplicas;
   const wanted = Number(requested[name] ?? 1);
@@ -31,7 +35,9 @@ export function validateMinInSyncReplicas(requested: SettingChanges, replicas: n
   );
 }
 
-/** Returns the lowest `flush.messages` and `flush.ms` that all of these `fsync` policies satisfy. */
+/**
+ * Returns the lowest `flush.messages` and `flush.ms` that all of these `fsync` policies satisfy.
+ */
 export function flushLimitsOf(policies: readonly FsyncPolicy[]): SettingValues {
   const ms = Math.max(
     ...policies.map((each) => each === "each" ? 0 : each === "none" ? Infinity : each.ms),
@@ -51,7 +57,9 @@ export function withSettings(settings: SettingChanges, changes: SettingChanges):
   return Object.fromEntries(kept.sort(([a], [b]) => a < b ? -1 : 1));
 }
 
-/** Whether a request would change the effect of any setting. The order of cleanup policies has none. */
+/**
+ * Whether a request would change the effect of any setting. The order of cleanup policies has none.
+ */
 export function changesSettings(settings: SettingChanges, changes: SettingChanges): boolean {
   const [before, after] = [withSettings(settings, {}), withSettings(settings, changes)];
   return JSON.stringify(withSortedPolicies(before)) !== JSON.stringify(withSortedPolicies(after));

@@ -9,7 +9,10 @@ import { CONFIRMED } from "../replication/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { PartitionChooser } from "./partition_chooser.ts";
 
-/** Returns a broker that rejects every request with `reason`. A node uses it while it starts or stops. */
+/**
+ * Returns a broker that rejects every request with `reason`. A node uses it while it starts or
+ * stops.
+ */
 export function unavailableBroker(reason: string): Broker {
   const error = new UnavailableError(reason);
   return rejecting<Broker>(error, {
@@ -52,7 +55,10 @@ export function unavailableBroker(reason: string): Broker {
   });
 }
 
-/** Makes every call except `served` throw `error`. For async calls, `authorizedBroker()` turns that into a rejection. */
+/**
+ * Makes every call except `served` throw `error`. For async calls, `authorizedBroker()` turns that
+ * into a rejection.
+ */
 function rejecting<Calls extends object>(error: Error, served: Partial<Calls> = {}): Calls {
   const refuse = () => {
     throw error;
@@ -62,7 +68,10 @@ function rejecting<Calls extends object>(error: Error, served: Partial<Calls> = 
   }) as Calls;
 }
 
-/** The calls that work after a storage failure. They include the reports, so that the console can show the failure. */
+/**
+ * The calls that work after a storage failure. They include the reports, so that the console can
+ * show the failure.
+ */
 const LOCAL_READS = [
   "allStatuses",
   "clients",
@@ -83,7 +92,8 @@ const LOCAL_READS = [
 ] as const satisfies readonly (keyof Broker)[];
 
 /**
- * Returns a broker for a node whose storage has failed. It serves local reads, and rejects other calls with `reason`.
+ * Returns a broker for a node whose storage has failed. It serves local reads, and rejects other
+ * calls with `reason`.
  *
  * @param isOnlyNode Whether the cluster has no other node for clients to use.
  */

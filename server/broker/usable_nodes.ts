@@ -1,10 +1,12 @@
 /**
- * Determines which nodes to advertise to clients: those that this node can reach, and those that it cannot reach but
- * that are evidently alive. For example:
+ * Determines which nodes to advertise to clients: those that this node can reach, and those that it
+ * cannot reach but that are evidently alive. For example:
  *
  * 1. A firewall separates nodes 2 and 3. Node 1 and the clients still reach both.
- * 2. Node 3 continues to lead its partitions if node 1 can't take them over, for example because it is impaired.
- * 3. Node 2 must not report these partitions as leaderless. Kafka clients would keep polling it for metadata.
+ * 2. Node 3 continues to lead its partitions if node 1 can't take them over, for example because it
+ *    is impaired.
+ * 3. Node 2 must not report these partitions as leaderless. Kafka clients would keep polling it for
+ *    metadata.
  *
  * @module
  */
@@ -22,14 +24,20 @@ export interface UsableNodesDeps {
   readonly metadata: { readonly state: Pick<MetadataState, "leads" | "partitions"> };
   /** Whether this node has recent contact with `node`. */
   readonly isLive: (node: number) => boolean;
-  /** Whether `node` has been unreachable for so long that a failover would have happened if it were down. */
+  /**
+   * Whether `node` has been unreachable for so long that a failover would have happened if it were
+   * down.
+   */
   readonly isLost: (node: number) => boolean;
 }
 
 /** The set of nodes that the broker and the group coordinator advertise to clients. */
 export class UsableNodes {
   readonly #deps: UsableNodesDeps;
-  /** Unreachable nodes that still lead a partition. They must be alive, or the partition would have failed over. */
+  /**
+   * Unreachable nodes that still lead a partition. They must be alive, or the partition would have
+   * failed over.
+   */
   #leading: ReadonlySet<number> = new Set();
   #checkedMs = -Infinity;
 

@@ -31,10 +31,16 @@ import {
   type UserInfo,
 } from "../metadata/mod.ts";
 
-/** Maximum salt length, in bytes. Kafka clients use 26. Metadata stores the salt, and each login transmits it. */
+/**
+ * Maximum salt length, in bytes. Kafka clients use 26. Metadata stores the salt, and each login
+ * transmits it.
+ */
 const SALT_BYTES_MAX = 256;
 
-/** Maximum SCRAM iteration count. Each login pays this cost, and a few slow logins would block all others. */
+/**
+ * Maximum SCRAM iteration count. Each login pays this cost, and a few slow logins would block all
+ * others.
+ */
 const ITERATIONS_MAX = 1_000_000;
 
 /** Maximum number of attempts to change credentials that other requests also change. */
@@ -44,7 +50,10 @@ const UPDATE_ATTEMPTS_MAX = 5;
 export interface UserChange {
   /** The new password. It replaces all credentials. */
   readonly password?: string;
-  /** SCRAM credentials that the client derived, instead of a password. Those of other mechanisms remain. */
+  /**
+   * SCRAM credentials that the client derived, instead of a password. Those of other mechanisms
+   * remain.
+   */
   readonly credentials?: readonly ScramCredential[];
   readonly quota?: Quota;
 }
@@ -63,28 +72,40 @@ export interface UserAdminDeps {
   readonly random: Random;
 }
 
-/** Administration of users and ACLs. A change takes effect on all nodes within a second, also on open connections. */
+/**
+ * Administration of users and ACLs. A change takes effect on all nodes within a second, also on
+ * open connections.
+ */
 export interface UserApi {
   /** Lists all users, and all other principals that have ACLs. */
   list(): Promise<readonly UserReport[]>;
   /**
-   * Creates or alters a user. Returns the result, because a caller that changes its own password can't query it
-   * afterwards. `mustBeNew` rejects an existing user.
+   * Creates or alters a user. Returns the result, because a caller that changes its own password
+   * can't query it afterwards. `mustBeNew` rejects an existing user.
    *
    * @throws {RejectedError}
    */
   put(name: string, change: UserChange, options?: { mustBeNew?: boolean }): Promise<UserReport>;
   /**
-   * Sets a new password, and keeps the current one and its sessions valid. With `null`, revokes that old password.
+   * Sets a new password, and keeps the current one and its sessions valid. With `null`, revokes
+   * that old password.
    *
    * @throws {RejectedError} if the user has no password, or would have three.
    */
   rotatePassword(name: string, password: string | null): Promise<UserReport>;
-  /** Removes one credential, and keeps the user and its ACLs. @throws {RejectedError} if there is no such credential. */
+  /**
+   * Removes one credential, and keeps the user and its ACLs.
+   * @throws {RejectedError} if there is no such credential.
+   */
   removeCredential(name: string, mechanism: ScramMechanism): Promise<void>;
-  /** Removes a user and its ACLs. @throws {RejectedError} for the last user, as that would disable authentication. */
+  /**
+   * Removes a user and its ACLs.
+   * @throws {RejectedError} for the last user, as that would disable authentication.
+   */
   remove(name: string): Promise<void>;
-  /** Adds and removes ACLs of a principal: `*`, `anonymous`, or a user, which need not exist yet. */
+  /**
+   * Adds and removes ACLs of a principal: `*`, `anonymous`, or a user, which need not exist yet.
+   */
   alterAcls(
     name: string,
     change: AclChange,
@@ -180,7 +201,10 @@ export class UserAdmin implements UserApi {
     await this.#updateCredentials(name, { update, quota: null });
   }
 
-  /** Retries after a concurrent change, because tools such as Terraform set both mechanisms in parallel. */
+  /**
+   * Retries after a concurrent change, because tools such as Terraform set both mechanisms in
+   * parallel.
+   */
   async #updateCredentials(
     name: string,
     { quota, update }: {
@@ -233,8 +257,9 @@ export class UserAdmin implements UserApi {
   }
 
   /**
-   * ⛔ Metadata version 3 turned six ACLs into `all`, and scripts still revoke them by their old names. Revoking all six
-   * therefore revokes `all`. Fewer can't narrow it, because two concurrent requests would grant each other's operation.
+   * ⛔ Metadata version 3 turned six ACLs into `all`, and scripts still revoke them by their old
+   * names. Revoking all six therefore revokes `all`. Fewer can't narrow it, because two concurrent
+   * requests would grant each other's operation.
    *
    * @throws {RejectedError} if `all` would still allow a revoked operation.
    */
@@ -269,7 +294,8 @@ export class UserAdmin implements UserApi {
   }
 
   /**
-   * Proposes a command that is rejected if applied twice. `Metadata.propose` resends it after a lost response.
+   * Proposes a command that is rejected if applied twice. `Metadata.propose` resends it after a
+   * lost response.
    *
    * @param isDone Whether the first attempt has taken effect.
    */
@@ -281,7 +307,10 @@ export class UserAdmin implements UserApi {
     }
   }
 
-  /** @param current Credentials whose salts to reuse. SCRAM sends the salt before it knows which password is used. */
+  /**
+   * @param current Credentials whose salts to reuse. SCRAM sends the salt before it knows which
+   * password is used.
+   */
   async #derive(
     password: string,
     current?: readonly ScramCredential[],

@@ -20,7 +20,10 @@ export interface AclBinding {
   readonly isPrefix: boolean;
 }
 
-/** A user's quotas. `null` means no limit, or the user's fair share of a resource with a global limit. */
+/**
+ * A user's quotas. `null` means no limit, or the user's fair share of a resource with a global
+ * limit.
+ */
 export interface Quota {
   /** The two byte rates and the connection count are enforced per node. */
   readonly producerByteRate: number | null;
@@ -72,7 +75,10 @@ export const OPERATION_CODES: Readonly<Record<Operation, number>> = {
 export const RESOURCES = ["topic", "group", "cluster", "transactionalId"] as const;
 /** The principal of unauthenticated clients. No user can have this name. */
 export const ANONYMOUS = "anonymous";
-/** Kafka's name for {@link ANONYMOUS}. ⛔ No user can have it, or ACLs meant for that user would need no login. */
+/**
+ * Kafka's name for {@link ANONYMOUS}. ⛔ No user can have it, or ACLs meant for that user would need
+ * no login.
+ */
 export const KAFKA_ANONYMOUS = "ANONYMOUS";
 /** The principal whose ACLs apply to all authenticated clients. No user can have this name. */
 export const EVERYONE = "*";
@@ -99,7 +105,8 @@ const ALLOWED: Readonly<Record<Operation, readonly Operation[]>> = {
 export function operationsAllowedBy(
   { operation, resource }: Pick<AclBinding, "operation" | "resource">,
 ): readonly Operation[] {
-  // ⛔ This was the form of `idempotentWrite` before metadata version 3, so it must not imply `describe`.
+  // ⛔ This was the form of `idempotentWrite` before metadata version 3, so it must not imply
+  // `describe`.
   return resource === "cluster" && operation === "write" ? [] : ALLOWED[operation];
 }
 
@@ -119,9 +126,14 @@ export function isUserName(name: string): boolean {
   return USER_NAME.test(name) && name !== ANONYMOUS && name !== KAFKA_ANONYMOUS;
 }
 
-/** The prefix of a principal that stands for a group in a token. ⛔ No client's own principal has it. */
+/**
+ * The prefix of a principal that stands for a group in a token. ⛔ No client's own principal has it.
+ */
 export const GROUP_PREFIX = "group:";
-/** Follows the name in the `Caller.grantee` of an external identity, and separates its groups. No principal has it. */
+/**
+ * Follows the name in the `Caller.grantee` of an external identity, and separates its groups. No
+ * principal has it.
+ */
 export const GRANTEE_SEPARATOR = "\n";
 
 const PRINCIPAL_BYTES_MAX = 255;
@@ -130,7 +142,10 @@ export const PRINCIPAL_RULE =
   `a principal must have 1 to ${PRINCIPAL_BYTES_MAX} bytes, contain no control characters, ` +
   `not start with "@" or a space, and not be "${KAFKA_ANONYMOUS}"`;
 
-/** Whether `name` can have ACLs. The state machine calls it, so it must not depend on the runtime's Unicode version. */
+/**
+ * Whether `name` can have ACLs. The state machine calls it, so it must not depend on the runtime's
+ * Unicode version.
+ */
 export function isPrincipal(name: string): boolean {
   return /^(?![@ ])[^\p{Cc}\p{Cs}\ufeff]+$/u.test(name) && name !== KAFKA_ANONYMOUS &&
     new TextEncoder().encode(name).length <= PRINCIPAL_BYTES_MAX;
@@ -141,11 +156,15 @@ export function isExternalPrincipal(name: string): boolean {
   return isPrincipal(name) && !isUserName(name) && !RESERVED_PRINCIPALS.includes(name);
 }
 
-/** The warning before a principal gets its first password, in a cluster with client certificates. */
+/**
+ * The warning before a principal gets its first password, in a cluster with client certificates.
+ */
 export const PASSWORD_ENDS_CERTIFICATE =
   "Once it has a password, a client certificate with this name no longer logs in.";
 
-/** Says how the clients of a principal log in, unless it has a password. Returns `null` if none can. */
+/**
+ * Says how the clients of a principal log in, unless it has a password. Returns `null` if none can.
+ */
 export function otherLoginOf(
   name: string,
   { hasClientCa = false, issuers = [] }: { hasClientCa?: boolean; issuers?: readonly string[] },

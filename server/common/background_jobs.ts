@@ -1,10 +1,11 @@
 /**
- * Health tracking for a node's background jobs, that is, all work that no client waits for. A job records the outcome
- * of each attempt here. This module logs failures and recoveries, detects stalled attempts, and provides the status for
- * the metrics and `walrus cli check`.
+ * Health tracking for a node's background jobs, that is, all work that no client waits for. A job
+ * records the outcome of each attempt here. This module logs failures and recoveries, detects
+ * stalled attempts, and provides the status for the metrics and `walrus cli check`.
  *
- * A job may work on many *subjects*, such as partitions. Each subject fails and recovers independently, so a success
- * for one does not mask the failure of another. The subject "" stands for the entire job.
+ * A job may work on many *subjects*, such as partitions. Each subject fails and recovers
+ * independently, so a success for one does not mask the failure of another. The subject "" stands
+ * for the entire job.
  *
  * | state     | when                                                                       |
  * | --------- | -------------------------------------------------------------------------- |
@@ -18,38 +19,66 @@
 import { Backoff, type Clock, type Logger, ObjectStoreError, type Timer } from "../../world/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
-/** Default grace period, in milliseconds. It exceeds the duration of a failover or a node restart. */
+/**
+ * Default grace period, in milliseconds. It exceeds the duration of a failover or a node restart.
+ */
 const GRACE_MS_DEFAULT = 60_000;
 const STALLED_AFTER_MS_DEFAULT = 600_000;
-/** Minimum interval between warnings about one job, in milliseconds. The log may be on the disk that is full. */
+/**
+ * Minimum interval between warnings about one job, in milliseconds. The log may be on the disk that
+ * is full.
+ */
 const WARNING_INTERVAL_MS = 300_000;
-/** Shorter minimum interval that applies after a recovery, so that a new problem is logged sooner. */
+/**
+ * Shorter minimum interval that applies after a recovery, so that a new problem is logged sooner.
+ */
 const WARNING_INTERVAL_AFTER_RECOVERY_MS = 30_000;
 /** Maximum number of subjects whose failures a job tracks. Further failures are only counted. */
 const SUBJECTS_MAX = 20_000;
-/** Maximum length of a reported error, in characters. An error may quote another server's response. */
+/**
+ * Maximum length of a reported error, in characters. An error may quote another server's response.
+ */
 const ERROR_LENGTH_MAX = 500;
 
 /** The static description of a job. */
 export interface JobDefinition {
-  /** Name in kebab-case. It is a Prometheus label, and needs a row in docs/operating/background-jobs.md. */
+  /**
+   * Name in kebab-case. It is a Prometheus label, and needs a row in
+   * docs/operating/background-jobs.md.
+   */
   readonly name: string;
-  /** The consequence of a failure, as a clause: "segments are not offloaded". It must not name a topic. */
+  /**
+   * The consequence of a failure, as a clause: "segments are not offloaded". It must not name a
+   * topic.
+   */
   readonly impact: string;
   /** What the operator should do, as a sentence without the final period. */
   readonly advice: string;
-  /** Severity of a problem in `walrus cli check`, which fails for all but `note`. Default: `warning`. */
+  /**
+   * Severity of a problem in `walrus cli check`, which fails for all but `note`. Default:
+   * `warning`.
+   */
   readonly severity?: "error" | "warning" | "note";
-  /** How long failures must persist before the job is `failing`, in milliseconds. 0: immediately. Default: 60 s. */
+  /**
+   * How long failures must persist before the job is `failing`, in milliseconds. 0: immediately.
+   * Default: 60 s.
+   */
   readonly graceMs?: number;
-  /** Time without progress after which an attempt is stalled, in milliseconds. Default: 10 minutes. */
+  /**
+   * Time without progress after which an attempt is stalled, in milliseconds. Default: 10 minutes.
+   */
   readonly stalledAfterMs?: number;
 }
 
-/** The status of a background job. Counters start at node startup. Timestamps are Unix time in milliseconds. */
+/**
+ * The status of a background job. Counters start at node startup. Timestamps are Unix time in
+ * milliseconds.
+ */
 export interface BackgroundJobReport {
   name: string;
-  /** Transient failures leave a job `ok`. A job is `stalled` if a running attempt makes no progress. */
+  /**
+   * Transient failures leave a job `ok`. A job is `stalled` if a running attempt makes no progress.
+   */
   state: "ok" | "failing" | "stalled";
   successes: number;
   failures: number;
@@ -101,7 +130,10 @@ interface JobDeps {
   readonly logger: Logger;
 }
 
-/** The registry of a node's jobs. The node owns it, and passes it to each component that has background work. */
+/**
+ * The registry of a node's jobs. The node owns it, and passes it to each component that has
+ * background work.
+ */
 export class BackgroundJobs {
   readonly #deps: JobDeps;
   readonly #jobs: Map<string, { job: BackgroundJob; history: History }> = new Map();
@@ -136,8 +168,9 @@ export class BackgroundJobs {
   }
 
   /**
-   * Adds a job. An earlier job with the same name is stopped, and the new one inherits its counters. A component that
-   * exists only while the node has some role can thus register its jobs on creation, and stop them when the role ends.
+   * Adds a job. An earlier job with the same name is stopped, and the new one inherits its
+   * counters. A component that exists only while the node has some role can thus register its jobs
+   * on creation, and stop them when the role ends.
    */
   register(definition: JobDefinition): BackgroundJob {
     const earlier = this.#jobs.get(definition.name);
@@ -149,7 +182,10 @@ export class BackgroundJobs {
     return job;
   }
 
-  /** Logs failing and stalled jobs. Housekeeping calls this periodically, because a stalled job triggers no event. */
+  /**
+   * Logs failing and stalled jobs. Housekeeping calls this periodically, because a stalled job
+   * triggers no event.
+   */
   logProblems(): void {
     for (const { job } of this.#jobs.values()) job.logProblem();
   }
@@ -166,8 +202,9 @@ export class BackgroundJobs {
 }
 
 /**
- * One job. Use {@link every} for a periodic job, {@link run} for a job with its own schedule, and {@link track} if the
- * caller needs the result or the error. If the outcome is a value, use {@link succeeded} and {@link failed}.
+ * One job. Use {@link every} for a periodic job, {@link run} for a job with its own schedule, and
+ * {@link track} if the caller needs the result or the error. If the outcome is a value, use
+ * {@link succeeded} and {@link failed}.
  */
 export class BackgroundJob {
   readonly #definition: Required<JobDefinition>;
@@ -180,7 +217,10 @@ export class BackgroundJob {
   readonly #attempts: Set<Attempt> = new Set();
   /** The attempts that cover the entire job (subject ""). */
   readonly #passes: Set<Attempt> = new Set();
-  /** Time of the first failure since any subject last succeeded. Valid only while `#failures` is not empty. */
+  /**
+   * Time of the first failure since any subject last succeeded. Valid only while `#failures` is not
+   * empty.
+   */
   #allFailSinceMs = Infinity;
   #timer: Timer | null = null;
   /** Whether a warning was logged and the recovery has not been logged yet. */
@@ -209,12 +249,18 @@ export class BackgroundJob {
     });
   }
 
-  /** Runs one attempt and records its outcome. Attempts may overlap. Resolves with `true` if `work` succeeded. */
+  /**
+   * Runs one attempt and records its outcome. Attempts may overlap. Resolves with `true` if `work`
+   * succeeded.
+   */
   run(work: () => unknown, subject = ""): Promise<boolean> {
     return this.track((async () => await work())(), subject).then(() => true, () => false);
   }
 
-  /** Records the outcome of an attempt in progress. Returns `work` itself, whose rejection the caller must handle. */
+  /**
+   * Records the outcome of an attempt in progress. Returns `work` itself, whose rejection the
+   * caller must handle.
+   */
   track<T>(work: Promise<T>, subject = ""): Promise<T> {
     const attempt = { subject, progressMs: this.#clock.nowMs() };
     this.#attempts.add(attempt);
@@ -235,13 +281,19 @@ export class BackgroundJob {
     return this.#attempts.size > 0;
   }
 
-  /** Records progress for all running attempts, so they are not stalled. Long-running work calls it after each step. */
+  /**
+   * Records progress for all running attempts, so they are not stalled. Long-running work calls it
+   * after each step.
+   */
   progressed(): void {
     const nowMs = this.#clock.nowMs();
     for (const attempt of this.#attempts) attempt.progressMs = nowMs;
   }
 
-  /** Records a success. A pass over all subjects ("") is not counted as a success while any subject has a failure. */
+  /**
+   * Records a success. A pass over all subjects ("") is not counted as a success while any subject
+   * has a failure.
+   */
   succeeded(subject = ""): void {
     if (this.#isStopped) return;
     this.#failures.delete(subject);
@@ -262,8 +314,8 @@ export class BackgroundJob {
     const nowMs = this.#clock.nowMs();
     this.#history.failures++;
     this.#history.lastError = { atMs: nowMs, subject, error };
-    // Also track how long all subjects have been failing. With thousands of subjects, hours may pass before any single
-    // subject is retried.
+    // Also track how long all subjects have been failing. With thousands of subjects, hours may
+    // pass before any single subject is retried.
     if (this.#failures.size === 0 || this.#allFailSinceMs > nowMs) this.#allFailSinceMs = nowMs;
     const { count = 0, firstMs = nowMs } = this.#failures.get(subject) ?? {};
     if (count > 0 || this.#failures.size < SUBJECTS_MAX) {
@@ -286,8 +338,9 @@ export class BackgroundJob {
   }
 
   /**
-   * Whether the next attempt for a subject must wait. After the n-th consecutive failure the backoff is
-   * `stepMs` × (2^(n − 1) − 1), so the first retry is not delayed. The exponent is at most `doublingsMax`.
+   * Whether the next attempt for a subject must wait. After the n-th consecutive failure the
+   * backoff is `stepMs` × (2^(n − 1) − 1), so the first retry is not delayed. The exponent is at
+   * most `doublingsMax`.
    */
   isBackingOff(
     subject: string,
@@ -295,14 +348,16 @@ export class BackgroundJob {
   ): boolean {
     const failure = this.#failures.get(subject);
     if (failure === undefined) return false;
-    // No jitter: the caller polls on every step, and drawing a new delay each time would defeat the backoff.
+    // No jitter: the caller polls on every step, and drawing a new delay each time would defeat the
+    // backoff.
     const backoff = new Backoff({ minMs: stepMs, maxMs: stepMs * 2 ** doublingsMax });
     return this.#clock.nowMs() < failure.lastMs + backoff.ceilingMs(failure.count) - stepMs;
   }
 
   /**
-   * Clears the failures of subjects that need no further attempt, such as partitions that were deleted or have a new
-   * leader. Otherwise they would be reported as failing forever. A failure of the entire job is not cleared.
+   * Clears the failures of subjects that need no further attempt, such as partitions that were
+   * deleted or have a new leader. Otherwise they would be reported as failing forever. A failure of
+   * the entire job is not cleared.
    */
   retain(isPending: (subject: string) => boolean): void {
     for (const subject of this.#failures.keys()) {
@@ -317,13 +372,19 @@ export class BackgroundJob {
     this.#maybeLogRecovery();
   }
 
-  /** Clears all failures and running attempts. Call it when the node loses the role that the job needs. */
+  /**
+   * Clears all failures and running attempts. Call it when the node loses the role that the job
+   * needs.
+   */
   reset(): void {
     this.#forgetAll();
     this.#maybeLogRecovery();
   }
 
-  /** Stops {@link every} and ignores all later outcomes, because aborted work does not count as failed. */
+  /**
+   * Stops {@link every} and ignores all later outcomes, because aborted work does not count as
+   * failed.
+   */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -368,7 +429,8 @@ export class BackgroundJob {
       problem: problem && {
         severity,
         impact,
-        // Prefer the object store's more specific advice, for example about its encryption settings.
+        // Prefer the object store's more specific advice, for example about its encryption
+        // settings.
         advice: (problem.error instanceof ObjectStoreError && problem.error.advice) || advice,
         forMs: Math.round(nowMs - problem.sinceMs),
         subjects: Math.max(1, this.#failing.size),
@@ -387,7 +449,8 @@ export class BackgroundJob {
     }
     if (this.#isStopped) return null;
     const limitMs = this.#clock.nowMs() - this.#definition.stalledAfterMs;
-    // Report the innermost (last) attempt: a subject is more specific than the pass that waits for it.
+    // Report the innermost (last) attempt: a subject is more specific than the pass that waits for
+    // it.
     const stalled = [...this.#attempts].findLast(({ progressMs }) => progressMs <= limitMs);
     if (stalled === undefined) return null;
     return { state: "stalled", subject: stalled.subject, sinceMs: stalled.progressMs };

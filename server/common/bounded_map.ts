@@ -4,7 +4,10 @@
  * @module
  */
 
-/** Evicts its oldest entry when it grows beyond `sizeMax`. Iteration goes from the oldest entry to the newest. */
+/**
+ * Evicts its oldest entry when it grows beyond `sizeMax`. Iteration goes from the oldest entry to
+ * the newest.
+ */
 export class BoundedMap<Key, Value> extends Map<Key, Value> {
   readonly #sizeMax: number;
 

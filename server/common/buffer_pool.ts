@@ -1,6 +1,6 @@
 /**
- * Reusable buffers for reads and responses. V8 counts new buffers toward its next full collection, so a node that
- * allocates one per read collects its entire heap several times a second.
+ * Reusable buffers for reads and responses. V8 counts new buffers toward its next full collection,
+ * so a node that allocates one per read collects its entire heap several times a second.
  *
  * @module
  */
@@ -11,11 +11,20 @@ import { bisect, type Clock } from "../../world/mod.ts";
 const POOLED_BYTES_MIN = 88;
 /** The buffer sizes, in bytes. Each is less than 1.5 times the previous one. */
 const SIZE_CLASSES = Array.from({ length: 14 }, (_, shift) => [128 << shift, 176 << shift]).flat();
-/** Size of the largest pooled buffer, in bytes. It fits a read of 1 MiB plus the rest of its first and last frames. */
+/**
+ * Size of the largest pooled buffer, in bytes. It fits a read of 1 MiB plus the rest of its first
+ * and last frames.
+ */
 export const POOLED_BYTES_MAX: number = SIZE_CLASSES.at(-1)!;
-/** Bounds of the limit on idle buffers, in bytes. The lower one serves the reads whose results are copied at once. */
+/**
+ * Bounds of the limit on idle buffers, in bytes. The lower one serves the reads whose results are
+ * copied at once.
+ */
 const IDLE_BYTES = { min: 8 * POOLED_BYTES_MAX, max: 32 * POOLED_BYTES_MAX } as const;
-/** Maximum number of idle buffers of one size. Each also uses heap, and eviction from a long array takes seconds. */
+/**
+ * Maximum number of idle buffers of one size. Each also uses heap, and eviction from a long array
+ * takes seconds.
+ */
 const IDLE_PER_CLASS_MAX = 2048;
 /** Idle time after which a buffer is dropped at the next release, in milliseconds. */
 const IDLE_MS_MAX = 60_000;
@@ -28,7 +37,10 @@ export interface BufferLease {
   readonly release: () => void;
 }
 
-/** Owns a node's idle read and response buffers. A lease that is never released is left to the garbage collector. */
+/**
+ * Owns a node's idle read and response buffers. A lease that is never released is left to the
+ * garbage collector.
+ */
 export class BufferPool {
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #spareBytes: () => number;
@@ -38,13 +50,18 @@ export class BufferPool {
   /** No idle buffer was released before this time. */
   #oldestMs = -Infinity;
 
-  /** @param spareBytes Returns the unreserved part of the memory pool. Idle buffers may occupy it. */
+  /**
+   * @param spareBytes Returns the unreserved part of the memory pool. Idle buffers may occupy it.
+   */
   constructor(clock: Pick<Clock, "nowMs">, spareBytes: () => number) {
     this.#clock = clock;
     this.#spareBytes = spareBytes;
   }
 
-  /** Leases a buffer of exactly `lengthBytes`. The underlying memory is less than 1.5 times as large. */
+  /**
+   * Leases a buffer of exactly `lengthBytes`. The underlying memory is less than 1.5 times as
+   * large.
+   */
   lease(lengthBytes: number): BufferLease {
     if (lengthBytes < POOLED_BYTES_MIN || lengthBytes > POOLED_BYTES_MAX) {
       return { bytes: new Uint8Array(lengthBytes), release: doNothing };

@@ -1,5 +1,6 @@
 /**
- * Measures a node's work for its clients, as evidence of its health (docs/internals/impaired-nodes.md).
+ * Measures a node's work for its clients, as evidence of its health
+ * (docs/internals/impaired-nodes.md).
  *
  * @module
  */
@@ -18,7 +19,10 @@ export interface WorkSample {
   readonly waitMs: number;
 }
 
-/** Owns the counters of the next sample. Connections and writers update them, and `NodeHealth` takes them. */
+/**
+ * Owns the counters of the next sample. Connections and writers update them, and `NodeHealth` takes
+ * them.
+ */
 export class ClientWork {
   #appendMs = 0;
   #clientBytes = 0;

@@ -5,8 +5,8 @@
  */
 
 /**
- * Visits all items, at most `concurrency` at a time. After the first failure it starts no new visit, and throws that
- * error once the visits in progress have finished.
+ * Visits all items, at most `concurrency` at a time. After the first failure it starts no new
+ * visit, and throws that error once the visits in progress have finished.
  */
 export async function forEachConcurrently<T>(
   items: Iterable<T> | AsyncIterable<T>,

@@ -1,5 +1,6 @@
 /**
- * A node's configuration, the table of node settings, and the timeouts and limits that depend on each other.
+ * A node's configuration, the table of node settings, and the timeouts and limits that depend on
+ * each other.
  *
  * @module
  */
@@ -27,7 +28,9 @@ import type { ClientCertificateConfig, IssuerConfig } from "./external_identity.
 /** The decoded values of {@link NODE_SETTINGS}. */
 export type NodeSettingValues = ValuesOf<typeof NODE_SETTINGS>;
 
-/** The settings that components read from `NodeConfig`. They read all others from `NodeSettings`. */
+/**
+ * The settings that components read from `NodeConfig`. They read all others from `NodeSettings`.
+ */
 type RequiredSetting =
   | "durability"
   | "failureTimeoutMs"
@@ -37,14 +40,20 @@ type RequiredSetting =
   | "repairAfterMs"
   | "replicationFactor";
 
-/** The configuration that `startNode` takes along with its `World`. Includes the static values of node settings. */
+/**
+ * The configuration that `startNode` takes along with its `World`. Includes the static values of
+ * node settings.
+ */
 export interface NodeConfig
   extends
     Pick<NodeSettingValues, RequiredSetting>,
     Partial<Omit<NodeSettingValues, RequiredSetting>> {
   /** Node id, from 1 to 2^31 − 1. Unique in the cluster. */
   nodeId: number;
-  /** Whether the operator specified no id. An empty data directory may then replace that of any node. */
+  /**
+   * Whether the operator specified no id. An empty data directory may then replace that of any
+   * node.
+   */
   isNodeIdImplicit?: boolean;
   /** Listen address for inter-node traffic. Port 0 selects an ephemeral port. */
   raft: Address;
@@ -56,47 +65,83 @@ export interface NodeConfig
   clients: readonly ClientListenerConfig[];
   /** The node's data center or rack. Replicas are spread across zones. Default: none. */
   zone?: string;
-  /** The node's host. Replicas are spread across hosts. Default: the node is assumed to have a dedicated host. */
+  /**
+   * The node's host. Replicas are spread across hosts. Default: the node is assumed to have a
+   * dedicated host.
+   */
   machine?: string;
   /** Whether appends over the text protocol also auto-create topics. Default: false. */
   isAutoCreateForText?: boolean;
-  /** Address of any member of the cluster to join. If `null`, an empty data directory bootstraps a new cluster. */
+  /**
+   * Address of any member of the cluster to join. If `null`, an empty data directory bootstraps a
+   * new cluster.
+   */
   join: Address | null;
   /**
-   * Further members, tried round-robin with `join`. ⛔ Without `join`, a node with an empty disk bootstraps a cluster
-   * only if all of these addresses report that they belong to no cluster. Without this check, a member that has
-   * lost its disk would create a second cluster.
+   * Further members, tried round-robin with `join`. ⛔ Without `join`, a node with an empty disk
+   * bootstraps a cluster only if all of these addresses report that they belong to no cluster.
+   * Without this check, a member that has lost its disk would create a second cluster.
    */
   otherMembers?: readonly Address[];
-  /** Time to wait for an existing cluster to connect before bootstrapping a new one, in milliseconds. Default: 0. */
+  /**
+   * Time to wait for an existing cluster to connect before bootstrapping a new one, in
+   * milliseconds. Default: 0.
+   */
   bootstrapWaitMs?: number;
-  /** Segment size if neither `segment.bytes` nor `log.segment.bytes` is set. Not a setting: only tests lower it. */
+  /**
+   * Segment size if neither `segment.bytes` nor `log.segment.bytes` is set. Not a setting: only
+   * tests lower it.
+   */
   maxSegmentBytes: number;
-  /** A smaller message limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
+  /**
+   * A smaller message limit for segments that `PUT` appends to, as in the original Walrus. Default:
+   * none.
+   */
   maxTextSegmentEntries?: number;
-  /** The cluster settings given at startup. The values in effect are in metadata (cluster_settings.ts). */
+  /**
+   * The cluster settings given at startup. The values in effect are in metadata
+   * (cluster_settings.ts).
+   */
   clusterSettings?: SettingValues;
   /** Memory budget of the process, in bytes (memory_budget.ts). Default: 4 GiB. */
   memoryBytes?: number;
-  /** The passwords that authenticate clients and other nodes. They can change at run time. Default: none. */
+  /**
+   * The passwords that authenticate clients and other nodes. They can change at run time. Default:
+   * none.
+   */
   passwords?: Passwords;
   /** The providers whose tokens authenticate clients. Default: none. */
   issuers?: readonly IssuerConfig[];
   /** Default: certificates are no logins. */
   clientCertificates?: ClientCertificateConfig | undefined;
-  /** Returns the expiry time of the current TLS certificate in Unix milliseconds, or `null` without TLS. */
+  /**
+   * Returns the expiry time of the current TLS certificate in Unix milliseconds, or `null` without
+   * TLS.
+   */
   certificateExpiryMs?: () => number | null;
   /** Returns the resident memory of the process, in bytes. */
   residentBytes?: () => number;
-  /** Whether a host is a trusted proxy that may report its clients' addresses. Default: no host is trusted. */
+  /**
+   * Whether a host is a trusted proxy that may report its clients' addresses. Default: no host is
+   * trusted.
+   */
   isProxy?: (host: string) => boolean;
-  /** Lets a node with an empty disk join a cluster that has users (membership/cluster_keys.ts). Default: none. */
+  /**
+   * Lets a node with an empty disk join a cluster that has users (membership/cluster_keys.ts).
+   * Default: none.
+   */
   joinToken?: string;
   /** Loads the web console's files on the first request for them. Default: no console. */
   loadConsole?: () => Promise<ConsoleFiles>;
-  /** The owner token, which grants superuser access to this node. Store it only in the data directory. */
+  /**
+   * The owner token, which grants superuser access to this node. Store it only in the data
+   * directory.
+   */
   localToken?: string;
-  /** Whether metrics can be scraped without authentication. Default: only while there are no users or passwords. */
+  /**
+   * Whether metrics can be scraped without authentication. Default: only while there are no users
+   * or passwords.
+   */
   hasPublicMetrics?: boolean;
   /** The origins whose pages may call the HTTP API. Default: none. */
   allowedOrigins?: readonly string[];
@@ -127,15 +172,27 @@ export interface ClientListenerConfig {
 /** See {@link NodeConfig.bounds}. Omitted limits use their defaults. */
 export interface NodeBounds {
   storage?: Partial<StorageLimits>;
-  /** Reserved disk space, in bytes (storage/writing/reserve.ts). There is none if only `storage` is set. */
+  /**
+   * Reserved disk space, in bytes (storage/writing/reserve.ts). There is none if only `storage` is
+   * set.
+   */
   reserve?: { bytes: number; aheadBytes: { min: number; max: number } };
   /** Number of metadata log entries between snapshots. */
   raftSnapshotEntries?: number;
-  /** Maximum size of the records in one replication message, in bytes. A single large append may exceed it. */
+  /**
+   * Maximum size of the records in one replication message, in bytes. A single large append may
+   * exceed it.
+   */
   messageBytes?: number;
-  /** Payload bytes between two snapshots of the producer state in a segment's log (leader/batch_appender.ts). */
+  /**
+   * Payload bytes between two snapshots of the producer state in a segment's log
+   * (leader/batch_appender.ts).
+   */
   producersEveryBytes?: number;
-  /** An append above this size is sent before its predecessor commits (partitions/append/partition_queue.ts). */
+  /**
+   * An append above this size is sent before its predecessor commits
+   * (partitions/append/partition_queue.ts).
+   */
   earlyGroupBytes?: number;
   /** Retention of tombstones in the offsets topic, in milliseconds. */
   offsetTombstoneMs?: number;
@@ -152,7 +209,9 @@ export interface NodeBounds {
 
 /** Thresholds for moving sealed segments to balance disk usage (repair/rebalancer.ts). */
 export interface RebalanceBounds {
-  /** How long the set of nodes must have been stable, in milliseconds. Default: `balanceAfterMs`. */
+  /**
+   * How long the set of nodes must have been stable, in milliseconds. Default: `balanceAfterMs`.
+   */
   afterMs?: number;
   /** Minimum difference between two nodes that triggers a move, in bytes. */
   imbalanceBytesMin?: number;
@@ -160,27 +219,44 @@ export interface RebalanceBounds {
 
 /** Timeouts and size limits of the backup. backup/backup.ts has the defaults. */
 export interface BucketBounds {
-  /** Maximum duration of a backup cycle (ms). ⛔ A longer one writes no restore point; garbage collection needs that. */
+  /**
+   * Maximum duration of a backup cycle (ms). ⛔ A longer one writes no restore point; garbage
+   * collection needs that.
+   */
   readonly cycleMsMax: number;
   readonly sweepEveryMs: number;
-  /** Time without a response or upload from a partition after which restore points proceed without it (ms). */
+  /**
+   * Time without a response or upload from a partition after which restore points proceed without
+   * it (ms).
+   */
   readonly silentMs: number;
-  /** Minimum size of a chunk that gets its own object, in bytes. The daily rewrite uses less (backup/uploads.ts). */
+  /**
+   * Minimum size of a chunk that gets its own object, in bytes. The daily rewrite uses less
+   * (backup/uploads.ts).
+   */
   readonly pieceBytes: number;
   /** Approximate maximum size of a tail object that several partitions share, in bytes. */
   readonly sharedBytes: number;
   readonly blockBytes: number;
-  /** Maximum number of sealed segments that a cycle uploads. With a larger backlog, the cycle waits. */
+  /**
+   * Maximum number of sealed segments that a cycle uploads. With a larger backlog, the cycle waits.
+   */
   readonly sealedUploadsMax: number;
   /** Maximum number of objects whose records one verification reads. */
   readonly sampleObjectsMax: number;
-  /** Minimum number of adjacent offloaded segments to combine into a manifest, unless fewer fill one. At least 2. */
+  /**
+   * Minimum number of adjacent offloaded segments to combine into a manifest, unless fewer fill
+   * one. At least 2.
+   */
   readonly foldEntriesMin: number;
   /** Maximum number of segments in a new manifest. */
   readonly manifestSegmentsMax: number;
 }
 
-/** Size limits of the delay lists: sorted on-disk indexes of a queue's delayed messages (queues/delay_lists.ts). */
+/**
+ * Size limits of the delay lists: sorted on-disk indexes of a queue's delayed messages
+ * (queues/delay_lists.ts).
+ */
 export interface ListBounds {
   /** Number of delayed messages above which they are written to a delay list. */
   readonly runsDelayed: number;
@@ -198,35 +274,43 @@ export const REPLICATION_FACTOR_MAX = 7;
 export const PARTITIONS_MAX = 10_000;
 /**
  * Upper bound of `maxFrameBytes`. Nodes replicate a client's append as one unit
- * (replication/segment/whole_batch_read.ts). If it did not fit in an inter-node message, its segment and all later ones
- * could never be sealed.
+ * (replication/segment/whole_batch_read.ts). If it did not fit in an inter-node message, its
+ * segment and all later ones could never be sealed.
  */
 export const MAX_FRAME_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum payload size of the response to one inter-node consume or fetch, in bytes. */
 export const READ_BYTES_MAX = 1024 * 1024;
 /**
- * Maximum body size of an inter-node message: the largest client frame (16 MiB), plus headroom for headers and for
- * preceding records.
+ * Maximum body size of an inter-node message: the largest client frame (16 MiB), plus headroom for
+ * headers and for preceding records.
  */
 export const MAX_BODY_BYTES: number = 18 * 1024 * 1024;
 /** Maximum overhead of an inter-node message for the topic, positions and lengths, in bytes. */
 const MESSAGE_HEAD_BYTES_MAX = 1024;
 /**
- * Maximum size of an append, in bytes of encoded records. One inter-node message must hold the append, up to
- * {@link READ_BYTES_MAX} of preceding records, and the later appends that share its last frame
- * (replication/segment/whole_batch_read.ts).
+ * Maximum size of an append, in bytes of encoded records. One inter-node message must hold the
+ * append, up to {@link READ_BYTES_MAX} of preceding records, and the later appends that share its
+ * last frame (replication/segment/whole_batch_read.ts).
  */
 export const APPEND_BYTES_MAX: number = MAX_BODY_BYTES - READ_BYTES_MAX -
   DEFAULT_LIMITS.frameBytesTarget - MESSAGE_HEAD_BYTES_MAX;
-/** `bootstrapWaitMs` for a cluster on several hosts. Nodes retry a connection to a peer within four seconds. */
+/**
+ * `bootstrapWaitMs` for a cluster on several hosts. Nodes retry a connection to a peer within four
+ * seconds.
+ */
 export const BOOTSTRAP_WAIT_MS = 5000;
-/** `bootstrapWaitMs` on a single host, where nodes reconnect much more often (`LOOPBACK_BACKOFF`). */
+/**
+ * `bootstrapWaitMs` on a single host, where nodes reconnect much more often (`LOOPBACK_BACKOFF`).
+ */
 export const BOOTSTRAP_WAIT_LOOPBACK_MS = 500;
-/** Interval for rechecking an expired lease, in milliseconds. Metadata changes also trigger a check. */
+/**
+ * Interval for rechecking an expired lease, in milliseconds. Metadata changes also trigger a check.
+ */
 export const LEASE_CHECK_MS = 100;
 /**
- * Maximum time that a request waits for a leader, a seal or a quorum, in milliseconds. With the default
- * `failure.timeout.ms`, it outlasts a failover. It doesn't scale with that setting, because clients have timeouts too.
+ * Maximum time that a request waits for a leader, a seal or a quorum, in milliseconds. With the
+ * default `failure.timeout.ms`, it outlasts a failover. It doesn't scale with that setting, because
+ * clients have timeouts too.
  */
 export const REQUEST_TIMEOUT_MS = 5000;
 /** Timeout for another node to read or copy a complete segment, in milliseconds. */
@@ -244,7 +328,10 @@ const SCRUB_RATE: SettingType<number | "auto"> = {
   encode: (value) => value === "auto" ? value : RATE.encode(value),
 };
 
-/** Minimum replication factor of the offsets topic. All groups and transactions stop if it is unavailable. */
+/**
+ * Minimum replication factor of the offsets topic. All groups and transactions stop if it is
+ * unavailable.
+ */
 export const INTERNAL_REPLICATION_FACTOR_MIN = 3;
 
 const INTERNAL_REPLICATION_FACTOR = {
@@ -258,10 +345,12 @@ const INTERNAL_REPLICATION_FACTOR = {
 };
 
 /**
- * The node settings. `walrus serve` reads each from `--config` or its environment variable, and stores it under its key
- * in {@link NodeConfig}. Kafka's config APIs can change a setting at run time unless it is read-only.
+ * The node settings. `walrus serve` reads each from `--config` or its environment variable, and
+ * stores it under its key in {@link NodeConfig}. Kafka's config APIs can change a setting at run
+ * time unless it is read-only.
  *
- * ⛔ Nodes may differ in these settings. A setting that decides how long shared data exists is a cluster setting.
+ * ⛔ Nodes may differ in these settings. A setting that decides how long shared data exists is a
+ * cluster setting.
  */
 export const NODE_SETTINGS = defineSettings("node", {
   autoCreateTopics: {
@@ -315,7 +404,8 @@ export const NODE_SETTINGS = defineSettings("node", {
   maxSegmentEntries: {
     name: "max.segment.entries",
     type: integer(1),
-    // A compressed batch can hold several messages per byte. This default keeps a segment well below 2^31 offsets.
+    // A compressed batch can hold several messages per byte. This default keeps a segment well
+    // below 2^31 offsets.
     default: 1_000_000_000,
     description:
       "Number of messages at which a segment is sealed. If unset, segments that PUT writes to are sealed at 1000000.",
@@ -410,7 +500,8 @@ export const NODE_SETTINGS = defineSettings("node", {
 });
 
 /**
- * Asserts that the configuration is consistent. The CLI has already validated the flags, so a failure is a bug.
+ * Asserts that the configuration is consistent. The CLI has already validated the flags, so a
+ * failure is a bug.
  */
 export function checkConfig(config: NodeConfig): void {
   assert(config.nodeId >= 1 && config.nodeId <= NODE_ID_MAX, "the node id is in range");

@@ -1,5 +1,6 @@
 /**
- * The errors that callers handle: their classes, their stable codes, and the mapping from codes to `ERR` messages.
+ * The errors that callers handle: their classes, their stable codes, and the mapping from codes to
+ * `ERR` messages.
  *
  * @module
  */
@@ -34,7 +35,10 @@ export class UnknownTopicError extends Error {
   }
 }
 
-/** This node cannot append to the segment: it has no lease, is not the leader, or the segment is closed. */
+/**
+ * This node cannot append to the segment: it has no lease, is not the leader, or the segment is
+ * closed.
+ */
 export class NotLeaderError extends Error {
   override readonly name = "NotLeaderError";
 }
@@ -72,7 +76,10 @@ export class InvalidPartitionsError extends Error {
   override readonly name = "InvalidPartitionsError";
 }
 
-/** A resource limit is reached: either the cluster-wide limit, or the part of it that one user may use. */
+/**
+ * A resource limit is reached: either the cluster-wide limit, or the part of it that one user may
+ * use.
+ */
 export class LimitExceededError extends Error {
   override readonly name = "LimitExceededError";
 }
@@ -87,7 +94,9 @@ export class InvalidAssignmentError extends Error {
   override readonly name = "InvalidAssignmentError";
 }
 
-/** An idempotent producer's batch has an unexpected sequence number, so an earlier batch is missing. */
+/**
+ * An idempotent producer's batch has an unexpected sequence number, so an earlier batch is missing.
+ */
 export class OutOfOrderSequenceError extends Error {
   override readonly name = "OutOfOrderSequenceError";
 }
@@ -102,7 +111,10 @@ export class ConcurrentTransactionsError extends Error {
   override readonly name = "ConcurrentTransactionsError";
 }
 
-/** The request is invalid in the current transaction state, for example because no transaction is open. */
+/**
+ * The request is invalid in the current transaction state, for example because no transaction is
+ * open.
+ */
 export class InvalidTransactionStateError extends Error {
   override readonly name = "InvalidTransactionStateError";
 }
@@ -137,7 +149,10 @@ export class UnknownQueueError extends Error {
   override readonly name = "UnknownQueueError";
 }
 
-/** The client's leader epoch has ended: the partition was restored, re-created or may have lost data. */
+/**
+ * The client's leader epoch has ended: the partition was restored, re-created or may have lost
+ * data.
+ */
 export class FencedLeaderEpochError extends Error {
   override readonly name = "FencedLeaderEpochError";
 }
@@ -174,13 +189,16 @@ export class RemoteCorruptionError extends Error {
 }
 
 /**
- * The request is invalid in the current state. For example, the metadata state machine rejects a command because the
- * state has changed since the command was proposed.
+ * The request is invalid in the current state. For example, the metadata state machine rejects a
+ * command because the state has changed since the command was proposed.
  */
 export class RejectedError extends Error {
   override readonly name: string = "RejectedError";
 
-  /** Details that a remote caller receives as `RemoteError.detail`, along with the code and the message. */
+  /**
+   * Details that a remote caller receives as `RemoteError.detail`, along with the code and the
+   * message.
+   */
   get rejectionDetail(): string {
     return "";
   }
@@ -213,8 +231,9 @@ export class ForbiddenError extends Error {
 }
 
 /**
- * The error codes, which are stable across nodes and versions. `number` is the code in an RPC response. `words` is the
- * message prefix, which clients of the text protocol match on (client/response_values.ts).
+ * The error codes, which are stable across nodes and versions. `number` is the code in an RPC
+ * response. `words` is the message prefix, which clients of the text protocol match on
+ * (client/response_values.ts).
  */
 export const ERRORS = ([
   [0, "conflict", "", RejectedError],
@@ -268,7 +287,10 @@ export function errorCodeOf(error: unknown): ErrorCode {
   return (ERRORS.find(({ number }) => number === error.code) ?? INTERNAL).code;
 }
 
-/** Returns a `catch` handler that yields `fallback` for an error with this code, and rethrows all other errors. */
+/**
+ * Returns a `catch` handler that yields `fallback` for an error with this code, and rethrows all
+ * other errors.
+ */
 export function fallbackOn<T>(code: ErrorCode, fallback: T): (error: unknown) => T {
   return (error) => {
     if (errorCodeOf(error) === code) return fallback;

@@ -22,7 +22,10 @@ import {
 } from "./errors.ts";
 import { CallTooLargeError, RemoteError, RpcCode } from "../rpc/mod.ts";
 
-/** Errors with their codes, RPC numbers and `ERR` messages. Codes, numbers and message prefixes must never change. */
+/**
+ * Errors with their codes, RPC numbers and `ERR` messages. Codes, numbers and message prefixes must
+ * never change.
+ */
 const KNOWN = [
   [new RejectedError("no"), "conflict", 16, "no"],
   [new Error("a\nb"), "internal", 17, "internal error: a b"],

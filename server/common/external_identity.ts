@@ -13,7 +13,10 @@ export const TOKEN_BYTES_MAX = 16 * 1024;
 
 /** An OpenID Connect provider whose tokens are accepted. Paths are absolute. */
 export interface IssuerConfig {
-  /** The prefix of its principals. ⛔ It has no colon, so the principals of two issuers never collide. */
+  /**
+   * The prefix of its principals. ⛔ It has no colon, so the principals of two issuers never
+   * collide.
+   */
   readonly name: string;
   /** The exact value of the `iss` claim. */
   readonly url: string;

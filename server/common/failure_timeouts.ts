@@ -1,13 +1,17 @@
 /**
- * The timeouts that decide when a node, a connection or a disk has failed (docs/internals/failure-detection.md). All are
- * multiples of the setting `failure.timeout.ms`, so they keep their order.
+ * The timeouts that decide when a node, a connection or a disk has failed
+ * (docs/internals/failure-detection.md). All are multiples of the setting `failure.timeout.ms`, so
+ * they keep their order.
  *
  * While disks honor fsync, safety never depends on them. They only decide when a failover starts.
  *
  * @module
  */
 
-/** Default and minimum of `failure.timeout.ms`. It spans several heartbeats, which nodes send every 250 ms. */
+/**
+ * Default and minimum of `failure.timeout.ms`. It spans several heartbeats, which nodes send every
+ * 250 ms.
+ */
 export const FAILURE_TIMEOUT_MS_DEFAULT = 1000;
 /** Maximum of `failure.timeout.ms`. It is below the default of `repair.after.ms`. */
 export const FAILURE_TIMEOUT_MS_MAX = 30_000;
@@ -16,31 +20,48 @@ export const FAILURE_TIMEOUT_MS_MAX = 30_000;
 export interface FailureTimeouts {
   /** Minimum time without contact after which the Raft leader is replaced. */
   readonly raftLeaderMs: number;
-  /** Time without contact after which a node's segments fail over, unless its process is only paused. */
+  /**
+   * Time without contact after which a node's segments fail over, unless its process is only
+   * paused.
+   */
   readonly failoverMs: number;
   /** Duration of the leader lease after the last contact with a Raft quorum. */
   readonly leaseMs: number;
-  /** Length of a process pause that puts a node on probation. Its next pause is then limited to `failoverMs`. */
+  /**
+   * Length of a process pause that puts a node on probation. Its next pause is then limited to
+   * `failoverMs`.
+   */
   readonly longPauseMs: number;
-  /** Timeout for a peer to accept a connection, complete a handshake, or send anything on an open connection. */
+  /**
+   * Timeout for a peer to accept a connection, complete a handshake, or send anything on an open
+   * connection.
+   */
   readonly connectionMs: number;
   /** Timeout of a fence request. */
   readonly fenceMs: number;
   /** Maximum tolerated process pause. */
   readonly processPauseMs: number;
   /**
-   * How long accepted records may wait without any commit before the writer ends the segment. A follower that may have
-   * lost records, for example in a power loss, rejects all further appends to the segment. If the remaining replicas
-   * can't form a write quorum, only a new segment can accept appends.
+   * How long accepted records may wait without any commit before the writer ends the segment. A
+   * follower that may have lost records, for example in a power loss, rejects all further appends
+   * to the segment. If the remaining replicas can't form a write quorum, only a new segment can
+   * accept appends.
    */
   readonly quorumStallMs: number;
-  /** How long a recovery waits for the other replicas, before it relies on replicas whose end is unproven. */
+  /**
+   * How long a recovery waits for the other replicas, before it relies on replicas whose end is
+   * unproven.
+   */
   readonly unprovenWaitMs: number;
-  /** How long the local disk may stall before the writer fails its appends. A slow disk with a backlog hasn't failed. */
+  /**
+   * How long the local disk may stall before the writer fails its appends. A slow disk with a
+   * backlog hasn't failed.
+   */
   readonly diskStallMs: number;
   /**
-   * Failover timeout for a node that is still in contact, but can't lead: it has one-way connectivity, acknowledges no
-   * Raft entries, or has announced that it is unavailable. It is longer than a controlled shutdown takes.
+   * Failover timeout for a node that is still in contact, but can't lead: it has one-way
+   * connectivity, acknowledges no Raft entries, or has announced that it is unavailable. It is
+   * longer than a controlled shutdown takes.
    */
   readonly unusableMs: number;
 }

@@ -1,6 +1,7 @@
 /**
- * A clock for the timers of groups, transactions and queues. These timers process client-controlled state. An exception
- * must not crash the process, or a client could trigger a crash. A failed `assert` still stops the node.
+ * A clock for the timers of groups, transactions and queues. These timers process client-controlled
+ * state. An exception must not crash the process, or a client could trigger a crash. A failed
+ * `assert` still stops the node.
  *
  * @module
  */
@@ -15,8 +16,9 @@ const BACKOFF = new Backoff({ minMs: 1000, maxMs: 60_000 });
 type ClusterAwareClock = Clock & { earliestWallMs?(): number };
 
 /**
- * Reports an exception in a timer task as a bug, and retries the task. A task that throws has not scheduled its next
- * timer, so leases and sessions would otherwise never expire. Each task must check whether it is still due.
+ * Reports an exception in a timer task as a bug, and retries the task. A task that throws has not
+ * scheduled its next timer, so leases and sessions would otherwise never expire. Each task must
+ * check whether it is still due.
  */
 export class GuardedClock implements Clock {
   readonly #clock: ClusterAwareClock;

@@ -1,13 +1,17 @@
 /**
  * Substring search in linear time (Knuth, Morris and Pratt, 1977).
  *
- * Use it wherever a client controls both the text and the pattern. In the worst case, `String.includes()` and a naive
- * search take time proportional to the product of both lengths, which can be seconds for one message.
+ * Use it wherever a client controls both the text and the pattern. In the worst case,
+ * `String.includes()` and a naive search take time proportional to the product of both lengths,
+ * which can be seconds for one message.
  *
  * @module
  */
 
-/** Length of the pattern prefix that is passed to the fast native `indexOf`. A short prefix keeps it linear. */
+/**
+ * Length of the pattern prefix that is passed to the fast native `indexOf`. A short prefix keeps it
+ * linear.
+ */
 const PREFIX_CHARS = 4;
 
 /**
@@ -24,7 +28,10 @@ export class LinearSearch {
   readonly length: number;
   readonly #units: number[];
   readonly #prefix: string;
-  /** For each matched length: the longest proper prefix of the pattern that is also a suffix of the match. */
+  /**
+   * For each matched length: the longest proper prefix of the pattern that is also a suffix of the
+   * match.
+   */
   readonly #fallback: number[];
 
   constructor(pattern: string | Uint8Array) {
@@ -52,7 +59,8 @@ export class LinearSearch {
    * Scans one chunk of a text.
    *
    * @param matched The result for the previous chunk, or 0.
-   * @returns {@link length} if the pattern was found. Otherwise the length of a partial match at the chunk's end.
+   * @returns {@link length} if the pattern was found. Otherwise the length of a partial match at
+   * the chunk's end.
    */
   scan(chunk: string, matched: number): number {
     const tailAt = chunk.length - PREFIX_CHARS;

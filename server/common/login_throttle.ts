@@ -1,13 +1,14 @@
 /**
  * Login throttling: counts and logs failed logins, and delays further attempts, per client host.
  *
- * A host can try about 20 passwords per second for one user, across all of its connections. This limit affects neither
- * the same user on other hosts nor other users on the same host.
+ * A host can try about 20 passwords per second for one user, across all of its connections. This
+ * limit affects neither the same user on other hosts nor other users on the same host.
  *
- * The legitimate user may share the attacker's address, for example behind NAT or a load balancer. ⛔ The two cannot be
- * distinguished before the password is checked. If correct passwords bypassed the throttle, an attacker could guess at
- * full speed by treating any delay as a failure. So while a host exceeds its rate, attempts are selected at random for
- * checking. The rate is higher for a host from which the user has recently logged in.
+ * The legitimate user may share the attacker's address, for example behind NAT or a load balancer.
+ * ⛔ The two cannot be distinguished before the password is checked. If correct passwords bypassed
+ * the throttle, an attacker could guess at full speed by treating any delay as a failure. So while
+ * a host exceeds its rate, attempts are selected at random for checking. The rate is higher for a
+ * host from which the user has recently logged in.
  *
  * @module
  */
@@ -28,7 +29,10 @@ import { BoundedMap } from "./bounded_map.ts";
 
 /** Number of failed logins that cause no delay. They allow for typos and changed passwords. */
 const FREE_FAILURES = 3;
-/** Delay after each further failure. The maximum is low, because other clients at the same address also wait. */
+/**
+ * Delay after each further failure. The maximum is low, because other clients at the same address
+ * also wait.
+ */
 const DELAY = new Backoff({ minMs: 50, maxMs: 1000 });
 /** A host's failure count expires after this time without a failed login, in milliseconds. */
 const HOST_EXPIRY_MS = 60_000;
@@ -41,8 +45,8 @@ const KNOWN_HOST_FAILURE_COST_MS = 10;
 /** How long a successful login counts as recent, in milliseconds. */
 const RECENT_LOGIN_MS = 24 * 3_600_000;
 /**
- * Burst size of the rate limit, in failed logins. Many clients may keep retrying an old password, and clients with the
- * new one must still be able to log in.
+ * Burst size of the rate limit, in failed logins. Many clients may keep retrying an old password,
+ * and clients with the new one must still be able to log in.
  */
 const BURST_FAILURES_MAX = 100;
 /** Maximum time that an attempt waits before it is rejected, in milliseconds. */
@@ -65,7 +69,9 @@ interface Host {
 
 /** The attempts of one host to log in as one user. */
 interface Attempts {
-  /** The time at which the rate limiter's bucket is empty again. Each failed login moves it forward. */
+  /**
+   * The time at which the rate limiter's bucket is empty again. Each failed login moves it forward.
+   */
   untilMs: number;
   /** Time of the last successful login. */
   lastLoginMs: number;
@@ -103,7 +109,8 @@ export class LoginThrottle {
   }
 
   /**
-   * Resolves when this connection's password may be checked. Pass `user` to also apply the limit across connections.
+   * Resolves when this connection's password may be checked. Pass `user` to also apply the limit
+   * across connections.
    *
    * @throws {UnavailableError} if the limit is exceeded and this attempt was not selected.
    */
@@ -161,7 +168,10 @@ export class LoginThrottle {
     });
   }
 
-  /** Removes a random waiting attempt. With a fixed order, an attacker with many connections could starve others. */
+  /**
+   * Removes a random waiting attempt. With a fixed order, an attacker with many connections could
+   * starve others.
+   */
   #takeRandom({ waiting }: Attempts): Attempts["waiting"][number] {
     return waiting.splice(this.#random.below(waiting.length), 1)[0]!;
   }
@@ -171,7 +181,10 @@ export class LoginThrottle {
     this.#attemptsOf(networkOf(connection), user).lastLoginMs = this.#clock.nowMs();
   }
 
-  /** Records a failed login. ⛔ The log names only an existing user, because another name may be a password. */
+  /**
+   * Records a failed login. ⛔ The log names only an existing user, because another name may be a
+   * password.
+   */
   recordFailure(
     connection: Pick<Connection, "remote">,
     user?: string,

@@ -1,6 +1,6 @@
 /**
- * A node's memory budget (`--memory`), and its division into pools. A pool is the fixed part of the budget that one
- * component may use. No component defines its own node-wide memory limit.
+ * A node's memory budget (`--memory`), and its division into pools. A pool is the fixed part of the
+ * budget that one component may use. No component defines its own node-wide memory limit.
  *
  * @module
  */
@@ -16,14 +16,26 @@ const MIB = 1024 * 1024;
 export const MEMORY_BYTES_MIN: number = 256 * MIB;
 /** Default budget, in bytes. The CLI always sets one explicitly. */
 export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
-/** Memory for the runtime, the code and the worker threads, in bytes. The pools divide the remainder. */
+/**
+ * Memory for the runtime, the code and the worker threads, in bytes. The pools divide the
+ * remainder.
+ */
 export const RUNTIME_BYTES: number = 128 * MIB;
-/** Percentage that is not assigned to a pool. It covers metadata, partitions, replication, copies and garbage. */
+/**
+ * Percentage that is not assigned to a pool. It covers metadata, partitions, replication, copies
+ * and garbage.
+ */
 const UNASSIGNED_PERCENT = 10;
 
-/** Each component's pool: a percentage of the budget above {@link RUNTIME_BYTES}, capped at `mibMax`. */
+/**
+ * Each component's pool: a percentage of the budget above {@link RUNTIME_BYTES}, capped at
+ * `mibMax`.
+ */
 export const MEMORY_POOLS = {
-  /** Buffers of client connections, and the state of waiting requests. This pool also limits the number of connections. */
+  /**
+   * Buffers of client connections, and the state of waiting requests. This pool also limits the
+   * number of connections.
+   */
   connections: { percent: 12, mibMax: Infinity },
   /** Requests above 128 KiB that are being read or handled. */
   largeRequests: { percent: 6, mibMax: Infinity },
@@ -31,9 +43,14 @@ export const MEMORY_POOLS = {
   requestState: { percent: 4, mibMax: Infinity },
   /** Fetched records and pages that clients have not read yet, and their idle buffers. */
   responses: { percent: 4, mibMax: Infinity },
-  /** Decompressed messages above 1 MiB. Each counts from the time it is read until the client has received it. */
+  /**
+   * Decompressed messages above 1 MiB. Each counts from the time it is read until the client has
+   * received it.
+   */
   largeMessages: { percent: 8, mibMax: Infinity },
-  /** Committed ranges from the disk, peers and the bucket, with their indexes (`partitions/cache/`). */
+  /**
+   * Committed ranges from the disk, peers and the bucket, with their indexes (`partitions/cache/`).
+   */
   readCache: { percent: 8, mibMax: 176 },
   /** Idle buffers for appends. */
   appendBuffers: { percent: 1, mibMax: 32 },
@@ -79,7 +96,10 @@ export function poolBytes(name: PoolName, totalBytes: number = MEMORY_BYTES_DEFA
 /** Budget per partition, in bytes. A partition uses 4 to 8 KB, plus 3 KB for a queue. */
 const BUDGET_BYTES_PER_PARTITION = 12 * 1024;
 
-/** Maximum number of partitions in the cluster for a budget. The same limit applies to the partitions of all queues. */
+/**
+ * Maximum number of partitions in the cluster for a budget. The same limit applies to the
+ * partitions of all queues.
+ */
 export function partitionsMaxForMemory(totalBytes: number): number {
   return Math.floor((totalBytes - RUNTIME_BYTES) / BUDGET_BYTES_PER_PARTITION);
 }
@@ -98,8 +118,8 @@ export interface PoolReport {
 }
 
 /**
- * The memory budget of one node. A component with its own eviction reads the size of its pool. Work that holds memory
- * temporarily reserves it from its pool.
+ * The memory budget of one node. A component with its own eviction reads the size of its pool. Work
+ * that holds memory temporarily reserves it from its pool.
  *
  * @example
  * ```ts
@@ -164,7 +184,10 @@ export class MemoryBudget {
     return pool;
   }
 
-  /** Registers a gauge for memory that a component holds without a reservation. It replaces any earlier one for the pool. */
+  /**
+   * Registers a gauge for memory that a component holds without a reservation. It replaces any
+   * earlier one for the pool.
+   */
   observe(name: PoolName, usedBytes: () => number): void {
     this.#observers.set(name, usedBytes);
   }

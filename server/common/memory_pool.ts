@@ -1,6 +1,6 @@
 /**
- * A memory pool from which concurrent work reserves bytes, with fair queuing. Rules Y2 and Y3 are defined in
- * docs/internals/memory.md.
+ * A memory pool from which concurrent work reserves bytes, with fair queuing. Rules Y2 and Y3 are
+ * defined in docs/internals/memory.md.
  *
  * @module
  */
@@ -8,13 +8,22 @@
 import { type Clock, type Timer, untilAborted } from "../../world/mod.ts";
 import { UnavailableError } from "./errors.ts";
 
-/** Fraction of the memory that the other accounts leave free, which one account may hold in several reservations. */
+/**
+ * Fraction of the memory that the other accounts leave free, which one account may hold in several
+ * reservations.
+ */
 const ACCOUNT_FRACTION_MAX = 3 / 4;
 /** Minimum interval between two checks for stalled holders, in milliseconds. */
 const EVICTION_CHECK_MS = 500;
-/** Stall time (ms) after which a holder is evicted. It depends on whether the waiter has the same owner. */
+/**
+ * Stall time (ms) after which a holder is evicted. It depends on whether the waiter has the same
+ * owner.
+ */
 export const STALL_MS_MAX = { otherOwner: 2000, sameOwner: 10_000 } as const;
-/** Each traffic class below this number can always hold one reservation, whatever the other classes hold. */
+/**
+ * Each traffic class below this number can always hold one reservation, whatever the other classes
+ * hold.
+ */
 export const URGENT_CLASSES = 2;
 
 /** The client that holds a reservation. The pool evicts it if it stalls while others wait. */
@@ -32,14 +41,23 @@ export interface Holder {
   onResized?(changeBytes: number): void;
 }
 
-/** The requester of a reservation. Each pair of owner and traffic class has its own account and queue. */
+/**
+ * The requester of a reservation. Each pair of owner and traffic class has its own account and
+ * queue.
+ */
 export interface Claimant {
   /** The user, or `null` for unauthenticated clients and internal work. */
   readonly owner: string | null;
-  /** Separates work of one owner that must not queue behind each other. A lower class is more urgent. Default: 0. */
+  /**
+   * Separates work of one owner that must not queue behind each other. A lower class is more
+   * urgent. Default: 0.
+   */
   readonly trafficClass?: number;
   readonly holder?: Holder | undefined;
-  /** The size up to which the reservation may {@link Reservation.grow}, in bytes. Default: its initial size. */
+  /**
+   * The size up to which the reservation may {@link Reservation.grow}, in bytes. Default: its
+   * initial size.
+   */
   readonly claimBytes?: number;
 }
 
@@ -55,7 +73,10 @@ export interface Reservation {
   readonly bytes: number;
   /** Resizes without waiting, even beyond the pool's capacity. */
   readonly resize: (bytes: number) => void;
-  /** Grows to at most `claimBytes`. Returns `undefined` if it needn't wait. Rejects as {@link MemoryPool.reserve}. */
+  /**
+   * Grows to at most `claimBytes`. Returns `undefined` if it needn't wait. Rejects as
+   * {@link MemoryPool.reserve}.
+   */
   readonly grow: (bytes: number, options: WaitOptions) => Promise<void> | undefined;
   /** Returns the bytes to the pool. Further calls do nothing. */
   readonly release: () => void;
@@ -86,16 +107,18 @@ interface Entry {
 /**
  * Grants reservations from one share of the memory budget, by these rules:
  *
- * - An account may hold three quarters of what the other accounts leave free. The account that holds the fewest bytes
- *   is served first, and each account's requests are served in order.
- * - Y2: an account that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
- *   message would wait forever on a small node. The pool can therefore be exceeded by one reservation, and by one
- *   more for each of the {@link URGENT_CLASSES}.
- * - Y2: a reservation starts or grows only if its entire claim fits, and its growth bypasses all queues. The one that
- *   grew last can therefore always complete, and then the one before it (Dijkstra's banker's algorithm).
- * - Y3: while there are waiters, stalled holders are evicted, starting with the top consumer. Otherwise a client
- *   that stops reading would block all others.
- * - A caller must not wait for a second reservation while it holds one of that pool. Two such callers deadlock.
+ * - An account may hold three quarters of what the other accounts leave free. The account that
+ *   holds the fewest bytes is served first, and each account's requests are served in order.
+ * - Y2: an account that holds nothing is granted any size if a quarter of the pool is free.
+ *   Otherwise the largest message would wait forever on a small node. The pool can therefore be
+ *   exceeded by one reservation, and by one more for each of the {@link URGENT_CLASSES}.
+ * - Y2: a reservation starts or grows only if its entire claim fits, and its growth bypasses all
+ *   queues. The one that grew last can therefore always complete, and then the one before it
+ *   (Dijkstra's banker's algorithm).
+ * - Y3: while there are waiters, stalled holders are evicted, starting with the top consumer.
+ *   Otherwise a client that stops reading would block all others.
+ * - A caller must not wait for a second reservation while it holds one of that pool. Two such
+ *   callers deadlock.
  */
 export class MemoryPool {
   readonly capacityBytes: number;
@@ -129,7 +152,10 @@ export class MemoryPool {
     return this.#shortages;
   }
 
-  /** Returns the bytes that remain until an account reaches its limit. The result is negative beyond the limit. */
+  /**
+   * Returns the bytes that remain until an account reaches its limit. The result is negative beyond
+   * the limit.
+   */
   availableBytes(claimant: Claimant): number {
     return this.#availableTo(this.#accounts.get(keyOf(claimant))?.heldBytes ?? 0);
   }
@@ -147,7 +173,9 @@ export class MemoryPool {
       : null;
   }
 
-  /** Reserves bytes unconditionally. It may exceed the capacity, in which case later callers wait. */
+  /**
+   * Reserves bytes unconditionally. It may exceed the capacity, in which case later callers wait.
+   */
   charge(bytes: number, claimant: Claimant): Reservation {
     return this.#start(this.#newEntry(bytes, claimant), bytes);
   }
@@ -167,7 +195,10 @@ export class MemoryPool {
     return this.#reservationOf(entry);
   }
 
-  /** Called by a claimant that continues with less memory instead of waiting. Evicts stalled holders as for a waiter. */
+  /**
+   * Called by a claimant that continues with less memory instead of waiting. Evicts stalled holders
+   * as for a waiter.
+   */
   onShortage(claimant: Claimant): void {
     this.#shortages++;
     const nowMs = this.#clock.nowMs();
@@ -203,7 +234,10 @@ export class MemoryPool {
     return Math.floor(ACCOUNT_FRACTION_MAX * (this.capacityBytes - othersBytes)) - heldBytes;
   }
 
-  /** Whether the entry's entire claim fits. The result must not depend on how much of it the entry already holds. */
+  /**
+   * Whether the entry's entire claim fits. The result must not depend on how much of it the entry
+   * already holds.
+   */
   #fits({ account: { heldBytes, trafficClass }, bytes, claimBytes }: Entry): boolean {
     if (trafficClass < URGENT_CLASSES && this.#urgentBytes[trafficClass] === bytes) return true;
     if (heldBytes > bytes) return claimBytes - bytes <= this.#availableTo(heldBytes);
@@ -216,7 +250,8 @@ export class MemoryPool {
     const { account } = entry;
     if (account.growing.size > 0 || !this.#fits(entry)) return false;
     if (this.#waiting === 0) return true;
-    // Leave freed memory to an account that can't even serve one request. Only a more urgent, idle account may pass.
+    // Leave freed memory to an account that can't even serve one request. Only a more urgent, idle
+    // account may pass.
     return !this.#accounts.values().some((other) =>
       (account.heldBytes > 0 || account.trafficClass >= other.trafficClass) &&
       this.#isStarved(other)
@@ -294,7 +329,8 @@ export class MemoryPool {
     if (!this.#endWait(entry)) return;
     this.#onChanged(account);
     signal?.throwIfAborted();
-    // Yield first. Callers that arrived together time out together, and each error response takes about 1 ms.
+    // Yield first. Callers that arrived together time out together, and each error response takes
+    // about 1 ms.
     await this.#clock.scheduler.next("request");
     throw new UnavailableError(
       `failed to allocate ${entry.claimBytes} bytes of memory within ${timeoutMs} ms: ` +
@@ -321,7 +357,10 @@ export class MemoryPool {
     this.#grant();
   }
 
-  /** Returns a waiter that can be served now. One that grows comes first, then that of the smallest account. */
+  /**
+   * Returns a waiter that can be served now. One that grows comes first, then that of the smallest
+   * account.
+   */
   #nextWaiter(): Entry | null {
     let next: Entry | null = null;
     for (const { growing, heldBytes, queue: [first] } of this.#accounts.values()) {
@@ -354,7 +393,10 @@ export class MemoryPool {
     this.#grant();
   }
 
-  /** Evicts the stalled holders of the largest account that has any. A smaller account never yields to a larger one. */
+  /**
+   * Evicts the stalled holders of the largest account that has any. A smaller account never yields
+   * to a larger one.
+   */
   #evictFor(needy: readonly Account[]): void {
     const nowMs = this.#clock.nowMs();
     for (const account of [...this.#accounts.values()].sort((a, b) => b.heldBytes - a.heldBytes)) {

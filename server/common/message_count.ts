@@ -1,5 +1,6 @@
 /**
- * The number of messages that an operation would delete, and its wording. The console and the CLI also use this file.
+ * The number of messages that an operation would delete, and its wording. The console and the CLI
+ * also use this file.
  *
  * @module
  */
@@ -44,7 +45,10 @@ export function unacknowledgedCountOf(queue: QueueCounts): MessageCount {
   return { count: count === null ? null : count + queue.acquired };
 }
 
-/** Returns the number of messages that a queue's seek skips. Some of them may be acknowledged already. */
+/**
+ * Returns the number of messages that a queue's seek skips. Some of them may be acknowledged
+ * already.
+ */
 export function skippedCountOf(changes: readonly { from: number; to: number }[]): MessageCount {
   const count = changes.reduce((sum, { from, to }) => sum + Math.max(0, to - from), 0);
   return { count, isUpperBound: true };

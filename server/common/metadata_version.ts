@@ -13,7 +13,9 @@ export const METADATA_FORMAT_MIN = 4;
 /** The release that introduced each metadata version, from 1 to {@link METADATA_FORMAT_MIN}. */
 const RELEASES = ["0.1", "0.2", "0.3", "0.4"];
 
-/** Returns the steps that take a cluster from an older metadata version to one that this build runs. */
+/**
+ * Returns the steps that take a cluster from an older metadata version to one that this build runs.
+ */
 export function upgradePathFrom(format: number): string {
   const skipped = RELEASES.slice(format, -1);
   const path = `Run Walrus ${

@@ -1,6 +1,7 @@
 /**
- * Infrastructure that all server components share: configuration, settings, timeouts, the memory budget, background
- * jobs, error codes and passwords. Within `server/`, it depends only on `metrics/`.
+ * Infrastructure that all server components share: configuration, settings, timeouts, the memory
+ * budget, background jobs, error codes and passwords. Within `server/`, it depends only on
+ * `metrics/`.
  *
  * @module
  */

@@ -8,7 +8,10 @@
 /** The ranks, best first. A node has the worst one that applies. */
 export const RANK = {
   healthy: 0,
-  /** It serves its data, but accepts no new segments: it is stopping, restarting, or its disk is full or stalled. */
+  /**
+   * It serves its data, but accepts no new segments: it is stopping, restarting, or its disk is
+   * full or stalled.
+   */
   withdrawn: 1,
   /** This node has no connection to it. */
   disconnected: 2,

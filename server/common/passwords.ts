@@ -12,14 +12,16 @@ const ENCODER = new TextEncoder();
 export const MAX_PASSWORD_BYTES = 256;
 const KEY_SALT = ENCODER.encode("walrus password file");
 /**
- * Iteration count for key derivation. It is higher than for user passwords, because a cluster without users has no
- * cluster secret. A session token or a captured node handshake then allows an offline brute-force attack.
+ * Iteration count for key derivation. It is higher than for user passwords, because a cluster
+ * without users has no cluster secret. A session token or a captured node handshake then allows an
+ * offline brute-force attack.
  */
 const KEY_ITERATIONS = 100_000;
 
 /**
- * The valid passwords. A node authenticates to its peers with the first one and accepts any of them, so a password can
- * be rotated one node at a time. If there are no passwords, none is required.
+ * The valid passwords. A node authenticates to its peers with the first one and accepts any of
+ * them, so a password can be rotated one node at a time. If there are no passwords, none is
+ * required.
  */
 export class Passwords {
   #accepted: readonly Uint8Array[];
@@ -52,14 +54,18 @@ export class Passwords {
     return isAccepted;
   }
 
-  /** Returns a function for each password, in the order of {@link keys}, that reports whether it has been removed. */
+  /**
+   * Returns a function for each password, in the order of {@link keys}, that reports whether it has
+   * been removed.
+   */
   watch(): (() => boolean)[] {
     return this.#accepted.map((password) => () => !this.accepts(password));
   }
 
   /**
-   * Returns the keys derived from the passwords, in the same order. They are identical on all nodes, and replace the
-   * passwords in node handshakes and browser sessions. Deriving one key takes about 100 ms.
+   * Returns the keys derived from the passwords, in the same order. They are identical on all
+   * nodes, and replace the passwords in node handshakes and browser sessions. Deriving one key
+   * takes about 100 ms.
    */
   keys(): Promise<readonly ScramKeys[]> {
     return this.#keys ??= Promise.all(this.#accepted.map((password) => {

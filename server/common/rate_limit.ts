@@ -8,8 +8,8 @@
 const BURST_MS = 1000;
 
 /**
- * A token bucket that is charged after the transfer. Requests aren't split, so one may overdraw the bucket. The caller
- * then waits until the balance has recovered. Quotas and background work use it.
+ * A token bucket that is charged after the transfer. Requests aren't split, so one may overdraw the
+ * bucket. The caller then waits until the balance has recovered. Quotas and background work use it.
  *
  * An infinite rate clears any debt. A rate of 0 keeps it, and has no valid `waitMs()`.
  */

@@ -22,14 +22,17 @@ export interface PartitionRow extends TopicPartition {
   first_offset: number;
   /** The high watermark, or `null` if the responding node does not have it. */
   next_offset: number | null;
-  /** Offset of the shared cursor, or `null` if the responding node is not the partition's leader. */
+  /**
+   * Offset of the shared cursor, or `null` if the responding node is not the partition's leader.
+   */
   cursor_offset: number | null;
   /** Number of under-replicated segments. */
   under_replicated_segments: number;
   /** Number of segments that may have lost acknowledged messages. */
   lossy_segments: number;
   /**
-   * Whether the partition rejects writes, because its open segment is in recovery or its only replica is unreachable.
+   * Whether the partition rejects writes, because its open segment is in recovery or its only
+   * replica is unreachable.
    */
   recovering: boolean;
 }
@@ -51,7 +54,10 @@ export interface NodeReport {
   isLive: boolean;
   /** Whether the node is being drained for removal. */
   isDraining: boolean;
-  /** Whether an operator has declared the node permanently lost, along with any data that only it has. */
+  /**
+   * Whether an operator has declared the node permanently lost, along with any data that only it
+   * has.
+   */
   isDeclaredLost: boolean;
   /** Number of open segments that the node leads. */
   leaderCount: number;
@@ -75,14 +81,23 @@ export interface TopicPartition {
 /** A consumer group. It may have only committed offsets. */
 export interface GroupReport {
   group: string;
-  /** The group type, as in Kafka. `null` if the group has only committed offsets and never had members. */
+  /**
+   * The group type, as in Kafka. `null` if the group has only committed offsets and never had
+   * members.
+   */
   type: "classic" | "consumer" | "share" | null;
-  /** `joining` and `syncing` are phases of a rebalance. In `reconciling`, members keep consuming while it runs. */
+  /**
+   * `joining` and `syncing` are phases of a rebalance. In `reconciling`, members keep consuming
+   * while it runs.
+   */
   state: "empty" | "joining" | "syncing" | "stable" | "reconciling";
   /** The assignor of a classic group. */
   assignor?: string;
   members: readonly GroupMember[];
-  /** The partitions that have a committed offset or a member. A single group's report has all partitions of its topics. */
+  /**
+   * The partitions that have a committed offset or a member. A single group's report has all
+   * partitions of its topics.
+   */
   positions: readonly GroupOffset[];
   /** The topics in which the group has a committed offset or an assignment. */
   topics: readonly TopicLag[];
@@ -90,11 +105,16 @@ export interface GroupReport {
   lag: number | null;
 }
 
-/** A group's lag in all partitions of a topic. Both counts are `null` if a partition's leader does not respond. */
+/**
+ * A group's lag in all partitions of a topic. Both counts are `null` if a partition's leader does
+ * not respond.
+ */
 export interface TopicLag {
   topic: string;
   lag: number | null;
-  /** The part of `lag` in partitions without a committed offset, where all retained messages count. */
+  /**
+   * The part of `lag` in partitions without a committed offset, where all retained messages count.
+   */
   lagWithoutCommit: number | null;
 }
 
@@ -111,7 +131,10 @@ export interface GroupMember {
 export interface GroupOffset extends TopicPartition {
   /** The committed offset, or `null` if there is none. */
   committedOffset: number | null;
-  /** Time of the commit, as Unix time in milliseconds. `null` unless a Kafka client committed the offset. */
+  /**
+   * Time of the commit, as Unix time in milliseconds. `null` unless a Kafka client committed the
+   * offset.
+   */
   committed_ms: number | null;
   /** The high watermark, or `null` if the partition's leader does not respond. */
   endOffset: number | null;
@@ -124,9 +147,10 @@ export interface GroupOffset extends TopicPartition {
 /** The target of an offset reset. An explicit offset applies to a single partition. */
 export interface ResetTarget {
   /**
-   * `earliest` is the log start offset, and `latest` the high watermark. `time` (Unix time in milliseconds) selects the
-   * first message at or after that time, or the high watermark if there is none. `shiftBy` moves the committed
-   * offset, or else the log start offset, and stops at either end of the log.
+   * `earliest` is the log start offset, and `latest` the high watermark. `time` (Unix time in
+   * milliseconds) selects the first message at or after that time, or the high watermark if there
+   * is none. `shiftBy` moves the committed offset, or else the log start offset, and stops at
+   * either end of the log.
    */
   to: { offset: number } | { time: number } | { shiftBy: number } | "earliest" | "latest";
   /** Only report the changes, without applying them. */
@@ -154,7 +178,10 @@ export interface UserReport {
   readonly acls: readonly AclBinding[];
 }
 
-/** The open and completing transactions, oldest first. `Transaction` in the HTTP API documents the fields. */
+/**
+ * The open and completing transactions, oldest first. `Transaction` in the HTTP API documents the
+ * fields.
+ */
 export type TransactionsReport = readonly {
   transactionalId: string | null;
   producerId: string;

@@ -1,5 +1,6 @@
 /**
- * Handling of bugs that a request triggers. A bug fails the request or closes its connection, and the node continues.
+ * Handling of bugs that a request triggers. A bug fails the request or closes its connection, and
+ * the node continues.
  *
  * @module
  */
@@ -31,7 +32,9 @@ const RUNTIME_ERRORS: readonly unknown[] = [
   URIError,
 ];
 
-/** Whether an error indicates a bug, as opposed to a rejection or a network, disk or node failure. */
+/**
+ * Whether an error indicates a bug, as opposed to a rejection or a network, disk or node failure.
+ */
 export function isBug(error: unknown): boolean {
   if (!(error instanceof Error) || error instanceof AssertionError) return true;
   // `node:http` reports a broken connection as an `Error` with a code.
@@ -39,7 +42,10 @@ export function isBug(error: unknown): boolean {
   return RUNTIME_ERRORS.includes(error.constructor);
 }
 
-/** Rethrows the error if it is a bug, which closes the connection. For error-mapping code that has no logger. */
+/**
+ * Rethrows the error if it is a bug, which closes the connection. For error-mapping code that has
+ * no logger.
+ */
 export function rethrowBug(error: unknown): void {
   if (isBug(error)) throw error;
 }
@@ -69,11 +75,15 @@ export class RequestBugs {
     this.#logger = logger;
   }
 
-  /** Counts a bug, and logs it with its stack trace unless the rate limit is reached. `fields` identify the request. */
+  /**
+   * Counts a bug, and logs it with its stack trace unless the rate limit is reached. `fields`
+   * identify the request.
+   */
   report(error: unknown, fields: LogFields): void {
     this.count++;
     const stack = error instanceof Error ? error.stack ?? error.message : String(error);
-    // Do not key by the message, which may contain client data. Use two frames, as the first may be in `assert`.
+    // Do not key by the message, which may contain client data. Use two frames, as the first may be
+    // in `assert`.
     const source = stack.match(/^ +at .*$/gm)?.slice(0, 2).join() ?? "";
     if (!this.#limiter.admit(this.#clock.nowMs(), source)) return;
     this.#logger.log("error", REQUEST_BUG_MESSAGE, { ...fields, total: this.count, error: stack });

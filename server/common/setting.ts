@@ -1,9 +1,11 @@
 /**
- * The definition of a setting for topics, groups and nodes, its value types, and the resolution of its value.
+ * The definition of a setting for topics, groups and nodes, its value types, and the resolution of
+ * its value.
  *
- * A setting is one row in the table of its scope. Kafka's config APIs, HTTP, the CLI, the console and the reference
- * documentation all derive from that row. Requests and metadata carry values as strings, keyed by the setting's name,
- * so no codec depends on a specific setting. `setting_parser.ts` validates requests.
+ * A setting is one row in the table of its scope. Kafka's config APIs, HTTP, the CLI, the console
+ * and the reference documentation all derive from that row. Requests and metadata carry values as
+ * strings, keyed by the setting's name, so no codec depends on a specific setting.
+ * `setting_parser.ts` validates requests.
  *
  * | scope     | table                                      |
  * | --------- | ------------------------------------------ |
@@ -40,7 +42,10 @@ export interface SettingType<Value> {
   readonly normalize?: ((text: string) => string) | undefined;
 }
 
-/** A setting in Kafka. The table of differences is generated from it, and a nightly test compares it with Kafka. */
+/**
+ * A setting in Kafka. The table of differences is generated from it, and a nightly test compares it
+ * with Kafka.
+ */
 export interface KafkaSetting {
   /** Kafka's default. */
   readonly default: string;
@@ -50,25 +55,49 @@ export interface KafkaSetting {
 
 /** The definition of a setting. */
 export interface Setting<Value = unknown> {
-  /** Kafka's name, or a name in its style. It is the same in all protocols, in metadata and in errors. */
+  /**
+   * Kafka's name, or a name in its style. It is the same in all protocols, in metadata and in
+   * errors.
+   */
   readonly name: string;
-  /** The entity that the setting applies to. A `process` setting is an environment variable that is not reported. */
+  /**
+   * The entity that the setting applies to. A `process` setting is an environment variable that is
+   * not reported.
+   */
   readonly scope: "cluster" | "group" | "node" | "process" | "topic";
   readonly type: SettingType<Value>;
-  /** Absent if the default depends on the node or the cluster, in which case the description explains it. */
+  /**
+   * Absent if the default depends on the node or the cluster, in which case the description
+   * explains it.
+   */
   readonly default?: Value;
   readonly description: string;
   /** Whether the setting is fixed at topic creation or node startup. */
   readonly isReadOnly?: boolean;
-  /** Whether the setting has no effect. It is accepted and reported only because Kafka tools copy and compare it. */
+  /**
+   * Whether the setting has no effect. It is accepted and reported only because Kafka tools copy
+   * and compare it.
+   */
   readonly isIgnored?: boolean;
-  /** The setting of this name in Kafka, or `null` if there is none. Only `process` settings may omit it. */
+  /**
+   * The setting of this name in Kafka, or `null` if there is none. Only `process` settings may omit
+   * it.
+   */
   readonly kafka?: KafkaSetting | null;
-  /** Topic settings only: the name of the cluster setting that applies to topics without a value of their own. */
+  /**
+   * Topic settings only: the name of the cluster setting that applies to topics without a value of
+   * their own.
+   */
   readonly clusterDefault?: string;
-  /** For a cluster-wide value that deletes data: returns a value that retains all that either argument retains. */
+  /**
+   * For a cluster-wide value that deletes data: returns a value that retains all that either
+   * argument retains.
+   */
   readonly safest?: (a: string, b: string) => string;
-  /** Node settings only: whether `walrus serve` has a dedicated flag in addition to `--config`. See {@link flagOf}. */
+  /**
+   * Node settings only: whether `walrus serve` has a dedicated flag in addition to `--config`. See
+   * {@link flagOf}.
+   */
   readonly hasFlag?: boolean;
 }
 
@@ -125,7 +154,10 @@ export function flagOf({ name }: Setting): string {
   return `--${name.replaceAll(".", "-")}`;
 }
 
-/** Sources of a value, highest precedence first. `cluster` is the cluster-wide default; `static` is set at startup. */
+/**
+ * Sources of a value, highest precedence first. `cluster` is the cluster-wide default; `static` is
+ * set at startup.
+ */
 const SOURCES = ["topic", "group", "node", "cluster", "static", "default"] as const;
 /** See {@link SOURCES}. */
 export type SettingSource = typeof SOURCES[number];
@@ -133,11 +165,17 @@ export type SettingSource = typeof SOURCES[number];
 /** A setting with its value, for one topic, group or node. */
 export interface DescribedSetting {
   readonly setting: Setting;
-  /** The values in order of precedence, like Kafka's synonyms. The first is in effect, and the last is the default. */
+  /**
+   * The values in order of precedence, like Kafka's synonyms. The first is in effect, and the last
+   * is the default.
+   */
   readonly synonyms: readonly { readonly source: SettingSource; readonly value: string }[];
 }
 
-/** Describes all settings of a table. `sources.default` overrides its defaults, and must supply any missing ones. */
+/**
+ * Describes all settings of a table. `sources.default` overrides its defaults, and must supply any
+ * missing ones.
+ */
 export function describeSettings(
   table: SettingTable,
   sources: Partial<Record<SettingSource, SettingValues>>,
@@ -152,7 +190,10 @@ export function describeSettings(
   });
 }
 
-/** The type of integers from `min` to `max`. A `max` of `Infinity` accepts values up to `Long.MAX_VALUE`. */
+/**
+ * The type of integers from `min` to `max`. A `max` of `Infinity` accepts values up to
+ * `Long.MAX_VALUE`.
+ */
 export function integer(min: number, max = Number.MAX_SAFE_INTEGER): SettingType<number> {
   return {
     name: "long",
@@ -174,7 +215,10 @@ export function byteCount(min: number, max?: number): SettingType<number> {
   return { ...integer(min, max), unit: "bytes" };
 }
 
-/** The decoded value of a rate of -1. It is finite, so that it needs no special case in arithmetic or JSON. */
+/**
+ * The decoded value of a rate of -1. It is finite, so that it needs no special case in arithmetic
+ * or JSON.
+ */
 export const UNLIMITED_RATE = Number.MAX_SAFE_INTEGER;
 
 /** The type of all rate limits for background work. */

@@ -25,7 +25,8 @@ export function parseSettings(
     if (type !== undefined) {
       changes[name] = value === null ? null : parseValue(type, { name, value: `${value}` });
     } else if (value !== null) {
-      // Resetting an unknown setting is not an error, because MirrorMaker resets every Kafka setting.
+      // Resetting an unknown setting is not an error, because MirrorMaker resets every Kafka
+      // setting.
       const supported = settings.flatMap((setting) => setting.isIgnored ? [] : setting.name).join(
         ", ",
       );
@@ -40,8 +41,9 @@ export function parseSettings(
 }
 
 /**
- * Validates a value. As in Kafka's `ConfigDef`, it is trimmed, and booleans are case-insensitive (Python's `False`).
- * A duration or size may have a unit, as in `7d` or `10GiB`. The result is then the plain number.
+ * Validates a value. As in Kafka's `ConfigDef`, it is trimmed, and booleans are case-insensitive
+ * (Python's `False`). A duration or size may have a unit, as in `7d` or `10GiB`. The result is then
+ * the plain number.
  *
  * @throws {InvalidSettingError}
  */

@@ -28,7 +28,10 @@ export function amountOf(text: string, unit: string): number {
   return /^-?\d+$/.test(plain) ? Number(plain) : NaN;
 }
 
-/** Converts a number with a unit, and returns other text unchanged. ⛔ Case matters: `6M` may mean months. */
+/**
+ * Converts a number with a unit, and returns other text unchanged. ⛔ Case matters: `6M` may mean
+ * months.
+ */
 export function withoutUnit(text: string, units: Readonly<Record<string, number>>): string {
   const [, whole, fraction = "", unit = ""] =
     /^(\d{1,19})(?:\.(\d{1,9}))? ?([A-Za-z]+)$/.exec(text) ?? [];

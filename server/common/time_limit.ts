@@ -6,7 +6,10 @@
 
 import type { Clock } from "../../world/mod.ts";
 
-/** Resolves with whether `work` finished before the timeout. Rejects if `work` fails before the timeout. */
+/**
+ * Resolves with whether `work` finished before the timeout. Rejects if `work` fails before the
+ * timeout.
+ */
 export function withLimit(
   clock: Clock,
   timeoutMs: number,

@@ -1,6 +1,6 @@
 /**
- * The interface between the transaction coordinator and partition leaders (docs/internals/transactions.md). Rule M9 is
- * defined in docs/internals/restore.md.
+ * The interface between the transaction coordinator and partition leaders
+ * (docs/internals/transactions.md). Rule M9 is defined in docs/internals/restore.md.
  *
  * @module
  */
@@ -13,8 +13,9 @@ export function newProducerId(random: Random): bigint {
 }
 
 /**
- * Generates the ids of transactional producers: a 15-bit tag derived from the cluster id, and 48 random bits. A
- * restored cluster has a different tag, so it recognizes producers from before the restore (M9).
+ * Generates the ids of transactional producers: a 15-bit tag derived from the cluster id, and 48
+ * random bits. A restored cluster has a different tag, so it recognizes producers from before the
+ * restore (M9).
  */
 export class TransactionalProducerIds {
   readonly tag: bigint;
@@ -32,9 +33,10 @@ export class TransactionalProducerIds {
 }
 
 /**
- * Identifies a transaction by the coordinator's segment number and a serial number within that segment. ⛔ It increases
- * monotonically and is never 0. In the old transaction protocol, a producer's transactions share one epoch, so without
- * this number a late message could affect the next transaction.
+ * Identifies a transaction by the coordinator's segment number and a serial number within that
+ * segment. ⛔ It increases monotonically and is never 0. In the old transaction protocol, a
+ * producer's transactions share one epoch, so without this number a late message could affect the
+ * next transaction.
  */
 export type TransactionNumber = bigint;
 
@@ -43,7 +45,10 @@ export function transactionNumber(segment: number, serial: number): TransactionN
   return BigInt(asInt32(segment)) << 32n | BigInt(asU32(serial));
 }
 
-/** Returns the coordinator's segment number. Transaction markers and Kafka tools call it the coordinator epoch. */
+/**
+ * Returns the coordinator's segment number. Transaction markers and Kafka tools call it the
+ * coordinator epoch.
+ */
 export function coordinatorEpochOf(transaction: TransactionNumber): number {
   return Number(transaction >> 32n);
 }
@@ -58,22 +63,30 @@ export interface PartitionWithEpoch {
 /** The transaction context of a request with transactional batches. */
 export interface TransactionalWrite {
   readonly transactionalId: string;
-  /** Whether the batch implicitly adds its partition to the transaction, as in the new transaction protocol. */
+  /**
+   * Whether the batch implicitly adds its partition to the transaction, as in the new transaction
+   * protocol.
+   */
   readonly mayAdd: boolean;
 }
 
-/** A request to add a partition to a transaction. The partition leader sends it on the transaction's first batch. */
+/**
+ * A request to add a partition to a transaction. The partition leader sends it on the transaction's
+ * first batch.
+ */
 export interface TransactionJoin extends PartitionWithEpoch, TransactionalWrite {
   readonly producerId: bigint;
   readonly producerEpoch: number;
 }
 
 /**
- * Calls the coordinator, which may be remote. Resolves with the producer's open transaction once the partition's
- * membership in it is committed. It is idempotent, and settles within the request timeout.
+ * Calls the coordinator, which may be remote. Resolves with the producer's open transaction once
+ * the partition's membership in it is committed. It is idempotent, and settles within the request
+ * timeout.
  *
- * @throws {ProducerFencedError | UnknownProducerError | InvalidTransactionStateError | ConcurrentTransactionsError} or a
- * `RemoteError` with such a code. After any other error, the producer retries its batch.
+ * @throws {ProducerFencedError | UnknownProducerError | InvalidTransactionStateError |
+ * ConcurrentTransactionsError} or a `RemoteError` with such a code. After any other error, the
+ * producer retries its batch.
  */
 export type JoinTransaction = (join: TransactionJoin) => Promise<TransactionNumber>;
 
@@ -94,7 +107,9 @@ export interface ProducerDescription {
   readonly lastSequence: number;
   /** Time since the producer's last write, in milliseconds. */
   readonly silentMs: number;
-  /** The producer's latest transaction in this partition, open or completed, or 0 if there is none. */
+  /**
+   * The producer's latest transaction in this partition, open or completed, or 0 if there is none.
+   */
   readonly transaction: TransactionNumber;
   /** First offset of that transaction, or `null` if it is not open. */
   readonly openFrom: number | null;
@@ -109,13 +124,18 @@ export interface OpenTransaction extends PartitionWithEpoch, ProducerDescription
   readonly endOffset: number;
 }
 
-/** Operations on local or remote partition leaders, for the coordinator, admin requests and status reports. */
+/**
+ * Operations on local or remote partition leaders, for the coordinator, admin requests and status
+ * reports.
+ */
 export interface TransactionPartitions {
   /**
-   * Writes a transaction marker. Resolves when it is committed or the partition is deleted. Calls to one node in the
-   * same event loop turn are batched. Rejects on a failure or after the request timeout, and the caller must retry.
+   * Writes a transaction marker. Resolves when it is committed or the partition is deleted. Calls
+   * to one node in the same event loop turn are batched. Rejects on a failure or after the request
+   * timeout, and the caller must retry.
    *
-   * An admin request also aborts a transaction this way, using the number and epoch from {@link producers}.
+   * An admin request also aborts a transaction this way, using the number and epoch from
+   * {@link producers}.
    */
   end(end: TransactionEnd): Promise<void>;
   /** @throws {UnknownTopicError | UnavailableError} */
@@ -126,7 +146,7 @@ export interface TransactionPartitions {
 export const UNKNOWN_TRANSACTION: TransactionNumber = 0n;
 
 /**
- * The producer of a marker that ends a gap instead of a transaction. No client has this id. An aborted range with this
- * id hides the transactions of all producers.
+ * The producer of a marker that ends a gap instead of a transaction. No client has this id. An
+ * aborted range with this id hides the transactions of all producers.
  */
 export const GAP_PRODUCER_ID = 0n;

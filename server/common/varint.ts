@@ -1,6 +1,6 @@
 /**
- * Variable-length unsigned integers (LEB128), up to 2^53 − 1. Each byte holds seven bits, least significant first. The
- * high bit is the continuation flag.
+ * Variable-length unsigned integers (LEB128), up to 2^53 − 1. Each byte holds seven bits, least
+ * significant first. The high bit is the continuation flag.
  *
  * @module
  */

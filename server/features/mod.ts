@@ -1,8 +1,8 @@
 /**
- * The features that are built on partitions: consumer groups, transactions, queues, backup, salvage, compaction and
- * mirrors.
- * Each is a folder whose `feature.ts` exports a factory. It declares which members of {@link NodeContext} it uses, and
- * returns a {@link Feature}.
+ * The features that are built on partitions: consumer groups, transactions, queues, backup,
+ * salvage, compaction and mirrors.
+ * Each is a folder whose `feature.ts` exports a factory. It declares which members of
+ * {@link NodeContext} it uses, and returns a {@link Feature}.
  *
  * Uses cluster, partitions, replication and metadata.
  *

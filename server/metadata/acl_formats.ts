@@ -24,7 +24,10 @@ export function basicAclsOf(acl: AclBinding): AclBinding[] {
     .map((operation) => ({ ...acl, operation }));
 }
 
-/** Converts a principal's ACLs from before version 3. Kafka's clients have always seen them in this form. */
+/**
+ * Converts a principal's ACLs from before version 3. Kafka's clients have always seen them in this
+ * form.
+ */
 export function exactAclsOf(acls: readonly AclBinding[]): AclBinding[] {
   return [...Map.groupBy(acls, patternKeyOf).values()].flatMap((same): AclBinding[] => {
     if (same.length === BASIC_OPERATIONS.length) return [{ ...same[0]!, operation: "all" }];
@@ -36,7 +39,9 @@ export function exactAclsOf(acls: readonly AclBinding[]): AclBinding[] {
   });
 }
 
-/** Converts the stored ACLs to version 3. Otherwise a request to delete `All` would match nothing. */
+/**
+ * Converts the stored ACLs to version 3. Otherwise a request to delete `All` would match nothing.
+ */
 export function upgradeAcls(
   { mirrors, users }: { mirrors: ReadonlyMap<string, MirrorInfo>; users: UserTable },
   changes: Change[],
@@ -61,7 +66,10 @@ export function upgradeAcls(
   }
 }
 
-/** Before version 3, the ACLs of `*` also applied to unauthenticated clients. These keep their access, even beyond `ACLS_MAX`. */
+/**
+ * Before version 3, the ACLs of `*` also applied to unauthenticated clients. These keep their
+ * access, even beyond `ACLS_MAX`.
+ */
 export function retainPublicAcls(users: UserTable, changes: Change[]): void {
   const all = [EVERYONE, ANONYMOUS].flatMap((name) => users.acls.get(name) ?? []);
   if (all.length === 0) return;

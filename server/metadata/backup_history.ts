@@ -1,32 +1,47 @@
 /**
- * The backup's state in metadata: its prefix in the bucket, the cluster's claims on it, and known corruption. No I/O.
+ * The backup's state in metadata: its prefix in the bucket, the cluster's claims on it, and known
+ * corruption. No I/O.
  *
- * A *claim* is a random token that is stored both here and in the bucket. It detects a second copy of the cluster that
- * writes to the same prefix (see `server/features/backup/claims.ts`).
+ * A *claim* is a random token that is stored both here and in the bucket. It detects a second copy
+ * of the cluster that writes to the same prefix (see `server/features/backup/claims.ts`).
  *
  * @module
  */
 
 import type { CommandOf } from "./command.ts";
 
-/** Number of claims retained in metadata. An older claim in the bucket can't be attributed to this cluster. */
+/**
+ * Number of claims retained in metadata. An older claim in the bucket can't be attributed to this
+ * cluster.
+ */
 export const CLAIMS_MAX = 128;
-/** Maximum number of previous prefixes that have not yet been marked as closed to further writes. */
+/**
+ * Maximum number of previous prefixes that have not yet been marked as closed to further writes.
+ */
 const UNCLOSED_MAX = 16;
 
 /** The state of the backup. Immutable: each command replaces the value. */
 export interface BackupHistory {
   /** The backup prefix is the cluster id followed by this suffix. Empty for the first prefix. */
   readonly suffix: string;
-  /** Suffixes of previous prefixes that may not be marked as closed yet. The first claim on the new one clears them. */
+  /**
+   * Suffixes of previous prefixes that may not be marked as closed yet. The first claim on the new
+   * one clears them.
+   */
   readonly unclosed: readonly string[];
   /** Number of claims made on the prefix. */
   readonly claimCount: number;
   /** Random tokens of the most recent claims, oldest first. */
   readonly tokens: readonly string[];
-  /** Evidence that another cluster with the same id uses the prefix, or `null`. Only `moveBackup` clears it. */
+  /**
+   * Evidence that another cluster with the same id uses the prefix, or `null`. Only `moveBackup`
+   * clears it.
+   */
   readonly conflict: string | null;
-  /** Describes corruption that makes the latest restore point unusable until it is repaired, or `null`. */
+  /**
+   * Describes corruption that makes the latest restore point unusable until it is repaired, or
+   * `null`.
+   */
   readonly damage: string | null;
   /** A sample of the missing or corrupt objects that no node can upload again. */
   readonly missing: readonly string[];

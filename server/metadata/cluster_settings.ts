@@ -1,10 +1,12 @@
 /**
  * The settings that govern shared data, and therefore have one value in the whole cluster. No I/O.
  *
- * A dynamic value has precedence. Otherwise the value follows from the startup values that the nodes register:
+ * A dynamic value has precedence. Otherwise the value follows from the startup values that the
+ * nodes register:
  *
- * - ⛔ A setting that deletes data has the value that retains the most (`Setting.safest`). Any node can become a
- *   partition leader or the backup planner, so one misconfigured node would otherwise delete for all.
+ * - ⛔ A setting that deletes data has the value that retains the most (`Setting.safest`). Any node
+ *   can become a partition leader or the backup planner, so one misconfigured node would otherwise
+ *   delete for all.
  * - Any other setting keeps its value until all nodes agree on a new one.
  *
  * @module
@@ -88,7 +90,10 @@ export interface StartupSettings {
   readonly agreed: SettingValues;
 }
 
-/** A cluster setting whose value differs from the startup value of some nodes. `undefined` stands for "not set". */
+/**
+ * A cluster setting whose value differs from the startup value of some nodes. `undefined` stands
+ * for "not set".
+ */
 export interface SettingConflict {
   readonly name: string;
   readonly value: string | undefined;
@@ -119,8 +124,8 @@ export function resolveStartupSettings(state: State): StartupSettings {
     const given = Array.from(state.nodes.values(), ({ settings }) => settings?.[name]);
     const values = given.map((value) => value ?? byDefault);
     const last = state.startupSettings.agreed[name];
-    // ⛔ To retain less than was agreed, every node must say so. A forgotten flag is not enough, and neither is the
-    // first node of a restored cluster.
+    // ⛔ To retain less than was agreed, every node must say so. A forgotten flag is not enough, and
+    // neither is the first node of a restored cluster.
     const isComplete = given.length >= Math.max(1, state.expectedNodes) &&
       !given.includes(undefined);
     const candidates = isComplete ? values : [...values, last ?? byDefault];
@@ -151,7 +156,10 @@ export function settingConflictsOf(state: State): SettingConflict[] {
   });
 }
 
-/** Returns the topic defaults among the values of cluster settings, keyed by the name of the topic setting. */
+/**
+ * Returns the topic defaults among the values of cluster settings, keyed by the name of the topic
+ * setting.
+ */
 export function topicDefaultsIn(values: SettingValues): SettingValues {
   return Object.fromEntries(
     Object.entries(TOPIC_DEFAULTS).flatMap(([ofTopic, { name }]) =>

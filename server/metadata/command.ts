@@ -1,6 +1,6 @@
 /**
- * The commands of the metadata state machine. One table defines the type and the encoding of each command. Snapshots
- * reuse some of the field codecs.
+ * The commands of the metadata state machine. One table defines the type and the encoding of each
+ * command. Snapshots reuse some of the field codecs.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -77,7 +77,10 @@ export interface NodeInfo {
   machine?: string;
   /** UUID generated each time the node starts. */
   nodeEpoch: string;
-  /** Key that new cluster secrets are encrypted with (`sealed_secret.ts`). Absent until a restored node starts. */
+  /**
+   * Key that new cluster secrets are encrypted with (`sealed_secret.ts`). Absent until a restored
+   * node starts.
+   */
   publicKey?: string;
   /** The startup values that concern other nodes: cluster settings and `fsync`. Default: none. */
   settings?: SettingValues;
@@ -91,8 +94,8 @@ export interface ScramCredential extends ScramKeys {
 }
 
 /**
- * Returns the node's advertised address for a listener, given by its zero-based index. Falls back to the first listener
- * if the node doesn't have that one.
+ * Returns the node's advertised address for a listener, given by its zero-based index. Falls back
+ * to the first listener if the node doesn't have that one.
  */
 export function clientAddressOf(node: NodeInfo, listener: number): Address {
   const first = { host: node.clientHost, port: node.clientPort };
@@ -234,13 +237,16 @@ const repair = struct({
   segment: u32,
   node: u32,
   /**
-   * ⛔ The value of `SegmentInfo.replicaChanges` before the proposer queried the replicas. The command is rejected if
-   * the value has changed, because the responses then describe a stale replica set.
+   * ⛔ The value of `SegmentInfo.replicaChanges` before the proposer queried the replicas. The
+   * command is rejected if the value has changed, because the responses then describe a stale
+   * replica set.
    */
   expectedChanges: u32,
 });
 
-/** Identifies a segment's object in the bucket. See `SegmentInfo.stored` and `SegmentInfo.sha256`. */
+/**
+ * Identifies a segment's object in the bucket. See `SegmentInfo.stored` and `SegmentInfo.sha256`.
+ */
 export interface StoredObject {
   readonly prefix: string;
   readonly sha256: string;
@@ -252,7 +258,10 @@ const REWRITE = { partition: string, topicEpoch: u32, generation: u32 };
 /** Identifies a folded range. Retention changes neither its last segment nor its manifest. */
 const MANIFEST = { partition: string, lastNumber: u32, sha256: sha256Field };
 
-/** Identifies the logs of sealed segments and the digests of their objects. See `SegmentInfo.sha256`. */
+/**
+ * Identifies the logs of sealed segments and the digests of their objects. See
+ * `SegmentInfo.sha256`.
+ */
 const logs = list(
   struct({ partition: string, segment: u32, generation: u32, sha256: orNull(sha256Field) }),
 );
@@ -264,30 +273,40 @@ const NEW_TOPIC = {
   durability,
   partitions: segmentNodes,
   /**
-   * 1, or for a re-created topic a number above all segments of the deleted topic. Any other value makes the command a
-   * no-op. ⛔ Segment numbers are never reused, because a disk may still have records or fences of the deleted topic.
+   * 1, or for a re-created topic a number above all segments of the deleted topic. Any other value
+   * makes the command a no-op. ⛔ Segment numbers are never reused, because a disk may still have
+   * records or fences of the deleted topic.
    */
   firstSegment: u32,
   settings: topicSettings,
-  /** The principal whose partition quota the topic counts against. Empty for internal topics, or if unknown. */
+  /**
+   * The principal whose partition quota the topic counts against. Empty for internal topics, or if
+   * unknown.
+   */
   owner: string,
 };
 
 /** Identifies a mirrored topic. */
 const COPY = { mirror: string, topic: string, topicEpoch: u32 };
 
-/** The fields of each command. Add new commands at the end, because a command is encoded by its index. */
+/**
+ * The fields of each command. Add new commands at the end, because a command is encoded by its
+ * index.
+ */
 const COMMANDS = {
-  /** Registers a node, or updates its addresses and node epoch. Rejected if the id has a different incarnation. */
+  /**
+   * Registers a node, or updates its addresses and node epoch. Rejected if the id has a different
+   * incarnation.
+   */
   registerNode: nodeInfo,
   /**
-   * Creates a topic and the first segment of each partition. No-op if the topic exists. Rejected if it would exceed the
-   * owner's partition quota.
+   * Creates a topic and the first segment of each partition. No-op if the topic exists. Rejected if
+   * it would exceed the owner's partition quota.
    */
   createTopic: struct(NEW_TOPIC),
   /**
-   * ⛔ Seals the given segment at exactly `count` messages, if it is in the expected state, and opens the next segment.
-   * Applying the command twice has the same effect as applying it once.
+   * ⛔ Seals the given segment at exactly `count` messages, if it is in the expected state, and
+   * opens the next segment. Applying the command twice has the same effect as applying it once.
    *
    * The node epoch prevents this race:
    * 1. The leader of a segment with one replica proposes a seal at 10 messages, and crashes.
@@ -298,17 +317,23 @@ const COMMANDS = {
     partition: string,
     segment: u32,
     /**
-     * For a segment roll, the leader's node epoch; the segment must be open and led by that epoch. For a recovery,
-     * `null`; `beginSeal` must have been applied.
+     * For a segment roll, the leader's node epoch; the segment must be open and led by that epoch.
+     * For a recovery, `null`; `beginSeal` must have been applied.
      */
     expectedNodeEpoch: orNull(string),
     /** Number of messages. */
     count: u64,
-    /** Number of messages and control records. The segment's log ends at this position on every replica. */
+    /**
+     * Number of messages and control records. The segment's log ends at this position on every
+     * replica.
+     */
     length: u64,
     /** Total payload bytes of the messages, for status reports. */
     bytes: u64,
-    /** Set by a recovery if too many replicas may have lost acknowledged writes. Status reports show the flag. */
+    /**
+     * Set by a recovery if too many replicas may have lost acknowledged writes. Status reports show
+     * the flag.
+     */
     mayHaveLost: bool,
     /** The shared cursor at the end of the segment: the offset that the next `GET` returns. */
     cursor: u64,
@@ -316,7 +341,10 @@ const COMMANDS = {
     nextReplicas: nodeIds,
     /** Time of the seal on the proposer's clock, in Unix milliseconds. */
     sealedMs: u64,
-    /** Largest message timestamp in the segment, in Unix milliseconds, or −1 if there is none or it is unknown. */
+    /**
+     * Largest message timestamp in the segment, in Unix milliseconds, or −1 if there is none or it
+     * is unknown.
+     */
     timestampMsMax: timestamp,
     /** Whether the segment's log contains producer state. See `PartitionInfo.producersSegment`. */
     hasProducers: bool,
@@ -326,41 +354,54 @@ const COMMANDS = {
     listsFrom: orNull(u32),
     /** Bytes of control records that are not included in `bytes`. See `SegmentInfo.stateBytes`. */
     extraBytes: u64,
-    /** First offset of the oldest transaction open at the segment's end, or `null`. Used only with `hasProducers`. */
+    /**
+     * First offset of the oldest transaction open at the segment's end, or `null`. Used only with
+     * `hasProducers`.
+     */
     firstUnstableOffset: orNull(u64),
-    /** First offset of the oldest transaction aborted in the segment, or `null`. Used only with `hasProducers`. */
+    /**
+     * First offset of the oldest transaction aborted in the segment, or `null`. Used only with
+     * `hasProducers`.
+     */
     abortedFrom: orNull(u64),
   }),
   /**
-   * ⛔ Starts a recovery. The segment's leader must stop if it is still running, and only a recovery can seal the
-   * segment from then on. Has no effect unless the segment is open.
+   * ⛔ Starts a recovery. The segment's leader must stop if it is still running, and only a recovery
+   * can seal the segment from then on. Has no effect unless the segment is open.
    */
   beginSeal: struct({ partition: string, segment: u32 }),
   /** Stops placing new segments on the node, and moves its replicas to other nodes. */
   drainNode: nodeId,
   /** Removes a drained node. Rejected while the node has a replica. */
   removeNode: nodeId,
-  /** Adds a node with a complete, verified copy to a sealed segment's replica set. No-op if it is already a member. */
+  /**
+   * Adds a node with a complete, verified copy to a sealed segment's replica set. No-op if it is
+   * already a member.
+   */
   addReplica: repair,
   /** Removes a node from a sealed segment's replica set. ⛔ Rejected for the last replica. */
   dropReplica: repair,
-  /** Finalizes an upgrade. Rejected unless all nodes support the version. The version never decreases. */
+  /**
+   * Finalizes an upgrade. Rejected unless all nodes support the version. The version never
+   * decreases.
+   */
   raiseFormat: struct({ format: u8 }),
   /**
-   * Deletes a topic and its partitions. No-op if `TopicInfo.topicEpoch` differs, which means that the topic was
-   * re-created.
+   * Deletes a topic and its partitions. No-op if `TopicInfo.topicEpoch` differs, which means that
+   * the topic was re-created.
    */
   deleteTopic: struct({ topic: string, topicEpoch: u32 }),
   /**
-   * Deletes the partition's sealed segments before `firstSegment`. If `firstOffset` is set, the segments with the
-   * latest producer or queue state are retained below the log start offset. The leader deletes them later.
+   * Deletes the partition's sealed segments before `firstSegment`. If `firstOffset` is set, the
+   * segments with the latest producer or queue state are retained below the log start offset. The
+   * leader deletes them later.
    */
   trimPartition: struct({
     partition: string,
     firstSegment: u32,
     /**
-     * The new log start offset, which lies in `firstSegment`, or 0 for none. ⛔ The proposer has checked that it doesn't
-     * exceed the high watermark.
+     * The new log start offset, which lies in `firstSegment`, or 0 for none. ⛔ The proposer has
+     * checked that it doesn't exceed the high watermark.
      */
     firstOffset: u64,
   }),
@@ -370,18 +411,21 @@ const COMMANDS = {
     topicEpoch: u32,
     settings: topicSettings,
     /**
-     * The settings that the client read. Only the difference is applied, which preserves concurrent changes.
+     * The settings that the client read. Only the difference is applied, which preserves concurrent
+     * changes.
      */
     before: topicSettings,
   }),
   /**
-   * Like `drainNode`, for a node that is permanently down. Recoveries stop waiting for it. ⛔ Records that exist only on
-   * this node are lost, and each affected seal is marked as possible data loss.
+   * Like `drainNode`, for a node that is permanently down. Recoveries stop waiting for it.
+   * ⛔ Records that exist only on this node are lost, and each affected seal is marked as possible
+   * data loss.
    */
   declareNodeLost: nodeId,
   /**
-   * Adds partitions to a topic. No-op if the topic was re-created, or if its partition count is not `from`. The new
-   * partitions count against the quota of the topic's owner, not that of the caller.
+   * Adds partitions to a topic. No-op if the topic was re-created, or if its partition count is not
+   * `from`. The new partitions count against the quota of the topic's owner, not that of the
+   * caller.
    */
   addPartitions: struct({
     topic: string,
@@ -393,29 +437,44 @@ const COMMANDS = {
   /** Creates a user, or updates the non-null fields of an existing one. */
   putUser: struct({
     name: string,
-    /** ⛔ Replaces the credentials of all mechanisms, so that no old password stays valid. `null` keeps them. */
+    /**
+     * ⛔ Replaces the credentials of all mechanisms, so that no old password stays valid. `null`
+     * keeps them.
+     */
     credentials: orNull(credentials),
     quota: orNull(quota),
     /** Random bytes. The value for the first user becomes `UserTable.secret`. */
     secret: bytes,
-    /** The user's expected version. 0 requires that the user doesn't exist, and `null` skips the check. */
+    /**
+     * The user's expected version. 0 requires that the user doesn't exist, and `null` skips the
+     * check.
+     */
     expectedVersion: orNull(u64),
   }),
-  /** Sets new credentials, and keeps the current ones as `UserInfo.old`. With `null`, only discards the old ones. */
+  /**
+   * Sets new credentials, and keeps the current ones as `UserInfo.old`. With `null`, only discards
+   * the old ones.
+   */
   rotatePassword: struct({ name: string, credentials: orNull(credentials), expectedVersion: u64 }),
-  /** Removes a user and its ACLs. Rejected for the last user, because that would disable authentication. */
+  /**
+   * Removes a user and its ACLs. Rejected for the last user, because that would disable
+   * authentication.
+   */
   removeUser: struct({ name: string }),
-  /** Adds and removes ACLs of a principal. Adding an existing ACL or removing an absent one is a no-op. */
+  /**
+   * Adds and removes ACLs of a principal. Adding an existing ACL or removing an absent one is a
+   * no-op.
+   */
   alterAcls: struct({ user: string, add: acls, remove: acls }),
   /**
-   * Allocates the partition's next generation for a log that will replace `segment` and possibly later segments.
-   * Cancels the previous rewrite. ⛔ Create the log only afterwards, because nodes delete logs of superseded
-   * generations.
+   * Allocates the partition's next generation for a log that will replace `segment` and possibly
+   * later segments. Cancels the previous rewrite. ⛔ Create the log only afterwards, because nodes
+   * delete logs of superseded generations.
    */
   beginRewrite: struct({ ...REWRITE, segment: u32, node: u32, nodeEpoch: string }),
   /**
-   * Atomically replaces adjacent sealed segments with the new log. ⛔ Rejected unless the rewrite is still the current
-   * one, the segments are unchanged, and a majority of the replicas has the log.
+   * Atomically replaces adjacent sealed segments with the new log. ⛔ Rejected unless the rewrite is
+   * still the current one, the segments are unchanged, and a majority of the replicas has the log.
    */
   replaceSegments: struct({
     ...REWRITE,
@@ -426,9 +485,15 @@ const COMMANDS = {
     timestampMsMax: timestamp,
     /** ⛔ Each of these nodes has synced the complete log, with the same digest. */
     replicas: nodeIds,
-    /** Producer and queue state up to this segment has been copied to a later segment. 0 if none has. */
+    /**
+     * Producer and queue state up to this segment has been copied to a later segment. 0 if none
+     * has.
+     */
     carriedOver: u32,
-    /** Whether the log retains all committed messages. If so, the topic doesn't have to be a compacted topic. */
+    /**
+     * Whether the log retains all committed messages. If so, the topic doesn't have to be a
+     * compacted topic.
+     */
     keepsMessages: bool,
     /** The log's object in the bucket, or `null` if the log was not uploaded. */
     object: orNull(struct<StoredObject>({ prefix: string, sha256: sha256Field })),
@@ -444,14 +509,17 @@ const COMMANDS = {
       purgedBefore: u64,
       /** Whether the newly cleaned range contains tombstones. */
       hasTombstones: bool,
-      /** Wall-clock time after the run's last `replaceSegments`, in Unix milliseconds, or 0 if unknown. */
+      /**
+       * Wall-clock time after the run's last `replaceSegments`, in Unix milliseconds, or 0 if
+       * unknown.
+       */
       ms: u64,
       keyless: u64,
     })),
   }),
   /**
-   * Creates a queue. No-op if the queue exists, if the topic was re-created, or if automatic creation is not allowed
-   * (see `QueueTable.rejectionOf()`).
+   * Creates a queue. No-op if the queue exists, if the topic was re-created, or if automatic
+   * creation is not allowed (see `QueueTable.rejectionOf()`).
    */
   createQueue: struct({
     name: string,
@@ -461,7 +529,10 @@ const COMMANDS = {
     owner: string,
     /** Whether a Kafka client created the queue. If so, Kafka's defaults apply. */
     isShareGroup: bool,
-    /** The queue starts at the first message at or after this time, in Unix milliseconds. `null` means latest. */
+    /**
+     * The queue starts at the first message at or after this time, in Unix milliseconds. `null`
+     * means latest.
+     */
     fromMs: orNull(u64),
     /** Lower bound of the wall-clock time of the proposal, in Unix milliseconds. */
     createdMs: u64,
@@ -481,21 +552,24 @@ const COMMANDS = {
     /** Settings that are attributed to `chooser` even though their values don't change. */
     confirmed: list(string),
   }),
-  /** Changes the dynamic settings of a node, or of all nodes if `node` is 0. Merges like `changeSettings`. */
+  /**
+   * Changes the dynamic settings of a node, or of all nodes if `node` is 0. Merges like
+   * `changeSettings`.
+   */
   configureNodes: struct({ node: u32, settings: topicSettings, before: topicSettings }),
   /**
-   * Records that these segments are uploaded under `prefix`. A `null` prefix records that their objects are
-   * missing and must be uploaded again.
+   * Records that these segments are uploaded under `prefix`. A `null` prefix records that their
+   * objects are missing and must be uploaded again.
    */
   storeSegments: struct({ prefix: orNull(string), segments: logs }),
   /**
-   * Clears the replica sets of segments that are uploaded under this prefix, so that the nodes delete their logs.
-   * ⛔ The proposer has just verified each object against a replica.
+   * Clears the replica sets of segments that are uploaded under this prefix, so that the nodes
+   * delete their logs. ⛔ The proposer has just verified each object against a replica.
    */
   offloadSegments: struct({ prefix: string, segments: logs }),
   /**
-   * Creates a topic with sealed segments whose logs are on `node` and have this generation. Rejected if the topic
-   * exists or the node epoch has changed.
+   * Creates a topic with sealed segments whose logs are on `node` and have this generation.
+   * Rejected if the topic exists or the node epoch has changed.
    */
   importTopic: struct({
     ...NEW_TOPIC,
@@ -519,8 +593,8 @@ const COMMANDS = {
   /** Sets `MetadataState.expectedNodes`. */
   expectNodes: struct({ count: u32 }),
   /**
-   * Records the cluster's next claim (ownership token) on the backup prefix. This command and the next three are
-   * rejected unless `suffix` identifies the current prefix. See `backup_history.ts`.
+   * Records the cluster's next claim (ownership token) on the backup prefix. This command and the
+   * next three are rejected unless `suffix` identifies the current prefix. See `backup_history.ts`.
    */
   claimBackup: struct({ suffix: string, number: u64, token: string }),
   /** Suspends the backup until it moves to a new prefix. */
@@ -529,18 +603,21 @@ const COMMANDS = {
   reportBackupCorruption: struct({ suffix: string, damage: orNull(string), missing: list(string) }),
   /** Switches to a new prefix. Uploaded segments remain under the old one until they are copied. */
   moveBackup: struct({ suffix: string, newSuffix: string }),
-  /** Replaces the cluster secret. `recipients` lists the public keys that it is encrypted with, in node order. */
+  /**
+   * Replaces the cluster secret. `recipients` lists the public keys that it is encrypted with, in
+   * node order.
+   */
   rotateSecret: struct({ generation: u32, recipients: list(string), rotation: bytes }),
   /**
-   * Sets the topic's replication factor, and `PartitionInfo.assigned` of the listed partitions. A change of the factor
-   * clears the assignments of all other partitions. See `reassignments.ts`.
+   * Sets the topic's replication factor, and `PartitionInfo.assigned` of the listed partitions. A
+   * change of the factor clears the assignments of all other partitions. See `reassignments.ts`.
    */
   reassignTopic: struct({
     topic: string,
     topicEpoch: u32,
     /**
-     * ⛔ The value of `TopicInfo.reassignments` that the proposer read. Without this check, a retried command could
-     * lower a replication factor that another client has since raised.
+     * ⛔ The value of `TopicInfo.reassignments` that the proposer read. Without this check, a
+     * retried command could lower a replication factor that another client has since raised.
      */
     expectedReassignments: u32,
     replicationFactor: u32,
@@ -548,9 +625,9 @@ const COMMANDS = {
     assignments: list(struct({ index: u32, nodes: nodeIds })),
   }),
   /**
-   * Replaces adjacent offloaded segments and folded ranges with one range (see `folds.ts`). ⛔ The proposer has read the
-   * manifest back from the bucket. Rejected unless the entries are unchanged and `sequence` is the partition's
-   * `foldCount` + 1.
+   * Replaces adjacent offloaded segments and folded ranges with one range (see `folds.ts`). ⛔ The
+   * proposer has read the manifest back from the bucket. Rejected unless the entries are unchanged
+   * and `sequence` is the partition's `foldCount` + 1.
    */
   foldSegments: struct({
     partition: string,
@@ -559,13 +636,17 @@ const COMMANDS = {
     sha256: sha256Field,
     replaced: list(struct({ number: u32, generation: u32, sha256: sha256Field })),
   }),
-  /** Deletes leading segments of this range, if it is the partition's first entry. `rest` describes the remainder. */
+  /**
+   * Deletes leading segments of this range, if it is the partition's first entry. `rest` describes
+   * the remainder.
+   */
   trimFolded: struct({ ...MANIFEST, rest: rangeSummary }),
   /** Replaces a folded range with its segments. */
   unfoldSegments: struct({ ...MANIFEST, segments: list(unfoldedSegment) }),
   /**
-   * Replaces a damaged segment with a log of its intact records, and ends the rewrite. ⛔ If records are missing, an
-   * operator has accepted their loss, or the `fsync` setting permits it. See `salvage.ts`.
+   * Replaces a damaged segment with a log of its intact records, and ends the rewrite. ⛔ If records
+   * are missing, an operator has accepted their loss, or the `fsync` setting permits it. See
+   * `salvage.ts`.
    */
   salvageSegment: struct({
     partition: string,
@@ -588,7 +669,10 @@ const COMMANDS = {
   pauseMirror: struct({ mirror: string, isPaused: bool }),
   /** Removes a mirror, and makes its topics writable. */
   removeMirror: struct({ mirror: string }),
-  /** Like `createTopic` if `from` is 0, and otherwise like `addPartitions`. The new partitions begin at `startOffsets`. */
+  /**
+   * Like `createTopic` if `from` is 0, and otherwise like `addPartitions`. The new partitions begin
+   * at `startOffsets`.
+   */
   mirrorTopic: struct({
     ...NEW_TOPIC,
     mirror: string,
@@ -597,15 +681,23 @@ const COMMANDS = {
     startOffsets: list(u64),
     wallMs: u64,
   }),
-  /** Like `deleteTopic`. ⛔ No-op if the topic is no longer a copy, because it may have new messages. */
+  /**
+   * Like `deleteTopic`. ⛔ No-op if the topic is no longer a copy, because it may have new messages.
+   */
   deleteCopy: struct(COPY),
   /** Stops the copy of a partition. `null` ends its skipping. */
   stopCopy: struct({ ...COPY, index: u32, stop: orNull(mirrorStop) }),
   /** Lets the topic's stopped partitions continue, unless they have diverged from the source. */
   skipStops: struct(COPY),
-  /** Replaces the ACLs that a mirror grants to a user. After a promotion, it only tracks them (`mirror_acls.ts`). */
+  /**
+   * Replaces the ACLs that a mirror grants to a user. After a promotion, it only tracks them
+   * (`mirror_acls.ts`).
+   */
   mirrorAcls: struct({ mirror: string, user: string, acls }),
-  /** Makes all of these copies writable, or none. With `isAll`, they must be all that the mirror has. */
+  /**
+   * Makes all of these copies writable, or none. With `isAll`, they must be all that the mirror
+   * has.
+   */
   promoteTopics: struct({
     mirror: string,
     isAll: bool,
@@ -642,8 +734,8 @@ export type CommandOf<Kind extends keyof typeof COMMANDS> = {
 export const PRESUMED_SEAL_FORMAT = 4;
 
 /**
- * From version 3 on, `sealSegment` ends with the new `PartitionInfo.advertisedLeader`, or 0 for none. From version 4 on,
- * one byte for `SegmentInfo.isPresumed` follows.
+ * From version 3 on, `sealSegment` ends with the new `PartitionInfo.advertisedLeader`, or 0 for
+ * none. From version 4 on, one byte for `SegmentInfo.isPresumed` follows.
  */
 type AddedFields<Kind> = Kind extends "sealSegment"
   ? { advertisedLeader?: number | undefined; isPresumed?: true }
@@ -655,7 +747,10 @@ export type Command = CommandOf<keyof typeof COMMANDS>;
 const KINDS = Object.keys(COMMANDS) as Command["kind"][];
 const kind: Field<Command["kind"]> = oneOf(KINDS);
 
-/** The last command of each metadata version, from {@link METADATA_FORMAT_MIN} on. New commands go at the end of the table. */
+/**
+ * The last command of each metadata version, from {@link METADATA_FORMAT_MIN} on. New commands go
+ * at the end of the table.
+ */
 const LAST_KINDS: readonly Command["kind"][] = ["replaceCopy"];
 
 /** Returns the oldest metadata version in which this build may propose a command. */
@@ -677,7 +772,10 @@ export function encodeCommand(command: Command, format: number = METADATA_FORMAT
   return writer.view;
 }
 
-/** Decodes a command. @throws {MalformedError} if the version or kind is unknown, or the input is truncated. */
+/**
+ * Decodes a command.
+ * @throws {MalformedError} if the version or kind is unknown, or the input is truncated.
+ */
 export function decodeCommand(encoded: Uint8Array): Command {
   const reader = new ByteReader(encoded);
   const format = readFormat(reader, "command");
@@ -697,12 +795,18 @@ export function readAdvertisedLeader(reader: ByteReader): { advertisedLeader?: n
   return advertisedLeader === 0 ? {} : { advertisedLeader };
 }
 
-/** Reads the metadata version of a command or snapshot. @throws {MalformedError} if it is unsupported. */
+/**
+ * Reads the metadata version of a command or snapshot.
+ * @throws {MalformedError} if it is unsupported.
+ */
 export function readFormat(reader: ByteReader, what: string): number {
   return validateFormat(reader.u8(), what);
 }
 
-/** Returns `format`. @throws {MalformedError} if this build doesn't support that metadata version. */
+/**
+ * Returns `format`.
+ * @throws {MalformedError} if this build doesn't support that metadata version.
+ */
 export function validateFormat(format: number, what: string): number {
   if (format >= 1 && format <= METADATA_FORMAT) return format;
   throw new UnsupportedFormatError(format, what);
@@ -718,11 +822,11 @@ export class UnsupportedFormatError extends MalformedError {
 }
 
 /**
- * Three-way merge: applies a client's change from `before` to `wanted` to the `current` settings. A setting that
- * has changed since `before` keeps its current value.
+ * Three-way merge: applies a client's change from `before` to `wanted` to the `current` settings. A
+ * setting that has changed since `before` keeps its current value.
  *
- * The current value wins even if the client changes the same setting. The command may be a retry after a lost
- * response, and a retry must not undo another client's acknowledged change.
+ * The current value wins even if the client changes the same setting. The command may be a retry
+ * after a lost response, and a retry must not undo another client's acknowledged change.
  */
 export function mergeSettings(
   current: SettingValues,

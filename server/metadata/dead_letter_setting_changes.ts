@@ -1,8 +1,9 @@
 /**
  * Tracks which user last changed a queue's dead-letter settings. No I/O.
  *
- * Settings are keyed by queue name, so they also apply to queues that are created later on other topics. The user's
- * ACLs are therefore checked for each dead letter (see `features/queues/dead_letter_authorization.ts`).
+ * Settings are keyed by queue name, so they also apply to queues that are created later on other
+ * topics. The user's ACLs are therefore checked for each dead letter (see
+ * `features/queues/dead_letter_authorization.ts`).
  *
  * @module
  */
@@ -20,7 +21,9 @@ export const DEAD_LETTER_SETTINGS: readonly string[] = [
 /** The last change of one of {@link DEAD_LETTER_SETTINGS}. */
 export interface DeadLetterSettingChange {
   readonly setting: string;
-  /** The user who made the change, or `null` for the cluster's owner, who is not subject to ACLs. */
+  /**
+   * The user who made the change, or `null` for the cluster's owner, who is not subject to ACLs.
+   */
   readonly user: string | null;
   /** Whether the change overrides an earlier change by another user. */
   readonly isOverride: boolean;
@@ -29,8 +32,9 @@ export interface DeadLetterSettingChange {
 /**
  * Returns the updated list of changes after a user sets a setting or resets it to its default.
  *
- * ⛔ A reset is recorded too, unless it only reverts the user's own change. Otherwise a user could remove a superuser's
- * `errors.deadletterqueue.copy.record.enable=false` without any authorization check.
+ * ⛔ A reset is recorded too, unless it only reverts the user's own change. Otherwise a user could
+ * remove a superuser's `errors.deadletterqueue.copy.record.enable=false` without any authorization
+ * check.
  */
 export function withChoice(
   choices: readonly DeadLetterSettingChange[],

@@ -1,8 +1,10 @@
 /**
- * The default dead-letter topic of a queue, and the settings that it inherits from the source topic. No I/O.
+ * The default dead-letter topic of a queue, and the settings that it inherits from the source
+ * topic. No I/O.
  *
- * A dead letter is a copy of a message. If the dead-letter topic didn't inherit these settings, a worker could
- * dead-letter a message to bypass the source topic's exclusion from the backup, or its retention limit.
+ * A dead letter is a copy of a message. If the dead-letter topic didn't inherit these settings, a
+ * worker could dead-letter a message to bypass the source topic's exclusion from the backup, or its
+ * retention limit.
  *
  * docs/internals/queue-rules.md defines rule O3.
  *
@@ -29,8 +31,9 @@ const HASH = new RegExp(`^[0-9a-f]{${HASH_CHARS}}$`);
 /**
  * Returns the name of the queue's default dead-letter topic, `dlq.<topic>.<queue>`.
  *
- * ⛔ O3: the name is unique to the queue. Its last component is either the complete queue name or a hash of both names.
- * The hash is used if the queue name contains a dot or an invalid character, resembles a hash, or is too long.
+ * ⛔ O3: the name is unique to the queue. Its last component is either the complete queue name or a
+ * hash of both names. The hash is used if the queue name contains a dot or an invalid character,
+ * resembles a hash, or is too long.
  */
 export function defaultDeadLetterTopicOf(
   { name, topic }: Pick<QueueInfo, "name" | "topic">,
@@ -43,11 +46,11 @@ export function defaultDeadLetterTopicOf(
 }
 
 /**
- * If `source` is excluded from the backup, also excludes the default dead-letter topics of its queues. Returns the
- * changed topics. An explicit setting on a dead-letter topic takes precedence.
+ * If `source` is excluded from the backup, also excludes the default dead-letter topics of its
+ * queues. Returns the changed topics. An explicit setting on a dead-letter topic takes precedence.
  *
- * ⛔ Explicitly configured dead-letter topics are not changed. They may be shared, and the owner of one source topic
- * must not disable the backup of other topics' dead letters.
+ * ⛔ Explicitly configured dead-letter topics are not changed. They may be shared, and the owner of
+ * one source topic must not disable the backup of other topics' dead letters.
  */
 export function inheritBackupSetting(
   { queues, topics }: Pick<MetadataState, "queues" | "topics">,

@@ -1,6 +1,6 @@
 /**
- * Tombstones for deleted queues. They prevent a worker that is still running from re-creating its queue and consuming
- * the topic from the start. Part of the metadata state; no I/O.
+ * Tombstones for deleted queues. They prevent a worker that is still running from re-creating its
+ * queue and consuming the topic from the start. Part of the metadata state; no I/O.
  *
  * @module
  */
@@ -16,7 +16,10 @@ export interface DeletedQueue {
   readonly name: string;
   /** The user who created the queue. */
   readonly owner: string;
-  /** Whether it was deleted as an empty share group through Kafka's API. As in Kafka, a new member re-creates it. */
+  /**
+   * Whether it was deleted as an empty share group through Kafka's API. As in Kafka, a new member
+   * re-creates it.
+   */
   readonly mayRejoin: boolean;
 }
 
@@ -36,8 +39,8 @@ export class DeletedQueues {
   }
 
   /**
-   * Adds a tombstone. At the limit, it evicts the oldest tombstone of the user who owns the most, so that one user
-   * can't evict the tombstones of the others.
+   * Adds a tombstone. At the limit, it evicts the oldest tombstone of the user who owns the most,
+   * so that one user can't evict the tombstones of the others.
    */
   add(queue: DeletedQueue): void {
     this.remove(queue.topic, queue.name);
@@ -56,7 +59,9 @@ export class DeletedQueues {
     this.#countByOwner.add(queue.owner, -1);
   }
 
-  /** Drops the tombstones of a deleted topic. A re-created topic has no old messages to redeliver. */
+  /**
+   * Drops the tombstones of a deleted topic. A re-created topic has no old messages to redeliver.
+   */
   removeAllOf(topic: string): void {
     for (const queue of this.#all.values()) {
       if (queue.topic === topic) this.remove(topic, queue.name);

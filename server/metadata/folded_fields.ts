@@ -1,6 +1,7 @@
 /**
- * Types and codecs for folded ranges in commands and snapshots. A folded range is one metadata entry that stands for
- * many offloaded segments, which a manifest in the bucket lists. See `folds.ts`.
+ * Types and codecs for folded ranges in commands and snapshots. A folded range is one metadata
+ * entry that stands for many offloaded segments, which a manifest in the bucket lists. See
+ * `folds.ts`.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * The metadata of folded segments. No I/O. docs/internals/tiered-storage.md defines rules F1 to F4, and
- * docs/internals/queue-rules.md defines QS3.
+ * The metadata of folded segments. No I/O. docs/internals/tiered-storage.md defines rules F1 to F4,
+ * and docs/internals/queue-rules.md defines QS3.
  *
- * A *fold* replaces adjacent offloaded segments with one entry in `PartitionInfo.segments`, called a *folded range*. A
- * *segment manifest* in the bucket lists the segments. The range has the fields of a single offloaded segment:
+ * A *fold* replaces adjacent offloaded segments with one entry in `PartitionInfo.segments`, called
+ * a *folded range*. A *segment manifest* in the bucket lists the segments. The range has the fields
+ * of a single offloaded segment:
  *
  * | field | value for a folded range |
  * | ----- | ------------------------ |
@@ -52,14 +53,15 @@ export function totalSegmentsOf({ segments }: Pick<PartitionInfo, "segments">): 
 }
 
 /**
- * Returns a predicate for the entries that must not be folded, because compaction or repair needs their segments. A
- * folded range that matches must be unfolded.
+ * Returns a predicate for the entries that must not be folded, because compaction or repair needs
+ * their segments. A folded range that matches must be unfolded.
  */
 export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo) => boolean {
   const { aborted, segments, topic } = partition;
   if (isCompacted(topic) || localRetentionOf(topic) === null) return () => true;
   if (!segments.some(({ stateBytes }) => stateBytes !== undefined)) return () => false;
-  // QS3: rewriting a segment with obsolete queue state also rewrites the segments where its aborted transactions start.
+  // QS3: rewriting a segment with obsolete queue state also rewrites the segments where its aborted
+  // transactions start.
   const abortedFrom = new Map(aborted.map((each) => [each.segment, each.abortedFrom]));
   const needed = new Set<SegmentInfo>();
   let neededFrom = Infinity;
@@ -82,11 +84,11 @@ export function foldableIn(
   const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
     isOffloaded(segment) && segment.stored === prefix && !isNeeded(segment) &&
-    // F4: a new leader must be able to locate producer state, queue state and the index of delayed messages (the
-    // delay lists) from metadata alone.
+    // F4: a new leader must be able to locate producer state, queue state and the index of delayed
+    // messages (the delay lists) from metadata alone.
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
-    // A folded range can't record possible data loss. A manifest also needs the seal time of every segment, because it
-    // stores these times relative to the last one.
+    // A folded range can't record possible data loss. A manifest also needs the seal time of every
+    // segment, because it stores these times relative to the last one.
     !mayReuseOffsets(segment) && segment.sealedMs > 0;
 }
 
@@ -108,7 +110,8 @@ export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
   const isUntimed = segments.some(({ count, timestampMsMax }) => count! > 0 && timestampMsMax < 0);
   const abortedFrom = Math.min(...segments.map(({ abortedFrom }) => abortedFrom ?? Infinity));
   const { bytes, count, length } = first.manifest?.first ?? first;
-  // As in `firstRetained()`, a segment is at least as old as any later one, so clock skew can't delay retention.
+  // As in `firstRetained()`, a segment is at least as old as any later one, so clock skew can't
+  // delay retention.
   const sealedMs = Math.min(...segments.map((each) => (each.manifest?.first ?? each).sealedMs));
   return {
     number,
@@ -190,8 +193,8 @@ export function replaceEntries(
 }
 
 /**
- * ⛔ F3: whether neither this state nor any later state references the manifest. A fold is accepted only with the next
- * sequence number, so a manifest with a higher number may still be committed.
+ * ⛔ F3: whether neither this state nor any later state references the manifest. A fold is accepted
+ * only with the next sequence number, so a manifest with a higher number may still be committed.
  */
 export function isManifestObsolete(
   state: MetadataState,
@@ -206,7 +209,10 @@ export function isManifestObsolete(
   );
 }
 
-/** Applies a command that changes a folded range. Returns the rejection reason, or `null` on success. */
+/**
+ * Applies a command that changes a folded range. Returns the rejection reason, or `null` on
+ * success.
+ */
 export function applyFold(
   state: MetadataState,
   command: CommandOf<"foldSegments" | "trimFolded" | "unfoldSegments">,
@@ -216,7 +222,8 @@ export function applyFold(
   const name = command.partition;
   if (partition === undefined) return `${name} was deleted`;
   if (command.kind === "foldSegments") {
-    // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
+    // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must
+    // not add a reference.
     if (!command.prefix.endsWith(state.backup.suffix)) {
       return "the backup has moved to a new prefix";
     }
@@ -224,14 +231,16 @@ export function applyFold(
   }
   const range = foldedRangeOf(partition, command.lastNumber);
   if (range?.sha256 !== command.sha256) return changed(partition);
-  // Earlier segments may contain producer or queue state, which the leader must copy forward before deleting them.
+  // Earlier segments may contain producer or queue state, which the leader must copy forward before
+  // deleting them.
   if (command.kind === "trimFolded" && range !== partition.segments[0]) return changed(partition);
   changes.push({ kind: "partition", partition: name, segment: null });
   if (command.kind === "unfoldSegments") {
     // Retention may have trimmed the range since the command was proposed.
     const by = command.segments.filter(({ number }) => number >= range.number)
       .map((segment) => offloadedSegment(segment, range.stored!));
-    // ⛔ Continue from the range's counter, so that a repair that started before the fold is rejected.
+    // ⛔ Continue from the range's counter, so that a repair that started before the fold is
+    // rejected.
     for (const segment of by) segment.replicaChanges = range.replicaChanges;
     replaceEntries(partition, { old: [range], by });
   } else if (command.rest.number > range.number) {

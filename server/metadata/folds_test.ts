@@ -12,7 +12,9 @@ const FOLDER = "cluster";
 const digest = (number: number) => `${number}`.padStart(64, "0");
 const MANIFEST = digest(999);
 
-/** Topic `t` with six offloaded segments of ten messages. `seals` overrides seals by segment number. */
+/**
+ * Topic `t` with six offloaded segments of ten messages. `seals` overrides seals by segment number.
+ */
 function offloaded(seals: Record<number, Partial<CommandOf<"sealSegment">>> = {}): MetadataState {
   const numbers = [1, 2, 3, 4, 5, 6];
   const segments = numbers.map((segment) => (

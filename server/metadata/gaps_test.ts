@@ -81,7 +81,8 @@ Deno.test("MetadataState.apply() trims across a gap in segment numbers", () => {
 
 // 1. A client deletes all records. The open segment 2 is empty, so the command names it.
 // 2. Before the command is applied, node 2 becomes the leader: segment 2 is dropped.
-// 3. Segment 1 is retained for its producer state. The log start offset must still advance past its messages.
+// 3. Segment 1 is retained for its producer state. The log start offset must still advance past its
+//    messages.
 Deno.test("MetadataState.apply() advances the log start offset even if the command's segment was dropped", () => {
   const state = topicAfter(seal(1, 5, { hasProducers: true }));
   const hide = { kind: "trimPartition" as const, partition: "t", firstSegment: 2, firstOffset: 5 };
@@ -120,7 +121,8 @@ Deno.test("A partition with gaps locates each message like a list of all sealed 
         const { base, count } = sealed[at] ?? { base: end, count: 0 };
         const firstOffset = what === "hide" ? base + offset % (count + 1) : 0;
         apply(state, { kind: "trimPartition", partition: "t", firstSegment: at + 1, firstOffset });
-        // A trim deletes complete segments, and advances the log start offset within the segment that it names.
+        // A trim deletes complete segments, and advances the log start offset within the segment
+        // that it names.
         assert.equal(
           logStartOffsetOf(partition),
           Math.max(first, what === "hide" ? firstOffset : base),

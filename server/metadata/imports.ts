@@ -1,5 +1,6 @@
 /**
- * Applies `importTopic`, which creates a topic with existing messages (see `broker/topic_imports.ts`). No I/O.
+ * Applies `importTopic`, which creates a topic with existing messages (see
+ * `broker/topic_imports.ts`). No I/O.
  *
  * @module
  */
@@ -22,7 +23,8 @@ export function applyImport(
   if (existing !== undefined || state.firstSegmentOf(name) > firstSegment) {
     return `topic ${name} was created concurrently`;
   }
-  // ⛔ If the node has restarted, the imported logs no longer exist: at startup, it deletes logs that metadata lacks.
+  // ⛔ If the node has restarted, the imported logs no longer exist: at startup, it deletes logs
+  // that metadata lacks.
   if (state.nodes.get(node)?.nodeEpoch !== nodeEpoch) {
     return `node ${node} restarted during the import`;
   }

@@ -1,8 +1,8 @@
 /**
  * The invariants of metadata, as assertions that compare the state before and after a command.
  *
- * Only simulations run them. They copy each affected partition, and a command that failed one would stop every node
- * again on every start.
+ * Only simulations run them. They copy each affected partition, and a command that failed one would
+ * stop every node again on every start.
  *
  * @module
  */

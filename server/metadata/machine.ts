@@ -1,5 +1,6 @@
 /**
- * The Raft state machine for metadata. It applies commands and snapshots, and notifies listeners of changes.
+ * The Raft state machine for metadata. It applies commands and snapshots, and notifies listeners of
+ * changes.
  *
  * @module
  */
@@ -14,7 +15,9 @@ import { StateCapture } from "./state_capture.ts";
 import { MetadataState, openSegmentOf } from "./state.ts";
 import { topicOfPartition } from "./partition_name.ts";
 
-/** Called for each change. `null` means that a snapshot was installed, so anything may have changed. */
+/**
+ * Called for each change. `null` means that a snapshot was installed, so anything may have changed.
+ */
 export type ChangeListener = (change: Change | null) => void;
 
 /** A command from the Raft log, and its effects. */
@@ -26,7 +29,10 @@ export interface AppliedCommand {
   readonly changes: readonly Change[];
 }
 
-/** Bounds below which all segments are closed: sealed, deleted by retention, or deleted with their topic. */
+/**
+ * Bounds below which all segments are closed: sealed, deleted by retention, or deleted with their
+ * topic.
+ */
 interface ClosedBounds {
   /** The exclusive bound for each existing partition. */
   open: ReadonlyMap<string, number>;
@@ -56,9 +62,9 @@ export class MetadataMachine implements StateMachine {
   }
 
   /**
-   * Whether the segment is closed according to a durable local snapshot. If so, it is also closed immediately after any
-   * restart. Commands after the snapshot don't count: Raft doesn't persist its commit index separately, so a restarted
-   * node may apply them only later.
+   * Whether the segment is closed according to a durable local snapshot. If so, it is also closed
+   * immediately after any restart. Commands after the snapshot don't count: Raft doesn't persist
+   * its commit index separately, so a restarted node may apply them only later.
    */
   isPermanentlyEnded(target: { partition: string; segment: number }): boolean {
     const { open, topics, firstMin } = this.#durable;
@@ -66,7 +72,10 @@ export class MetadataMachine implements StateMachine {
     return target.segment < (first ?? firstMin);
   }
 
-  /** Adds a listener. Listeners run synchronously in `apply()`, in subscription order, so they must be fast. */
+  /**
+   * Adds a listener. Listeners run synchronously in `apply()`, in subscription order, so they must
+   * be fast.
+   */
   subscribe(listener: ChangeListener): void {
     this.#listeners.push(listener);
   }
@@ -76,7 +85,10 @@ export class MetadataMachine implements StateMachine {
     return this.#index;
   }
 
-  /** Calls `follower` for each applied command, or with `null` for a snapshot. Returns a function to unsubscribe. */
+  /**
+   * Calls `follower` for each applied command, or with `null` for a snapshot. Returns a function to
+   * unsubscribe.
+   */
   follow(follower: (applied: AppliedCommand | null) => void): () => void {
     this.#followers.add(follower);
     return () => {
@@ -107,7 +119,10 @@ export class MetadataMachine implements StateMachine {
     return this.encodeInSteps();
   }
 
-  /** Encodes the state as of the first step. Commands may be applied between steps. Call `return()` to cancel. */
+  /**
+   * Encodes the state as of the first step. Commands may be applied between steps. Call `return()`
+   * to cancel.
+   */
   *encodeInSteps(): Generator<void, Uint8Array> {
     const capture = new StateCapture(this.#state);
     this.#captures.add(capture);

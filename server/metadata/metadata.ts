@@ -1,6 +1,6 @@
 /**
- * The interface to metadata for the other components of a node. It exposes the local state, proposes commands through
- * the Raft leader, and waits for changes.
+ * The interface to metadata for the other components of a node. It exposes the local state,
+ * proposes commands through the Raft leader, and waits for changes.
  *
  * @module
  */
@@ -48,12 +48,15 @@ import { requireFormat } from "./versions.ts";
 const RETRY_MS = 30;
 
 /**
- * The response to a forwarded proposal: the command's Raft index and its rejection reason, if any. `null` if the
- * receiver is not the Raft leader.
+ * The response to a forwarded proposal: the command's Raft index and its rejection reason, if any.
+ * `null` if the receiver is not the Raft leader.
  */
 export type ProposeResponse = { index: number; rejection: string | null } | null;
 
-/** The metadata RPCs. They carry Raft messages (`raft/message_codec.ts`) and encoded commands (`command.ts`). */
+/**
+ * The metadata RPCs. They carry Raft messages (`raft/message_codec.ts`) and encoded commands
+ * (`command.ts`).
+ */
 export const METADATA_RPC = defineService("metadata", {
   raft: oneWay({ request: RAW, isControl: true }),
   propose: rpc<Uint8Array, ProposeResponse>({ request: RAW }),
@@ -73,10 +76,10 @@ export function serveMetadata(
 }
 
 /**
- * ⛔ Whether local metadata has a different incarnation for the sender's node id. Such a sender must not acknowledge
- * data on behalf of the registered directory. It may be a replacement that joined while this node was down, or a
- * removed node whose message was delayed. The handshake makes the same check, but the connection may predate the
- * metadata change.
+ * ⛔ Whether local metadata has a different incarnation for the sender's node id. Such a sender must
+ * not acknowledge data on behalf of the registered directory. It may be a replacement that joined
+ * while this node was down, or a removed node whose message was delayed. The handshake makes the
+ * same check, but the connection may predate the metadata change.
  */
 function isOtherIncarnation(metadata: Metadata, { nodeId, incarnation }: RpcCaller): boolean {
   const registered = metadata.state.nodes.get(nodeId);
@@ -89,11 +92,17 @@ export interface MetadataDeps {
   readonly raft: RaftNode;
   readonly peers: Peers;
   readonly clock: Clock;
-  /** Charges the size of each command that has an `owner` to that user's storage quota. Default: no quota. */
+  /**
+   * Charges the size of each command that has an `owner` to that user's storage quota. Default: no
+   * quota.
+   */
   readonly storageQuotas?: Pick<StorageQuotas, "charge">;
 }
 
-/** A node's access point to metadata. Owns the node's pending proposals and the waiters for partition changes. */
+/**
+ * A node's access point to metadata. Owns the node's pending proposals and the waiters for
+ * partition changes.
+ */
 export class Metadata {
   readonly #machine: MetadataMachine;
   readonly #raft: RaftNode;
@@ -126,8 +135,8 @@ export class Metadata {
   }
 
   /**
-   * Whether the change only marks the open segment as sealing. Requests can't proceed until it is sealed, and thousands
-   * of them may be waiting, so they are not woken yet.
+   * Whether the change only marks the open segment as sealing. Requests can't proceed until it is
+   * sealed, and thousands of them may be waiting, so they are not woken yet.
    */
   #isSealStarted(changed: { partition: string; segment: number | null }): boolean {
     if (changed.segment === null) return false;
@@ -141,7 +150,10 @@ export class Metadata {
     return this.#machine.state;
   }
 
-  /** Local time of the last successful {@link refresh}. The state includes all commands committed before then. */
+  /**
+   * Local time of the last successful {@link refresh}. The state includes all commands committed
+   * before then.
+   */
   get refreshedMs(): number {
     return this.#refreshedMs;
   }
@@ -152,10 +164,12 @@ export class Metadata {
   }
 
   /**
-   * Proposes `command`, forwarding it to the Raft leader if necessary, and resolves once it is applied locally. A
-   * command is resent if its response is lost, so all commands must be idempotent.
+   * Proposes `command`, forwarding it to the Raft leader if necessary, and resolves once it is
+   * applied locally. A command is resent if its response is lost, so all commands must be
+   * idempotent.
    *
-   * @throws {RejectedError} if the state machine rejects the command, or if it needs a newer metadata version.
+   * @throws {RejectedError} if the state machine rejects the command, or if it needs a newer
+   * metadata version.
    * @throws {UnavailableError} if no Raft leader accepts it within `timeoutMs`.
    * @throws {OutcomeUnknownError} if a leader may have accepted it but didn't respond in time.
    */
@@ -170,8 +184,9 @@ export class Metadata {
   }
 
   /**
-   * Stops retrying pending proposals. Called on shutdown and after a disk failure. Otherwise thousands of proposals
-   * could retry until their deadlines, which would starve the node and delay its shutdown.
+   * Stops retrying pending proposals. Called on shutdown and after a disk failure. Otherwise
+   * thousands of proposals could retry until their deadlines, which would starve the node and delay
+   * its shutdown.
    */
   stop(): void {
     this.#isStopped = true;
@@ -216,13 +231,13 @@ export class Metadata {
   }
 
   /**
-   * Handles a forwarded proposal. It is never forwarded again, so two nodes with stale leader information can't pass it
-   * back and forth.
+   * Handles a forwarded proposal. It is never forwarded again, so two nodes with stale leader
+   * information can't pass it back and forth.
    */
   async proposeAsLeader(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
     if (!this.#raft.isLeader) return null;
-    // Validate first. A malformed command can't be removed from the Raft log, and would block the state machine on
-    // every node.
+    // Validate first. A malformed command can't be removed from the Raft log, and would block the
+    // state machine on every node.
     decodeCommand(command);
     return await this.#appendToLog(command, timeoutMs);
   }
@@ -234,8 +249,8 @@ export class Metadata {
   }
 
   /**
-   * Waits until the local state includes all commands committed before the call (a Raft read index). Concurrent calls
-   * share one request.
+   * Waits until the local state includes all commands committed before the call (a Raft read
+   * index). Concurrent calls share one request.
    *
    * @throws {UnavailableError} if a quorum doesn't respond in time.
    */
@@ -252,7 +267,10 @@ export class Metadata {
     return this.#refresh;
   }
 
-  /** Resolves at the partition's next change, or after `timeoutMs`. The caller must then recheck the state. */
+  /**
+   * Resolves at the partition's next change, or after `timeoutMs`. The caller must then recheck the
+   * state.
+   */
   changeOf(partition: string, timeoutMs: number): Promise<void> {
     return this.#waiters.wait(partition, timeoutMs);
   }
@@ -262,7 +280,10 @@ export class Metadata {
     this.#waiters.wakeAll();
   }
 
-  /** Resolves with `null` if there is no leader. Unless the error is a `PeerUnavailableError`, a failure is ambiguous. */
+  /**
+   * Resolves with `null` if there is no leader. Unless the error is a `PeerUnavailableError`, a
+   * failure is ambiguous.
+   */
   async #proposeOnce(bytes: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
     if (this.#raft.isLeader) {
       return await this.#appendToLog(bytes, timeoutMs).catch((error) => {
@@ -279,8 +300,8 @@ export class Metadata {
 }
 
 /**
- * Checks that a command can be decoded. Its fields come from clients and may exceed the decoder's limits. Such a
- * command in the Raft log would crash every node on every start.
+ * Checks that a command can be decoded. Its fields come from clients and may exceed the decoder's
+ * limits. Such a command in the Raft log would crash every node on every start.
  *
  * @throws {RejectedError}
  */

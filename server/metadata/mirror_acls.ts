@@ -1,6 +1,7 @@
 /**
- * ⛔ MR15. Each copied ACL has one owner: the source until the first promotion of any of its topics, and this cluster
- * from then on. A mirror then only tracks which ACLs came from the source, so that it can report their withdrawal.
+ * ⛔ MR15. Each copied ACL has one owner: the source until the first promotion of any of its topics,
+ * and this cluster from then on. A mirror then only tracks which ACLs came from the source, so that
+ * it can report their withdrawal.
  *
  * @module
  */
@@ -21,7 +22,10 @@ interface MirrorTable {
   readonly mirrors: ReadonlyMap<string, MirrorInfo>;
 }
 
-/** Returns the mirrors of one source cluster. Each team may have its own, but all share the source's ACLs. */
+/**
+ * Returns the mirrors of one source cluster. Each team may have its own, but all share the source's
+ * ACLs.
+ */
 export function mirrorsOfSource({ mirrors }: MirrorTable, clusterId: string): MirrorInfo[] {
   return mirrors.values().filter((mirror) => mirror.clusterId === clusterId).toArray();
 }
@@ -32,12 +36,18 @@ export function sourceOwnsAcls(state: MirrorTable, clusterId: string): boolean {
     mirrorsOfSource(state, clusterId).every(({ promoted }) => promoted.size === 0);
 }
 
-/** Returns a user's ACLs that are known to come from the mirror's source. They need not be in effect. */
+/**
+ * Returns a user's ACLs that are known to come from the mirror's source. They need not be in
+ * effect.
+ */
 export function aclsFromSource({ acls, trackedAcls }: MirrorInfo, user: string): AclBinding[] {
   return [...acls.get(user) ?? [], ...withoutAcls(trackedAcls?.get(user), acls.get(user))];
 }
 
-/** @throws {RejectedError} if a mirror would undo an operator's change, now or at a later revocation in the source. */
+/**
+ * @throws {RejectedError} if a mirror would undo an operator's change, now or at a later revocation
+ * in the source.
+ */
 export function requireLocalAcls(
   state: MirrorTable,
   { add, remove, user }: {
@@ -61,7 +71,9 @@ export function requireLocalAcls(
   }
 }
 
-/** Records a mirror that is being removed. Teams may move one after another, each with a new mirror. */
+/**
+ * Records a mirror that is being removed. Teams may move one after another, each with a new mirror.
+ */
 export function rememberMirror(
   state: AclState & MirrorTable,
   { copies, mirror }: { copies: readonly string[]; mirror: MirrorInfo },
@@ -87,7 +99,10 @@ export function rememberMirror(
   }
 }
 
-/** Passes the ACLs of removed mirrors to a current one. The promotions of a trial no longer count once it is deleted. */
+/**
+ * Passes the ACLs of removed mirrors to a current one. The promotions of a trial no longer count
+ * once it is deleted.
+ */
 export function inheritAcls(state: AclState & MirrorTable, clusterId: string): void {
   const former = state.formerSources.get(clusterId);
   if (former === undefined) return;

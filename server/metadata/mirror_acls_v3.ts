@@ -88,7 +88,10 @@ function followedAclsOf(
   );
 }
 
-/** Returns the ACLs that keep the access to promoted topics, for the patterns that the source has revoked. */
+/**
+ * Returns the ACLs that keep the access to promoted topics, for the patterns that the source has
+ * revoked.
+ */
 function narrowedAclsOf(
   { topics, users }: AclState,
   { acls, mirror, user }: SourceAcls,
@@ -114,7 +117,10 @@ function followAgain({ acls, mirror: { trackedAcls }, user }: SourceAcls): void 
   if (acls.length > 0) trackedAcls?.set(user, withoutAcls(trackedAcls.get(user), acls));
 }
 
-/** Returns a check whether an ACL covers any of the topics. It reads the names once for each prefix length. */
+/**
+ * Returns a check whether an ACL covers any of the topics. It reads the names once for each prefix
+ * length.
+ */
 function coverageOf(names: readonly string[]): (acl: AclBinding) => boolean {
   const byLength = new Map<number, Set<string>>();
   const prefixesOf = (length: number) => new Set(names.map((name) => name.slice(0, length)));

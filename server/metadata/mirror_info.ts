@@ -24,7 +24,10 @@ export interface MirrorSpec {
   /** See `SourceAddress`. */
   readonly bootstrap: string;
   readonly configFile: string;
-  /** RE2 patterns for the entire name of a topic. `include` selects new topics only. `exclude` may be "". */
+  /**
+   * RE2 patterns for the entire name of a topic. `include` selects new topics only. `exclude` may
+   * be "".
+   */
   readonly include: string;
   readonly exclude: string;
   /** Limit for the cluster, of which each node gets an equal part. 0 means none. */
@@ -41,7 +44,10 @@ export interface MirrorInfo {
   readonly isPaused: boolean;
   /** Whether all topics were promoted. The mirror then only watches the source for late records. */
   readonly isPromoted: boolean;
-  /** The promoted topics, with the ends of their partitions at that time. They are never copied again. */
+  /**
+   * The promoted topics, with the ends of their partitions at that time. They are never copied
+   * again.
+   */
   readonly promoted: Map<string, { sourceId: string; ends: readonly number[] }>;
   /** The ACLs that exist only because this mirror has granted them, by user. */
   readonly acls: Map<string, readonly AclBinding[]>;
@@ -49,7 +55,9 @@ export interface MirrorInfo {
   trackedAcls?: Map<string, readonly AclBinding[]>;
 }
 
-/** What the removed mirrors of one source leave for its next mirror. It needs metadata version 4. */
+/**
+ * What the removed mirrors of one source leave for its next mirror. It needs metadata version 4.
+ */
 export interface FormerSource {
   /** The topics that they have made writable. */
   readonly promoted: string[];
@@ -60,7 +68,10 @@ export interface FormerSource {
 /** What the source has done to a partition. Metadata stores the index. */
 const STOP_CAUSES = ["deleted", "compacted", "unreadable", "truncated", "recreated"] as const;
 
-/** Marks the stop of a first copy, in place of a description. It is a part of the format, and is never shown. */
+/**
+ * Marks the stop of a first copy, in place of a description. It is a part of the format, and is
+ * never shown.
+ */
 export const FIRST_COPY_CODE = "the first copy has not caught up";
 
 /** Why a partition's copy has stopped. */
@@ -100,7 +111,9 @@ export interface RecopyInfo {
   readonly lastMessages: readonly (MessageDigest | null)[];
 }
 
-/** ⛔ MR4. Whether the copy is still a part of the source's log, so that it may continue after a gap. */
+/**
+ * ⛔ MR4. Whether the copy is still a part of the source's log, so that it may continue after a gap.
+ */
 export function isSkippable({ cause }: Pick<MirrorStop, "cause">): boolean {
   return cause !== "truncated" && cause !== "recreated";
 }

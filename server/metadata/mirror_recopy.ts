@@ -1,8 +1,9 @@
 /**
  * Replaces the logs of a mirrored topic (rule MR14 in docs/internals/mirror.md). No I/O.
  *
- * For storage, the new copy is a new topic with a higher topic epoch. For consumers, it is a new leader epoch of the
- * same topic. That epoch starts at the *common end*: the offset up to which the old copy agrees with the source.
+ * For storage, the new copy is a new topic with a higher topic epoch. For consumers, it is a new
+ * leader epoch of the same topic. That epoch starts at the *common end*: the offset up to which the
+ * old copy agrees with the source.
  *
  * | Leader epoch     | Starts at                                                     |
  * | ---------------- | ------------------------------------------------------------- |
@@ -53,7 +54,8 @@ export function replaceCopy(
     const replaced = old.partitions[index];
     partition.epochStarts = replaced ? withEpochStart(replaced, start) : [start];
   }
-  // The acknowledgements were in the old logs, so each queue delivers the new ones from their start.
+  // The acknowledgements were in the old logs, so each queue delivers the new ones from their
+  // start.
   for (const queue of queues) {
     state.queues.lastId++;
     const id = state.queues.lastId;
@@ -68,17 +70,25 @@ export function setFirstOffset(partition: PartitionInfo, baseOffset: number): vo
   partition.segments[0] = { ...partition.segments[0]!, baseOffset };
 }
 
-/** Whether the partition is mirrored, and is still in the leader epoch that a recopy has started. */
+/**
+ * Whether the partition is mirrored, and is still in the leader epoch that a recopy has started.
+ */
 export function isRecopied(partition: PartitionInfo): boolean {
   return partition.topic.mirror !== undefined && leaderEpochOf(partition) < partition.topicEpoch;
 }
 
-/** Returns the offset up to which a consumer may be ahead of a replaced copy, or 0. Such a consumer waits. */
+/**
+ * Returns the offset up to which a consumer may be ahead of a replaced copy, or 0. Such a consumer
+ * waits.
+ */
 export function commonEndOf(partition: PartitionInfo | undefined): number {
   return partition && isRecopied(partition) ? partition.epochStarts!.at(-1)!.offset : 0;
 }
 
-/** ⛔ MR14. Returns the end that the source must still have. During a refill, consumers have read beyond the copy's. */
+/**
+ * ⛔ MR14. Returns the end that the source must still have. During a refill, consumers have read
+ * beyond the copy's.
+ */
 export function requiredEndOf(
   partition: PartitionInfo,
   end: { offset: number; epoch: number },
@@ -93,7 +103,10 @@ export function recopyStartOf({ index, topic }: PartitionInfo): number {
   return topic.recopy?.startOffsets[index] ?? 0;
 }
 
-/** ⛔ MR14. Local writes take the offsets from `end` on, so a consumer that waits beyond it must go back. */
+/**
+ * ⛔ MR14. Local writes take the offsets from `end` on, so a consumer that waits beyond it must go
+ * back.
+ */
 export function endRecopy(partition: PartitionInfo, end: number, changes: Change[]): void {
   if (end >= commonEndOf(partition)) return;
   const start = { leaderEpoch: partition.topicEpoch, offset: end };
@@ -101,12 +114,18 @@ export function endRecopy(partition: PartitionInfo, end: number, changes: Change
   changes.push({ kind: "partition", partition: partition.name, segment: null });
 }
 
-/** Returns the leader epoch for a commit that names none, or -1. {@link endRecopy} lowers only a commit with an epoch. */
+/**
+ * Returns the leader epoch for a commit that names none, or -1. {@link endRecopy} lowers only a
+ * commit with an epoch.
+ */
 export function defaultCommitEpochOf(partition: PartitionInfo): number {
   return isRecopied(partition) ? leaderEpochOf(partition) : -1;
 }
 
-/** Whether offsets that were committed in a topic epoch apply to the partition: its own, or a replaced copy's. */
+/**
+ * Whether offsets that were committed in a topic epoch apply to the partition: its own, or a
+ * replaced copy's.
+ */
 export function hasTopicEpoch(partition: PartitionInfo | undefined, topicEpoch: number): boolean {
   if (partition === undefined || topicEpoch > partition.topicEpoch) return false;
   return topicEpoch >= (partition.topic.firstTopicEpoch ?? partition.topicEpoch);

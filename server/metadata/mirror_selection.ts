@@ -10,7 +10,10 @@ import type { MirrorInfo, MirrorSpec } from "./mirror_info.ts";
 
 type Selector = (topic: string) => boolean;
 
-/** Returns a test for the names that a spec selects. @throws {RejectedError} if a pattern is invalid. */
+/**
+ * Returns a test for the names that a spec selects.
+ * @throws {RejectedError} if a pattern is invalid.
+ */
 export function selectorOf(spec: MirrorSpec): Selector {
   const include = compile(spec.include);
   const exclude = compile(spec.exclude);
@@ -21,7 +24,9 @@ export function selectorOf(spec: MirrorSpec): Selector {
 export class MirrorSelectors {
   readonly #selectors = new WeakMap<MirrorSpec, Selector>();
 
-  /** Returns the name of a mirror that would copy a source topic of this name, now or after a pause. */
+  /**
+   * Returns the name of a mirror that would copy a source topic of this name, now or after a pause.
+   */
   find(mirrors: ReadonlyMap<string, MirrorInfo>, topic: string): string | undefined {
     return mirrors.values().find(({ isPromoted, promoted, spec }) =>
       !isPromoted && !promoted.has(topic) &&
@@ -30,7 +35,10 @@ export class MirrorSelectors {
   }
 }
 
-/** Returns a test for the names that a spec excludes. Their existing copies stay, but no longer follow the source. */
+/**
+ * Returns a test for the names that a spec excludes. Their existing copies stay, but no longer
+ * follow the source.
+ */
 export function excluderOf(spec: MirrorSpec): (topic: string) => boolean {
   const exclude = compile(spec.exclude);
   return (topic) => exclude.matches(topic);

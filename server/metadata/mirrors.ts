@@ -14,7 +14,9 @@ import type { MetadataState } from "./state.ts";
 import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
 import { endRecopy, replaceCopy, setFirstOffset } from "./mirror_recopy.ts";
 
-/** Maximum number of mirrors. Each has connections from every node to every broker of its source. */
+/**
+ * Maximum number of mirrors. Each has connections from every node to every broker of its source.
+ */
 export const MIRRORS_MAX = 8;
 
 /** The settings that say how this cluster stores a topic. A mirror copies all others. */

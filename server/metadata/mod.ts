@@ -3,7 +3,8 @@
  *
  * - `metadata.ts` is the interface for the other components of a node.
  * - `state.ts` is the deterministic state machine, and `command.ts` defines its commands.
- * - `rewrites.ts`, `stored.ts` and `folds.ts` apply the commands for compaction, tiered storage and segment manifests.
+ * - `rewrites.ts`, `stored.ts` and `folds.ts` apply the commands for compaction, tiered storage and
+ *   segment manifests.
  * - `machine.ts` connects the state to Raft, and `snapshot.ts` encodes it.
  *
  * Uses `raft/` and `server/rpc/`. This module never accesses segment data.

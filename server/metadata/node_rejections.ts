@@ -1,5 +1,6 @@
 /**
- * Error messages for a node that can't register. Shared by the state machine and the join handshake.
+ * Error messages for a node that can't register. Shared by the state machine and the join
+ * handshake.
  *
  * @module
  */

@@ -23,12 +23,12 @@ export type Change =
   /** A user or its ACLs changed. */
   | { kind: "user"; user: string }
   /**
-   * A segment changed or was dropped. `segment` is `null` if any segment may have changed, or if the partition was
-   * created or deleted.
+   * A segment changed or was dropped. `segment` is `null` if any segment may have changed, or if
+   * the partition was created or deleted.
    */
   | { kind: "partition"; partition: string; segment: number | null }
   /**
-   * The partition or some of its segments were deleted. `null` if several partitions are affected. Emitted after the
-   * `partition` changes.
+   * The partition or some of its segments were deleted. `null` if several partitions are affected.
+   * Emitted after the `partition` changes.
    */
   | { kind: "gone"; partition: string | null };

@@ -14,20 +14,27 @@ export interface SegmentInfo {
   /** Increases by one with each new segment. */
   readonly number: number;
   /**
-   * Version of the log. The leader writes generation 0. Compaction writes higher generations, and may merge the
-   * following segments into this one.
+   * Version of the log. The leader writes generation 0. Compaction writes higher generations, and
+   * may merge the following segments into this one.
    */
   readonly generation: number;
   readonly leader: number;
   /** The node epoch of the leader. ⛔ No other epoch of that node may write to the segment. */
   leaderNodeEpoch: string;
-  /** The replica set. Fixed while the segment is open; repair may change it afterwards. Empty if offloaded. */
+  /**
+   * The replica set. Fixed while the segment is open; repair may change it afterwards. Empty if
+   * offloaded.
+   */
   replicas: readonly number[];
-  /** The bucket prefix that contains this generation's object, or `null` if not uploaded. See `stored.ts`. */
+  /**
+   * The bucket prefix that contains this generation's object, or `null` if not uploaded. See
+   * `stored.ts`.
+   */
   stored: string | null;
   /**
-   * SHA-256 of the object's index, computed from a replica, or `null` if the segment was never uploaded. It is retained
-   * when the object goes missing, so that a different object can't be substituted.
+   * SHA-256 of the object's index, computed from a replica, or `null` if the segment was never
+   * uploaded. It is retained when the object goes missing, so that a different object can't be
+   * substituted.
    */
   sha256: string | null;
   /** Offset of the segment's first message. */
@@ -36,55 +43,77 @@ export interface SegmentInfo {
   isSealing: boolean;
   /** Exact number of messages, or `null` while the segment is open. */
   count: number | null;
-  /** Number of messages and control records, or `null` while open. The log ends here on every replica. */
+  /**
+   * Number of messages and control records, or `null` while open. The log ends here on every
+   * replica.
+   */
   length: number | null;
   /** Payload bytes, or `null` while the segment is open. */
   bytes: number | null;
   /**
-   * Bytes of control records that `bytes` doesn't include. Set only if they are large enough that the segment should be
-   * rewritten without them. See `isMostlyState()`.
+   * Bytes of control records that `bytes` doesn't include. Set only if they are large enough that
+   * the segment should be rewritten without them. See `isMostlyState()`.
    */
   stateBytes?: number;
-  /** Possible data loss: the recovery that sealed the segment may have missed acknowledged messages. */
+  /**
+   * Possible data loss: the recovery that sealed the segment may have missed acknowledged messages.
+   */
   mayHaveLost: boolean;
-  /** Set if `mayHaveLost` is due only to truncation at a restore point. See `isLossy()` in `stored.ts`. */
+  /**
+   * Set if `mayHaveLost` is due only to truncation at a restore point. See `isLossy()` in
+   * `stored.ts`.
+   */
   isTruncatedByRestore?: true;
-  /** Set if the seal relied on unproven replicas while another was absent. It is complete if their disks honor fsync. */
+  /**
+   * Set if the seal relied on unproven replicas while another was absent. It is complete if their
+   * disks honor fsync.
+   */
   isPresumed?: true;
   /** Time of the seal on the proposer's clock, in Unix milliseconds. 0 if unknown or not sealed. */
   sealedMs: number;
   /** Version of `replicas`, incremented on each change. */
   replicaChanges: number;
   /**
-   * Set if the segment was fully replicated when the replication factor was raised, and has lost no replica since.
-   * Copies of such a segment are throttled like moves.
+   * Set if the segment was fully replicated when the replication factor was raised, and has lost no
+   * replica since. Copies of such a segment are throttled like moves.
    */
   isFactorRaised?: true;
-  /** Largest message timestamp, in Unix milliseconds. −1 if there is none, it is unknown, or the segment is open. */
+  /**
+   * Largest message timestamp, in Unix milliseconds. −1 if there is none, it is unknown, or the
+   * segment is open.
+   */
   timestampMsMax: number;
   /** Set only if this entry is a folded range. See `folds.ts`. */
   readonly manifest?: ManifestInfo;
 }
 
-/** The number of open segments that each node leads. Updated incrementally, so a segment roll needs no scan. */
+/**
+ * The number of open segments that each node leads. Updated incrementally, so a segment roll needs
+ * no scan.
+ */
 export type LeaderCounts = Counts<number>;
 
 /** The metadata of a topic. */
 export interface TopicInfo {
   readonly name: string;
-  /** Target replica count. ⛔ It can change, so always compute a quorum from the segment's own replica set. */
+  /**
+   * Target replica count. ⛔ It can change, so always compute a quorum from the segment's own
+   * replica set.
+   */
   replicationFactor: number;
   /** Number of `reassignTopic` commands applied to the topic. */
   reassignments: number;
   readonly durability: FsyncPolicy | null;
   /**
-   * Number of the first segment of each partition, including partitions that are added later. It distinguishes the
-   * topic from a deleted topic of the same name.
+   * Number of the first segment of each partition, including partitions that are added later. It
+   * distinguishes the topic from a deleted topic of the same name.
    */
   readonly topicEpoch: number;
   /** The values that were set on the topic. */
   ownSettings: SettingValues;
-  /** The values in effect: `ownSettings` over the cluster's topic defaults. Derived, and not stored. */
+  /**
+   * The values in effect: `ownSettings` over the cluster's topic defaults. Derived, and not stored.
+   */
   settings: SettingValues;
   /** See `createTopic` in command.ts. */
   readonly owner: string;
@@ -96,7 +125,10 @@ export interface TopicInfo {
   readonly leads: LeaderCounts;
   /** Set while the topic is a read-only copy of another cluster's. */
   mirror?: TopicMirror;
-  /** The epoch of the first copy, if a recopy has replaced it. Offsets that were committed since then apply. */
+  /**
+   * The epoch of the first copy, if a recopy has replaced it. Offsets that were committed since
+   * then apply.
+   */
   firstTopicEpoch?: number;
   /** Set together with {@link firstTopicEpoch}. */
   recopy?: RecopyInfo;
@@ -111,39 +143,68 @@ export interface PartitionInfo {
   /** Copy of the topic's epoch. The name and the epoch together identify the partition. */
   readonly topicEpoch: number;
   /**
-   * The segments, in order. A run of offloaded segments may be a single entry, called a folded range (see `folds.ts`).
-   * Deleted segments and most empty segments are omitted (see `isUnneeded()`).
+   * The segments, in order. A run of offloaded segments may be a single entry, called a folded
+   * range (see `folds.ts`). Deleted segments and most empty segments are omitted (see
+   * `isUnneeded()`).
    */
   readonly segments: SegmentInfo[];
-  /** The log start offset set by DeleteRecords. It may lie inside a segment. See `logStartOffsetOf()`. */
+  /**
+   * The log start offset set by DeleteRecords. It may lie inside a segment. See
+   * `logStartOffsetOf()`.
+   */
   deleteRecordsOffset: number;
-  /** The last sealed segment that contains producer state, or `null` if there is none or it was deleted. */
+  /**
+   * The last sealed segment that contains producer state, or `null` if there is none or it was
+   * deleted.
+   */
   producersSegment: number | null;
-  /** The last sealed segment that contains a queue snapshot, or `null` if there is none or it was deleted. */
+  /**
+   * The last sealed segment that contains a queue snapshot, or `null` if there is none or it was
+   * deleted.
+   */
   queuesSegment: number | null;
-  /** The oldest segment with a delay list (an index of delayed messages) that the queues still use, or `null`. */
+  /**
+   * The oldest segment with a delay list (an index of delayed messages) that the queues still use,
+   * or `null`.
+   */
   listsFrom: number | null;
-  /** The offset of the shared cursor, which all `GET` requests advance, at the end of the last sealed segment. */
+  /**
+   * The offset of the shared cursor, which all `GET` requests advance, at the end of the last
+   * sealed segment.
+   */
   cursor: number;
-  /** First offset of the oldest transaction that was open at the end of the last sealed segment, or `null`. */
+  /**
+   * First offset of the oldest transaction that was open at the end of the last sealed segment, or
+   * `null`.
+   */
   firstUnstableOffset: number | null;
-  /** Sealed segments with aborted transactions, in order. Copy on write, because reads hold references to it. */
+  /**
+   * Sealed segments with aborted transactions, in order. Copy on write, because reads hold
+   * references to it.
+   */
   aborted: readonly AbortedIn[];
   compaction: CompactionInfo;
-  /** The leader epochs after the first, oldest first (`leader_epochs.ts`). Copy on write. Absent if there are none. */
+  /**
+   * The leader epochs after the first, oldest first (`leader_epochs.ts`). Copy on write. Absent if
+   * there are none.
+   */
   epochStarts?: readonly EpochStart[];
-  /** Spans all offsets whose messages a salvage has given up. `end` is exclusive. Absent if there are none. */
+  /**
+   * Spans all offsets whose messages a salvage has given up. `end` is exclusive. Absent if there
+   * are none.
+   */
   lost?: { readonly first: number; readonly end: number };
   /** Number of `foldSegments` commands applied to the partition. Default: 0. */
   foldCount?: number;
   /**
-   * The requested replica assignment. The first node is the preferred leader. Other nodes substitute for unavailable
-   * ones. Default: automatic placement.
+   * The requested replica assignment. The first node is the preferred leader. Other nodes
+   * substitute for unavailable ones. Default: automatic placement.
    */
   assigned?: readonly number[];
   /**
-   * The node that Kafka clients are told is the leader, while leadership rotates. It forwards their requests. A client
-   * that switched nodes could reorder or repeat messages. Default: the leader of the open segment.
+   * The node that Kafka clients are told is the leader, while leadership rotates. It forwards their
+   * requests. A client that switched nodes could reorder or repeat messages. Default: the leader of
+   * the open segment.
    */
   advertisedLeader?: number;
 }
@@ -168,7 +229,9 @@ export interface AbortedIn {
   readonly abortedFrom: number;
   /** The segment's end offset, exclusive. */
   readonly endOffset: number;
-  /** Whether `segment` identifies a folded range. If so, the entry covers all segments of the range. */
+  /**
+   * Whether `segment` identifies a folded range. If so, the entry covers all segments of the range.
+   */
   readonly isFolded?: boolean;
 }
 
@@ -180,9 +243,15 @@ export interface ManifestInfo {
   /** The partition's `foldCount` after this fold. It is part of the manifest's name. */
   readonly sequence: number;
   readonly lastNumber: number;
-  /** Number of segments in the range. The manifest also lists segments that were deleted after the fold. */
+  /**
+   * Number of segments in the range. The manifest also lists segments that were deleted after the
+   * fold.
+   */
   readonly segmentCount: number;
-  /** Size of the first segment. Lets retention decide whether to delete it without reading the manifest. */
+  /**
+   * Size of the first segment. Lets retention decide whether to delete it without reading the
+   * manifest.
+   */
   readonly first: SegmentSize;
 }
 
@@ -191,7 +260,9 @@ export interface FoldedRange extends SegmentInfo {
   readonly manifest: ManifestInfo;
 }
 
-/** The time by which compaction had removed all values superseded by the tombstones below an offset. */
+/**
+ * The time by which compaction had removed all values superseded by the tombstones below an offset.
+ */
 export interface TombstoneTime {
   readonly before: number;
   /** Unix milliseconds, or 0 if unknown. */
@@ -214,7 +285,10 @@ export interface CompactionInfo {
   readonly rewrite: Rewrite | null;
   /** End of the cleaned range. Below this offset, each key has at most one message. */
   readonly cleanedBefore: number;
-  /** Messages below this offset have been scanned, and the values they supersede in the cleaned range are removed. */
+  /**
+   * Messages below this offset have been scanned, and the values they supersede in the cleaned
+   * range are removed.
+   */
   readonly readBefore: number;
   /** All tombstones below this offset have been removed. */
   readonly purgedBefore: number;
@@ -230,7 +304,10 @@ export interface FoldedSegment extends SegmentInfo {
   readonly abortedFrom: number | null;
 }
 
-/** Whether a node, a consumer or the backup may have committed records beyond the seal. The next segment reuses their offsets. */
+/**
+ * Whether a node, a consumer or the backup may have committed records beyond the seal. The next
+ * segment reuses their offsets.
+ */
 export function mayReuseOffsets({ isPresumed, mayHaveLost }: SegmentInfo): boolean {
   return mayHaveLost || isPresumed === true;
 }

@@ -1,6 +1,7 @@
 /**
- * Internal partition names. Partition 0 of the topic `logs` is named `logs`, and partition 3 is named `logs/3`. Log
- * names and RPCs of a single-partition topic therefore use the plain topic name.
+ * Internal partition names. Partition 0 of the topic `logs` is named `logs`, and partition 3 is
+ * named `logs/3`. Log names and RPCs of a single-partition topic therefore use the plain topic
+ * name.
  *
  * @module
  */

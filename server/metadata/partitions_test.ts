@@ -54,7 +54,8 @@ Deno.test("MetadataState.apply() never reuses a segment number after partition c
   apply(state, seal("t/2", 1, 1));
   apply(state, seal("t/2", 2, 1));
   apply(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 });
-  // Partition 2 had segment 3, and no longer exists. When it is added again, it gets new segment numbers.
+  // Partition 2 had segment 3, and no longer exists. When it is added again, it gets new segment
+  // numbers.
   const again = creation([1], { firstSegment: state.firstSegmentOf("t") });
   apply(state, again);
   const add = { kind: "addPartitions" as const, addedMs: 0, topic: "t", topicEpoch: 4, from: 1 };
@@ -131,7 +132,8 @@ Deno.test("PartitionInfo.producersSegment is the last segment with producer stat
   assert.equal(partition.segments[0]!.timestampMsMax, 99);
   apply(state, seal("t", 2, 1));
   assert.equal(known(), 1);
-  // A client's trim leaves that segment to the leader, which first copies the producer state to the open segment.
+  // A client's trim leaves that segment to the leader, which first copies the producer state to the
+  // open segment.
   const trim = { kind: "trimPartition" as const, partition: "t", firstSegment: 3 };
   apply(state, { ...trim, firstOffset: 10 });
   assert.deepEqual([known(), logStartOffsetOf(partition)], [1, 10]);

@@ -1,6 +1,6 @@
 /**
- * The cluster's queues and their settings. Delivery state is stored in the partition logs (see `features/queues/`).
- * docs/internals/queue-rules.md defines rule O4.
+ * The cluster's queues and their settings. Delivery state is stored in the partition logs (see
+ * `features/queues/`). docs/internals/queue-rules.md defines rule O4.
  *
  * @module
  */
@@ -18,11 +18,20 @@ import type { TopicInfo } from "./partition_info.ts";
 import type { MetadataState } from "./state.ts";
 import { TOPIC_SETTINGS } from "./topic_settings.ts";
 
-/** Maximum number of queues per topic. A partition's snapshot of all its queues must fit in one append. */
+/**
+ * Maximum number of queues per topic. A partition's snapshot of all its queues must fit in one
+ * append.
+ */
 export const TOPIC_QUEUES_MAX = 50;
-/** Maximum number of queues per cluster. The settings for a queue name count as one additional queue. */
+/**
+ * Maximum number of queues per cluster. The settings for a queue name count as one additional
+ * queue.
+ */
 export const CLUSTER_QUEUES_MAX = 20_000;
-/** Maximum total partition count of all queues. A partition with messages uses leader memory and log space. */
+/**
+ * Maximum total partition count of all queues. A partition with messages uses leader memory and log
+ * space.
+ */
 export const QUEUE_PARTITIONS_MAX = 150_000;
 
 /** Number of names without a queue for which a topic deletion retains a user's settings. */
@@ -34,20 +43,34 @@ const SETTINGS_EVICTION_FORMAT = 2;
 /** A queue on a topic. Immutable. */
 export interface QueueInfo
   extends Omit<CommandOf<"createQueue">, "topicEpoch" | "isExplicit" | "kind"> {
-  /** ⛔ Never reused, so a re-created queue or topic doesn't inherit the state of its predecessor. */
+  /**
+   * ⛔ Never reused, so a re-created queue or topic doesn't inherit the state of its predecessor.
+   */
   readonly id: number;
-  /** The topic's partition count when the queue was created. Later partitions are consumed from the start. */
+  /**
+   * The topic's partition count when the queue was created. Later partitions are consumed from the
+   * start.
+   */
   readonly partitions: number;
-  /** For an imported queue, the state in which each partition starts. Its first state record supersedes it. */
+  /**
+   * For an imported queue, the state in which each partition starts. Its first state record
+   * supersedes it.
+   */
   readonly startStates: readonly Uint8Array[];
 }
 
-/** The settings of all queues with one name. Like Kafka's group configs, they can exist before any queue does. */
+/**
+ * The settings of all queues with one name. Like Kafka's group configs, they can exist before any
+ * queue does.
+ */
 export interface QueueSettingsInfo {
   readonly name: string;
   readonly owner: string;
   readonly settings: SettingValues;
-  /** The last change of each dead-letter setting. A reset may remain here even if `settings` is empty. */
+  /**
+   * The last change of each dead-letter setting. A reset may remain here even if `settings` is
+   * empty.
+   */
   readonly choices: readonly DeadLetterSettingChange[];
 }
 
@@ -73,7 +96,10 @@ export class QueueTable {
     return this.#shares.nearestLimit();
   }
 
-  /** Current usage of the limit on queue partitions, which is `max` on this node, or of a user's share of it. */
+  /**
+   * Current usage of the limit on queue partitions, which is `max` on this node, or of a user's
+   * share of it.
+   */
   partitionUse(max: number): { used: number; max: number } {
     const shares = this.#partitionShares;
     return shares.nearestLimit(
@@ -115,9 +141,9 @@ export class QueueTable {
   }
 
   /**
-   * Returns the reason why a take request can't create this queue automatically, or `null` if it can or the queue
-   * exists. O4: a deleted queue stays deleted. Otherwise a running worker would receive all acknowledged messages
-   * again.
+   * Returns the reason why a take request can't create this queue automatically, or `null` if it
+   * can or the queue exists. O4: a deleted queue stays deleted. Otherwise a running worker would
+   * receive all acknowledged messages again.
    */
   rejectionOf(
     topic: Pick<TopicInfo, "name" | "settings">,
@@ -133,7 +159,10 @@ export class QueueTable {
     return `${reason}: create it with a PUT request or with walrus cli queues set`;
   }
 
-  /** Checks the limits for a new queue, or for the settings of a new name. Returns an error message, or `null`. */
+  /**
+   * Checks the limits for a new queue, or for the settings of a new name. Returns an error message,
+   * or `null`.
+   */
   problemWith(
     { owner, partitions = 0, topic = "" }: { owner: string; topic?: string; partitions?: number },
   ): string | null {
@@ -185,9 +214,11 @@ export class QueueTable {
   }
 
   /**
-   * Checks the queue limits for adding `count` partitions to the topic. Returns an error message, or `null`.
+   * Checks the queue limits for adding `count` partitions to the topic. Returns an error message,
+   * or `null`.
    *
-   * @param affordable The limit derived from the local `--memory`. It varies by node, so `apply()` can't check it.
+   * @param affordable The limit derived from the local `--memory`. It varies by node, so `apply()`
+   * can't check it.
    */
   problemWithPartitions(
     topic: string,
@@ -206,7 +237,8 @@ export class QueueTable {
   /**
    * Checks a new queue against the local memory limit. Returns an error message, or `null`.
    *
-   * @param limit `proposed` is the partition count of the queues that this node is currently creating.
+   * @param limit `proposed` is the partition count of the queues that this node is currently
+   * creating.
    */
   problemWithMemory(
     { owner, partitions, topic }: { owner: string; topic: string; partitions: number },
@@ -238,8 +270,9 @@ export class QueueTable {
   }
 
   /**
-   * Settings outlive a topic, because it may be re-created. Evicts the oldest unused ones of the users who configured
-   * the deleted queues. Otherwise temporary topics with unique queue names would use up {@link CLUSTER_QUEUES_MAX}.
+   * Settings outlive a topic, because it may be re-created. Evicts the oldest unused ones of the
+   * users who configured the deleted queues. Otherwise temporary topics with unique queue names
+   * would use up {@link CLUSTER_QUEUES_MAX}.
    */
   #evictUnusedSettings(deleted: readonly QueueInfo[]): void {
     const affected = deleted.flatMap(({ name }) => this.settings.get(name) ?? []);
@@ -294,7 +327,10 @@ export class QueueTable {
   }
 }
 
-/** ⛔ A consumer group uses its settings without a queue, and resetting a dead-letter setting needs authorization. */
+/**
+ * ⛔ A consumer group uses its settings without a queue, and resetting a dead-letter setting needs
+ * authorization.
+ */
 function isEvictable({ choices, settings }: QueueSettingsInfo): boolean {
   return choices.length === 0 && Object.keys(settings).every((name) => name.startsWith("share."));
 }

@@ -1,14 +1,17 @@
 /**
- * Applies `reassignTopic`, which changes a topic's replication factor or replica assignments. No I/O.
+ * Applies `reassignTopic`, which changes a topic's replication factor or replica assignments. No
+ * I/O.
  *
- * ⛔ The command changes only the target, never a replica set. Every quorum is a majority of one segment's replicas.
- * If the replica set of an open segment changed, a recovery could miss acknowledged messages:
+ * ⛔ The command changes only the target, never a replica set. Every quorum is a majority of one
+ * segment's replicas. If the replica set of an open segment changed, a recovery could miss
+ * acknowledged messages:
  *
  * 1. Node 1 is the only replica, and acknowledges a message.
  * 2. The replica set becomes {1, 2, 3}. Node 1 fails.
  * 3. Nodes 2 and 3 are a majority. They seal the segment without the message.
  *
- * Instead, the leader seals the open segment, and the next one uses the new replica set. Repair moves sealed segments.
+ * Instead, the leader seals the open segment, and the next one uses the new replica set. Repair
+ * moves sealed segments.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The metadata of compaction: which log replaces which segments, and how much of a partition is cleaned (see
- * docs/internals/compaction.md). No I/O.
+ * The metadata of compaction: which log replaces which segments, and how much of a partition is
+ * cleaned (see docs/internals/compaction.md). No I/O.
  *
  * @module
  */
@@ -34,17 +34,18 @@ export const NEVER_COMPACTED: CompactionInfo = {
 };
 
 /**
- * Returns the number of replicas that a compacted log needs before it replaces the old logs. Unresponsive nodes count
- * toward the cluster size, because they may have replicas of the old logs.
+ * Returns the number of replicas that a compacted log needs before it replaces the old logs.
+ * Unresponsive nodes count toward the cluster size, because they may have replicas of the old logs.
  */
 export function copiesNeeded({ draining, nodes }: MetadataState, topic: TopicInfo): number {
   return majorityOf(Math.min(topic.replicationFactor, nodes.size - draining.size));
 }
 
 /**
- * ⛔ Whether this generation of an existing segment is superseded: it is not the current generation and can never become
- * current. If local metadata is stale and doesn't have the generation yet, the result is false, so the log is retained.
- * The decision uses no timeout, because the node that proposes `replaceSegments` may pause indefinitely.
+ * ⛔ Whether this generation of an existing segment is superseded: it is not the current generation
+ * and can never become current. If local metadata is stale and doesn't have the generation yet, the
+ * result is false, so the log is retained. The decision uses no timeout, because the node that
+ * proposes `replaceSegments` may pause indefinitely.
  */
 export function isPassed(
   { compaction }: PartitionInfo,
@@ -79,7 +80,8 @@ export function applyRewrite(
 function begin(partition: PartitionInfo, command: CommandOf<"beginRewrite">): string | null {
   const { generation, node, nodeEpoch, segment } = command;
   const { generation: last, rewrite } = partition.compaction;
-  // ⛔ Only a duplicate command gets the same generation. Otherwise two nodes could write different logs with one name.
+  // ⛔ Only a duplicate command gets the same generation. Otherwise two nodes could write different
+  // logs with one name.
   const isRetry = generation === last && rewrite?.nodeEpoch === nodeEpoch &&
     rewrite.segment === segment;
   if (generation !== last + 1 && !isRetry) return supersededReason(partition);
@@ -106,7 +108,8 @@ function replace(
   const old = at < 0 ? [] : segments.slice(at, at + command.segments.length);
   if (old[0]?.generation === generation) return null; // duplicate
   if (!isCompacted(topic) && !command.keepsMessages) return `${name} is no longer compacted`;
-  // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
+  // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not
+  // add a reference.
   if (command.object?.prefix.endsWith(state.backup.suffix) === false) {
     return "the backup has moved to a new prefix";
   }
@@ -132,7 +135,8 @@ function replace(
     return `segment ${queuesSegment} has the only copy of the queue state of ${name}`;
   }
   if (old.some(({ number }) => number === producersSegment)) {
-    // The compacted log has no control records, so the producer state must have been copied to a later segment.
+    // The compacted log has no control records, so the producer state must have been copied to a
+    // later segment.
     if (command.carriedOver < producersSegment!) {
       return `segment ${producersSegment} has the only copy of the producer state of ${name}`;
     }
@@ -155,7 +159,8 @@ function replace(
     ...first,
     generation,
     replicas: state.shared(liveReplicas),
-    // ⛔ Don't inherit the old logs' objects. Otherwise the new log could be offloaded without ever being uploaded.
+    // ⛔ Don't inherit the old logs' objects. Otherwise the new log could be offloaded without ever
+    // being uploaded.
     stored: command.object?.prefix ?? null,
     sha256: command.object?.sha256 ?? null,
     count,
@@ -163,7 +168,8 @@ function replace(
     bytes: command.bytes,
     mayHaveLost,
     sealedMs: last.sealedMs,
-    // ⛔ Increment the counter, so that a repair of the old log is rejected. Its target node doesn't have the new log.
+    // ⛔ Increment the counter, so that a repair of the old log is rejected. Its target node doesn't
+    // have the new log.
     replicaChanges: first.replicaChanges + 1,
     timestampMsMax: command.timestampMsMax,
     ...isFactorRaised && liveReplicas.length >= first.replicas.length && { isFactorRaised },
@@ -197,8 +203,8 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
 }
 
 /**
- * Returns the index of the entry to drop: the one whose time is closest to that of its successor. Its tombstones
- * inherit the successor's later time, so they never expire early.
+ * Returns the index of the entry to drop: the one whose time is closest to that of its successor.
+ * Its tombstones inherit the successor's later time, so they never expire early.
  */
 function indexToDrop(times: readonly TombstoneTime[]): number {
   const distances = times.slice(1).map(({ ms }, i) => ms - times[i]!.ms);

@@ -39,7 +39,10 @@ function trim(firstSegment: number): Command {
   return { kind: "trimPartition", partition: "t", firstSegment, firstOffset: 0 };
 }
 
-/** Three sealed segments of ten offsets, and a rewrite of the first. `second` overrides the second seal. */
+/**
+ * Three sealed segments of ten offsets, and a rewrite of the first. `second` overrides the second
+ * seal.
+ */
 function setUp(second: Partial<CommandOf<"sealSegment">> = {}) {
   const seal = { expectedNodeEpoch: "r1", nextReplicas: [1, 2, 3] };
   const state = stateAfter([

@@ -11,8 +11,8 @@ import { segmentOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
 
 /**
- * Whether a segment's log still has the control records and transactions that its leader wrote, if any. Compaction
- * removes them. A salvage retains them, and shows that by adding a control record.
+ * Whether a segment's log still has the control records and transactions that its leader wrote, if
+ * any. Compaction removes them. A salvage retains them, and shows that by adding a control record.
  */
 export function hasControlRecords(segment: SegmentInfo | undefined): boolean {
   return segment !== undefined && (segment.generation === 0 || segment.length !== segment.count);

@@ -1,5 +1,6 @@
 /**
- * Rotation state of the cluster secret (see `secret_rotation.ts`). Metadata never contains the plaintext. No I/O.
+ * Rotation state of the cluster secret (see `secret_rotation.ts`). Metadata never contains the
+ * plaintext. No I/O.
  *
  * @module
  */
@@ -12,7 +13,10 @@ import type { MetadataState } from "./state.ts";
 export interface SecretState {
   /** Number of rotations. */
   readonly generation: number;
-  /** The encrypted secret of the last rotation (see `sealed_secret.ts`). Empty if it was never rotated. */
+  /**
+   * The encrypted secret of the last rotation (see `sealed_secret.ts`). Empty if it was never
+   * rotated.
+   */
   readonly rotation: Uint8Array;
   /** Whether a rotation is due because a node was removed after the last one. */
   readonly isDue: boolean;
@@ -25,15 +29,18 @@ export const FIRST_SECRET: SecretState = {
   isDue: false,
 };
 
-/** Applies `rotateSecret`. The first rotation to a generation wins. Returns the rejection reason, or `null`. */
+/**
+ * Applies `rotateSecret`. The first rotation to a generation wins. Returns the rejection reason, or
+ * `null`.
+ */
 export function applyRotation(
   state: Pick<MetadataState, "nodes" | "secret">,
   { generation, recipients, rotation }: CommandOf<"rotateSecret">,
   changes: Change[],
 ): string | null {
   if (generation <= state.secret.generation) return null;
-  // ⛔ The recipients must be exactly the members. An omitted member could never reconnect, and a removed node must not
-  // learn the new secret.
+  // ⛔ The recipients must be exactly the members. An omitted member could never reconnect, and a
+  // removed node must not learn the new secret.
   const members = [...state.nodes.values()].map(({ publicKey }) => publicKey);
   const isForMembers = members.join() === recipients.join();
   if (generation !== state.secret.generation + 1 || !isForMembers) {

@@ -15,13 +15,19 @@ export function openSegmentOf(partition: PartitionInfo): SegmentInfo {
   return last;
 }
 
-/** Returns the segment with this number, unless it doesn't exist or is part of a folded range (see `folds.ts`). */
+/**
+ * Returns the segment with this number, unless it doesn't exist or is part of a folded range (see
+ * `folds.ts`).
+ */
 export function segmentOf(partition: PartitionInfo, number: number): SegmentInfo | undefined {
   const segment = partition.segments[indexFrom(partition, number)];
   return segment?.number === number && segment.manifest === undefined ? segment : undefined;
 }
 
-/** Returns the folded range that spans this number. Only the manifest shows whether the segment itself exists. */
+/**
+ * Returns the folded range that spans this number. Only the manifest shows whether the segment
+ * itself exists.
+ */
 export function foldedRangeOf(partition: PartitionInfo, number: number): FoldedRange | undefined {
   const entry = partition.segments[indexFrom(partition, number + 1) - 1];
   return (entry?.manifest?.lastNumber ?? -1) >= number ? entry as FoldedRange : undefined;
@@ -38,8 +44,9 @@ export function indexFrom({ segments }: Pick<PartitionInfo, "segments">, number:
 }
 
 /**
- * Returns the segment's exclusive end offset, even if it was dropped as empty. Returns Infinity for the open segment,
- * the end of the range for a folded segment, and `undefined` if the segment was deleted or doesn't exist yet.
+ * Returns the segment's exclusive end offset, even if it was dropped as empty. Returns Infinity for
+ * the open segment, the end of the range for a folded segment, and `undefined` if the segment was
+ * deleted or doesn't exist yet.
  */
 export function endOfSegment(partition: PartitionInfo, number: number): number | undefined {
   const segment = foldedRangeOf(partition, number) ??
@@ -64,7 +71,8 @@ export function requireRetained(partition: PartitionInfo, offset: number): void 
 }
 
 /**
- * Returns the segment or the folded range that contains the offset. Future offsets belong to the open segment.
+ * Returns the segment or the folded range that contains the offset. Future offsets belong to the
+ * open segment.
  *
  * @throws {OffsetOutOfRangeError} if the offset is below the log start offset.
  */

@@ -1,6 +1,6 @@
 /**
- * Limits on segment numbers. Any of them may become a Kafka leader epoch, which has 31 bits and never decreases.
- * Numbers are therefore not reused, even by a re-created topic.
+ * Limits on segment numbers. Any of them may become a Kafka leader epoch, which has 31 bits and
+ * never decreases. Numbers are therefore not reused, even by a re-created topic.
  *
  * @module
  */
@@ -11,8 +11,8 @@ import { RejectedError } from "../common/mod.ts";
 /** A segment with this number is never sealed, because the next leader epoch would overflow. */
 export const SEGMENT_NUMBER_MAX: number = INT32_MAX;
 /**
- * Segments with a higher number reject writes. The remaining numbers are reserved for failovers and restores, so that
- * the partition stays readable.
+ * Segments with a higher number reject writes. The remaining numbers are reserved for failovers and
+ * restores, so that the partition stays readable.
  */
 export const WRITABLE_SEGMENT_NUMBER_MAX = 2_000_000_000;
 

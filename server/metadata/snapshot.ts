@@ -1,7 +1,8 @@
 /**
  * Encodes the metadata state for Raft snapshots.
  *
- * The open segment of each partition is encoded with count and length 0. Base offsets are derived from the counts.
+ * The open segment of each partition is encoded with count and length 0. Base offsets are derived
+ * from the counts.
  *
  * @module
  */
@@ -80,7 +81,10 @@ const PRESUMED_BIT = 8;
 /** Bytes to process between yields, about 130 partitions. */
 const STEP_BYTES = 16 * 1024;
 
-/** Dictionary that maps node epochs and bucket prefixes to indexes. Thousands of segments share a few values. */
+/**
+ * Dictionary that maps node epochs and bucket prefixes to indexes. Thousands of segments share a
+ * few values.
+ */
 type Dictionary = Map<string, number>;
 
 function setOf<Item>(item: Field<Item>): Field<Set<Item>> {
@@ -128,7 +132,9 @@ const HEAD = struct({
   }),
 });
 
-/** The dictionary of node epochs and bucket prefixes. It follows the queues and precedes the topics. */
+/**
+ * The dictionary of node epochs and bucket prefixes. It follows the queues and precedes the topics.
+ */
 const DICTIONARY = list(string);
 
 const TOPIC: Field<
@@ -252,7 +258,9 @@ const QUEUES = struct({
   ),
 });
 
-/** Encodes the complete state. The output is deterministic, because maps iterate in command order. */
+/**
+ * Encodes the complete state. The output is deterministic, because maps iterate in command order.
+ */
 export function encodeSnapshot(state: MetadataState): Uint8Array {
   return resultOf(encodeSnapshotInSteps(state, new StateCapture(state)));
 }
@@ -265,8 +273,8 @@ function resultOf<T>(steps: Iterator<void, T>): T {
 }
 
 /**
- * Incremental version of {@link encodeSnapshot}. ⛔ Create the capture in the same event loop turn as the first step,
- * and pass it every command that is applied between steps.
+ * Incremental version of {@link encodeSnapshot}. ⛔ Create the capture in the same event loop turn
+ * as the first step, and pass it every command that is applied between steps.
  */
 export function* encodeSnapshotInSteps(
   state: MetadataState,
@@ -355,7 +363,8 @@ function writePartition(
 }
 
 /**
- * Encodes a segment. The codec is handwritten for speed, because a snapshot may contain a million segments.
+ * Encodes a segment. The codec is handwritten for speed, because a snapshot may contain a million
+ * segments.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -396,7 +405,10 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Dictiona
   if (segment.manifest !== undefined) MANIFEST.write(writer, segment.manifest);
 }
 
-/** Decodes a snapshot. @throws {MalformedError} if the version is unsupported or the input is truncated. */
+/**
+ * Decodes a snapshot.
+ * @throws {MalformedError} if the version is unsupported or the input is truncated.
+ */
 export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   return resultOf(decodeSnapshotInSteps(bytes));
 }
@@ -549,7 +561,8 @@ function readSegment(
     replicaChanges,
     timestampMsMax,
   };
-  // Assigned separately, because a spread would allocate space for these rare fields in every segment.
+  // Assigned separately, because a spread would allocate space for these rare fields in every
+  // segment.
   if (flags & FACTOR_RAISED_BIT) segment.isFactorRaised = true;
   if (flags & presumedBit) segment.isPresumed = true;
   if (loss === TRUNCATED_BY_RESTORE) segment.isTruncatedByRestore = true;

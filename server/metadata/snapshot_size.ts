@@ -8,16 +8,24 @@ import { MAX_SNAPSHOT_BYTES } from "../../raft/mod.ts";
 import { RUNTIME_BYTES } from "../common/mod.ts";
 import type { MetadataState } from "./state.ts";
 
-/** Encoded sizes, assuming three replicas and an object per segment, and one partition per topic. */
+/**
+ * Encoded sizes, assuming three replicas and an object per segment, and one partition per topic.
+ */
 const BYTES = { partition: 140, segment: 116, aborted: 21 } as const;
 
 /** Metadata size above which no more segments are loaded from manifests. */
 export const METADATA_WARNING_BYTES: number = MAX_SNAPSHOT_BYTES / 2;
 
-/** The part of {@link metadataBytesMax} at which `segment.ms` and `local.retention.ms` stop triggering segment rolls. */
+/**
+ * The part of {@link metadataBytesMax} at which `segment.ms` and `local.retention.ms` stop
+ * triggering segment rolls.
+ */
 export const METADATA_SOFT_LIMIT_RATIO = 0.75;
 
-/** Memory budget per encoded byte. A segment uses eight times its encoded size, and segments may use half of the budget. */
+/**
+ * Memory budget per encoded byte. A segment uses eight times its encoded size, and segments may use
+ * half of the budget.
+ */
 const BUDGET_BYTES_PER_BYTE = 15;
 
 /** Returns the metadata size that fits in both a snapshot and a memory budget of `memoryBytes`. */
@@ -27,8 +35,9 @@ export function metadataBytesMax(memoryBytes: number): number {
 }
 
 /**
- * Estimates the snapshot size from the partition and segment counts. The size of the last snapshot is not a substitute:
- * with a large state, that snapshot can be weeks old and still include topics that have since been deleted.
+ * Estimates the snapshot size from the partition and segment counts. The size of the last snapshot
+ * is not a substitute: with a large state, that snapshot can be weeks old and still include topics
+ * that have since been deleted.
  */
 export function estimatedSnapshotBytes({ partitions }: Pick<MetadataState, "partitions">): number {
   let bytes = BYTES.partition * partitions.size;

@@ -1,6 +1,6 @@
 /**
- * The metadata state, a deterministic function of its commands (see docs/internals/metadata.md). No clock and no I/O.
- * docs/internals/tiered-storage.md defines rule F2.
+ * The metadata state, a deterministic function of its commands (see docs/internals/metadata.md). No
+ * clock and no I/O. docs/internals/tiered-storage.md defines rule F2.
  *
  * @module
  */
@@ -68,14 +68,17 @@ export * from "./partition_info.ts";
 export * from "./segment_lookup.ts";
 
 /**
- * Maximum number of partitions in a cluster. A node that leads all of them must be able to start with 1 GiB of memory.
- * A partition uses 4 to 8 KB on its leader; the upper value applies to single-partition topics.
+ * Maximum number of partitions in a cluster. A node that leads all of them must be able to start
+ * with 1 GiB of memory. A partition uses 4 to 8 KB on its leader; the upper value applies to
+ * single-partition topics.
  */
 export const CLUSTER_PARTITIONS_MAX = 75_000;
 /** Maximum number of deleted topics that are tracked by name. */
 export const DELETED_NAMES_MAX = 10_000;
 
-/** Maximum number of interned replica sets. 48 nodes can form millions of different sets of five. */
+/**
+ * Maximum number of interned replica sets. 48 nodes can form millions of different sets of five.
+ */
 const INTERNED_SETS_MAX = 65_536;
 /** Maximum length of `TopicInfo.earlierCounts`. */
 const EARLIER_COUNTS_MAX = 8;
@@ -89,7 +92,10 @@ const SETTING_COMMANDS: readonly Command["kind"][] = [
 ];
 const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas";
 
-/** The cluster's nodes, topics, partitions and users as of the last applied command. Owned by `MetadataMachine`. */
+/**
+ * The cluster's nodes, topics, partitions and users as of the last applied command. Owned by
+ * `MetadataMachine`.
+ */
 export class MetadataState {
   readonly nodes: Map<number, NodeInfo> = new Map();
   /** Nodes that are being removed. No new segments are placed on them. */
@@ -99,8 +105,9 @@ export class MetadataState {
   /** Incarnations of removed nodes. They can't register again. */
   readonly removed: Set<string> = new Set();
   /**
-   * The largest node count that the cluster has had, unless an operator has overridden it. Status reports count missing
-   * replicas against this value, so that losing nodes doesn't lower the target. A restore preserves the value.
+   * The largest node count that the cluster has had, unless an operator has overridden it. Status
+   * reports count missing replicas against this value, so that losing nodes doesn't lower the
+   * target. A restore preserves the value.
    */
   expectedNodes = 0;
   readonly topics: Map<string, TopicInfo> = new Map();
@@ -110,16 +117,25 @@ export class MetadataState {
   readonly leads: LeaderCounts = new Counts();
   /** Partition quota usage by topic owner. */
   readonly shares: Shares = new Shares(CLUSTER_PARTITIONS_MAX);
-  /** Deleted topics, oldest first. The value is the first segment number to use if the topic is re-created. */
+  /**
+   * Deleted topics, oldest first. The value is the first segment number to use if the topic is
+   * re-created.
+   */
   readonly deleted: Map<string, number> = new Map();
-  /** Minimum first segment number of any new topic. It covers the topics that were evicted from `deleted`. */
+  /**
+   * Minimum first segment number of any new topic. It covers the topics that were evicted from
+   * `deleted`.
+   */
   firstSegmentMin = 1;
   readonly users: UserTable = new UserTable();
   readonly queues: QueueTable = new QueueTable();
   readonly mirrors: Map<string, MirrorInfo> = new Map();
   /** By cluster id, oldest first. */
   formerSources: Map<string, FormerSource> = new Map();
-  /** Dynamic settings by node id. Id 0 holds the cluster-wide defaults. See `broker/node_settings.ts`. */
+  /**
+   * Dynamic settings by node id. Id 0 holds the cluster-wide defaults. See
+   * `broker/node_settings.ts`.
+   */
   readonly nodeSettings: Map<number, SettingValues> = new Map();
   startupSettings: StartupSettings = { resolved: {}, agreed: {} };
   backup: BackupHistory = NEW_BACKUP_HISTORY;
@@ -136,7 +152,10 @@ export class MetadataState {
     return reason === null ? { ok: true } : { ok: false, reason };
   }
 
-  /** Returns the rejection reason, or `null` on success. The command handlers below follow the same convention. */
+  /**
+   * Returns the rejection reason, or `null` on success. The command handlers below follow the same
+   * convention.
+   */
   #apply(command: Command, changes: Change[]): string | null {
     switch (command.kind) {
       case "registerNode":
@@ -261,7 +280,8 @@ export class MetadataState {
       return otherDiskText(registered, node.incarnation);
     }
     if (this.removed.has(node.incarnation)) return removedText(node.id);
-    // A new cluster has the version of its first node. In a replayed log, that may be an old release.
+    // A new cluster has the version of its first node. In a replayed log, that may be an old
+    // release.
     if (this.nodes.size === 0) this.format = validateFormat(formatMaxOf(node), "log");
     const tooOld = tooOldText({ nodeId: node.id, version: formatMaxOf(node) }, this.format);
     if (tooOld !== null) return tooOld;
@@ -276,7 +296,10 @@ export class MetadataState {
     return null;
   }
 
-  /** Kafka clients have left a node that restarts. If it stayed their advertised leader, they would move again. */
+  /**
+   * Kafka clients have left a node that restarts. If it stayed their advertised leader, they would
+   * move again.
+   */
   #stopAdvertising(node: number, changes: Change[]): void {
     for (const partition of this.partitions.values()) {
       if (partition.advertisedLeader !== node) continue;
@@ -286,8 +309,8 @@ export class MetadataState {
   }
 
   /**
-   * ⛔ A restarted node doesn't resume leadership of its open segments. The only exception, handled here, is a segment
-   * with no other replica.
+   * ⛔ A restarted node doesn't resume leadership of its open segments. The only exception, handled
+   * here, is a segment with no other replica.
    */
   #resumeSoleReplicas(node: NodeInfo, changes: Change[]): void {
     for (const partition of this.partitions.values()) {
@@ -342,8 +365,9 @@ export class MetadataState {
   }
 
   /**
-   * Checks the partition quota for adding `count` partitions to a new or existing topic. Returns an error message, or
-   * `null`. Topics without an owner can use all free capacity, and internal topics are exempt.
+   * Checks the partition quota for adding `count` partitions to a new or existing topic. Returns an
+   * error message, or `null`. Topics without an owner can use all free capacity, and internal
+   * topics are exempt.
    */
   shareProblem(
     { name, owner }: Pick<TopicInfo, "name" | "owner">,
@@ -361,7 +385,10 @@ export class MetadataState {
       `walrus cli users quota <user> --partitions <n>`;
   }
 
-  /** Current usage of the partition limit, which is `max` on this node, or of a user's quota or share of it. */
+  /**
+   * Current usage of the partition limit, which is `max` on this node, or of a user's quota or
+   * share of it.
+   */
   partitionUse(max: number): { used: number; max: number } {
     const { shares } = this;
     return shares.nearestLimit(
@@ -374,7 +401,10 @@ export class MetadataState {
     return owner === "" ? Infinity : this.users.quotaOf(owner).partitions;
   }
 
-  /** ⛔ Each partition starts at the topic epoch, so it never reuses a segment number of a deleted partition. */
+  /**
+   * ⛔ Each partition starts at the topic epoch, so it never reuses a segment number of a deleted
+   * partition.
+   */
   #openPartitions(
     topic: TopicInfo,
     partitions: CommandOf<"createTopic">["partitions"],
@@ -459,7 +489,8 @@ export class MetadataState {
     segment.timestampMsMax = command.timestampMsMax;
     if (command.hasProducers) recordProducers(partition, command, segment.baseOffset);
     const isDropped = command.hasQueues && recordQueues(partition, command);
-    // A seal with data loss may end below `deleteRecordsOffset`. Lower that offset, so that new messages are readable.
+    // A seal with data loss may end below `deleteRecordsOffset`. Lower that offset, so that new
+    // messages are readable.
     const baseOffset = segment.baseOffset + command.count;
     partition.deleteRecordsOffset = Math.min(partition.deleteRecordsOffset, baseOffset);
     partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));
@@ -502,7 +533,10 @@ export class MetadataState {
     return null;
   }
 
-  /** Evicts the oldest deleted topics. Otherwise temporary topics with unique names would accumulate forever. */
+  /**
+   * Evicts the oldest deleted topics. Otherwise temporary topics with unique names would accumulate
+   * forever.
+   */
   #evictOldest(): void {
     for (const [name, next] of this.deleted) {
       if (this.deleted.size <= DELETED_NAMES_MAX) return;
@@ -517,13 +551,14 @@ export class MetadataState {
     const partition = this.partitions.get(command.partition);
     if (!partition) return `partition ${command.partition} doesn't exist`;
     const { firstOffset, firstSegment } = command;
-    // ⛔ The offset is valid only within its segment. The topic may have been re-created since the command was proposed.
+    // ⛔ The offset is valid only within its segment. The topic may have been re-created since the
+    // command was proposed.
     const end = firstOffset > 0 ? endOfSegment(partition, firstSegment) : undefined;
     const advancesLogStart = end !== undefined && firstOffset > logStartOffsetOf(partition);
     if (advancesLogStart) partition.deleteRecordsOffset = Math.min(firstOffset, end);
-    // A client's request must not delete the producer state, or a retried batch would be stored twice. It must not
-    // delete queue state either. The leader's own command (`firstOffset` 0) may delete both, because the leader first
-    // copies them to the open segment.
+    // A client's request must not delete the producer state, or a retried batch would be stored
+    // twice. It must not delete queue state either. The leader's own command (`firstOffset` 0) may
+    // delete both, because the leader first copies them to the open segment.
     const { producersSegment, queuesSegment } = partition;
     const stateSegment = firstOffset > 0
       ? Math.min(producersSegment ?? Infinity, queuesSegment ?? Infinity)
@@ -533,10 +568,12 @@ export class MetadataState {
       stateSegment ?? Infinity,
       openSegmentOf(partition).number,
     );
-    // ⛔ The first retained segment may have been folded with earlier ones. Only `trimFolded` deletes part of a range.
+    // ⛔ The first retained segment may have been folded with earlier ones. Only `trimFolded`
+    // deletes part of a range.
     const firstRetained = foldedRangeOf(partition, bounded)?.number ?? bounded;
     let deletedCount = indexFrom(partition, firstRetained);
-    // ⛔ Compaction may have merged the first retained segment with earlier ones since the command was proposed.
+    // ⛔ Compaction may have merged the first retained segment with earlier ones since the command
+    // was proposed.
     const isJoined = partition.segments[deletedCount]!.number > firstRetained &&
       (partition.segments[deletedCount - 1]?.generation ?? 0) > 0;
     if (isJoined) deletedCount--;
@@ -577,7 +614,10 @@ export class MetadataState {
     return replicas;
   }
 
-  /** Returns the replica count for a new segment. The cluster may have fewer nodes than the replication factor. */
+  /**
+   * Returns the replica count for a new segment. The cluster may have fewer nodes than the
+   * replication factor.
+   */
   replicasFor(replicationFactor: number): number {
     return Math.min(replicationFactor, Math.max(1, this.nodes.size - this.draining.size));
   }
@@ -588,9 +628,10 @@ export class MetadataState {
   }
 
   /**
-   * Whether a log is obsolete: deleted by retention, dropped as empty, replaced by compaction, or deleted with its
-   * topic. Once true, the result stays true, because segment numbers are not reused. False for future segments. ⛔ F2:
-   * false for every number in a folded range, because only the manifest lists the logs of the range.
+   * Whether a log is obsolete: deleted by retention, dropped as empty, replaced by compaction, or
+   * deleted with its topic. Once true, the result stays true, because segment numbers are not
+   * reused. False for future segments. ⛔ F2: false for every number in a folded range, because only
+   * the manifest lists the logs of the range.
    */
   isGone(
     { generation = 0, partition: name, segment }: {
@@ -607,7 +648,10 @@ export class MetadataState {
     return isPassed(partition, info, generation);
   }
 
-  /** Returns the partition's topic epoch. If the topic doesn't exist, returns the epoch that a new topic would get. */
+  /**
+   * Returns the partition's topic epoch. If the topic doesn't exist, returns the epoch that a new
+   * topic would get.
+   */
   topicEpochOf(partition: string): number {
     const topic = topicOfPartition(partition);
     return this.topics.get(topic)?.topicEpoch ?? this.firstSegmentOf(topic);
@@ -714,13 +758,16 @@ export class MetadataState {
 
 function reportNewSettings({ partitions }: TopicInfo, changes: Change[]): void {
   for (const { index, name, segments } of partitions) {
-    // The new settings may require local replicas of offloaded segments, so report those partitions as changed.
+    // The new settings may require local replicas of offloaded segments, so report those partitions
+    // as changed.
     if (index > 0 && !segments.some(isOffloaded)) continue;
     changes.push({ kind: "partition", partition: name, segment: null });
   }
 }
 
-/** Records the seal of a segment with producer state. Other segments don't affect transaction state. */
+/**
+ * Records the seal of a segment with producer state. Other segments don't affect transaction state.
+ */
 function recordProducers(
   partition: PartitionInfo,
   seal: CommandOf<"sealSegment">,
@@ -738,8 +785,8 @@ function recordProducers(
 }
 
 /**
- * Records the seal of a segment with queue state, and drops the empty segments whose queue state it supersedes. Returns
- * whether any segment was dropped.
+ * Records the seal of a segment with queue state, and drops the empty segments whose queue state it
+ * supersedes. Returns whether any segment was dropped.
  */
 function recordQueues(
   partition: PartitionInfo,
@@ -750,7 +797,8 @@ function recordQueues(
   const from = indexFrom(partition, partition.listsFrom ?? partition.queuesSegment ?? segment);
   partition.queuesSegment = segment;
   partition.listsFrom = listsFrom;
-  // ⛔ An empty segment is retained while one of its delay lists (indexes of delayed messages) may be in use.
+  // ⛔ An empty segment is retained while one of its delay lists (indexes of delayed messages) may
+  // be in use.
   for (let index = indexFrom(partition, listsFrom ?? segment) - 1; index >= from; index--) {
     if (isUnneeded(partition, segments[index]!)) segments.splice(index, 1);
   }
@@ -778,15 +826,17 @@ function problemWith(partitions: CommandOf<"createTopic">["partitions"]): string
 
 /** Returns the topic's effective retention limits. */
 export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retention {
-  // ⛔ With `cleanup.policy=compact`, the latest value of each key is retained regardless of the retention settings.
+  // ⛔ With `cleanup.policy=compact`, the latest value of each key is retained regardless of the
+  // retention settings.
   return settings["cleanup.policy"]?.includes("delete") === false
     ? KEEP_ALL
     : retentionIn(settings);
 }
 
 /**
- * Whether a sealed segment is empty and can be dropped. Leader changes often leave such segments. It is retained if
- * it records possible data loss, or if the next leader must read producer or queue state from it.
+ * Whether a sealed segment is empty and can be dropped. Leader changes often leave such segments.
+ * It is retained if it records possible data loss, or if the next leader must read producer or
+ * queue state from it.
  */
 function isUnneeded(partition: PartitionInfo, segment: SegmentInfo): boolean {
   return segment.count === 0 && !mayReuseOffsets(segment) &&

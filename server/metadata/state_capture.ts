@@ -1,5 +1,6 @@
 /**
- * A consistent view of the topics and partitions at one Raft index, for a snapshot that is encoded incrementally.
+ * A consistent view of the topics and partitions at one Raft index, for a snapshot that is encoded
+ * incrementally.
  *
  * @module
  */
@@ -9,9 +10,15 @@ import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
 import { openSegmentOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
 
-/** A copy-on-write view. A partition is copied only if a command is about to change it before it has been encoded. */
+/**
+ * A copy-on-write view. A partition is copied only if a command is about to change it before it has
+ * been encoded.
+ */
 export class StateCapture {
-  /** Shallow copies of the topics. Their partitions are shared with the state, so read them with {@link take}. */
+  /**
+   * Shallow copies of the topics. Their partitions are shared with the state, so read them with
+   * {@link take}.
+   */
   readonly topics: readonly TopicInfo[];
   readonly #state: MetadataState;
   /** The partitions that have been neither encoded nor copied. */
@@ -35,7 +42,9 @@ export class StateCapture {
     return copy ?? partition;
   }
 
-  /** ⛔ Must be called before each command is applied. Otherwise the snapshot would be inconsistent. */
+  /**
+   * ⛔ Must be called before each command is applied. Otherwise the snapshot would be inconsistent.
+   */
   onCommand(command: Command): void {
     for (const partition of this.#changedBy(command)) {
       if (partition === undefined || !this.#shared.delete(partition)) continue;

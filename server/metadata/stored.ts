@@ -1,5 +1,6 @@
 /**
- * The metadata of tiered storage: which sealed segments are uploaded, and which are offloaded. No I/O.
+ * The metadata of tiered storage: which sealed segments are uploaded, and which are offloaded. No
+ * I/O.
  *
  * | `stored` | `replicas` | state of the segment |
  * | -------- | ---------- | -------------------- |
@@ -8,7 +9,8 @@
  * | `null` | empty | a *hole*: it was missing from the backup that the cluster was restored from |
  * | a prefix | empty | *offloaded*: only in the bucket |
  *
- * The prefix is normally the cluster's own. After a restore or a move, it is the old prefix until the object is copied.
+ * The prefix is normally the cluster's own. After a restore or a move, it is the old prefix until
+ * the object is copied.
  *
  * @module
  */
@@ -40,14 +42,18 @@ export function isHole({ replicas, stored }: Pick<SegmentInfo, "replicas" | "sto
 }
 
 /**
- * Whether to report possible data loss for the segment. Truncation at a restore point is expected, so it is excluded.
- * An alert for every restored partition would fire for days and mask real data loss.
+ * Whether to report possible data loss for the segment. Truncation at a restore point is expected,
+ * so it is excluded. An alert for every restored partition would fire for days and mask real data
+ * loss.
  */
 export function isLossy(segment: SegmentInfo): boolean {
   return segment.mayHaveLost && (!segment.isTruncatedByRestore || isHole(segment));
 }
 
-/** Returns the topic's local retention. `null` means that all data is kept locally, so segments are rehydrated. */
+/**
+ * Returns the topic's local retention. `null` means that all data is kept locally, so segments are
+ * rehydrated.
+ */
 export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): Retention | null {
   // In Kafka, −2 selects the topic's overall retention, and −1 means unlimited.
   const limitOf = (value: number) => value >= 0 ? value : null;
@@ -60,8 +66,9 @@ export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): R
 }
 
 /**
- * Whether a sealed segment must stay on local disks, so that appends never depend on the bucket. A new leader reads
- * producer state, open transactions and queue state from pinned segments. Once false, the result stays false.
+ * Whether a sealed segment must stay on local disks, so that appends never depend on the bucket. A
+ * new leader reads producer state, open transactions and queue state from pinned segments. Once
+ * false, the result stays false.
  */
 export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolean {
   const { producersSegment, queuesSegment, firstUnstableOffset } = partition;
@@ -69,7 +76,10 @@ export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolea
     segment.baseOffset + segment.count! > (firstUnstableOffset ?? Infinity);
 }
 
-/** Returns the end offset of the last offloaded segment, or 0. All later messages are on local disks. */
+/**
+ * Returns the end offset of the last offloaded segment, or 0. All later messages are on local
+ * disks.
+ */
 export function offloadedEndOf({ segments }: PartitionInfo): number {
   const last = segments.findLast(isOffloaded);
   return last === undefined ? 0 : last.baseOffset + last.count!;
@@ -81,20 +91,24 @@ export function storedEndOf({ segments }: PartitionInfo): number {
   return last === undefined ? 0 : last.baseOffset + last.count!;
 }
 
-/** Applies a command to each segment that it lists. Returns the rejection reason, or `null` on success. */
+/**
+ * Applies a command to each segment that it lists. Returns the rejection reason, or `null` on
+ * success.
+ */
 export function applyStored(
   state: MetadataState,
   command: CommandOf<"storeSegments" | "offloadSegments">,
   changes: Change[],
 ): string | null {
-  // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
+  // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not
+  // add a reference.
   if (command.prefix?.endsWith(state.backup.suffix) === false) {
     return "the backup has moved to a new prefix";
   }
   for (const { partition: name, segment: number, ...log } of command.segments) {
     const partition = state.partitions.get(name);
-    // A folded range (offloaded segments that share one metadata entry) moves to another prefix as a unit. The digest
-    // of its manifest identifies it.
+    // A folded range (offloaded segments that share one metadata entry) moves to another prefix as
+    // a unit. The digest of its manifest identifies it.
     const segment = partition && (segmentOf(partition, number) ?? foldedRangeOf(partition, number));
     if (!segment || !applyToLog(command, { ...log, partition, segment })) continue;
     changes.push({ kind: "partition", partition: name, segment: number });
@@ -123,7 +137,8 @@ function store(
   segment: SegmentInfo,
   { prefix, sha256 }: Record<"prefix" | "sha256", string | null>,
 ): boolean {
-  // An offloaded segment can't be uploaded again. Keep the reference, as the object may be recovered from an archive.
+  // An offloaded segment can't be uploaded again. Keep the reference, as the object may be
+  // recovered from an archive.
   if (segment.stored === prefix || (prefix === null && isOffloaded(segment))) return false;
   // ⛔ An object must have a digest, and a copy under another prefix must have the same digest.
   const isMismatch = sha256 === null || (segment.stored !== null && sha256 !== segment.sha256);
@@ -134,13 +149,14 @@ function store(
 }
 
 function offload(partition: PartitionInfo, segment: SegmentInfo, prefix: string): boolean {
-  // ⛔ Since the proposal, bucket garbage collection may have found that the object is missing, or a user may have
-  // removed the topic's local retention limit.
+  // ⛔ Since the proposal, bucket garbage collection may have found that the object is missing, or a
+  // user may have removed the topic's local retention limit.
   if (segment.stored !== prefix || localRetentionOf(partition.topic) === null) return false;
   if (isOffloaded(segment) || isPinned(partition, segment)) return false;
   segment.replicas = NO_REPLICAS;
   delete segment.isFactorRaised;
-  // ⛔ A repair in progress must not add or drop a replica, because it relies on the replicas that are being deleted.
+  // ⛔ A repair in progress must not add or drop a replica, because it relies on the replicas that
+  // are being deleted.
   segment.replicaChanges++;
   return true;
 }

@@ -1,9 +1,9 @@
 /**
  * Topic ids. Each topic has a UUID, and a re-created topic gets a new one.
  *
- * The id is the version 5 UUID of `<topic epoch>/<name>`, with the cluster id as the namespace. Topic epochs are never
- * reused for a name, so ids are unique. Ids are derived rather than stored, so all nodes and versions agree on them,
- * including for topics in old data directories.
+ * The id is the version 5 UUID of `<topic epoch>/<name>`, with the cluster id as the namespace.
+ * Topic epochs are never reused for a name, so ids are unique. Ids are derived rather than stored,
+ * so all nodes and versions agree on them, including for topics in old data directories.
  *
  * @module
  */
@@ -30,7 +30,10 @@ export class TopicIds {
   }
 }
 
-/** Returns the name-based UUID (RFC 9562, version 5). The namespace and the result are lowercase UUIDs. */
+/**
+ * Returns the name-based UUID (RFC 9562, version 5). The namespace and the result are lowercase
+ * UUIDs.
+ */
 function nameUuid(namespace: string, name: string): string {
   const hash = createHash("sha1").update(new ByteWriter().uuid(namespace).view).update(name)
     .digest();

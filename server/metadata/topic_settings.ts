@@ -1,9 +1,9 @@
 /**
- * Topic settings. They are defined here because the state machine reads the retention, compaction and tiered storage
- * settings. `broker/topic_settings.ts` validates changes.
+ * Topic settings. They are defined here because the state machine reads the retention, compaction
+ * and tiered storage settings. `broker/topic_settings.ts` validates changes.
  *
- * Some Kafka settings have no effect. They are still accepted and returned unchanged, because MirrorMaker copies all
- * settings of a topic and other tools compare them.
+ * Some Kafka settings have no effect. They are still accepted and returned unchanged, because
+ * MirrorMaker copies all settings of a topic and other tools compare them.
  *
  * @module
  */
@@ -34,7 +34,10 @@ import type { Retention } from "./command.ts";
 export const SEGMENT_BYTES_MIN = 1024 * 1024;
 /** Default `segment.bytes` of a topic that is not compacted. */
 export const SEGMENT_BYTES_DEFAULT = 1024 ** 3;
-/** Default segment size of a compacted topic. Small, because key lookups scan the uncompacted open segment. */
+/**
+ * Default segment size of a compacted topic. Small, because key lookups scan the uncompacted open
+ * segment.
+ */
 const COMPACTED_SEGMENT_BYTES = 32 * 1024 * 1024;
 const HOUR_MS = 3_600_000;
 
@@ -63,7 +66,10 @@ const CLEANUP_POLICY: SettingType<string> = {
   normalize: (text) => elementsOf(text).join(),
 };
 
-/** Returns the cleanup policies that are in both lists. Each policy deletes messages that the other one retains. */
+/**
+ * Returns the cleanup policies that are in both lists. Each policy deletes messages that the other
+ * one retains.
+ */
 function commonPolicies(a: string, b: string): string {
   return a.split(",").filter((policy) => b.split(",").includes(policy)).join();
 }
@@ -79,7 +85,10 @@ function ignored<Value>(
   return { name, type, default: value, description, isIgnored: true, kafka };
 }
 
-/** A Kafka setting that accepts only Kafka's default, so that a complete topic definition can be copied. */
+/**
+ * A Kafka setting that accepts only Kafka's default, so that a complete topic definition can be
+ * copied.
+ */
 function defaultOnly<Value>(
   name: string,
   { reason, type, value }: { reason: string; type: SettingType<Value>; value: Value },
@@ -392,7 +401,10 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
 
 type Topic = { readonly settings: SettingValues };
 
-/** Sorts the cleanup policies in topic or cluster settings, so that values with the same effect are equal. */
+/**
+ * Sorts the cleanup policies in topic or cluster settings, so that values with the same effect are
+ * equal.
+ */
 export function withSortedPolicies<Values extends SettingChanges>(values: Values): Values {
   const { clusterDefault, name } = TOPIC_SETTINGS.cleanupPolicy;
   const sorted = [name, clusterDefault].flatMap((key) =>
@@ -406,7 +418,9 @@ export function isCompacted({ settings }: Topic): boolean {
   return valueOf(TOPIC_SETTINGS.cleanupPolicy, settings).includes("compact");
 }
 
-/** Whether the topic uses `LogAppendTime`, so that the leader overwrites the producer's timestamps. */
+/**
+ * Whether the topic uses `LogAppendTime`, so that the leader overwrites the producer's timestamps.
+ */
 export function hasAppendTime(settings: SettingValues): boolean {
   return valueOf(TOPIC_SETTINGS.timestampType, settings) === "LogAppendTime";
 }
@@ -424,7 +438,10 @@ export function retentionIn(settings: SettingValues): Retention {
   };
 }
 
-/** Returns the size at which the topic's segments are sealed. `nodeBytes` is `NodeConfig.maxSegmentBytes`. */
+/**
+ * Returns the size at which the topic's segments are sealed. `nodeBytes` is
+ * `NodeConfig.maxSegmentBytes`.
+ */
 export function segmentBytesOf(topic: Topic, nodeBytes: number): number {
   return explicitValueOf(TOPIC_SETTINGS.segmentBytes, topic.settings) ??
     (isCompacted(topic) ? Math.min(nodeBytes, COMPACTED_SEGMENT_BYTES) : nodeBytes);

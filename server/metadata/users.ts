@@ -1,7 +1,8 @@
 /**
  * Users and ACLs in metadata, and the commands that change them.
  *
- * ACLs are keyed by principal name. They can therefore be granted before a user exists, and to `*` and `anonymous`.
+ * ACLs are keyed by principal name. They can therefore be granted before a user exists, and to `*`
+ * and `anonymous`.
  *
  * @module
  */
@@ -35,10 +36,16 @@ const RESOURCE_CHARS_MAX = 255;
 /** Length of {@link UserTable.secret}, in bytes. */
 const SECRET_BYTES = 32;
 
-/** The entry of `NodeInfo.settings` that describes a node's sources of such identities. Absent if it has none. */
+/**
+ * The entry of `NodeInfo.settings` that describes a node's sources of such identities. Absent if it
+ * has none.
+ */
 export const LOGIN_SOURCES = "login.sources";
 
-/** Whether clients must authenticate, apart from a cluster password. ⛔ One node with an issuer closes all nodes. */
+/**
+ * Whether clients must authenticate, apart from a cluster password. ⛔ One node with an issuer
+ * closes all nodes.
+ */
 export function hasLogins(
   { nodes, users }: { nodes: ReadonlyMap<number, NodeInfo>; users: UserTable },
 ): boolean {
@@ -60,7 +67,10 @@ export function newUserSecret(random: Random): Uint8Array {
 export interface UserPassword {
   /** At most one per mechanism. A user without credentials can't authenticate. */
   readonly credentials: readonly ScramCredential[];
-  /** Changes with the credentials and is never reused, so a session that used a revoked password can be detected. */
+  /**
+   * Changes with the credentials and is never reused, so a session that used a revoked password can
+   * be detected.
+   */
   readonly version: number;
 }
 
@@ -68,7 +78,10 @@ export interface UserPassword {
 export interface UserInfo extends UserPassword {
   readonly name: string;
   readonly quota: Quota;
-  /** The previous password, while a rotation keeps it valid. Both have the same salts and iteration counts. */
+  /**
+   * The previous password, while a rotation keeps it valid. Both have the same salts and iteration
+   * counts.
+   */
   readonly old: UserPassword | null;
 }
 
@@ -77,7 +90,9 @@ export function hasPassword(user: UserInfo | undefined, version: number): boolea
   return user?.version === version || user?.old?.version === version;
 }
 
-/** Returns the version of the user's valid password that has this stored key, which is in Base64. */
+/**
+ * Returns the version of the user's valid password that has this stored key, which is in Base64.
+ */
 export function passwordVersionOf(user: UserInfo | undefined, key: string): number | undefined {
   return [user, user?.old].find((password) =>
     password?.credentials.some(({ storedKey }) => storedKey.toBase64() === key)
@@ -96,17 +111,28 @@ export class UserTable {
   readonly acls: Map<string, readonly AclBinding[]> = new Map();
   /** The most recently assigned {@link UserInfo.version}. */
   lastVersion = 0;
-  /** A random secret that only the nodes know. It seeds the stable fake SCRAM salt of each unknown user. */
+  /**
+   * A random secret that only the nodes know. It seeds the stable fake SCRAM salt of each unknown
+   * user.
+   */
   secret: Uint8Array = new Uint8Array(0);
-  /** Whether any node has ever had external logins. ⛔ Never reset, so that a forgotten flag can't open the cluster. */
+  /**
+   * Whether any node has ever had external logins. ⛔ Never reset, so that a forgotten flag can't
+   * open the cluster.
+   */
   hasExternalLogins = false;
-  /** The quotas of external principals. That of `*` is the default for each authenticated principal. */
+  /**
+   * The quotas of external principals. That of `*` is the default for each authenticated principal.
+   */
   readonly quotas: Map<string, Quota> = new Map();
   /** The public keys that a node has last fetched, as a JSON key set, by issuer name. */
   readonly issuerKeys: Map<string, { readonly source: string; readonly json: string }> = new Map();
   #withDefaults = new WeakMap<Quota, Quota>();
 
-  /** Returns a principal's quota, with the default for each unset limit. The object is the same until either changes. */
+  /**
+   * Returns a principal's quota, with the default for each unset limit. The object is the same
+   * until either changes.
+   */
   quotaOf(name: string): Quota {
     const own = this.byName.get(name)?.quota ?? this.quotas.get(name) ?? NO_QUOTA;
     const defaults = this.quotas.get(EVERYONE);

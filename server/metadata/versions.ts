@@ -1,7 +1,8 @@
 /**
- * Metadata versions, as Kafka's `metadata.version` (KIP-778). One number decides which formats a cluster writes: in
- * Raft, on disk, in the bucket and between nodes. Only an operator raises it, by finalizing an upgrade. Until then, the
- * previous release can read everything. See docs/internals/upgrades.md for rules UP1 to UP5.
+ * Metadata versions, as Kafka's `metadata.version` (KIP-778). One number decides which formats a
+ * cluster writes: in Raft, on disk, in the bucket and between nodes. Only an operator raises it, by
+ * finalizing an upgrade. Until then, the previous release can read everything. See
+ * docs/internals/upgrades.md for rules UP1 to UP5.
  *
  * @module
  */
@@ -33,7 +34,8 @@ export function formatMaxOf(node: NodeInfo): number {
 /**
  * UP1. Rejects a feature that writes a format which the previous release cannot read.
  *
- * @param feature `name` is the subject of the error message. `format` is the metadata version that introduced it.
+ * @param feature `name` is the subject of the error message. `format` is the metadata version that
+ * introduced it.
  * @throws {RejectedError} until the upgrade is finalized.
  */
 export function requireFormat(
@@ -48,8 +50,9 @@ export function requireFormat(
 }
 
 /**
- * Returns why a node cannot read the cluster's metadata, or `null` if it can. UP3. Such a node stops applying
- * metadata. If it were admitted, it would appear live and be assigned segments, but accept no appends.
+ * Returns why a node cannot read the cluster's metadata, or `null` if it can. UP3. Such a node
+ * stops applying metadata. If it were admitted, it would appear live and be assigned segments, but
+ * accept no appends.
  */
 export function tooOldText(
   { nodeId, version }: { nodeId: number; version: number },
@@ -63,9 +66,11 @@ export function tooOldText(
 /**
  * Applies `raiseFormat`. Returns the rejection reason, or `null`.
  *
- * UP2. The state machine checks the nodes, because an older node may register while the command is in flight.
+ * UP2. The state machine checks the nodes, because an older node may register while the command is
+ * in flight.
  *
- * @throws {MalformedError} if the command succeeds on other nodes, and this build doesn't support the version.
+ * @throws {MalformedError} if the command succeeds on other nodes, and this build doesn't support
+ * the version.
  */
 export function raiseFormat(
   state: VersionedState,
@@ -73,7 +78,8 @@ export function raiseFormat(
   changes: Change[],
 ): string | null {
   if (format <= state.format) return null;
-  // A lost node can't be upgraded, and its removal may need the new version. If it returns, UP3 keeps it out.
+  // A lost node can't be upgraded, and its removal may need the new version. If it returns, UP3
+  // keeps it out.
   const older = [...state.nodes.values()].filter((node) =>
     formatMaxOf(node) < format && !state.declaredLost.has(node.id)
   );
@@ -87,7 +93,10 @@ export function raiseFormat(
   return null;
 }
 
-/** UP5. Raises restored state to the oldest version that this build runs. The last release can then still run it. */
+/**
+ * UP5. Raises restored state to the oldest version that this build runs. The last release can then
+ * still run it.
+ */
 export function raiseRestoredFormat(state: VersionedState): void {
   convertState(state, Math.max(state.format, METADATA_FORMAT_MIN), []);
 }

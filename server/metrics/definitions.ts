@@ -2,10 +2,11 @@
  * Types and helpers with which a component declares its metrics and limits.
  *
  * Names follow Prometheus' conventions: base units (`_seconds`, `_bytes`), `_total` for counters,
- * `_timestamp_seconds` for timestamps. Counters reset when the node starts. Where possible, only one node reports a
- * given topic, group or queue, so that sums over all nodes are correct.
+ * `_timestamp_seconds` for timestamps. Counters reset when the node starts. Where possible, only
+ * one node reports a given topic, group or queue, so that sums over all nodes are correct.
  *
- * ⛔ Put the name of a topic, group or queue only in the label `topic`, `group` or `queue`. ACLs filter by these labels.
+ * ⛔ Put the name of a topic, group or queue only in the label `topic`, `group` or `queue`. ACLs
+ * filter by these labels.
  *
  * @module
  */
@@ -65,7 +66,10 @@ export interface Limit {
   readonly max: number;
   /** Whether all nodes report the same usage. `check` then lists the limit once. */
   readonly isClusterWide?: boolean;
-  /** A `note`, the default, doesn't fail `check`. Use it for limits that reject only additional load. */
+  /**
+   * A `note`, the default, doesn't fail `check`. Use it for limits that reject only additional
+   * load.
+   */
   readonly severity?: "note" | "warning";
   readonly use: () => LimitUse | Promise<LimitUse>;
 }

@@ -1,6 +1,6 @@
 /**
- * Formats a scrape in the Prometheus text format or as JSON. A node with 10,000 partitions has 80,000 samples, so
- * formatting yields to the scheduler. Metrics without samples are omitted.
+ * Formats a scrape in the Prometheus text format or as JSON. A node with 10,000 partitions has
+ * 80,000 samples, so formatting yields to the scheduler. Metrics without samples are omitted.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import type { Scheduler } from "../../world/mod.ts";
 import type { Metric } from "./definitions.ts";
 import type { MetricTable } from "./registry.ts";
 
-/** The formatted samples that have the same name. A histogram has three such names, and other metrics have one. */
+/**
+ * The formatted samples that have the same name. A histogram has three such names, and other
+ * metrics have one.
+ */
 interface Series {
   readonly name: string;
   readonly hasLabels: boolean;
@@ -25,7 +28,10 @@ export interface MetricFormat {
   document(metrics: readonly string[]): string;
 }
 
-/** Prometheus' text format. It escapes label values as JSON does: quotes, backslashes and line feeds. */
+/**
+ * Prometheus' text format. It escapes label values as JSON does: quotes, backslashes and line
+ * feeds.
+ */
 export const PROMETHEUS_FORMAT: MetricFormat = {
   contentType: "text/plain; version=0.0.4; charset=utf-8",
   sample: (name, labels, value) =>
@@ -36,7 +42,10 @@ export const PROMETHEUS_FORMAT: MetricFormat = {
   document: (metrics) => metrics.join(""),
 };
 
-/** An object keyed by metric name. A value is a number, or a list if there are labels: `[{"peer":"2","value":1}]`. */
+/**
+ * An object keyed by metric name. A value is a number, or a list if there are labels:
+ * `[{"peer":"2","value":1}]`.
+ */
 export const JSON_FORMAT: MetricFormat = {
   contentType: "application/json",
   sample: (_name, labels, value) =>

@@ -1,5 +1,6 @@
 /**
- * The metrics of `raft/`. They are declared here because that library doesn't depend on the registry.
+ * The metrics of `raft/`. They are declared here because that library doesn't depend on the
+ * registry.
  *
  * @module
  */

@@ -29,7 +29,10 @@ export interface MetricDescription extends Pick<Metric<never>, "help" | "type"> 
   readonly unstableLabels: readonly string[];
 }
 
-/** Owns the metric and limit declarations of all components. The node creates it, and the broker reads it. */
+/**
+ * Owns the metric and limit declarations of all components. The node creates it, and the broker
+ * reads it.
+ */
 export class MetricRegistry {
   readonly #limits: Limit[] = [];
   readonly #groups: MetricGroup[] = [
@@ -41,7 +44,10 @@ export class MetricRegistry {
     }),
   ];
 
-  /** Registers the metrics and limits of components. Skips `undefined`, which stands for a disabled component. */
+  /**
+   * Registers the metrics and limits of components. Skips `undefined`, which stands for a disabled
+   * component.
+   */
   register(...components: readonly ({ readonly metrics: Metrics } | undefined)[]): void {
     for (const entry of components.flatMap((each) => each?.metrics ?? [])) {
       if ("limit" in entry) this.#limits.push(entry);

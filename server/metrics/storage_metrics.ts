@@ -1,6 +1,6 @@
 /**
- * The metrics of `storage/` and its file system. They are declared here because that library doesn't depend on the
- * registry.
+ * The metrics of `storage/` and its file system. They are declared here because that library
+ * doesn't depend on the registry.
  *
  * @module
  */
@@ -15,7 +15,10 @@ import {
   unstable,
 } from "./definitions.ts";
 
-/** Declares the metrics of the log store. `volume` measures the file system, and returns `null` if it can't. */
+/**
+ * Declares the metrics of the log store. `volume` measures the file system, and returns `null` if
+ * it can't.
+ */
 export function storageMetrics(
   store: LogStore,
   volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>,

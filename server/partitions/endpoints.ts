@@ -1,5 +1,6 @@
 /**
- * The RPC services that handle requests forwarded by other nodes. Each is declared next to its caller.
+ * The RPC services that handle requests forwarded by other nodes. Each is declared next to its
+ * caller.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * Partition operations that work on any node, regardless of where the segments are. All protocols share one append path
- * (`append/`), one read path (`read/`, cached in `cache/`) and one long poll (`wait/`). `routing/` calls the leader
- * with retries. Uses `server/metadata/`, `server/replication/`, `server/records/` and `server/rpc/`.
+ * Partition operations that work on any node, regardless of where the segments are. All protocols
+ * share one append path (`append/`), one read path (`read/`, cached in `cache/`) and one long poll
+ * (`wait/`). `routing/` calls the leader with retries. Uses `server/metadata/`,
+ * `server/replication/`, `server/records/` and `server/rpc/`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Routes the transaction coordinator's requests to partition leaders: writing markers and describing producers.
+ * Routes the transaction coordinator's requests to partition leaders: writing markers and
+ * describing producers.
  *
  * @module
  */
@@ -57,7 +58,10 @@ interface MarkerBatch {
   readonly results: Promise<(BatchResult | null)[]>;
 }
 
-/** Sends transaction markers to partition leaders, batched per node. Called by the transaction coordinator. */
+/**
+ * Sends transaction markers to partition leaders, batched per node. Called by the transaction
+ * coordinator.
+ */
 export class TransactionRouter implements TransactionPartitions {
   readonly #routes: Routes;
   /** The batch for each node that the next microtask sends. */

@@ -1,6 +1,6 @@
 /**
- * Optional uses of the `connections` pool, such as read buffers that are retained for the next large frame. Nothing
- * waits for this pool.
+ * Optional uses of the `connections` pool, such as read buffers that are retained for the next
+ * large frame. Nothing waits for this pool.
  *
  * @module
  */
@@ -10,12 +10,15 @@ import type { Claimant, MemoryPool, Reservation } from "../common/mod.ts";
 /** Fraction of the pool that reservations leave free, because session buffers grow without one. */
 const HEADROOM_FRACTION = 1 / 4;
 /**
- * Limit on the buffer that one connection retains: a fraction of the budget, within bounds. A full request of a default
- * Kafka producer is slightly larger than 1 MiB.
+ * Limit on the buffer that one connection retains: a fraction of the budget, within bounds. A full
+ * request of a default Kafka producer is slightly larger than 1 MiB.
  */
 const RETAINED = { fraction: 1 / 16, bytesMin: 512 * 1024, bytesMax: 2 * 1024 * 1024 } as const;
 
-/** Reserves memory in the `connections` pool that the session buffers don't need. Returns `null` if there is none. */
+/**
+ * Reserves memory in the `connections` pool that the session buffers don't need. Returns `null` if
+ * there is none.
+ */
 export function tryReserveSpare(
   pool: MemoryPool,
   bytes: number,
@@ -59,7 +62,9 @@ export class RetainedBuffer {
     this.#budget = budget;
   }
 
-  /** Reserves budget for an empty buffer of this size. Returns false if the buffer must be dropped. */
+  /**
+   * Reserves budget for an empty buffer of this size. Returns false if the buffer must be dropped.
+   */
   mayRetain(bytes: number): boolean {
     if (bytes <= this.#bytes) return true;
     if (bytes <= this.#budget.bufferBytesMax && this.#budget.take(bytes - this.#bytes)) {

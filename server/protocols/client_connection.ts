@@ -1,12 +1,15 @@
 /**
- * A client connection as sessions use it. It serializes all writes to the client and enforces the user's byte quota.
+ * A client connection as sessions use it. It serializes all writes to the client and enforces the
+ * user's byte quota.
  *
- * Responses, login results and disconnect reasons come from different components, but a socket accepts one write at a
- * time. Writes are therefore queued here, which also lets the listener detect a client that has stopped reading.
+ * Responses, login results and disconnect reasons come from different components, but a socket
+ * accepts one write at a time. Writes are therefore queued here, which also lets the listener
+ * detect a client that has stopped reading.
  *
- * A user over quota is throttled before its next request. Responses are never delayed. Kafka clients receive the
- * throttle time in the response (KIP-219) and back off. Other clients see higher latency and TCP backpressure.
- * docs/internals/quotas.md defines rule L3, and memory.md rule Y7.
+ * A user over quota is throttled before its next request. Responses are never delayed. Kafka
+ * clients receive the throttle time in the response (KIP-219) and back off. Other clients see
+ * higher latency and TCP backpressure. docs/internals/quotas.md defines rule L3, and memory.md rule
+ * Y7.
  *
  * @module
  */
@@ -26,22 +29,38 @@ import type { UserQuotas } from "../quotas/mod.ts";
 import { ClientMeter } from "./client_meter.ts";
 import type { ClientTable } from "../reports/mod.ts";
 
-/** Maximum size of one socket write, in bytes. A client must complete one write between two stall checks. */
+/**
+ * Maximum size of one socket write, in bytes. A client must complete one write between two stall
+ * checks.
+ */
 export const WRITE_CHUNK_BYTES = 1024 * 1024;
-/** Time allowed for handling a request, in milliseconds. After it, a request that holds memory counts as stalled. */
+/**
+ * Time allowed for handling a request, in milliseconds. After it, a request that holds memory
+ * counts as stalled.
+ */
 const HANDLING_MS_MAX = 8000;
 /**
- * Maximum number of bytes read without a throttle check. The check normally runs on the first read after a response,
- * which is near a request boundary. This limit covers clients that receive no response for a long time.
+ * Maximum number of bytes read without a throttle check. The check normally runs on the first read
+ * after a response, which is near a request boundary. This limit covers clients that receive no
+ * response for a long time.
  */
 const PENDING_RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
-/** Interval at which a throttle delay is recomputed, in milliseconds, because the quota may have changed. */
+/**
+ * Interval at which a throttle delay is recomputed, in milliseconds, because the quota may have
+ * changed.
+ */
 const THROTTLE_STEP_MS = 1000;
-/** Upper bounds of the size classes of transfers, in bytes. The first covers the defaults of all Kafka clients. */
+/**
+ * Upper bounds of the size classes of transfers, in bytes. The first covers the defaults of all
+ * Kafka clients.
+ */
 const SIZE_CLASS_BYTES_MAX = [2 * 1024 * 1024, 8 * 1024 * 1024, Infinity];
 /** The speed of a connection's last large transfer, from the most urgent to the least. */
 const SPEEDS = ["fast", "unknown", "slow"] as const;
-/** A transfer is fast if it holds its memory for at most this latency plus its duration at this rate. */
+/**
+ * A transfer is fast if it holds its memory for at most this latency plus its duration at this
+ * rate.
+ */
 const FAST = { latencyMs: 500, bytesPerMs: 2000 };
 /** Time for the reset of a closed socket to arrive, in milliseconds. */
 const PROBE_MS = 100;
@@ -60,7 +79,10 @@ export interface ConnectionQuota {
   clients?: ClientTable | undefined;
 }
 
-/** Wraps one client's socket with a write queue, throttling and memory accounting. The client listener creates it. */
+/**
+ * Wraps one client's socket with a write queue, throttling and memory accounting. The client
+ * listener creates it.
+ */
 export class ClientConnection implements Connection {
   readonly remote: string;
   readonly meter: ClientMeter;
@@ -69,7 +91,10 @@ export class ClientConnection implements Connection {
   writes = 0;
   /** Bytes of the session's buffers that reservations cover, across all pools. */
   reservedBytes = 0;
-  /** Whether the session calls {@link awaitQuota} before each request. If so, reads after a response aren't throttled. */
+  /**
+   * Whether the session calls {@link awaitQuota} before each request. If so, reads after a response
+   * aren't throttled.
+   */
   isThrottledBySession = false;
   /** Whether the node has stopped reading a request, because it has no memory for the remainder. */
   isAwaitingMemory = false;
@@ -122,7 +147,10 @@ export class ClientConnection implements Connection {
     return this.isWriting ? this.#nowMs() - this.#writeSinceMs : 0;
   }
 
-  /** The underlying socket's fast path. `null` while the connection is metered or has pushed-back bytes. */
+  /**
+   * The underlying socket's fast path. `null` while the connection is metered or has pushed-back
+   * bytes.
+   */
   get direct(): DirectConnection | null {
     const allowsDirect = this.#unread === null && !this.#isMetered;
     return allowsDirect ? this.#connection.direct ?? null : null;
@@ -140,7 +168,10 @@ export class ClientConnection implements Connection {
     return Promise.resolve(count);
   }
 
-  /** Pushes bytes back, so that the next reads return them again. Must not be called while a read is pending. */
+  /**
+   * Pushes bytes back, so that the next reads return them again. Must not be called while a read is
+   * pending.
+   */
   unread(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#unread = this.#unread === null ? bytes : joinBytes([bytes, this.#unread]);
@@ -163,8 +194,9 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Tells a hang-up from a half-close, if the input has ended while an append waits. Both send a FIN,
-   * but a closed socket answers data with a reset (RFC 9293, 3.6.1). The second write then fails.
+   * Tells a hang-up from a half-close, if the input has ended while an append waits. Both send a
+   * FIN, but a closed socket answers data with a reset (RFC 9293, 3.6.1). The second write then
+   * fails.
    *
    * @param sendProbe Writes something that a client which still reads can accept.
    */
@@ -180,7 +212,10 @@ export class ClientConnection implements Connection {
     }
   }
 
-  /** Sends without blocking and returns the number of bytes sent, possibly 0. Pass the remainder to {@link write}. */
+  /**
+   * Sends without blocking and returns the number of bytes sent, possibly 0. Pass the remainder to
+   * {@link write}.
+   */
   sendParts(parts: readonly Uint8Array[]): number {
     if (this.isWriting || this.#isEnding || this.#isMetered || this.#zerosAhead > 0) return 0;
     const sent = this.#connection.direct?.sendParts?.(parts) ?? 0;
@@ -191,8 +226,8 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Sends a final message and closes the connection. Later writes fail. If a write is pending, the message is skipped,
-   * because a client that isn't reading would keep the connection open.
+   * Sends a final message and closes the connection. Later writes fail. If a write is pending, the
+   * message is skipped, because a client that isn't reading would keep the connection open.
    */
   end(last: Uint8Array): void {
     if (this.isWriting || this.#isEnding) return this.close();
@@ -212,7 +247,9 @@ export class ClientConnection implements Connection {
     return this.#quota?.user() ?? null;
   }
 
-  /** Aborts with an `UnavailableError` when the connection closes. Every wait for memory uses it. */
+  /**
+   * Aborts with an `UnavailableError` when the connection closes. Every wait for memory uses it.
+   */
   get closed(): AbortSignal {
     this.#closing ??= new AbortController();
     if (this.#isClosed) this.#closing.abort(CLOSED);
@@ -225,8 +262,9 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Like {@link claimant}, for a large request or message. Y7: the traffic class depends on its size and on the speed of
-   * the previous one, so that it doesn't queue behind much longer transfers.
+   * Like {@link claimant}, for a large request or message. Y7: the traffic class depends on its
+   * size and on the speed of the previous one, so that it doesn't queue behind much longer
+   * transfers.
    */
   transferClaimant(bytes: number, copies = 1): Claimant {
     const holder = this.holder(copies);
@@ -276,7 +314,10 @@ export class ClientConnection implements Connection {
     this.#readSinceMs = isExpected ? this.#nowMs() : null;
   }
 
-  /** Counts a read as the node's work. Requests that arrive slowly are the only sign of a slow inbound link. */
+  /**
+   * Counts a read as the node's work. Requests that arrive slowly are the only sign of a slow
+   * inbound link.
+   */
   recordRead(count: number, isPartial: boolean): void {
     const waitedMs = this.#partialSinceMs === null ? 0 : this.#nowMs() - this.#partialSinceMs;
     this.#quota?.work?.addRead(count, waitedMs);
@@ -297,7 +338,10 @@ export class ClientConnection implements Connection {
     return this.#wake !== null || this.isAwaitingMemory || this.flow.isWaiting;
   }
 
-  /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
+  /**
+   * Returns the throttle time of the next request after a response of `responseBytes`, in
+   * milliseconds.
+   */
   delayMs(responseBytes: number): number {
     const { user } = this;
     if (user === null) return 0;
@@ -306,8 +350,9 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Waits until the user is within its quota. Call it when throttling the next read would be too late: if the request
-   * itself authenticates the user, or before the request acquires shared resources.
+   * Waits until the user is within its quota. Call it when throttling the next read would be too
+   * late: if the request itself authenticates the user, or before the request acquires shared
+   * resources.
    */
   async awaitQuota(): Promise<void> {
     this.#chargeEarlyBytes();
@@ -316,8 +361,8 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Exempts reads from throttling until {@link endExemption}. Call it after a request that must not be throttled,
-   * because the next request is probably of the same type.
+   * Exempts reads from throttling until {@link endExemption}. Call it after a request that must not
+   * be throttled, because the next request is probably of the same type.
    */
   beginExemption(): void {
     this.#isExempt = true;
@@ -331,8 +376,9 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Ends the exemption before a request that is subject to the quota. Returns the delay that its read bypassed, if any.
-   * L3: otherwise a client could evade its quota by sending a heartbeat or a login before each request.
+   * Ends the exemption before a request that is subject to the quota. Returns the delay that its
+   * read bypassed, if any. L3: otherwise a client could evade its quota by sending a heartbeat or a
+   * login before each request.
    */
   endExemption(): Promise<void> | undefined {
     if (!this.#isExempt) return undefined;
@@ -341,8 +387,9 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Throttles a lookup, which is a quota-exempt request whose response can be much larger than the request. Returns the
-   * delay, if any. L3: otherwise a user over quota could send unlimited lookups.
+   * Throttles a lookup, which is a quota-exempt request whose response can be much larger than the
+   * request. Returns the delay, if any. L3: otherwise a user over quota could send unlimited
+   * lookups.
    */
   awaitLookup(requestBytes: number): Promise<void> | undefined {
     this.countLookup(requestBytes);
@@ -410,7 +457,10 @@ export class ClientConnection implements Connection {
     return name === null ? quotas.hasLimitedUsers : quotas.isLimited(name);
   }
 
-  /** Charges the bytes received before the user was known. An HTTP request carries its own credentials. */
+  /**
+   * Charges the bytes received before the user was known. An HTTP request carries its own
+   * credentials.
+   */
   #chargeEarlyBytes(): void {
     if (this.#unchargedBytes === 0) return;
     const user = this.#quota!.user();

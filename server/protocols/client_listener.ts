@@ -42,13 +42,19 @@ import { StartGate } from "./start_gate.ts";
 
 /** Maximum fraction of the `connections` pool for fetch sessions. */
 const FETCH_SESSIONS_FRACTION = 1 / 4;
-/** Maximum number of connections, if the memory budget allows it. Further connections get an error and are closed. */
+/**
+ * Maximum number of connections, if the memory budget allows it. Further connections get an error
+ * and are closed.
+ */
 export const CLIENT_CONNECTIONS_MAX = 20_000;
-/** Maximum fraction of the `connections` memory budget for idle sessions. The remainder is for retained buffers. */
+/**
+ * Maximum fraction of the `connections` memory budget for idle sessions. The remainder is for
+ * retained buffers.
+ */
 const IDLE_FRACTION_MAX = 3 / 4;
 /**
- * Interval of the stall check, in milliseconds. A client with an incomplete frame or unread responses is disconnected
- * if it makes no progress between two checks.
+ * Interval of the stall check, in milliseconds. A client with an incomplete frame or unread
+ * responses is disconnected if it makes no progress between two checks.
  */
 export const SWEEP_MS = 30_000;
 /** Grace period for clients to disconnect at shutdown, in milliseconds. */
@@ -59,11 +65,20 @@ export const LOGIN_TIMEOUT_MS = 10_000;
 const UNAUTHENTICATED_MAX = 1024;
 /** Interval of the check for revoked logins and excess buffer memory, in milliseconds. */
 export const CHECK_MS = 250;
-/** Fraction of the `connections` budget that new responses may add before buffer memory is checked early. */
+/**
+ * Fraction of the `connections` budget that new responses may add before buffer memory is checked
+ * early.
+ */
 const UNCHECKED_FRACTION_MAX = 1 / 8;
-/** Weight of a slow reader's buffers when sessions are closed. Otherwise the newest response is often the largest. */
+/**
+ * Weight of a slow reader's buffers when sessions are closed. Otherwise the newest response is
+ * often the largest.
+ */
 const SLOW_READER_WEIGHT = 2;
-/** The account of all session buffers in the `connections` pool. Waiting requests use traffic class 0. */
+/**
+ * The account of all session buffers in the `connections` pool. Waiting requests use traffic
+ * class 0.
+ */
 const BUFFERS = { owner: null, trafficClass: 1 };
 /** Minimum interval between identical log lines about one host, in milliseconds. */
 const REPEATED_LINE_MS = 60_000;
@@ -86,7 +101,10 @@ export interface ClientListenerDeps {
   sessions: ProtocolSessions;
   /** Maximum request size, in bytes. */
   maxFrameBytes: number;
-  /** Creates the `Access` of a new client. `onLogIn` runs after authentication, which fails if it throws. */
+  /**
+   * Creates the `Access` of a new client. `onLogIn` runs after authentication, which fails if it
+   * throws.
+   */
   openAccess: (
     connection: Connection,
     onLogIn: () => void,
@@ -103,7 +121,9 @@ export interface ClientListenerDeps {
 export type ConnectionCounts = Record<Protocol | "unknown", number>;
 
 interface ServedSession {
-  /** Ends the session if its token has expired, its user has changed, or authentication was enabled. */
+  /**
+   * Ends the session if its token has expired, its user has changed, or authentication was enabled.
+   */
   endIfLoggedOut: () => void;
   /** The user whose quota the connection counts for. An HTTP connection outlives its login. */
   owner: () => string;
@@ -113,7 +133,10 @@ interface ServedSession {
   ended: Promise<void>;
 }
 
-/** Owns the node's client connections and their memory budgets. It starts a session for each connection. */
+/**
+ * Owns the node's client connections and their memory budgets. It starts a session for each
+ * connection.
+ */
 export class ClientListener {
   readonly startGate: StartGate;
   readonly #listeners: readonly Listener[];
@@ -195,14 +218,19 @@ export class ClientListener {
     ];
   }
 
-  /** Number of connections by protocol. A connection that has sent nothing yet counts as `unknown`. */
+  /**
+   * Number of connections by protocol. A connection that has sent nothing yet counts as `unknown`.
+   */
   get connections(): ConnectionCounts {
     const counts = { text: 0, kafka: 0, http: 0, tls: 0, unknown: 0 };
     for (const { protocol } of this.#sessions.keys()) counts[protocol ?? "unknown"]++;
     return counts;
   }
 
-  /** Stops accepting connections, and ends the long polls of Kafka clients. Resolves when those have disconnected. */
+  /**
+   * Stops accepting connections, and ends the long polls of Kafka clients. Resolves when those have
+   * disconnected.
+   */
   async redirect(): Promise<void> {
     this.#stopAccepting();
     const kafkaSessions = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
@@ -222,10 +250,10 @@ export class ClientListener {
   }
 
   /**
-   * Stops accepting connections. Resolves when every session has responded to the requests that it has read, or after
-   * `limitMs`. Closing immediately would leave the outcome of in-flight requests unknown. Clients that handle
-   * `unavailable` get a grace period in which the broker directs them to another node. Other clients handle a closed
-   * connection better than an `ERR`.
+   * Stops accepting connections. Resolves when every session has responded to the requests that it
+   * has read, or after `limitMs`. Closing immediately would leave the outcome of in-flight requests
+   * unknown. Clients that handle `unavailable` get a grace period in which the broker directs them
+   * to another node. Other clients handle a closed connection better than an `ERR`.
    */
   async drain(limitMs: number): Promise<void> {
     this.#stopAccepting();
@@ -254,7 +282,8 @@ export class ClientListener {
     };
     // The most recent `Access` applies. HTTP creates one per request.
     let access: Access;
-    // HTTP authenticates each request. Count connections only when the user changes, because counting is expensive.
+    // HTTP authenticates each request. Count connections only when the user changes, because
+    // counting is expensive.
     let countedUser: string | null = null;
     const onLogIn = () => {
       if (access.user !== countedUser) this.#requireCapacityFor(access.user);
@@ -302,7 +331,8 @@ export class ClientListener {
       this.#sessions.delete(session);
       connection.meter.close();
     });
-    // A starting node may learn only later that it has users. The client then still needs time to authenticate.
+    // A starting node may learn only later that it has users. The client then still needs time to
+    // authenticate.
     const loginEndMs = client.acceptedMs + (this.startGate.isClosed ? LOGIN_TIMEOUT_MS : 0);
     const endIfLoggedOut = () => {
       if (accepted.certificate?.isStale?.()) {
@@ -326,14 +356,15 @@ export class ClientListener {
   }
 
   /**
-   * @throws {UnavailableError} if the user exceeds its connection quota on this node. A user without a quota is limited
-   * to a fair share of the node's connections.
+   * @throws {UnavailableError} if the user exceeds its connection quota on this node. A user
+   * without a quota is limited to a fair share of the node's connections.
    */
   #requireCapacityFor(user: string | null): void {
     if (user === null) return;
     const quota = this.#deps.quotas.connectionsMax(user);
     const all = { max: this.#connectionsMax, total: this.#sessions.size };
-    // The fair share doesn't apply to the cluster password and the owner token, whose principals start with `@`.
+    // The fair share doesn't apply to the cluster password and the owner token, whose principals
+    // start with `@`.
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
     if (quota === Infinity && hasSpareCapacity) return;
     const shares = this.#connectionsByUser();
@@ -394,8 +425,8 @@ export class ClientListener {
   }
 
   /**
-   * Calls `visit` for each session. An error closes only that session's connection. This runs in timers, where an
-   * uncaught error would terminate the process.
+   * Calls `visit` for each session. An error closes only that session's connection. This runs in
+   * timers, where an uncaught error would terminate the process.
    */
   #forEachSession(
     visit: (session: DetectedSession, served: ServedSession) => void,
@@ -411,7 +442,10 @@ export class ClientListener {
     }
   }
 
-  /** Starts the login timeout. Returns a function to call when the client authenticates or disconnects. */
+  /**
+   * Starts the login timeout. Returns a function to call when the client authenticates or
+   * disconnects.
+   */
   #awaitLogin(connection: Connection): () => void {
     this.#unauthenticated.add(connection);
     const timer = this.#deps.clock.after(LOGIN_TIMEOUT_MS, () => connection.close());
@@ -457,7 +491,10 @@ export class ClientListener {
     });
   }
 
-  /** Measures the buffers. As a last resort, closes the largest sessions of the users that hold the most. */
+  /**
+   * Measures the buffers. As a last resort, closes the largest sessions of the users that hold the
+   * most.
+   */
   #limitBuffers(): void {
     const { memory } = this.#deps;
     const state = memory.pool("requestState");

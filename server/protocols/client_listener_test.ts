@@ -256,7 +256,8 @@ Deno.test("ClientListener closes only the affected connection if a client doesn'
   for (const client of [changed, stuck]) client.isReadPaused = true;
   for (const client of clients) client.requests("PING", "AUTH alice secret");
   await clock.runFor(1);
-  // The password changes, so the node tries to send a disconnect reason while the login response is still pending.
+  // The password changes, so the node tries to send a disconnect reason while the login response is
+  // still pending.
   states.get(changed)!.mustLogIn = true;
   await clock.runFor(CHECK_MS);
   assert.deepEqual(clients.map(({ isClosed }) => isClosed), [true, false, false]);

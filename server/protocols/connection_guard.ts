@@ -1,8 +1,9 @@
 /**
  * Confines an exception to the client connection that caused it.
  *
- * An exception in a timer, an event listener or an unawaited promise terminates the process. Sessions must therefore
- * wrap these callbacks and promises with their guard. A lint rule enforces this (`tests/lint_rules/request_rules.ts`).
+ * An exception in a timer, an event listener or an unawaited promise terminates the process.
+ * Sessions must therefore wrap these callbacks and promises with their guard. A lint rule enforces
+ * this (`tests/lint_rules/request_rules.ts`).
  *
  * @module
  */
@@ -19,7 +20,10 @@ export interface ConnectionGuardDeps {
   readonly close: () => void;
 }
 
-/** Catches the asynchronous errors of one connection. It implements `Clock`, so that it also wraps timer callbacks. */
+/**
+ * Catches the asynchronous errors of one connection. It implements `Clock`, so that it also wraps
+ * timer callbacks.
+ */
 export class ConnectionGuard implements Clock {
   readonly #deps: ConnectionGuardDeps;
 
@@ -33,7 +37,10 @@ export class ConnectionGuard implements Clock {
     this.#deps.close();
   };
 
-  /** Logs the error if it or one of its causes is a bug. Use it for errors that are returned to the client. */
+  /**
+   * Logs the error if it or one of its causes is a bug. Use it for errors that are returned to the
+   * client.
+   */
   reportIfBug(error: unknown): void {
     if (isBug(error)) this.#deps.report(error);
     else if ((error as Error).cause !== undefined) this.reportIfBug((error as Error).cause);

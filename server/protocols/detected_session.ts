@@ -1,6 +1,6 @@
 /**
- * Protocol detection for a new connection. The first bytes, which may arrive one at a time, identify the protocol.
- * They are then pushed back, and a session for that protocol takes over.
+ * Protocol detection for a new connection. The first bytes, which may arrive one at a time,
+ * identify the protocol. They are then pushed back, and a session for that protocol takes over.
  *
  * @module
  */
@@ -17,28 +17,41 @@ import {
 } from "./session.ts";
 import { UnauthenticatedError, UnavailableError, wireMessage } from "../common/mod.ts";
 
-/** Size of the first read, in bytes. Most first requests fit, and an idle new connection needs no other buffer. */
+/**
+ * Size of the first read, in bytes. Most first requests fit, and an idle new connection needs no
+ * other buffer.
+ */
 const FIRST_READ_BYTES = 256;
 /**
- * Size of the first read while the node is not serving. It is enough to detect the protocol, but leaves bytes unread.
- * Closing a socket with unread bytes resets the connection, which makes Kafka clients try another node. After a clean
- * close, franz-go and KafkaJS assume a configuration error and drop their messages.
+ * Size of the first read while the node is not serving. It is enough to detect the protocol, but
+ * leaves bytes unread. Closing a socket with unread bytes resets the connection, which makes Kafka
+ * clients try another node. After a clean close, franz-go and KafkaJS assume a configuration error
+ * and drop their messages.
  */
 const NOT_SERVING_READ_BYTES = 6;
 /**
- * Timeout for the byte that distinguishes a Kafka request from an oversized text frame, in milliseconds. A text client
- * may send only the length prefix and then wait for the error.
+ * Timeout for the byte that distinguishes a Kafka request from an oversized text frame, in
+ * milliseconds. A text client may send only the length prefix and then wait for the error.
  */
 export const DETECTION_TIMEOUT_MS = 2000;
 
-/** The log message for a TLS client on a plaintext port. The client cannot parse a response, so none is sent. */
+/**
+ * The log message for a TLS client on a plaintext port. The client cannot parse a response, so none
+ * is sent.
+ */
 const UNEXPECTED_TLS = "TLS handshake on a plaintext port: start the node with --tls-cert and " +
   "--tls-key, or disable TLS in the client";
 
-/** The session factory of each protocol. `null` closes such connections, and is only valid for `tls`. */
+/**
+ * The session factory of each protocol. `null` closes such connections, and is only valid for
+ * `tls`.
+ */
 export type ProtocolSessions = Readonly<Record<Protocol, OpenSession | null>>;
 
-/** Detects a connection's protocol and then delegates to that protocol's session. The client listener creates it. */
+/**
+ * Detects a connection's protocol and then delegates to that protocol's session. The client
+ * listener creates it.
+ */
 export class DetectedSession implements Session {
   readonly #client: AcceptedClient;
   readonly #sessions: ProtocolSessions;
@@ -101,7 +114,8 @@ export class DetectedSession implements Session {
         if (startGate.isClosed) await startGate.wait();
         this.#client.access.logInWithCertificate();
       }
-      // Yield to the scheduler, because a thousand clients may connect first and then authenticate simultaneously.
+      // Yield to the scheduler, because a thousand clients may connect first and then authenticate
+      // simultaneously.
       await admitConnection(this.#client.budgets.scheduler);
       if (this.#isEnded) return;
       this.#client.connection.unread(this.#first.subarray(0, this.#firstBytes));
@@ -139,7 +153,10 @@ export class DetectedSession implements Session {
     this.#session?.onRedirecting?.();
   }
 
-  /** Before detection, sends the reason as a text response. Clients of other protocols read it as an invalid length. */
+  /**
+   * Before detection, sends the reason as a text response. Clients of other protocols read it as an
+   * invalid length.
+   */
   end(reason: string, options?: EndOptions): void {
     if (this.#session !== null) return this.#session.end(reason, options);
     this.#isEnded = true;
@@ -155,7 +172,8 @@ export class DetectedSession implements Session {
     for (;;) {
       const first = this.#first.subarray(0, this.#firstBytes);
       const protocol = protocolOf(first, this.#maxFrameBytes);
-      // Only Kafka needs the short read. For other protocols, read the remainder of the first request.
+      // Only Kafka needs the short read. For other protocols, read the remainder of the first
+      // request.
       if (protocol === "kafka" || (protocol !== null && !wasShortRead)) return protocol;
       const timer = mayAwaitResponse(first, this.#maxFrameBytes)
         ? clock.after(DETECTION_TIMEOUT_MS, () => this.#rejectAmbiguous())

@@ -111,7 +111,8 @@ Deno.test("DetectedSession doesn't read the remainder of a request while the nod
   await clock.settle(ended);
   assert.equal(opened[0]!.protocol, "kafka");
   assert.ok(connection.isClosed && !connection.isRead, "so the system resets the connection");
-  // Other sessions are served. They get the client's write in one read, even if it fills the detection buffer.
+  // Other sessions are served. They get the client's write in one read, even if it fills the
+  // detection buffer.
   for (const isNotServing of [false, true]) {
     const other = detected({ isNotServing });
     other.connection.send(new TextEncoder().encode("GET /".padEnd(300, "x")));

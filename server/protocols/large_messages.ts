@@ -1,6 +1,7 @@
 /**
- * Reserves memory for messages that exceed a read's size limit. Such a message is always read completely, and its size
- * is known only afterwards. If no memory is available, the reader discards the result, waits, and reads again.
+ * Reserves memory for messages that exceed a read's size limit. Such a message is always read
+ * completely, and its size is known only afterwards. If no memory is available, the reader discards
+ * the result, waits, and reads again.
  *
  * @module
  */
@@ -26,7 +27,10 @@ export type Admitted<Result> = Result & {
 
 /** A read that may return a large message. */
 export interface LargeRead<Result> {
-  /** @param isRetry Whether memory is already reserved. If so, the read must not wait for new messages. */
+  /**
+   * @param isRetry Whether memory is already reserved. If so, the read must not wait for new
+   * messages.
+   */
   readonly read: (isRetry: boolean) => Promise<Result>;
   /** Returns the memory to reserve for a result, in bytes, or 0 if the result is small. */
   readonly bytesOf: (result: Result) => number;
@@ -83,7 +87,10 @@ export class LargeMessages {
     });
   }
 
-  /** Reserves memory for `found` without waiting. If none is available, releases the records and returns `null`. */
+  /**
+   * Reserves memory for `found` without waiting. If none is available, releases the records and
+   * returns `null`.
+   */
   tryAdmit<Result extends Entries>(
     found: Result,
     coveredBytes: number = Infinity,
@@ -99,7 +106,8 @@ export class LargeMessages {
   /** Returns `null` if the caller would have to wait. */
   tryReserve(bytes: number): Reservation | null {
     const claimant = this.#connection.transferClaimant(bytes);
-    // An ordinary batch that exceeds a shrunk response competes with large messages only as a last resort.
+    // An ordinary batch that exceeds a shrunk response competes with large messages only as a last
+    // resort.
     const spare = bytes > READ_BYTES_MAX
       ? null
       : tryReserveSpare(this.#connectionPool, bytes, { ...claimant, trafficClass: 0 });
@@ -107,7 +115,8 @@ export class LargeMessages {
   }
 
   /**
-   * Waits for `bytes` of memory and reads again. The reservation is `null` if the new result is small.
+   * Waits for `bytes` of memory and reads again. The reservation is `null` if the new result is
+   * small.
    *
    * @throws {UnavailableError} if the reservation times out.
    */
@@ -124,7 +133,10 @@ export class LargeMessages {
     }
   }
 
-  /** Rejects the reads that wait for memory. Otherwise each request could leave one behind in the pool's queue. */
+  /**
+   * Rejects the reads that wait for memory. Otherwise each request could leave one behind in the
+   * pool's queue.
+   */
   cancelWaits(): void {
     this.#waits?.abort(new UnavailableError("the request has ended"));
     this.#waits = null;

@@ -1,7 +1,8 @@
 /**
- * Reserves memory for large requests. A request is copied several times for the disk and for replication, and any
- * number of clients may send one concurrently. So each part of a large request is read only after its memory is
- * reserved, and the request holds the reservation until it is handled. docs/internals/memory.md defines rule Y7.
+ * Reserves memory for large requests. A request is copied several times for the disk and for
+ * replication, and any number of clients may send one concurrently. So each part of a large request
+ * is read only after its memory is reserved, and the request holds the reservation until it is
+ * handled. docs/internals/memory.md defines rule Y7.
  *
  * @module
  */
@@ -14,13 +15,25 @@ import { TransferWindow } from "./transfer_window.ts";
 
 /** Requests of at least this many bytes need a memory reservation. */
 export const RESERVED_REQUEST_BYTES_MIN: number = 128 * 1024;
-/** Requests of at least this many bytes first wait for the user's quota, and then yield before each read. */
+/**
+ * Requests of at least this many bytes first wait for the user's quota, and then yield before each
+ * read.
+ */
 export const LARGE_REQUEST_BYTES_MIN: number = 1024 * 1024;
-/** Estimated CPU time per read of a large request, in milliseconds. A read may copy megabytes into new memory. */
+/**
+ * Estimated CPU time per read of a large request, in milliseconds. A read may copy megabytes into
+ * new memory.
+ */
 const READ_MS = 0.5;
-/** Maximum duration of one wait for memory, in milliseconds. It is long, because the holders may be slow uploads. */
+/**
+ * Maximum duration of one wait for memory, in milliseconds. It is long, because the holders may be
+ * slow uploads.
+ */
 const WAIT_MS_MAX = 300_000;
-/** Progress that keeps a sender from counting as stalled while it delays only its own user, in bytes. */
+/**
+ * Progress that keeps a sender from counting as stalled while it delays only its own user, in
+ * bytes.
+ */
 const PROGRESS_BYTES = 32 * 1024;
 /** A request is buffered twice: in the read buffer, and in the pending append. */
 const COPIES = 2;
@@ -69,7 +82,8 @@ export class LargeRequest {
     const { bufferedBytes, nextBufferBytes } = request;
     this.#recordProgress(bufferedBytes);
     if (this.bytes < Math.min(claimBytes, nextBufferBytes)) {
-      // Y7: reserve ahead only what arrives soon. A fast client thereby gets its entire request in one step.
+      // Y7: reserve ahead only what arrives soon. A fast client thereby gets its entire request in
+      // one step.
       const aheadBytes = Math.max(nextBufferBytes, bufferedBytes + this.#window.bytes);
       const reserving = this.#reserve(Math.min(claimBytes, aheadBytes), claimBytes);
       if (reserving !== undefined) return this.#awaitMemory(reserving);
@@ -99,7 +113,8 @@ export class LargeRequest {
       this.#onReserved(immediate);
       return;
     }
-    // Throttle before reserving. The quota may delay the next read for minutes, and the reservation would block others.
+    // Throttle before reserving. The quota may delay the next read for minutes, and the reservation
+    // would block others.
     return (isLarge ? connection.awaitQuota() : Promise.resolve())
       .then(() => this.#pool.reserve(bytes, { ...claimant, ...wait }))
       .then((reservation) => this.#onReserved(reservation));
@@ -123,12 +138,18 @@ export class LargeRequest {
     connection.expectChunk(this.#reservation !== null);
   }
 
-  /** Stops the stall timer after the last byte. Needed only if {@link detachReservation} isn't called immediately. */
+  /**
+   * Stops the stall timer after the last byte. Needed only if {@link detachReservation} isn't
+   * called immediately.
+   */
   stopStallTimer(): void {
     if (this.#reservation !== null) this.#connection.expectChunk(false);
   }
 
-  /** Detaches the reservation. Returns a function to call once the request is handled, or `null` if there is none. */
+  /**
+   * Detaches the reservation. Returns a function to call once the request is handled, or `null` if
+   * there is none.
+   */
   detachReservation(): (() => void) | null {
     const reservation = this.#reservation;
     if (reservation === null) return null;

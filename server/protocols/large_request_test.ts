@@ -6,7 +6,8 @@ import { RealClock } from "../../world/real/mod.ts";
 import { LargeRequest } from "./mod.ts";
 
 const POOL_BYTES = 1e8;
-// With a real clock, a slow host would exhaust the scheduler's time slice, and `begin()` would yield.
+// With a real clock, a slow host would exhaust the scheduler's time slice, and `begin()` would
+// yield.
 const clientWith = (largeRequests: MemoryPool, connection = idleConnection()) => ({
   budgets: testBudgets(new SimClock(), { largeRequests }),
   clock: new SimClock(),

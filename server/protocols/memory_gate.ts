@@ -1,6 +1,7 @@
 /**
- * The memory gate for HTTP and Kafka requests. Sessions apply it to every request, so handlers need no
- * memory accounting of their own. docs/internals/memory.md defines the pools and the rules. A request passes these steps:
+ * The memory gate for HTTP and Kafka requests. Sessions apply it to every request, so handlers need
+ * no memory accounting of their own. docs/internals/memory.md defines the pools and the rules. A
+ * request passes these steps:
  *
  * | step | memory pool | reserves |
  * | ---- | ----------- | -------- |
@@ -11,8 +12,8 @@
  * | {@link MemoryGate.suspend} | `connections` | what it retains while it waits, instead of all the above |
  * | {@link MemoryGate.respond} | the last pool that it used | the response's size, until the client has read it |
  *
- * Y2: to prevent deadlock, a request waits for the pools only in this order. No request waits for `responses` or
- * `connections`.
+ * Y2: to prevent deadlock, a request waits for the pools only in this order. No request waits for
+ * `responses` or `connections`.
  *
  * @module
  */
@@ -39,15 +40,29 @@ import type { AcceptedClient } from "./session.ts";
 
 /** Estimated request state per partition, in bytes. */
 export const PARTITION_STATE_BYTES = 512;
-/** State and responses of up to this many bytes need no reservation. The connection limit bounds their total. */
+/**
+ * State and responses of up to this many bytes need no reservation. The connection limit bounds
+ * their total.
+ */
 const UNRESERVED_BYTES_MAX = 64 * 1024;
-/** Maximum fraction of `requestState` per estimate. Without a cap, a large request would wait for all others. */
+/**
+ * Maximum fraction of `requestState` per estimate. Without a cap, a large request would wait for
+ * all others.
+ */
 const ESTIMATE_FRACTION_MAX = 1 / 2;
-/** Maximum time that a request waits for memory, in milliseconds. It matches Kafka's default request timeout. */
+/**
+ * Maximum time that a request waits for memory, in milliseconds. It matches Kafka's default request
+ * timeout.
+ */
 export const ADMISSION_TIMEOUT_MS = 30_000;
-/** Fraction of its estimate that a waiting request retains: its decoded form and its watches, but no results. */
+/**
+ * Fraction of its estimate that a waiting request retains: its decoded form and its watches, but no
+ * results.
+ */
 const RETAINED_FRACTION = 1 / 2;
-/** Maximum delay of the next request after a long poll that had no memory to wait, in milliseconds. */
+/**
+ * Maximum delay of the next request after a long poll that had no memory to wait, in milliseconds.
+ */
 const BACKOFF_MS_MAX = 500;
 
 /** The traffic classes of `requestState`. A request never queues behind those of another class. */
@@ -63,7 +78,10 @@ export const REQUEST_CLASSES: Readonly<Record<"consumer" | "metadata" | "other",
 /** The memory estimate of a request before it is handled. */
 export interface Estimate {
   readonly bytes: number;
-  /** Whether the response may far exceed the estimate. If so, the request also waits while its user is at the limit. */
+  /**
+   * Whether the response may far exceed the estimate. If so, the request also waits while its user
+   * is at the limit.
+   */
   readonly mayGrow: boolean;
   /** One of {@link REQUEST_CLASSES}. */
   readonly trafficClass: number;
@@ -89,16 +107,24 @@ export class MemoryGate implements PollMemory {
   #endListing: (() => void) | null = null;
   /** What the request retains from its first wait until its response. */
   #retained: Reservation | null = null;
-  /** Whether the request reads records or waits. If so, its unsent response never occupies `requestState`. */
+  /**
+   * Whether the request reads records or waits. If so, its unsent response never occupies
+   * `requestState`.
+   */
   #isConsuming = false;
   #backoffMs = 0;
-  /** Reservation for the request's largest message. Page and fetch limits bound the other messages. */
+  /**
+   * Reservation for the request's largest message. Page and fetch limits bound the other messages.
+   */
   #message: Reservation | null = null;
   /** Number of finished requests. A read that outlives its request must not keep a reservation. */
   #ended = 0;
   #admitted: { inner: Broker; broker: Broker } | null = null;
 
-  /** @param options `decompresses`: whether the protocol's responses contain messages in decompressed form. */
+  /**
+   * @param options `decompresses`: whether the protocol's responses contain messages in
+   * decompressed form.
+   */
   constructor(
     client: Pick<AcceptedClient, "budgets" | "clock" | "connection">,
     { decompresses }: { decompresses: boolean },
@@ -108,14 +134,16 @@ export class MemoryGate implements PollMemory {
     this.#decompresses = decompresses;
     this.responses = new ResponseMemory(client);
     this.large = new LargeMessages(client, () => {
-      // The holders of large messages may be slow clients. The request doesn't resume, because it responds next.
+      // The holders of large messages may be slow clients. The request doesn't resume, because it
+      // responds next.
       this.responses.shrink(0);
       this.#tryRetain();
     });
   }
 
   /**
-   * Reserves memory for a request's state. Returns `undefined` if the request can start immediately.
+   * Reserves memory for a request's state. Returns `undefined` if the request can start
+   * immediately.
    *
    * @throws {UnavailableError} if the reservation times out.
    */
@@ -125,7 +153,10 @@ export class MemoryGate implements PollMemory {
     return estimate.isListing ? this.#reserveListing(estimate) : this.#reserve(estimate);
   }
 
-  /** Waits for the user's earlier listings. In the pool's queue, it would block the user's writes during their scans. */
+  /**
+   * Waits for the user's earlier listings. In the pool's queue, it would block the user's writes
+   * during their scans.
+   */
   async #reserveListing(estimate: Estimate): Promise<void> {
     const { budgets: { listings }, clock, connection: { closed, user } } = this.#client;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -167,10 +198,12 @@ export class MemoryGate implements PollMemory {
   }
 
   /**
-   * Y6: call this before the request waits for messages. It releases all memory that other requests wait for.
+   * Y6: call this before the request waits for messages. It releases all memory that other requests
+   * wait for.
    *
    * @param waitMs The intended wait, in milliseconds.
-   * @returns false if there is no room for what the request retains. It must then respond without waiting.
+   * @returns false if there is no room for what the request retains. It must then respond without
+   * waiting.
    */
   suspend(waitMs: number): boolean {
     if (!this.#tryRetain()) {
@@ -182,12 +215,17 @@ export class MemoryGate implements PollMemory {
     return true;
   }
 
-  /** Reserves the request's state again after {@link suspend}. Returns and throws as {@link begin}. */
+  /**
+   * Reserves the request's state again after {@link suspend}. Returns and throws as {@link begin}.
+   */
   resume(): Promise<void> | undefined {
     return this.begin(this.#estimate);
   }
 
-  /** Y6: releases the body and the state of a request that waits. The caller has charged what the request retains. */
+  /**
+   * Y6: releases the body and the state of a request that waits. The caller has charged what the
+   * request retains.
+   */
   onCharged(): void {
     this.#isConsuming = true;
     this.body?.detachReservation()?.();
@@ -208,7 +246,10 @@ export class MemoryGate implements PollMemory {
     return true;
   }
 
-  /** Returns the delay before the connection's next request, if any. It keeps a refused long poll from spinning. */
+  /**
+   * Returns the delay before the connection's next request, if any. It keeps a refused long poll
+   * from spinning.
+   */
   backoff(): Promise<void> | undefined {
     const delayMs = this.#backoffMs;
     this.#backoffMs = 0;
@@ -222,10 +263,11 @@ export class MemoryGate implements PollMemory {
   }
 
   /**
-   * Replaces the estimates with the response size. Returns the reservation to release once the client has read the
-   * response. Bytes that it doesn't cover count as the connection's buffers.
+   * Replaces the estimates with the response size. Returns the reservation to release once the
+   * client has read the response. Bytes that it doesn't cover count as the connection's buffers.
    *
-   * @param options `isFetch`: the handler has read without {@link broker}, and has sized {@link responses} itself.
+   * @param options `isFetch`: the handler has read without {@link broker}, and has sized
+   * {@link responses} itself.
    */
   respond(lengthBytes: number, { isFetch = false } = {}): Reservation | null {
     const { budgets, connection } = this.#client;
@@ -265,7 +307,10 @@ export class MemoryGate implements PollMemory {
     this.#endListing = null;
   }
 
-  /** Releases the message reservation. A streaming response calls it once the client has read all messages so far. */
+  /**
+   * Releases the message reservation. A streaming response calls it once the client has read all
+   * messages so far.
+   */
   releaseMessage(): void {
     this.#message?.release();
     this.#message = null;
@@ -284,7 +329,10 @@ export class MemoryGate implements PollMemory {
     this.releaseMessage();
   }
 
-  /** Overrides the broker calls that return messages or wait for them, and counts the client's messages. */
+  /**
+   * Overrides the broker calls that return messages or wait for them, and counts the client's
+   * messages.
+   */
   #admit(inner: Broker): Broker {
     const { queues, tables } = inner;
     const { flow, meter } = this.#client.connection;
@@ -331,9 +379,13 @@ export class MemoryGate implements PollMemory {
     });
   }
 
-  /** Acquires queue messages. If memory is unavailable, releases them without counting a delivery attempt. */
+  /**
+   * Acquires queue messages. If memory is unavailable, releases them without counting a delivery
+   * attempt.
+   */
   #take({ queues }: Broker, request: TakeRequest): Promise<Taken[]> {
-    // The request doesn't resume, because its results are bounded by the response size and not by its partitions.
+    // The request doesn't resume, because its results are bounded by the response size and not by
+    // its partitions.
     const mayWait = request.waitMs > 0 && this.suspend(request.waitMs);
     const taking = this.#read({
       read: (isRetry) => queues.take(mayWait && !isRetry ? request : { ...request, waitMs: 0 }),

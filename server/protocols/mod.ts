@@ -1,8 +1,10 @@
 /**
- * Client connections for all protocols: a single port, shared limits, and graceful shutdown. The protocol is detected
- * from a connection's first bytes. A session for that protocol then translates between bytes and broker calls.
+ * Client connections for all protocols: a single port, shared limits, and graceful shutdown. The
+ * protocol is detected from a connection's first bytes. A session for that protocol then translates
+ * between bytes and broker calls.
  *
- * The sessions are in `text/`, `kafka/` and `http/`, which depend on this module. `server/node.ts` wires them in.
+ * The sessions are in `text/`, `kafka/` and `http/`, which depend on this module. `server/node.ts`
+ * wires them in.
  *
  * @module
  */

@@ -8,8 +8,8 @@
  * | Kafka    | request length, big-endian                  | 0                   |        |
  * | text     | frame length, little-endian                 | a letter            |        |
  *
- * An HTTP method, read as a length, exceeds the maximum frame size. Kafka's fifth byte is 0 because all API keys are
- * below 256.
+ * An HTTP method, read as a length, exceeds the maximum frame size. Kafka's fifth byte is 0 because
+ * all API keys are below 256.
  *
  * @module
  */
@@ -44,8 +44,8 @@ export function protocolOf(first: Uint8Array, maxFrameBytes: number): Protocol |
 }
 
 /**
- * Whether these bytes could come from a text client that is already waiting for a response. This is the case for an
- * oversized frame, which is rejected based on its length prefix alone.
+ * Whether these bytes could come from a text client that is already waiting for a response. This is
+ * the case for an oversized frame, which is rejected based on its length prefix alone.
  */
 export function mayAwaitResponse(first: Uint8Array, maxFrameBytes: number): boolean {
   return first.length >= LENGTH_BYTES && lengthIn(first, { littleEndian: true }) > maxFrameBytes;

@@ -18,7 +18,8 @@ const BEGINNINGS: [begin: Uint8Array, protocol: Protocol][] = [
   // ClientHello messages of 512 and 315 bytes, as Java and OpenSSL send them.
   [Uint8Array.of(22, 3, 1, 2, 0, 1, 0, 1, 252), "tls"],
   [Uint8Array.of(22, 3, 3, 1, 59, 1, 0, 1, 55), "tls"],
-  // A TLS alert is not a ClientHello. It isn't a valid text frame either, so the text session rejects it.
+  // A TLS alert is not a ClientHello. It isn't a valid text frame either, so the text session
+  // rejects it.
   [Uint8Array.of(21, 3, 3, 0, 2, 2, 10), "text"],
   // ApiVersions with a length of 128, which is the ambiguous case.
   [Uint8Array.of(0, 0, 0, 128, 0, 18, 0, 4, 0, 0, 0, 1), "kafka"],

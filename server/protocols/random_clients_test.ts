@@ -1,6 +1,7 @@
 /**
- * Runs random clients of all protocols while passwords change and the node shuts down. The clients send valid and
- * invalid requests, and some never read. A client's behavior may close only its own connection.
+ * Runs random clients of all protocols while passwords change and the node shuts down. The clients
+ * send valid and invalid requests, and some never read. A client's behavior may close only its own
+ * connection.
  */
 import assert from "node:assert/strict";
 import { FrameWriter } from "../../client/wire/mod.ts";
@@ -35,7 +36,9 @@ const CLIENTS = 30;
 const ADDRESS = { host: "node", port: 1 };
 const encoder = new TextEncoder();
 
-/** A single user. Its password is `secret` plus a version number that increases with each change. */
+/**
+ * A single user. Its password is `secret` plus a version number that increases with each change.
+ */
 class Users {
   version = 0;
 

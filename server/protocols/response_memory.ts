@@ -1,6 +1,7 @@
 /**
- * Sizes and reserves the responses that carry records, for all protocols. Such a response never waits for memory. It
- * gets smaller instead, and those of slow clients shrink first. docs/internals/memory.md defines rule Y7.
+ * Sizes and reserves the responses that carry records, for all protocols. Such a response never
+ * waits for memory. It gets smaller instead, and those of slow clients shrink first.
+ * docs/internals/memory.md defines rule Y7.
  *
  * @module
  */
@@ -10,16 +11,23 @@ import type { ClientConnection } from "./client_connection.ts";
 import type { AcceptedClient } from "./session.ts";
 import { TransferWindow } from "./transfer_window.ts";
 
-/** Size limit of a read without a reservation, in bytes. The connection limit bounds the total of such reads. */
+/**
+ * Size limit of a read without a reservation, in bytes. The connection limit bounds the total of
+ * such reads.
+ */
 export const UNRESERVED_READ_BYTES: number = 16 * 1024;
-/** Fraction of the pool that any client may fill. Y7: beyond it, a client gets at most its transfer window. */
+/**
+ * Fraction of the pool that any client may fill. Y7: beyond it, a client gets at most its transfer
+ * window.
+ */
 const UNCONDITIONAL_FRACTION = 1 / 3;
 /** An owner with less than this fraction of the pool available is short of memory. */
 const SHORTAGE_FRACTION = 1 / 8;
 
 /**
- * Owns the reservation for the response that one connection is preparing. Reserve before each read: thousands of
- * waiting requests can wake up simultaneously, and all would pass a check that reserves nothing.
+ * Owns the reservation for the response that one connection is preparing. Reserve before each read:
+ * thousands of waiting requests can wake up simultaneously, and all would pass a check that
+ * reserves nothing.
  */
 export class ResponseMemory {
   readonly #pool: MemoryPool;
@@ -70,7 +78,10 @@ export class ResponseMemory {
     else if (bytes < this.bytes) this.#reservation!.resize(bytes);
   }
 
-  /** Sets the reservation to the size of the response's buffers, which may be up to twice the size of its records. */
+  /**
+   * Sets the reservation to the size of the response's buffers, which may be up to twice the size
+   * of its records.
+   */
   settle(bufferBytes: number): void {
     this.shrink(bufferBytes);
     if (bufferBytes > this.bytes) this.#reservation?.resize(bufferBytes);

@@ -18,8 +18,8 @@ import type { MemoryBudget, MemoryPool } from "../common/mod.ts";
 export const IDLE_SESSION_BYTES_MAX: number = 12 * 1024;
 
 /**
- * The node closed a connection, and the protocol cannot report the reason to the client. The message goes to the node's
- * log. It describes what the client sent and how to fix it.
+ * The node closed a connection, and the protocol cannot report the reason to the client. The
+ * message goes to the node's log. It describes what the client sent and how to fix it.
  */
 export class DisconnectError extends Error {
   override readonly name = "DisconnectError";
@@ -34,20 +34,30 @@ export interface EndOptions {
 /** One client connection of any protocol. */
 export interface Session {
   /**
-   * Serves requests until the client disconnects, or {@link finish} or {@link end} is called. Closes the connection.
+   * Serves requests until the client disconnects, or {@link finish} or {@link end} is called.
+   * Closes the connection.
    *
    * @throws {DisconnectError}
    * @throws {NetworkError} if the connection failed.
    * @throws any unexpected error, which closes only this connection.
    */
   run(): Promise<void>;
-  /** Stops reading, completes the in-flight requests, and closes the connection. Long polls return immediately. */
+  /**
+   * Stops reading, completes the in-flight requests, and closes the connection. Long polls return
+   * immediately.
+   */
   finish(): void;
-  /** Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on disconnect. */
+  /**
+   * Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on
+   * disconnect.
+   */
   finishWhenIdle?(): void;
   /** Called when a stopping node starts to redirect its clients. Long polls return immediately. */
   onRedirecting?(): void;
-  /** Ends the requests of a login that is no longer valid. For protocols that authenticate each request. */
+  /**
+   * Ends the requests of a login that is no longer valid. For protocols that authenticate each
+   * request.
+   */
   onLoggedOut?(): void;
   /** Closes the connection, after sending the reason to the client if possible. */
   end(reason: string, options?: EndOptions): void;
@@ -56,8 +66,8 @@ export interface Session {
   /** Number of completed reads. `ClientConnection` counts the writes. */
   readonly progress: number;
   /**
-   * Whether a request is partially received. If the client makes no progress for too long, the listener closes the
-   * session, as it does for a client that stops reading.
+   * Whether a request is partially received. If the client makes no progress for too long, the
+   * listener closes the session, as it does for a client that stops reading.
    */
   readonly isMidRequest: boolean;
   /** Whether the client disconnects on its own when the broker is unavailable. */
@@ -68,20 +78,27 @@ export interface Session {
 export interface SessionBudgets {
   memory: MemoryBudget;
   reads: BufferBudget;
-  /** Bytes of Kafka fetch sessions, by user. They also count as the buffers of their connections. */
+  /**
+   * Bytes of Kafka fetch sessions, by user. They also count as the buffers of their connections.
+   */
   fetchSessions: Shares;
   responses: MemoryPool;
   largeMessages: MemoryPool;
   largeRequests: MemoryPool;
   /** Returns the number of partitions in a topic, or in the cluster if `topic` is `null`. */
   partitionCount: (topic: string | null) => number;
-  /** Reports response bytes that no pool had room for. The listener may then disconnect clients that don't read. */
+  /**
+   * Reports response bytes that no pool had room for. The listener may then disconnect clients that
+   * don't read.
+   */
   onUnreserved: (bytes: number) => void;
   scheduler: Scheduler;
   /** Serializes status reports to JSON, once for all concurrent requests. */
   reports: SharedReports;
   startGate: StartGate;
-  /** For each user with a listing in progress, a promise that resolves when its last one has ended. */
+  /**
+   * For each user with a listing in progress, a promise that resolves when its last one has ended.
+   */
   listings: Map<string | null, Promise<void>>;
 }
 
@@ -98,14 +115,20 @@ export interface AcceptedClient {
   /** Catches errors in event listeners and detached promises. */
   guard: ConnectionGuard;
   budgets: SessionBudgets;
-  /** The client's identity and ACLs. If it must authenticate and doesn't, the listener soon closes the connection. */
+  /**
+   * The client's identity and ACLs. If it must authenticate and doesn't, the listener soon closes
+   * the connection.
+   */
   access: Access;
   /**
-   * Creates a separate `Access`, because one connection may carry HTTP requests of several users. `forwardedFor` is the
-   * original client's address, as reported by a proxy.
+   * Creates a separate `Access`, because one connection may carry HTTP requests of several users.
+   * `forwardedFor` is the original client's address, as reported by a proxy.
    */
   openAccess: (forwardedFor?: string | null) => Access;
 }
 
-/** Creates the session for a client, which the caller then runs. Each protocol provides one such factory. */
+/**
+ * Creates the session for a client, which the caller then runs. Each protocol provides one such
+ * factory.
+ */
 export type OpenSession = (client: AcceptedClient) => Session;

@@ -1,5 +1,6 @@
 /**
- * Delays client requests while the node starts. The client port opens first, so that health probes get a response.
+ * Delays client requests while the node starts. The client port opens first, so that health probes
+ * get a response.
  *
  * @module
  */
@@ -7,14 +8,16 @@
 import type { Clock } from "../../world/mod.ts";
 
 /**
- * Maximum time that a request waits for the node to start, in milliseconds. Together with `BOOTSTRAP_WAIT_MS`, it is
- * below the usual client timeout of 10 s, so that the client receives the node's error.
+ * Maximum time that a request waits for the node to start, in milliseconds. Together with
+ * `BOOTSTRAP_WAIT_MS`, it is below the usual client timeout of 10 s, so that the client receives
+ * the node's error.
  */
 export const START_WAIT_MS_MAX = 4000;
 
 /**
- * Owns the requests that wait for the node to start. The node closes and opens it, and the sessions wait on it. Each
- * connection has at most one waiting request, so the connection limit bounds their memory.
+ * Owns the requests that wait for the node to start. The node closes and opens it, and the sessions
+ * wait on it. Each connection has at most one waiting request, so the connection limit bounds their
+ * memory.
  */
 export class StartGate {
   readonly #clock: Clock;
@@ -31,7 +34,10 @@ export class StartGate {
     return this.#earliestMs !== null;
   }
 
-  /** Makes requests wait. `delayMs` is a planned delay of the start, which doesn't count against their timeout. */
+  /**
+   * Makes requests wait. `delayMs` is a planned delay of the start, which doesn't count against
+   * their timeout.
+   */
   close(delayMs: number): void {
     this.#earliestMs = this.#clock.nowMs() + delayMs;
   }
@@ -42,7 +48,10 @@ export class StartGate {
     for (const resume of this.#waiters) resume();
   }
 
-  /** Resolves when the gate opens, or after the timeout. The broker then serves or rejects the request. */
+  /**
+   * Resolves when the gate opens, or after the timeout. The broker then serves or rejects the
+   * request.
+   */
   wait(): Promise<void> {
     if (this.#earliestMs === null) return Promise.resolve();
     const waitMs = Math.max(0, this.#earliestMs - this.#clock.nowMs()) + START_WAIT_MS_MAX;

@@ -1,6 +1,7 @@
 /**
- * Estimates how many bytes a client transfers in about a second. The node commits scarce memory to a client only up to
- * this window, so a slow client holds little. Like TCP's slow start (RFC 5681), it at most doubles with each transfer.
+ * Estimates how many bytes a client transfers in about a second. The node commits scarce memory to
+ * a client only up to this window, so a slow client holds little. Like TCP's slow start (RFC 5681),
+ * it at most doubles with each transfer.
  *
  * @module
  */

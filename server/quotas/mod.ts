@@ -3,10 +3,12 @@
  *
  * - `user_quotas.ts` limits each user's network throughput on a node. Connections enforce it
  *   (`protocols/client_connection.ts`), so protocol sessions don't have to.
- * - `storage_quotas.ts` limits the rate at which a user's requests write internal state, such as committed offsets.
- *   The components that write the state charge the quota, and the broker throttles the user (`auth/call_costs.ts`).
+ * - `storage_quotas.ts` limits the rate at which a user's requests write internal state, such as
+ *   committed offsets. The components that write the state charge the quota, and the broker
+ *   throttles the user (`auth/call_costs.ts`).
  * - `shares.ts` divides a global limit, such as the partition limit, among users.
- * - `state_shares.ts` divides the memory for groups and transactional ids, with headroom for those that exist.
+ * - `state_shares.ts` divides the memory for groups and transactional ids, with headroom for those
+ *   that exist.
  *
  * @module
  */

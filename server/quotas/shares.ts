@@ -1,9 +1,10 @@
 /**
  * A global limit that is divided into fair shares per user.
  *
- * A user without a quota may use up to {@link USAGE_RATIO_MAX} times the free capacity, which is two thirds of
- * what the other users have left. So no user can exhaust the resource, and the number of users needn't be known.
- * Network switches share buffers in this way (Choudhury and Hahne, "Dynamic queue length thresholds", 1998).
+ * A user without a quota may use up to {@link USAGE_RATIO_MAX} times the free capacity, which is
+ * two thirds of what the other users have left. So no user can exhaust the resource, and the number
+ * of users needn't be known. Network switches share buffers in this way (Choudhury and Hahne,
+ * "Dynamic queue length thresholds", 1998).
  *
  * @module
  */
@@ -11,7 +12,10 @@
 /** Maximum ratio of a user's usage to the free capacity. */
 const USAGE_RATIO_MAX = 2;
 
-/** Tracks each owner's usage of one resource, such as partitions. It does no I/O, so the metadata state can use it. */
+/**
+ * Tracks each owner's usage of one resource, such as partitions. It does no I/O, so the metadata
+ * state can use it.
+ */
 export class Shares {
   /** The limit for all owners combined. */
   readonly max: number;
@@ -46,8 +50,8 @@ export class Shares {
   }
 
   /**
-   * Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the fair share. `max`
-   * lowers the combined limit, as a node with little memory does.
+   * Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the
+   * fair share. `max` lowers the combined limit, as a node with little memory does.
    */
   capacityFor(owner: string, quota: number | null = null, max: number = this.max): number {
     const used = this.usedBy(owner);
@@ -56,8 +60,8 @@ export class Shares {
   }
 
   /**
-   * Returns the usage of the limit that is closest to rejecting requests: the combined limit `max`, or that of one owner.
-   * `capacityOf` must be the function that admits the requests.
+   * Returns the usage of the limit that is closest to rejecting requests: the combined limit `max`,
+   * or that of one owner. `capacityOf` must be the function that admits the requests.
    */
   nearestLimit(
     capacityOf: (owner: string) => number = (owner) => this.capacityFor(owner),
@@ -74,8 +78,8 @@ export class Shares {
 }
 
 /**
- * Returns the largest per-owner cap at which the total is at most `max` (max-min fairness). It is for limits that are
- * enforced by eviction: owners below the cap lose nothing.
+ * Returns the largest per-owner cap at which the total is at most `max` (max-min fairness). It is
+ * for limits that are enforced by eviction: owners below the cap lose nothing.
  */
 export function fairCap(amounts: readonly number[], max: number): number {
   let left = max;
@@ -88,7 +92,10 @@ export function fairCap(amounts: readonly number[], max: number): number {
   return Infinity;
 }
 
-/** Returns the remaining fair share of an owner that uses `used`, when all owners use `total` of `max`. */
+/**
+ * Returns the remaining fair share of an owner that uses `used`, when all owners use `total` of
+ * `max`.
+ */
 export function capacityIn(
   { max, total, used }: { max: number; total: number; used: number },
   ratioMax: number = USAGE_RATIO_MAX,

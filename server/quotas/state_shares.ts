@@ -1,8 +1,8 @@
 /**
  * Fair shares of the memory for durable state, such as groups and transactional ids.
  *
- * ⛔ Y4 (docs/internals/memory.md): this state is never deleted to make room. New state is rejected first, which leaves headroom for
- * the state that exists.
+ * ⛔ Y4 (docs/internals/memory.md): this state is never deleted to make room. New state is rejected
+ * first, which leaves headroom for the state that exists.
  *
  * @module
  */
@@ -24,10 +24,16 @@ export type MemoryPurpose = "create" | "extend" | "activate";
 const CREATE_FRACTION = 3 / 4;
 /** Maximum ratio of a user's usage to the free capacity when existing state grows. */
 const EXTEND_RATIO_MAX = 8;
-/** Fraction of a limit that remains for active use, even if the limit was lowered below the stored state. */
+/**
+ * Fraction of a limit that remains for active use, even if the limit was lowered below the stored
+ * state.
+ */
 const ACTIVE_FRACTION_MIN = 1 / 8;
 
-/** Tracks each owner's memory, in bytes. Active memory is the part that is released when the clients stop. */
+/**
+ * Tracks each owner's memory, in bytes. Active memory is the part that is released when the clients
+ * stop.
+ */
 export class StateShares extends Shares {
   readonly #active: Shares = new Shares(Infinity);
   readonly #stored: Shares = new Shares(Infinity);
@@ -49,7 +55,10 @@ export class StateShares extends Shares {
     this.#active.add(owner, bytes);
   }
 
-  /** Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the fair share. */
+  /**
+   * Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the
+   * fair share.
+   */
   capacityTo(purpose: MemoryPurpose, owner: string, quota: number | null = null): number {
     if (purpose === "activate") return this.#activeCapacity(owner, quota);
     const { max, total } = this;

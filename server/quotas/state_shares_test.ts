@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { StateShares } from "./state_shares.ts";
 
-/** Returns the capacities to create, extend and activate for a user that stores `bytes` of 7,200. */
+/**
+ * Returns the capacities to create, extend and activate for a user that stores `bytes` of 7,200.
+ */
 function capacities(
   bytes: number,
   { otherBytes = 0, quota = null as number | null } = {},

@@ -1,5 +1,6 @@
 /**
- * A user's storage quota account: its balance, and the calls and writers that wait for it to recover.
+ * A user's storage quota account: its balance, and the calls and writers that wait for it to
+ * recover.
  *
  * @module
  */
@@ -11,14 +12,20 @@ import { RateLimit } from "../common/mod.ts";
  * The priority of a call that waits for an account.
  *
  * - `start`: starts new work. It waits while the balance is negative.
- * - `finish`: renews or completes existing work, such as a lease or a membership. It may overdraw the account by
- *   {@link OVERDRAFT_MS}. So a throttled worker acquires fewer messages, but doesn't lose its leases.
+ * - `finish`: renews or completes existing work, such as a lease or a membership. It may overdraw
+ *   the account by {@link OVERDRAFT_MS}. So a throttled worker acquires fewer messages, but doesn't
+ *   lose its leases.
  */
 export type Priority = "start" | "finish";
 
-/** Maximum debt at which calls with priority `finish` are admitted, in milliseconds of the quota. */
+/**
+ * Maximum debt at which calls with priority `finish` are admitted, in milliseconds of the quota.
+ */
 export const OVERDRAFT_MS = 5000;
-/** Maximum interval between checks of the waiters, in milliseconds. The quota may change while they wait. */
+/**
+ * Maximum interval between checks of the waiters, in milliseconds. The quota may change while they
+ * wait.
+ */
 const CHECK_MS = 1000;
 
 interface Waiter {
@@ -70,7 +77,10 @@ export class StorageAccount {
     return Math.max(0, this.#limit.waitMs(nowMs) - (priority === "finish" ? OVERDRAFT_MS : 0));
   }
 
-  /** Resolves with true on entry, or false after `waitMsMax`. Returns `undefined` if admitted immediately. */
+  /**
+   * Resolves with true on entry, or false after `waitMsMax`. Returns `undefined` if admitted
+   * immediately.
+   */
   enter(priority: Priority, waitMsMax: number): Promise<boolean> | undefined {
     const waiting = this.#waiting[priority];
     if (waiting.size === 0 && this.delayMs(priority) === 0) return undefined;
@@ -108,7 +118,10 @@ export class StorageAccount {
     });
   }
 
-  /** Admits one waiter per event loop turn, because its charge determines whether the next one may follow. */
+  /**
+   * Admits one waiter per event loop turn, because its charge determines whether the next one may
+   * follow.
+   */
   #wakeOne(): void {
     this.#timer?.cancel();
     const priority = this.#waiting.finish.size > 0 ? "finish" : "start";

@@ -1,9 +1,9 @@
 /**
- * Charges the internal state that a request writes, such as committed offsets, to the quota of the requesting user
- * (docs/internals/quotas.md).
+ * Charges the internal state that a request writes, such as committed offsets, to the quota of the
+ * requesting user (docs/internals/quotas.md).
  *
- * The node that stores the bytes charges them and notifies the other nodes. So all nodes have about the same balance
- * for a user, and each throttles the user's calls while that balance is negative.
+ * The node that stores the bytes charges them and notifies the other nodes. So all nodes have about
+ * the same balance for a user, and each throttles the user's calls while that balance is negative.
  *
  * @module
  */
@@ -15,13 +15,17 @@ import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { type Priority, StorageAccount } from "./storage_account.ts";
 import { BALANCES_MAX } from "./user_quotas.ts";
 
-/** Log overhead per record in addition to its key and value, in bytes. Most of it is the batch header. */
+/**
+ * Log overhead per record in addition to its key and value, in bytes. Most of it is the batch
+ * header.
+ */
 export const ENTRY_OVERHEAD_BYTES = 80;
 /** Interval at which charges are broadcast to the other nodes, in milliseconds. */
 const BROADCAST_MS = 10;
 /**
- * Bytes that a call reserves while it runs, because its actual cost is charged later. Without a reservation, calls on
- * all of a user's connections would be admitted at once while the balance is still positive.
+ * Bytes that a call reserves while it runs, because its actual cost is charged later. Without a
+ * reservation, calls on all of a user's connections would be admitted at once while the balance is
+ * still positive.
  */
 const RESERVED_BYTES = 8192;
 /** Maximum duration of a reservation, in milliseconds. A long poll releases it early. */
@@ -31,8 +35,8 @@ const RESERVED_MS_MAX = 50;
  * The accounts of each user. Each is refilled at the rate of the user's inbound quota.
  *
  * - `state`: offsets, groups, transactions, queue state records and metadata commands.
- * - `copies`: dead letters and redriven messages. One copy can use minutes of the quota, and must not block
- *   acknowledgements.
+ * - `copies`: dead letters and redriven messages. One copy can use minutes of the quota, and must
+ *   not block acknowledgements.
  */
 export const STORAGE_ACCOUNTS = ["state", "copies"] as const;
 
@@ -48,7 +52,10 @@ interface Charge {
 /** The RPC with which nodes broadcast their charges. */
 export const QUOTA_RPC = defineService("quotas", { charges: oneWay<readonly Charge[]>() });
 
-/** The call was rejected without effect because its user has exceeded its storage quota. The client retries. */
+/**
+ * The call was rejected without effect because its user has exceeded its storage quota. The client
+ * retries.
+ */
 export class ThrottledError extends UnavailableError {}
 
 /** How a call waits for the `state` account, and what it is charged. */
@@ -69,11 +76,17 @@ export interface StorageQuotasDeps {
   readonly clock: Clock;
   /** Returns the user's quota in bytes per second, or `null` if it has none or doesn't exist. */
   readonly rateOf: (user: string) => number | null;
-  /** Sends charges to {@link StorageQuotas.handleCharges} on all other nodes. Delivery is best effort. */
+  /**
+   * Sends charges to {@link StorageQuotas.handleCharges} on all other nodes. Delivery is best
+   * effort.
+   */
   readonly broadcast: (charges: readonly Charge[]) => void;
 }
 
-/** Owns the node's accounts, which exist only for users with a quota. Writers charge them, and the broker throttles. */
+/**
+ * Owns the node's accounts, which exist only for users with a quota. Writers charge them, and the
+ * broker throttles.
+ */
 export class StorageQuotas {
   readonly endpoints: Endpoints = serve(QUOTA_RPC, {
     charges: (charges) => this.handleCharges(charges),
@@ -107,7 +120,10 @@ export class StorageQuotas {
     return this.#deps.rateOf(user) !== null;
   }
 
-  /** Charges bytes that this node appends for the user, once for all replicas. Call it when the append starts. */
+  /**
+   * Charges bytes that this node appends for the user, once for all replicas. Call it when the
+   * append starts.
+   */
   charge(user: string, name: AccountName, bytes: number): void {
     const account = this.#accountOf(user, name);
     if (account === null || bytes <= 0) return;
@@ -124,14 +140,18 @@ export class StorageQuotas {
     }
   }
 
-  /** Returns the time until the account's balance has recovered, in milliseconds, or 0 if it isn't negative. */
+  /**
+   * Returns the time until the account's balance has recovered, in milliseconds, or 0 if it isn't
+   * negative.
+   */
   delayMs(user: string, name: AccountName): number {
     return this.#accountOf(user, name)?.delayMs("start") ?? 0;
   }
 
   /**
-   * Admits a background writer. Resolves when the user may store more or the node stops, and returns `undefined` if no
-   * wait is needed. Waiters resume in order, one per event loop turn, and must charge before their next `await`.
+   * Admits a background writer. Resolves when the user may store more or the node stops, and
+   * returns `undefined` if no wait is needed. Waiters resume in order, one per event loop turn, and
+   * must charge before their next `await`.
    */
   admit(user: string, name: AccountName, priority: Priority = "start"): Promise<void> | undefined {
     return this.#accountOf(user, name)?.enter(priority, Infinity)?.then(() => {});

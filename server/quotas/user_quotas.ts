@@ -1,6 +1,6 @@
 /**
- * Per-user network quotas on one node. Lookups, the requests with which clients find partition leaders, have a separate
- * limit, so that a throttled user can still follow a failover.
+ * Per-user network quotas on one node. Lookups, the requests with which clients find partition
+ * leaders, have a separate limit, so that a throttled user can still follow a failover.
  *
  * @module
  */
@@ -10,9 +10,15 @@ import type { Clock } from "../../world/mod.ts";
 
 /** Maximum number of balances that a node keeps. With a default quota, each principal has one. */
 export const BALANCES_MAX = 10_000;
-/** Minimum rate for a throttled user's lookups, in bytes per second. Clients must always be able to find leaders. */
+/**
+ * Minimum rate for a throttled user's lookups, in bytes per second. Clients must always be able to
+ * find leaders.
+ */
 export const LOOKUP_BYTES_PER_SECOND_MIN = 100_000;
-/** Burst size for lookups, in milliseconds of their rate. After a failover, all clients send lookups at once. */
+/**
+ * Burst size for lookups, in milliseconds of their rate. After a failover, all clients send lookups
+ * at once.
+ */
 export const LOOKUP_BURST_MS = 10_000;
 
 /** Dependencies of {@link UserQuotas}. */
@@ -66,7 +72,10 @@ export class UserQuotas {
     this.#limitersOf(user)?.out?.take(bytes, this.#deps.clock.nowMs());
   }
 
-  /** Returns the throttle time before the user's next request, in milliseconds, including `unsentBytes`. */
+  /**
+   * Returns the throttle time before the user's next request, in milliseconds, including
+   * `unsentBytes`.
+   */
   waitMs(user: string, unsentBytes = 0): number {
     const limiters = this.#limitersOf(user);
     if (limiters === null) return 0;
@@ -74,14 +83,20 @@ export class UserQuotas {
     return Math.max(limiters.in?.waitMs(nowMs) ?? 0, limiters.out?.waitMs(nowMs, unsentBytes) ?? 0);
   }
 
-  /** Charges a throttled user's lookup and its response. The bytes are also charged as received and sent. */
+  /**
+   * Charges a throttled user's lookup and its response. The bytes are also charged as received and
+   * sent.
+   */
   chargeLookup(user: string, bytes: number): void {
     if (this.waitMs(user) > 0) {
       this.#limitersOf(user)!.lookups.take(bytes, this.#deps.clock.nowMs());
     }
   }
 
-  /** Returns the throttle time for the user's next lookup, in milliseconds. It never exceeds that of other requests. */
+  /**
+   * Returns the throttle time for the user's next lookup, in milliseconds. It never exceeds that of
+   * other requests.
+   */
   lookupWaitMs(user: string): number {
     const waitMs = this.#limitersOf(user)?.lookups.waitMs(this.#deps.clock.nowMs()) ?? 0;
     return Math.min(waitMs, this.waitMs(user));

@@ -1,9 +1,10 @@
 /**
- * Validates the records of a produced batch. The producer gets an error for an unreadable batch, instead of an
- * acknowledgement for messages that would block every consumer.
+ * Validates the records of a produced batch. The producer gets an error for an unreadable batch,
+ * instead of an acknowledgement for messages that would block every consumer.
  *
- * The compression frame is always checked. The records are checked only within a small CPU budget. So a faulty client
- * gets an error for its first message, but thousands of batches per second aren't slowed down.
+ * The compression frame is always checked. The records are checked only within a small CPU budget.
+ * So a faulty client gets an error for its first message, but thousands of batches per second
+ * aren't slowed down.
  *
  * @module
  */
@@ -51,7 +52,8 @@ export interface RecordSummary {
 }
 
 /**
- * Validates the records of a batch with a valid header. Returns `null` if the budget didn't allow the check.
+ * Validates the records of a batch with a valid header. Returns `null` if the budget didn't allow
+ * the check.
  *
  * @param options.isRequired Whether to check the records regardless of the budget.
  * @throws {RecordBatchError} with a non-retriable code.
@@ -99,7 +101,8 @@ export function* validateInSteps(
   } catch (error) {
     if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
     if (codec !== "none" && recordBytesMaxOf(batch) > DECOMPRESSED_BYTES_MAX) throw tooLargeError();
-    // CORRUPT_MESSAGE means corruption in transit and is retriable, so clients would resend the batch for minutes.
+    // CORRUPT_MESSAGE means corruption in transit and is retriable, so clients would resend the
+    // batch for minutes.
     throw new RecordBatchError("INVALID_RECORD", `The batch is malformed. ${error.message}`);
   }
 }
@@ -135,8 +138,9 @@ function* summarize(reader: BatchReader, lengthBytes: number): Steps<RecordSumma
 }
 
 /**
- * Whether the maximum timestamp in the header of an uncompressed batch is that of its records. This runs for every
- * batch, so it reads only the length and the timestamp of each record. Returns false for anything unusual.
+ * Whether the maximum timestamp in the header of an uncompressed batch is that of its records. This
+ * runs for every batch, so it reads only the length and the timestamp of each record. Returns false
+ * for anything unusual.
  */
 export function hasExactMaxTimestamp(batch: Uint8Array): boolean {
   let deltaMax = -Infinity;

@@ -1,6 +1,6 @@
 /**
- * Encodes uncompressed record batches, for messages that didn't arrive in one. See record_batch.ts and records.ts for
- * the layout.
+ * Encodes uncompressed record batches, for messages that didn't arrive in one. See record_batch.ts
+ * and records.ts for the layout.
  *
  * @module
  */
@@ -56,7 +56,8 @@ export class BatchWriter {
   }
 
   /**
-   * Adds a message from its fields: the key and value, followed by the name and value of each header.
+   * Adds a message from its fields: the key and value, followed by the name and value of each
+   * header.
    *
    * @throws {RecordBatchError} if there are too many headers.
    */
@@ -92,7 +93,10 @@ export class BatchWriter {
     return batch;
   }
 
-  /** Writes the record's fields before the key. `bodyBytes` is the size of the key and everything after it. */
+  /**
+   * Writes the record's fields before the key. `bodyBytes` is the size of the key and everything
+   * after it.
+   */
   #begin(
     { offset, timestampMs }: { offset: number; timestampMs: number },
     bodyBytes: number,

@@ -1,9 +1,10 @@
 /**
- * Compression and decompression of the records in a batch. For any input, decompression uses no more memory than the
- * caller's limit plus the codec's working memory.
+ * Compression and decompression of the records in a batch. For any input, decompression uses no
+ * more memory than the caller's limit plus the codec's working memory.
  *
- * gzip and zstd come from the runtime. snappy and lz4 use bounds-checked JavaScript libraries, because the faster
- * WebAssembly ones stop working or leak memory after a maliciously corrupt batch.
+ * gzip and zstd come from the runtime. snappy and lz4 use bounds-checked JavaScript libraries,
+ * because the faster WebAssembly ones stop working or leak memory after a maliciously corrupt
+ * batch.
  *
  * @module
  */
@@ -66,8 +67,9 @@ export function* decompressInSteps(
 }
 
 /**
- * Decompresses a large batch into a single chunk of the size that the frame declares. By default the runtime fills
- * 16 KiB chunks and concatenates them, which doubles the garbage and triples the time.
+ * Decompresses a large batch into a single chunk of the size that the frame declares. By default
+ * the runtime fills 16 KiB chunks and concatenates them, which doubles the garbage and triples the
+ * time.
  */
 function decompressWithZlib(
   codec: "gzip" | "zstd",
@@ -82,7 +84,8 @@ function decompressWithZlib(
   // Add one byte, because the runtime allocates another chunk as soon as one is full.
   const options = { maxOutputLength: bytesMax, chunkSize: declaredBytes + 1 };
   const records = bytesOf(decompress(compressed, options));
-  // Copy if the frame overstated its size. Callers account for the length of the result, not of its buffer.
+  // Copy if the frame overstated its size. Callers account for the length of the result, not of its
+  // buffer.
   return 2 * records.length < records.buffer.byteLength ? records.slice() : records;
 }
 
@@ -94,7 +97,10 @@ const COMPRESSORS: Readonly<Record<Codec, (records: Uint8Array) => Uint8Array>> 
   zstd: (records) => bytesOf(zstdCompressSync(records)),
 };
 
-/** Compresses records. ⛔ It verifies the result by decompressing it, because it replaces the only copy of the data. */
+/**
+ * Compresses records. ⛔ It verifies the result by decompressing it, because it replaces the only
+ * copy of the data.
+ */
 export function compressRecords(codec: Codec, records: Uint8Array): Uint8Array {
   const compressed = COMPRESSORS[codec](records);
   const decompressed = decompressRecords(codec, compressed, records.length + 1);
@@ -107,7 +113,10 @@ export function compressRecords(codec: Codec, records: Uint8Array): Uint8Array {
   return compressed;
 }
 
-/** Converts a `Buffer` to a plain `Uint8Array`. `Buffer.slice()` returns a view, and callers expect a copy. */
+/**
+ * Converts a `Buffer` to a plain `Uint8Array`. `Buffer.slice()` returns a view, and callers expect
+ * a copy.
+ */
 function bytesOf(buffer: Uint8Array): Uint8Array {
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength);
 }

@@ -1,6 +1,7 @@
 /**
- * Converts log records to concatenated, decompressed batches of committed messages, for clients that support neither
- * transactions nor compression. An uncompressed batch costs one copy and no per-message work.
+ * Converts log records to concatenated, decompressed batches of committed messages, for clients
+ * that support neither transactions nor compression. An uncompressed batch costs one copy and no
+ * per-message work.
  *
  * @module
  */
@@ -38,8 +39,8 @@ export interface CommittedBatches {
 }
 
 /**
- * Returns the batches without markers, gaps and aborted batches. A batch that fails to decompress is returned as it is,
- * so that the client can report it.
+ * Returns the batches without markers, gaps and aborted batches. A batch that fails to decompress
+ * is returned as it is, so that the client can report it.
  *
  * @param records The result of a `read_committed` fetch. Its bytes are modified in place.
  */

@@ -1,6 +1,6 @@
 /**
- * Estimates the decompressed size of a batch from its compression frame. That is cheap enough to do for every produced
- * batch.
+ * Estimates the decompressed size of a batch from its compression frame. That is cheap enough to do
+ * for every produced batch.
  *
  * @module
  */
@@ -10,7 +10,9 @@ import { decompressedLz4BytesMax, requireIndependentBlocks } from "./lz4_frame.t
 import { BATCH_HEADER_BYTES, type Codec, codecOf } from "./record_batch.ts";
 import { decompressedSnappyBytes } from "./snappy.ts";
 
-/** Maximum decompressed size of a batch's records. It equals the limit for an uncompressed batch. */
+/**
+ * Maximum decompressed size of a batch's records. It equals the limit for an uncompressed batch.
+ */
 export const DECOMPRESSED_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Size of the gzip trailer field that holds the uncompressed length. */
@@ -22,15 +24,18 @@ const ZSTD_MAGIC = 0xfd2fb528;
 const ZSTD_BLOCK_BYTES_MAX = 128 * 1024;
 const ZSTD_BLOCK_HEADER_BYTES = 3;
 const ZSTD_DICTIONARY_BYTES = [0, 1, 2, 4] as const;
-/** Maximum header size: magic, descriptor, window, dictionary id and content size. Shorter frames are negligible. */
+/**
+ * Maximum header size: magic, descriptor, window, dictionary id and content size. Shorter frames
+ * are negligible.
+ */
 const ZSTD_HEADER_BYTES_MAX = 18;
 /** The zstd block types RLE and compressed. Type 0 is raw. */
 const ZSTD_REPEATED = 1;
 const ZSTD_COMPRESSED = 2;
 
 /**
- * Returns an upper bound for the decompressed size, according to the frame. A corrupt frame may declare any size, but
- * {@link decompressRecords} still enforces its limit.
+ * Returns an upper bound for the decompressed size, according to the frame. A corrupt frame may
+ * declare any size, but {@link decompressRecords} still enforces its limit.
  *
  * @throws {Error} if no Kafka client could decompress the data.
  */
@@ -55,7 +60,10 @@ function lengthOfGzip(compressed: Uint8Array): number {
   return viewOf(compressed).getUint32(compressed.length - GZIP_LENGTH_BYTES, true);
 }
 
-/** Returns the frame's content size (RFC 8878), or else sums its blocks. Compressed blocks count as maximum size. */
+/**
+ * Returns the frame's content size (RFC 8878), or else sums its blocks. Compressed blocks count as
+ * maximum size.
+ */
 function zstdBytesMax(compressed: Uint8Array): number {
   const view = viewOf(compressed);
   if (compressed.length < ZSTD_HEADER_BYTES_MAX || view.getUint32(0, true) !== ZSTD_MAGIC) return 0;
@@ -81,7 +89,9 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Returns the largest decompressed size of any batch in these log records, according to the frames. */
+/**
+ * Returns the largest decompressed size of any batch in these log records, according to the frames.
+ */
 export function largestDecompressedBytes(records: Uint8Array): number {
   let largest = 0;
   for (const reader = new RecordReader(records); reader.next();) {

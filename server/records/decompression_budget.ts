@@ -1,9 +1,10 @@
 /**
- * A node-wide CPU budget for decompressing and parsing batches. A few kilobytes may decompress to megabytes, and one
- * request may cover thousands of such batches, which would block the event loop.
+ * A node-wide CPU budget for decompressing and parsing batches. A few kilobytes may decompress to
+ * megabytes, and one request may cover thousands of such batches, which would block the event loop.
  *
- * The work is charged to the scheduler lane `decompress`. When the budget of the current event loop turn is spent, a
- * caller returns a partial result or waits for `next()`. The cost of a batch is based on its decompressed size.
+ * The work is charged to the scheduler lane `decompress`. When the budget of the current event loop
+ * turn is spent, a caller returns a partial result or waits for `next()`. The cost of a batch is
+ * based on its decompressed size.
  *
  * @module
  */
@@ -12,30 +13,47 @@ import { type Clock, runSync, type Steps } from "../../world/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { DECOMPRESSED_BYTES_MAX } from "./decompressed_size.ts";
 
-/** Fixed cost of each message and header, in bytes. Many small messages cost as much as a large one. */
+/**
+ * Fixed cost of each message and header, in bytes. Many small messages cost as much as a large one.
+ */
 export const ELEMENT_BYTES = 64;
 /** Number of bytes that count as one millisecond of work. */
 const BYTES_PER_MS = 1024 * 1024;
 /** Work of at most this many bytes isn't queued behind larger work. */
 const SMALL_BYTES_MAX = 128 * 1024;
-/** After a batch of this size, the next batch waits while memory is low, because readers copy a batch several times. */
+/**
+ * After a batch of this size, the next batch waits while memory is low, because readers copy a
+ * batch several times.
+ */
 const LARGE_BYTES_MIN = 8 * 1024 * 1024;
 
-/** Maximum stored bytes that a reader may hold while it waits for a turn. The number of waiters is unbounded. */
+/**
+ * Maximum stored bytes that a reader may hold while it waits for a turn. The number of waiters is
+ * unbounded.
+ */
 const HELD_BYTES_MAX = 2 * 1024 * 1024;
-/** Records of up to this many bytes are copied out of their read buffer before the reader waits for the scheduler. */
+/**
+ * Records of up to this many bytes are copied out of their read buffer before the reader waits for
+ * the scheduler.
+ */
 const COPIED_BYTES_MAX = 128 * 1024;
 
 /**
- * The budget for optional validation of produced batches: `CHECKED_BYTES` per `CHECK_MS`. That is about 1% of the CPU
- * time.
+ * The budget for optional validation of produced batches: `CHECKED_BYTES` per `CHECK_MS`. That is
+ * about 1% of the CPU time.
  */
 const CHECKED_BYTES = 1024 * 1024;
 const CHECK_MS = 100;
-/** Number of unvalidated batches between two clock reads. Reading the clock costs more than skipping a batch. */
+/**
+ * Number of unvalidated batches between two clock reads. Reading the clock costs more than skipping
+ * a batch.
+ */
 const BATCHES_PER_CHECK = 16;
 
-/** Work that retains more than this many decompressed bytes across turns must call {@link DecompressionBudget.hold}. */
+/**
+ * Work that retains more than this many decompressed bytes across turns must call
+ * {@link DecompressionBudget.hold}.
+ */
 export const UNHELD_BYTES_MAX: number = 256 * 1024;
 
 /** Records that may be in a pooled read buffer. If so, `release` returns the buffer to its pool. */
@@ -45,8 +63,8 @@ interface ReadRecords {
 }
 
 /**
- * Copies small records and releases their read buffer. The buffer is larger than 1 MiB, and a reader may wait for
- * seconds to decompress a few hundred bytes.
+ * Copies small records and releases their read buffer. The buffer is larger than 1 MiB, and a
+ * reader may wait for seconds to decompress a few hundred bytes.
  */
 function maybeCopySmall<Result extends ReadRecords>(result: Result): Result {
   const { bytes, release } = result;
@@ -56,9 +74,14 @@ function maybeCopySmall<Result extends ReadRecords>(result: Result): Result {
   return copy;
 }
 
-/** Owns the node's decompression budget. Every component that parses batches charges its work to it. */
+/**
+ * Owns the node's decompression budget. Every component that parses batches charges its work to it.
+ */
 export class DecompressionBudget {
-  /** Number of messages skipped because their batch couldn't be decoded. Each read counts them again. */
+  /**
+   * Number of messages skipped because their batch couldn't be decoded. Each read counts them
+   * again.
+   */
   unreadable = 0;
   readonly #clock: Pick<Clock, "nowMs" | "scheduler">;
   /** The waiters for {@link hold}, or `null` if the lock is free. */
@@ -84,7 +107,10 @@ export class DecompressionBudget {
     return this.#clock.scheduler.isSpent("decompress");
   }
 
-  /** Whether work of this size may proceed although the budget is spent. Each turn has a reserve for small work. */
+  /**
+   * Whether work of this size may proceed although the budget is spent. Each turn has a reserve for
+   * small work.
+   */
   mayPass(bytes: number): boolean {
     const { scheduler } = this.#clock;
     if (bytes > SMALL_BYTES_MAX || scheduler.isSpent("short")) return false;
@@ -97,7 +123,10 @@ export class DecompressionBudget {
     this.#clock.scheduler.spend("decompress", (bytes + ELEMENT_BYTES * elements) / BYTES_PER_MS);
   }
 
-  /** Whether the budget allows an optional validation of this many bytes and messages. If so, charges it. */
+  /**
+   * Whether the budget allows an optional validation of this many bytes and messages. If so,
+   * charges it.
+   */
   tryChargeCheck(bytes: number, messages: number): boolean {
     const cost = bytes + ELEMENT_BYTES * messages;
     if (this.#checkedBytes + cost > CHECKED_BYTES) {
@@ -115,7 +144,10 @@ export class DecompressionBudget {
     return this.#clock.nowMs();
   }
 
-  /** Like {@link spend}, but charges the time since `startMs` if that is more. It covers slow codecs and failures. */
+  /**
+   * Like {@link spend}, but charges the time since `startMs` if that is more. It covers slow codecs
+   * and failures.
+   */
   spendSince(startMs: number, workBytes: number = 0): void {
     const bytes = Math.max(workBytes, (this.nowMs() - startMs) * BYTES_PER_MS);
     // A batch may understate its size to qualify as small work, so charge the reserve too.
@@ -137,10 +169,11 @@ export class DecompressionBudget {
   }
 
   /**
-   * Acquires the lock for retaining a large decompressed batch across turns. Only one scan may hold it. Otherwise a
-   * thousand scans could each retain 32 MiB while they wait for their turn.
+   * Acquires the lock for retaining a large decompressed batch across turns. Only one scan may hold
+   * it. Otherwise a thousand scans could each retain 32 MiB while they wait for their turn.
    *
-   * @returns `undefined` if the lock was free. Otherwise the caller must drop its batch, wait, and reopen the batch.
+   * @returns `undefined` if the lock was free. Otherwise the caller must drop its batch, wait, and
+   * reopen the batch.
    */
   hold(): Promise<void> | undefined {
     const queue = this.#holdQueue;
@@ -158,7 +191,10 @@ export class DecompressionBudget {
     else next();
   }
 
-  /** Runs the steps as bulk work, with the lock of {@link hold} if needed. `bytes` is the decompressed size. */
+  /**
+   * Runs the steps as bulk work, with the lock of {@link hold} if needed. `bytes` is the
+   * decompressed size.
+   */
   async runInSlices<T>(steps: Steps<T>, bytes: number): Promise<T> {
     const { scheduler } = this.#clock;
     if (bytes <= UNHELD_BYTES_MAX) {
@@ -190,14 +226,18 @@ export class DecompressionBudget {
     }
   }
 
-  /** Whether a caller with a batch of this stored size must wait for {@link next} before it opens the batch. */
+  /**
+   * Whether a caller with a batch of this stored size must wait for {@link next} before it opens
+   * the batch.
+   */
   mustWait(storedBytes: number): boolean {
     return storedBytes <= HELD_BYTES_MAX && this.isSpent;
   }
 
   /**
-   * Reads records that the caller will parse. If the turn's budget is spent and they exceed {@link HELD_BYTES_MAX}, it
-   * drops them, waits, and reads again. Small records are copied instead: see {@link maybeCopySmall}.
+   * Reads records that the caller will parse. If the turn's budget is spent and they exceed
+   * {@link HELD_BYTES_MAX}, it drops them, waits, and reads again. Small records are copied
+   * instead: see {@link maybeCopySmall}.
    */
   readInTurn<Result extends ReadRecords>(
     read: () => Promise<Result>,
@@ -215,7 +255,10 @@ export class DecompressionBudget {
     });
   }
 
-  /** Resolves when the caller has budget, which it must use immediately. Callers are served in FIFO order. */
+  /**
+   * Resolves when the caller has budget, which it must use immediately. Callers are served in FIFO
+   * order.
+   */
   next(): Promise<void> {
     return this.#clock.scheduler.next("decompress");
   }

@@ -1,8 +1,9 @@
 /**
  * Filters the records of a produced batch, to build the batches of a compacted segment.
  *
- * The results have no producer id and are not transactional, because compaction removes transaction markers. A
- * consumer that learns of a producer's aborted transaction would otherwise drop its committed batches too.
+ * The results have no producer id and are not transactional, because compaction removes transaction
+ * markers. A consumer that learns of a producer's aborted transaction would otherwise drop its
+ * committed batches too.
  *
  * @module
  */
@@ -33,10 +34,11 @@ export interface FilteredBatch {
 const FIELDS_PER_RECORD = 5;
 
 /**
- * Returns a batch with the messages for which `stays` is true, or `null` if there are none. It preserves offsets,
- * timestamps, keys, values, headers and the codec.
+ * Returns a batch with the messages for which `stays` is true, or `null` if there are none. It
+ * preserves offsets, timestamps, keys, values, headers and the codec.
  *
- * The first and last offsets both have a message. Some clients skip trailing empty offsets one request at a time.
+ * The first and last offsets both have a message. Some clients skip trailing empty offsets one
+ * request at a time.
  *
  * @throws {RecordBatchError} if the batch is unreadable.
  */
@@ -81,7 +83,9 @@ export function filterBatch(
   return { bytes, start, end, isWhole: false };
 }
 
-/** Removes the producer fields from a batch in place. The records are not touched or decompressed. */
+/**
+ * Removes the producer fields from a batch in place. The records are not touched or decompressed.
+ */
 export function plainBatch(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
   const header = decodeBatchHeader(batch);
   if (header.producerId < 0n && !header.isTransactional) return batch;
@@ -90,7 +94,9 @@ export function plainBatch(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
   return batch;
 }
 
-/** Copies records, and rebases their offset deltas on the first one. Timestamp deltas are unchanged. */
+/**
+ * Copies records, and rebases their offset deltas on the first one. Timestamp deltas are unchanged.
+ */
 function recordsOf(source: Uint8Array, kept: readonly number[]): Uint8Array {
   const bodyBytes = (i: number) =>
     kept[i + 2]! - kept[i + 1]! + signedBytes(kept[i]! - kept[0]!) + kept[i + 4]! - kept[i + 3]!;

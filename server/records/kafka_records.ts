@@ -1,12 +1,13 @@
 /**
  * Converts log records to the concatenated record batches of a Kafka fetch response.
  *
- * Each batch gets its base offset and leader epoch, and is otherwise unchanged. Batches are moved in place over the log
- * record headers between them, which gives one buffer to send with no per-message work. Large batches aren't moved at
- * all if the connection supports vectored writes.
+ * Each batch gets its base offset and leader epoch, and is otherwise unchanged. Batches are moved
+ * in place over the log record headers between them, which gives one buffer to send with no
+ * per-message work. Large batches aren't moved at all if the connection supports vectored writes.
  *
- * Kafka also sends aborted batches to `read_committed` consumers, with a list for filtering them. Several clients
- * filter incorrectly or not at all, so aborted batches are omitted here. Clients treat that as an offset gap.
+ * Kafka also sends aborted batches to `read_committed` consumers, with a list for filtering them.
+ * Several clients filter incorrectly or not at all, so aborted batches are omitted here. Clients
+ * treat that as an offset gap.
  *
  * MR13. Gap markers are omitted too, because some clients pass every marker to the application.
  *
@@ -18,7 +19,10 @@ import { isAbortMarker, isGapMarker } from "./marker.ts";
 import type { StoredRecords } from "./message_reader.ts";
 import { assignBatch, isControlBatch, producerIdOf } from "./record_batch.ts";
 
-/** Tells a client to drop the producer's transactional batches from `firstOffset` up to the next abort marker. */
+/**
+ * Tells a client to drop the producer's transactional batches from `firstOffset` up to the next
+ * abort marker.
+ */
 export interface AbortedTransaction {
   readonly producerId: bigint;
   readonly firstOffset: number;
@@ -29,12 +33,15 @@ export interface KafkaRecords {
   /** Non-empty slices that contain complete batches. */
   readonly records: Uint8Array[];
   /**
-   * One entry per abort marker or aborted batch in `records`. Each entry's `firstOffset` is the offset of that batch.
-   * KafkaJS consumes one entry per message. With earlier offsets, it would reach a marker before the marker's entry,
-   * and drop committed messages.
+   * One entry per abort marker or aborted batch in `records`. Each entry's `firstOffset` is the
+   * offset of that batch. KafkaJS consumes one entry per message. With earlier offsets, it would
+   * reach a marker before the marker's entry, and drop committed messages.
    */
   readonly aborted: AbortedTransaction[];
-  /** Whether all batches were aborted. The last batch is then included, because a client needs a batch to advance. */
+  /**
+   * Whether all batches were aborted. The last batch is then included, because a client needs a
+   * batch to advance.
+   */
   readonly isHidden: boolean;
   /** Set if there was no batch to send except gap markers. `records` then has only the last one. */
   readonly isGapMarker?: true;
@@ -51,7 +58,8 @@ interface OmittedBatch {
  * Converts log records to Kafka batches.
  *
  * @param records Modified in place, so the caller must have exclusive access to the bytes.
- * @param options.sliceBytesMin A batch of at least this size starts a new slice instead of being moved.
+ * @param options.sliceBytesMin A batch of at least this size starts a new slice instead of being
+ * moved.
  */
 export function kafkaRecordsOf(
   { bytes, firstOffset }: StoredRecords,
@@ -67,8 +75,8 @@ export function kafkaRecordsOf(
   let hidden: OmittedBatch | null = null;
   let gapMarker: OmittedBatch | null = null;
   for (let baseOffset = firstOffset; reader.next(); baseOffset += reader.offsets) {
-    // Send a gap record only if it contains a Kafka batch. Don't synthesize one for an empty gap, because kafka-go
-    // passes every control batch to the application.
+    // Send a gap record only if it contains a Kafka batch. Don't synthesize one for an empty gap,
+    // because kafka-go passes every control batch to the application.
     if ((reader.isBatch || reader.isBlank) && reader.start < reader.end) {
       const { start: at } = reader;
       if (reader.isBlank && !isControlBatch(bytes, at)) {

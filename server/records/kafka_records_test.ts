@@ -8,7 +8,10 @@ function offsetsIn(piece: Uint8Array): number[] {
   return Array.from(batchesIn(piece), (batch) => decodeBatchHeader(batch).baseOffset);
 }
 
-/** Builds one record per token (`kept`, `hidden`, `commit` or `abort`, and a producer), starting at offset 10. */
+/**
+ * Builds one record per token (`kept`, `hidden`, `commit` or `abort`, and a producer), starting at
+ * offset 10.
+ */
 function sent(...words: string[]) {
   const stored = new RecordBatchBuilder();
   for (const [kind, id] of words.map((word) => word.split(" "))) {

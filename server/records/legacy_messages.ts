@@ -1,5 +1,6 @@
 /**
- * Converts the message formats from before Kafka 0.11 to record batches (KIP-31, KIP-32). Only mirrors receive them.
+ * Converts the message formats from before Kafka 0.11 to record batches (KIP-31, KIP-32). Only
+ * mirrors receive them.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -12,7 +13,8 @@
  * | 4, n | key. The length -1 means null |
  * | 4, n | value |
  *
- * The value of a compressed message, the wrapper, is a sequence of messages. The wrapper has the offset of the last.
+ * The value of a compressed message, the wrapper, is a sequence of messages. The wrapper has the
+ * offset of the last.
  *
  * @module
  */
@@ -62,7 +64,8 @@ export function isLegacyMessage(bytes: Uint8Array): boolean {
 }
 
 /**
- * Converts the first wrapper, or some uncompressed messages, to one batch with the same offsets, timestamps and codec.
+ * Converts the first wrapper, or some uncompressed messages, to one batch with the same offsets,
+ * timestamps and codec.
  *
  * @returns The batch, and the number of bytes that it replaces.
  * @throws {RecordBatchError} if the first message is corrupt.
@@ -85,7 +88,9 @@ export function convertLegacyMessages(
   return { batch, readBytes: (joined?.at(-1) ?? first).end };
 }
 
-/** Returns the messages that can share a batch with the first. A batch has only one log append time. */
+/**
+ * Returns the messages that can share a batch with the first. A batch has only one log append time.
+ */
 function joinedWith(first: LegacyMessage, bytes: Uint8Array): LegacyMessage[] {
   const messages = [first];
   for (;;) {
@@ -126,7 +131,10 @@ function* innerMessages(bytes: Uint8Array): Generator<LegacyMessage> {
   }
 }
 
-/** Returns `null` unless a whole and valid message begins at `start`. A wrapper's checksum covers its inner messages. */
+/**
+ * Returns `null` unless a whole and valid message begins at `start`. A wrapper's checksum covers
+ * its inner messages.
+ */
 function decodeMessage(
   bytes: Uint8Array,
   start: number,

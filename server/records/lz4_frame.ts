@@ -1,6 +1,6 @@
 /**
- * The subset of the LZ4 frame format that Kafka clients use. The frame's checksums are not verified, because the batch
- * checksum covers the same bytes.
+ * The subset of the LZ4 frame format that Kafka clients use. The frame's checksums are not
+ * verified, because the batch checksum covers the same bytes.
  *
  * | bytes  | field                                                                                          |
  * | ------ | ---------------------------------------------------------------------------------------------- |
@@ -14,7 +14,8 @@
  * | n      | block data                                                                                     |
  * | 0 or 4 | block checksum                                                                                 |
  *
- * The last three fields repeat for each block. Dependent blocks are rejected as corrupt, as in Kafka.
+ * The last three fields repeat for each block. Dependent blocks are rejected as corrupt, as in
+ * Kafka.
  *
  * @module
  */
@@ -40,15 +41,24 @@ const BLOCK_BYTES_MAX: Readonly<Record<number, number>> = {
   6: 1024 * 1024,
   7: 4 * 1024 * 1024,
 };
-/** Maximum number of blocks. Clients fill their blocks, and millions of tiny ones would use excessive memory. */
+/**
+ * Maximum number of blocks. Clients fill their blocks, and millions of tiny ones would use
+ * excessive memory.
+ */
 const BLOCKS_MAX = 2 ** 16;
 /** Maximum compression ratio of LZ4. */
 const RATIO_MAX = 255;
 
-/** The flags, block size and header checksum of the frames that this module writes: independent 64 KiB blocks. */
+/**
+ * The flags, block size and header checksum of the frames that this module writes: independent 64
+ * KiB blocks.
+ */
 const WRITTEN_HEADER: readonly number[] = [0x60, 0x40, 0x82];
 const WRITTEN_BLOCK_BYTES = 64 * 1024;
-/** Minimum size of a block to compress, in bytes. The compressor allocates a 256 KiB table per block. */
+/**
+ * Minimum size of a block to compress, in bytes. The compressor allocates a 256 KiB table per
+ * block.
+ */
 const COMPRESSED_BYTES_MIN = 256;
 
 interface Block {
@@ -67,12 +77,18 @@ export function requireIndependentBlocks(compressed: Uint8Array): void {
   }
 }
 
-/** Returns an upper bound for a frame's decompressed size. It is tight, since clients fill all blocks but the last. */
+/**
+ * Returns an upper bound for a frame's decompressed size. It is tight, since clients fill all
+ * blocks but the last.
+ */
 export function decompressedLz4BytesMax(compressed: Uint8Array): number {
   return blocksOf(compressed).reduce((sum, { bytesMax }) => sum + bytesMax, 0);
 }
 
-/** Decompresses a frame, one block per step. @throws {Error} if it is corrupt or the result exceeds `bytesMax`. */
+/**
+ * Decompresses a frame, one block per step.
+ * @throws {Error} if it is corrupt or the result exceeds `bytesMax`.
+ */
 export function* decompressLz4Frame(
   compressed: Uint8Array,
   bytesMax: number,

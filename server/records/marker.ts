@@ -1,6 +1,6 @@
 /**
- * The transaction marker: a control batch with one record, which ends a transaction in a partition. Kafka consumers
- * require it.
+ * The transaction marker: a control batch with one record, which ends a transaction in a partition.
+ * Kafka consumers require it.
  *
  * | field | bytes | content |
  * | ----- | ----- | ------- |
@@ -28,7 +28,10 @@ import {
   producerIdOf,
 } from "./record_batch.ts";
 
-/** Five one-byte fields precede the key: length, attributes, timestamp delta, offset delta and key length. */
+/**
+ * Five one-byte fields precede the key: length, attributes, timestamp delta, offset delta and key
+ * length.
+ */
 const IS_COMMIT_AT = BATCH_HEADER_BYTES + 5 + 3;
 const RECORD_BYTES = 17;
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
@@ -63,7 +66,10 @@ export function isAbortMarker(bytes: Uint8Array, at: number): boolean {
   return bytes[at + IS_COMMIT_AT] === 0;
 }
 
-/** Encodes a marker of no transaction. It ends a gap, because a Kafka consumer advances only by batches. */
+/**
+ * Encodes a marker of no transaction. It ends a gap, because a Kafka consumer advances only by
+ * batches.
+ */
 export function encodeGapMarker(
   { crc32c, timestampMs }: { timestampMs: number; crc32c: Crc32c },
 ): Uint8Array {
@@ -76,14 +82,17 @@ export function encodeGapMarker(
   return encodeMarker(end, { offset: 0, timestampMs, leaderEpoch: 0, crc32c });
 }
 
-/** Whether the batch at position `at` only ends a gap. Mirrors, topic imports and salvages write such markers. */
+/**
+ * Whether the batch at position `at` only ends a gap. Mirrors, topic imports and salvages write
+ * such markers.
+ */
 export function isGapMarker(bytes: Uint8Array, at: number): boolean {
   return isControlBatch(bytes, at) && producerIdOf(bytes, at) === GAP_PRODUCER_ID;
 }
 
 /**
- * Moves a gap marker's record below the fetch offset, in place. The batch keeps its last offset, as a compacted batch
- * does. So a consumer drops the record, and continues after the gap.
+ * Moves a gap marker's record below the fetch offset, in place. The batch keeps its last offset, as
+ * a compacted batch does. So a consumer drops the record, and continues after the gap.
  *
  * An empty batch is no alternative: kafka-python 2.0 crashes, and kafka-go returns to offset 1.
  */

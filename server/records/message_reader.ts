@@ -1,8 +1,8 @@
 /**
  * Reads individual messages from log records of any kind.
  *
- * If a batch can't be decoded, its remaining messages are skipped. One client's corrupt batch must not block consumers
- * from reading later messages.
+ * If a batch can't be decoded, its remaining messages are skipped. One client's corrupt batch must
+ * not block consumers from reading later messages.
  *
  * @module
  */
@@ -36,9 +36,14 @@ export interface StoredRecords {
 export interface MessageReaderOptions {
   /** The offset to start at, which may be inside a batch. Default: the first message. */
   readonly offset?: number;
-  /** Skips batches whose maximum timestamp is before this time, in milliseconds since the Unix epoch. */
+  /**
+   * Skips batches whose maximum timestamp is before this time, in milliseconds since the Unix
+   * epoch.
+   */
   readonly sinceMs?: number;
-  /** Called with the number of unreadable messages that were skipped, and the offset of the first. */
+  /**
+   * Called with the number of unreadable messages that were skipped, and the offset of the first.
+   */
   readonly onUnreadable?: ((messages: number, firstOffset: number) => void) | undefined;
   /** The node's decompression budget. When it is spent, the reader stops before the next batch. */
   readonly decompression?: DecompressionBudget | undefined;
@@ -48,11 +53,17 @@ export interface MessageReaderOptions {
 const OBJECT_COST = 16;
 const NO_HEADERS: readonly MessageHeader[] = Object.freeze<MessageHeader[]>([]);
 
-/** An allocation-free cursor over messages: `while (reader.next()) use(reader.bytes, reader.start, reader.end)`. */
+/**
+ * An allocation-free cursor over messages:
+ * `while (reader.next()) use(reader.bytes, reader.start, reader.end)`.
+ */
 export class MessageReader {
   /** Offset of the current message. */
   offset = -1;
-  /** Whether the reader stopped early because the next batch must wait for `DecompressionBudget.next()`. */
+  /**
+   * Whether the reader stopped early because the next batch must wait for
+   * `DecompressionBudget.next()`.
+   */
   isThrottled = false;
   /** The buffer that contains the current message's value. It may change with each message. */
   bytes: Uint8Array;
@@ -125,7 +136,9 @@ export class MessageReader {
     return true;
   }
 
-  /** The size of the current message for limits: its bytes, plus an overhead per message and header. */
+  /**
+   * The size of the current message for limits: its bytes, plus an overhead per message and header.
+   */
   get sizeBytes(): number {
     return this.#batch?.sizeBytes ?? MESSAGE_OVERHEAD_BYTES + this.end - this.start;
   }
@@ -141,7 +154,10 @@ export class MessageReader {
     return { offset, timestampMs: this.timestampMs, key: null, value, headers: NO_HEADERS };
   }
 
-  /** Returns views of the current message's key and value, followed by the key and value of each header. */
+  /**
+   * Returns views of the current message's key and value, followed by the key and value of each
+   * header.
+   */
   fields(): (Uint8Array | null)[] {
     if (this.#batch === null) return [null, this.bytes.subarray(this.start, this.end)];
     this.#options.decompression?.spend(0, this.#batch.headerCount);

@@ -23,13 +23,16 @@ export interface PackedValues {
   readonly count: number;
   /** Offset of the first value. If there is none, the offset after all skipped records. */
   readonly firstOffset: number;
-  /** Whether the result is empty because the caller must wait for `DecompressionBudget.next()`, then retry. */
+  /**
+   * Whether the result is empty because the caller must wait for `DecompressionBudget.next()`, then
+   * retry.
+   */
   readonly mustWait: boolean;
 }
 
 /**
- * Encodes message values, starting at an offset. Stops at an offset gap, and may stop at a compressed batch. Call it
- * again for the following messages.
+ * Encodes message values, starting at an offset. Stops at an offset gap, and may stop at a
+ * compressed batch. Call it again for the following messages.
  *
  * @param records Modified in place.
  */
@@ -52,8 +55,8 @@ export function encodeValues(records: StoredRecords, range: ValueRange): PackedV
 }
 
 /**
- * The fast path for uncompressed messages without key and headers, as text clients produce them. Stops at any other
- * message. The output is smaller than the input, so it is written in place.
+ * The fast path for uncompressed messages without key and headers, as text clients produce them.
+ * Stops at any other message. The output is smaller than the input, so it is written in place.
  */
 function encodeInPlace({ bytes, firstOffset }: StoredRecords, range: ValueRange): PackedValues {
   const { count: countMax, maxBytes, offset: requestedOffset } = range;

@@ -1,6 +1,6 @@
 /**
- * The header of a record batch (Kafka message format v2). A batch is the unit that producers send, and it is stored and
- * served unchanged.
+ * The header of a record batch (Kafka message format v2). A batch is the unit that producers send,
+ * and it is stored and served unchanged.
  *
  * | at | field                  | bytes | notes                                                              |
  * | -- | ---------------------- | ----- | ------------------------------------------------------------------ |
@@ -56,20 +56,20 @@ const RECORD_COUNT_AT = 57;
 /** Minimum size of a record: seven one-byte fields. */
 const RECORD_BYTES_MIN = 7;
 /**
- * Maximum number of headers per message. A decoded header uses many times its encoded size, so the request size
- * limit alone does not bound the memory.
+ * Maximum number of headers per message. A decoded header uses many times its encoded size, so the
+ * request size limit alone does not bound the memory.
  */
 const HEADERS_MAX = 10_000;
 /**
- * Maximum number of headers per batch. A few kilobytes can decompress to millions of headers. A producer that fills
- * 16 MiB with messages of ten headers stays below this limit.
+ * Maximum number of headers per batch. A few kilobytes can decompress to millions of headers. A
+ * producer that fills 16 MiB with messages of ten headers stays below this limit.
  */
 const BATCH_HEADERS_MAX = 1_000_000;
 
 /**
- * The producer epoch of the batches that queues write: dead letters and redriven messages. ⛔ Clients must not use this
- * epoch (rule O2 in docs/internals/queue-rules.md). Otherwise a producer could hide a message from queues, or make a
- * dead letter look like a duplicate.
+ * The producer epoch of the batches that queues write: dead letters and redriven messages.
+ * ⛔ Clients must not use this epoch (rule O2 in docs/internals/queue-rules.md). Otherwise a
+ * producer could hide a message from queues, or make a dead letter look like a duplicate.
  */
 export const SERVER_EPOCH = 32_767;
 
@@ -86,7 +86,10 @@ export interface BatchHeader {
   readonly lengthBytes: number;
   readonly leaderEpoch: number;
   readonly codec: Codec;
-  /** Whether the timestamp type is log append time. All records then have the timestamp `maxTimestampMs`. */
+  /**
+   * Whether the timestamp type is log append time. All records then have the timestamp
+   * `maxTimestampMs`.
+   */
   readonly hasAppendTime: boolean;
   readonly isTransactional: boolean;
   readonly isControl: boolean;
@@ -187,8 +190,9 @@ export function codecOf(batch: Uint8Array): Codec {
 }
 
 /**
- * Tags a batch with its user, so that the partition leader can charge the producer state to that user's quota. The tag
- * uses the leader epoch field, which the checksum doesn't cover and the leader overwrites.
+ * Tags a batch with its user, so that the partition leader can charge the producer state to that
+ * user's quota. The tag uses the leader epoch field, which the checksum doesn't cover and the
+ * leader overwrites.
  *
  * @param tag A signed 32-bit integer, or 0 for no user.
  */
@@ -197,30 +201,44 @@ export function setWriterTag(batch: Uint8Array, tag: number): void {
 }
 
 /**
- * What the leader may assume about a batch with a sequence number. The values are base offsets that no client sends. A
- * client that sends one anyway weakens only its own guarantees.
+ * What the leader may assume about a batch with a sequence number. The values are base offsets that
+ * no client sends. A client that sends one anyway weakens only its own guarantees.
  */
 export const SEQUENCE_HINTS = {
-  /** The producer has no earlier batch that is still to be stored, so it may start at any sequence number. */
+  /**
+   * The producer has no earlier batch that is still to be stored, so it may start at any sequence
+   * number.
+   */
   isOldest: -(2 ** 40),
   /** The batch is a lookup. The leader returns the offset of its original, and never stores it. */
   isLookup: -(2 ** 41),
 } as const;
 
-/** Writes a hint to the base offset field, which the checksum doesn't cover and the leader overwrites. */
+/**
+ * Writes a hint to the base offset field, which the checksum doesn't cover and the leader
+ * overwrites.
+ */
 export function setSequenceHint(batch: Uint8Array, hint: keyof typeof SEQUENCE_HINTS): void {
   putInt64(batch, 0, SEQUENCE_HINTS[hint]);
 }
 
-/** Like {@link SEQUENCE_HINTS}, the high word of a base offset that no client sends. A hint may replace it. */
+/**
+ * Like {@link SEQUENCE_HINTS}, the high word of a base offset that no client sends. A hint may
+ * replace it.
+ */
 const KAFKA_PRODUCED = -(2 ** 10);
 
-/** Tells the leader that a Kafka client has produced the batch, also if another node forwards it. */
+/**
+ * Tells the leader that a Kafka client has produced the batch, also if another node forwards it.
+ */
 export function markKafkaProduced(batch: Uint8Array): void {
   putInt32(batch, 0, KAFKA_PRODUCED);
 }
 
-/** Whether the batch at `at` was marked with {@link markKafkaProduced}. Valid until the leader assigns its offset. */
+/**
+ * Whether the batch at `at` was marked with {@link markKafkaProduced}. Valid until the leader
+ * assigns its offset.
+ */
 export function isKafkaProduced(bytes: Uint8Array, at: number): boolean {
   return getInt32(bytes, at) === KAFKA_PRODUCED;
 }
@@ -245,12 +263,18 @@ export function maxTimestampOf(batch: Uint8Array): number {
   return getInt64(batch, MAX_TIMESTAMP_AT);
 }
 
-/** Returns the timestamp of the first record of a validated batch. It is usually, but not always, the minimum. */
+/**
+ * Returns the timestamp of the first record of a validated batch. It is usually, but not always,
+ * the minimum.
+ */
 export function firstTimestampOf(batch: Uint8Array): number {
   return getInt64(batch, BASE_TIMESTAMP_AT);
 }
 
-/** Returns the producer id of the batch at `at`. For -1, it avoids the expensive allocation of a BigInt. */
+/**
+ * Returns the producer id of the batch at `at`. For -1, it avoids the expensive allocation of a
+ * BigInt.
+ */
 export function producerIdOf(bytes: Uint8Array, at: number): bigint {
   const high = getInt32(bytes, at + PRODUCER_ID_AT);
   const low = getInt32(bytes, at + PRODUCER_ID_AT + 4);
@@ -275,8 +299,8 @@ function truncatedError(expected: number, available: number): RecordBatchError {
 }
 
 /**
- * Validates a producer's data for one partition. It must be exactly one batch, with a correct checksum and a consistent
- * header. The records are not parsed.
+ * Validates a producer's data for one partition. It must be exactly one batch, with a correct
+ * checksum and a consistent header. The records are not parsed.
  *
  * @throws {RecordBatchError}
  */
@@ -358,20 +382,29 @@ function inconsistencyIn(header: BatchHeader): string | null {
   return null;
 }
 
-/** Returns the bits in which a stored batch's actual checksum differs from its header's. 0 if it has no header. */
+/**
+ * Returns the bits in which a stored batch's actual checksum differs from its header's. 0 if it has
+ * no header.
+ */
 export function checksumErrorOf(batch: Uint8Array, crc32c: Crc32c): number {
   if (batch.length < BATCH_HEADER_BYTES) return 0;
   return crc32c(batch, CRC_BEGIN, batch.length, 0) ^ getInt32(batch, CRC_AT);
 }
 
-/** Returns the header if the bytes are exactly one batch with a valid checksum, and `null` otherwise. */
+/**
+ * Returns the header if the bytes are exactly one batch with a valid checksum, and `null`
+ * otherwise.
+ */
 export function intactBatchHeader(bytes: Uint8Array, crc32c: Crc32c): BatchHeader | null {
   const isBatch = bytes.length >= BATCH_HEADER_BYTES && bytes[MAGIC_AT] === MAGIC &&
     LENGTH_END + getInt32(bytes, 8) === bytes.length && (bytes[CODEC_AT]! & 7) < CODECS.length;
   return isBatch && checksumErrorOf(bytes, crc32c) === 0 ? decodeBatchHeader(bytes) : null;
 }
 
-/** Sets the base offset and leader epoch of the batch at `at`. The checksum doesn't cover these fields. */
+/**
+ * Sets the base offset and leader epoch of the batch at `at`. The checksum doesn't cover these
+ * fields.
+ */
 export function assignBatch(
   bytes: Uint8Array,
   { baseOffset, leaderEpoch, at = 0 }: { baseOffset: number; leaderEpoch: number; at?: number },
@@ -380,7 +413,10 @@ export function assignBatch(
   putInt32(bytes, at + LENGTH_END, leaderEpoch);
 }
 
-/** Sets the log append time of the batch in `bytes[at, end)`. Only the header and its checksum change. */
+/**
+ * Sets the log append time of the batch in `bytes[at, end)`. Only the header and its checksum
+ * change.
+ */
 export function setLogAppendTime(
   bytes: Uint8Array,
   { at, end, appendMs }: { at: number; end: number; appendMs: number },
@@ -424,7 +460,10 @@ export interface PlainBatchHeader extends
     | "recordCount"
   > {}
 
-/** Writes the header of an uncompressed batch. The records must already be in place, for the checksum. */
+/**
+ * Writes the header of an uncompressed batch. The records must already be in place, for the
+ * checksum.
+ */
 export function encodeBatchHeader(
   batch: Uint8Array,
   header: PlainBatchHeader,
@@ -446,8 +485,9 @@ export function encodeBatchHeader(
 }
 
 /**
- * Clears the producer fields and the transactional flag of a batch. The caller must recompute the checksum.
- * O2: {@link SERVER_EPOCH} is retained. Otherwise a message redriven for one queue would reach all queues.
+ * Clears the producer fields and the transactional flag of a batch. The caller must recompute the
+ * checksum. O2: {@link SERVER_EPOCH} is retained. Otherwise a message redriven for one queue would
+ * reach all queues.
  */
 export function clearProducerFields(batch: Uint8Array): void {
   const isFromServer = getInt16(batch, 51) === SERVER_EPOCH;
@@ -456,7 +496,10 @@ export function clearProducerFields(batch: Uint8Array): void {
   if (isFromServer) putInt16(batch, 51, SERVER_EPOCH);
 }
 
-/** Writes the header fields that depend on the records, including the checksum, for the batch in `bytes[at, end)`. */
+/**
+ * Writes the header fields that depend on the records, including the checksum, for the batch in
+ * `bytes[at, end)`.
+ */
 export function finishBatch(
   bytes: Uint8Array,
   { at, end, lastOffsetDelta, maxTimestampMs, recordCount }:

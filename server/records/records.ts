@@ -1,5 +1,6 @@
 /**
- * Decodes the records of a batch, for clients that consume individual messages. `batch_writer.ts` encodes them.
+ * Decodes the records of a batch, for clients that consume individual messages. `batch_writer.ts`
+ * encodes them.
  *
  * | field           | encoding                            |
  * | --------------- | ----------------------------------- |
@@ -13,8 +14,8 @@
  * | header key      | varint length, UTF-8 bytes          |
  * | header value    | varint length (-1 for null), bytes  |
  *
- * Varints are zigzag-encoded (n becomes 2n, or −2n − 1 if negative) and written in up to ten groups of 7 bits, least
- * significant first.
+ * Varints are zigzag-encoded (n becomes 2n, or −2n − 1 if negative) and written in up to ten groups
+ * of 7 bits, least significant first.
  *
  * @module
  */
@@ -40,11 +41,13 @@ const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 const SIGNED_BYTES_MAX = 10;
 
 /**
- * Iterates over the messages of a batch. Their byte fields are views of the batch or of its decompressed records.
+ * Iterates over the messages of a batch. Their byte fields are views of the batch or of its
+ * decompressed records.
  *
- * @param decompressedBytesMax Maximum decompressed size of the records. Default: `DECOMPRESSED_BYTES_MAX`.
- * @throws {RecordBatchError} if the batch is corrupt or too large. The messages before a corrupt one are yielded
- * first.
+ * @param decompressedBytesMax Maximum decompressed size of the records. Default:
+ * `DECOMPRESSED_BYTES_MAX`.
+ * @throws {RecordBatchError} if the batch is corrupt or too large. The messages before a corrupt
+ * one are yielded first.
  */
 export function* readMessages(
   batch: Uint8Array,
@@ -54,7 +57,10 @@ export function* readMessages(
   while (reader.next()) yield reader.message(reader.header.baseOffset + reader.offsetDelta);
 }
 
-/** An allocation-free cursor over a batch's messages: `while (reader.next()) use(reader.start, reader.end)`. */
+/**
+ * An allocation-free cursor over a batch's messages:
+ * `while (reader.next()) use(reader.start, reader.end)`.
+ */
 export class BatchReader {
   readonly header: BatchHeader;
   /** The decompressed records. */
@@ -86,7 +92,8 @@ export class BatchReader {
   #allHeaders = 0;
 
   /**
-   * @param decompressed The decompressed records if the caller has them, or else their maximum size.
+   * @param decompressed The decompressed records if the caller has them, or else their maximum
+   * size.
    * @throws {RecordBatchError}
    */
   constructor(
@@ -102,8 +109,9 @@ export class BatchReader {
   }
 
   /**
-   * The current message's offset relative to the base offset. A client's `offsetDelta` may be unvalidated, so it is
-   * used only for batches with offset gaps. Only compaction writes those, with correct deltas.
+   * The current message's offset relative to the base offset. A client's `offsetDelta` may be
+   * unvalidated, so it is used only for batches with offset gaps. Only compaction writes those,
+   * with correct deltas.
    */
   get relativeOffset(): number {
     const { lastOffsetDelta, recordCount } = this.header;
@@ -136,7 +144,8 @@ export class BatchReader {
     this.#skip(1);
     const { baseTimestampMs, hasAppendTime, maxTimestampMs } = this.header;
     const timestampMs = baseTimestampMs + this.#varint();
-    // Only the timestamps in the batch header were validated on produce. A record's own may be invalid.
+    // Only the timestamps in the batch header were validated on produce. A record's own may be
+    // invalid.
     const recordMs = isTimestamp(timestampMs) ? timestampMs : NO_TIMESTAMP;
     this.timestampMs = hasAppendTime ? maxTimestampMs : recordMs;
     this.offsetAt = this.#at;
@@ -158,7 +167,10 @@ export class BatchReader {
     return { offset, timestampMs, key, value, headers: this.#readHeaders([]) };
   }
 
-  /** Returns views of the current message's key and value, followed by the key and value of each header. */
+  /**
+   * Returns views of the current message's key and value, followed by the key and value of each
+   * header.
+   */
   fields(): (Uint8Array | null)[] {
     const { bytes } = this;
     const fields = [
@@ -237,7 +249,10 @@ export class BatchReader {
     return this.#at;
   }
 
-  /** Reads a zigzag varint, rounded above 2^53. The common sizes of one and two bytes are handled inline. */
+  /**
+   * Reads a zigzag varint, rounded above 2^53. The common sizes of one and two bytes are handled
+   * inline.
+   */
   #varint(): number {
     const at = this.#at;
     if (at >= this.recordEnd) return this.#longVarint();

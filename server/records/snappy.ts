@@ -1,6 +1,6 @@
 /**
- * Snappy decompression for Kafka batches. Some clients send one raw block. Others, including the Java client, use the
- * xerial framing of snappy-java:
+ * Snappy decompression for Kafka batches. Some clients send one raw block. Others, including the
+ * Java client, use the xerial framing of snappy-java:
  *
  * | bytes | field                                  |
  * | ----- | -------------------------------------- |
@@ -20,7 +20,10 @@ import { MalformedError, type Steps } from "../../world/mod.ts";
 const FRAME_START: readonly number[] = [0x82, ...new TextEncoder().encode("SNAPPY"), 0];
 const FRAME_HEADER_BYTES = 16;
 const LENGTH_BYTES = 4;
-/** Maximum number of blocks. Clients use 32 KiB blocks, and millions of tiny ones would use excessive memory. */
+/**
+ * Maximum number of blocks. Clients use 32 KiB blocks, and millions of tiny ones would use
+ * excessive memory.
+ */
 const BLOCKS_MAX = 2 ** 16;
 
 /** Returns the decompressed size. @throws {Error} if the data is corrupt. */
@@ -28,7 +31,10 @@ export function decompressedSnappyBytes(compressed: Uint8Array): number {
   return blocksOf(compressed).reduce((sum, block) => sum + decompressedLength(block), 0);
 }
 
-/** Decompresses a raw block or a frame, one block per step. @throws {Error} if it is corrupt or exceeds `bytesMax`. */
+/**
+ * Decompresses a raw block or a frame, one block per step.
+ * @throws {Error} if it is corrupt or exceeds `bytesMax`.
+ */
 export function* decompressSnappy(
   compressed: Uint8Array,
   bytesMax: number,

@@ -1,6 +1,7 @@
 /**
- * Encodes `PUT` values and internal records as record batches, so that the log has a single message format. See
- * record_batch.ts and records.ts for the layout. Messages have no headers, and only {@link KeyedMessages} have keys.
+ * Encodes `PUT` values and internal records as record batches, so that the log has a single message
+ * format. See record_batch.ts and records.ts for the layout. Messages have no headers, and only
+ * {@link KeyedMessages} have keys.
  *
  * @module
  */
@@ -21,11 +22,17 @@ import {
   setCodec,
 } from "./record_batch.ts";
 
-/** Target batch size. Larger appends are split, because reading one message requires reading its entire batch. */
+/**
+ * Target batch size. Larger appends are split, because reading one message requires reading its
+ * entire batch.
+ */
 const BATCH_BYTES_MAX = 16 * 1024;
 /** Maximum size of the buffer that is retained between appends. */
 const RETAINED_BYTES_MAX = 2 * 1024 * 1024;
-/** Maximum record overhead: 5 bytes for each of two lengths, 3 for the offset delta, and 4 fixed bytes. */
+/**
+ * Maximum record overhead: 5 bytes for each of two lengths, 3 for the offset delta, and 4 fixed
+ * bytes.
+ */
 const MESSAGE_HEAD_BYTES_MAX = 17;
 /** One byte each for the attributes, the timestamp delta and the header count. */
 const FIXED_BYTES = 3;
@@ -35,16 +42,24 @@ const NULL_LENGTH = 1;
 const LONG_KEY_BYTES = 128;
 /** A batch with fewer messages is never compressed. */
 const COMPRESSED_MESSAGES_MIN = 4;
-/** Time for which a timestamp is cached, in milliseconds. Computing one compares the clocks of all nodes. */
+/**
+ * Time for which a timestamp is cached, in milliseconds. Computing one compares the clocks of all
+ * nodes.
+ */
 const TIMESTAMP_CACHE_MS = 1;
 
-/** Collects internal messages with keys. Each key and value is stored in Kafka's record encoding. */
+/**
+ * Collects internal messages with keys. Each key and value is stored in Kafka's record encoding.
+ */
 export class KeyedMessages {
   count = 0;
   readonly #writer = new ByteWriter(256);
   #keyBytes = 0;
 
-  /** Whether the batches should be compressed. Long keys are repetitive, such as a group id for each partition. */
+  /**
+   * Whether the batches should be compressed. Long keys are repetitive, such as a group id for each
+   * partition.
+   */
   get hasLargeKeys(): boolean {
     return this.#keyBytes > LONG_KEY_BYTES * this.count;
   }
@@ -78,7 +93,10 @@ export class KeyedMessages {
   }
 }
 
-/** Encodes appends into batches, in a reusable buffer. All segment writers on a node share one instance. */
+/**
+ * Encodes appends into batches, in a reusable buffer. All segment writers on a node share one
+ * instance.
+ */
 export class ValueBatches {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #crc32c: Crc32c;
@@ -86,7 +104,10 @@ export class ValueBatches {
   #cachedMs = 0;
   #cacheExpiryMs = -Infinity;
   #ownBuffer = new RecordBatchBuilder();
-  /** The output buffer, the number of batches so far, and an upper bound for the size of the remaining messages. */
+  /**
+   * The output buffer, the number of batches so far, and an upper bound for the size of the
+   * remaining messages.
+   */
   #records = this.#ownBuffer;
   #batches = 0;
   #remainingBytes = 0;
@@ -120,7 +141,10 @@ export class ValueBatches {
     return this.#cachedMs;
   }
 
-  /** Encodes values or keyed messages as record batches. ⚠ The result is valid only until the next call. */
+  /**
+   * Encodes values or keyed messages as record batches. ⚠ The result is valid only until the next
+   * call.
+   */
   pack(entries: readonly Uint8Array[] | KeyedMessages, timestampMs: number): RecordBatch {
     const records = this.#ownBuffer;
     records.clear();
@@ -133,8 +157,9 @@ export class ValueBatches {
   }
 
   /**
-   * Appends the encoded batches to `records`, and returns their number. This runs for every `PUT`, and is ten times as
-   * fast as the general-purpose `BatchWriter`. Only a batch with a single message can exceed `batchBytesMax`.
+   * Appends the encoded batches to `records`, and returns their number. This runs for every `PUT`,
+   * and is ten times as fast as the general-purpose `BatchWriter`. Only a batch with a single
+   * message can exceed `batchBytesMax`.
    */
   encodeBatchesInto(
     records: RecordBatchBuilder,

@@ -1,7 +1,8 @@
 /**
  * The RPCs between the replicas of a segment.
  *
- * A `replicate` request is a sequence of {@link replicatedAppend}. Its response has one {@link extent} per append.
+ * A `replicate` request is a sequence of {@link replicatedAppend}. Its response has one
+ * {@link extent} per append.
  *
  * @module
  */
@@ -57,7 +58,10 @@ import {
   transactionSummary,
 } from "./segment/mod.ts";
 
-/** Target size of a `replicate` request, in bytes. An append that would exceed it starts a new request. */
+/**
+ * Target size of a `replicate` request, in bytes. An append that would exceed it starts a new
+ * request.
+ */
 const CALL_BYTES = 1024 * 1024;
 /** Maximum size of a request buffer that is reused. */
 const POOLED_BYTES_MAX = 2 * CALL_BYTES;
@@ -67,7 +71,10 @@ const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment:
 
 const FAILURES = ["rejected", "failed"] as const;
 
-/** A replica's response: status (1 byte: 0 ok, 1 rejected, 2 failed), log end (8), durable position (8). */
+/**
+ * A replica's response: status (1 byte: 0 ok, 1 rejected, 2 failed), log end (8), durable position
+ * (8).
+ */
 const extent: Field<ReplicateResponse> = {
   write(writer, response) {
     if (typeof response === "string") writer.u8(1 + FAILURES.indexOf(response)).u64(0).u64(0);
@@ -122,7 +129,10 @@ type ForLog<Request> = { target: SegmentTarget } & Request;
 
 const LONG_TIMEOUT = { timeoutMs: COMPLETE_TIMEOUT_MS };
 
-/** The replica RPCs. `probe` and `fence` are also binary, because a failover calls them for thousands of partitions. */
+/**
+ * The replica RPCs. `probe` and `fence` are also binary, because a failover calls them for
+ * thousands of partitions.
+ */
 export const REPLICA_RPC = defineService("replicas", {
   replicate: rpc({ request: RAW, response: binary(list(extent)) }),
   probe: rpc({ request: binary(segmentTarget), response: binary(extent) }),
@@ -134,13 +144,17 @@ export const REPLICA_RPC = defineService("replicas", {
   /** Makes the node copy the next slice of a sealed segment. */
   copySlice: rpc<ForLog<CopySlice>, CopiedSlice>(LONG_TIMEOUT),
   /**
-   * Reads the records between two positions, including control records. For `chunk`, see `follower/chunk_streams.ts`.
+   * Reads the records between two positions, including control records. For `chunk`, see
+   * `follower/chunk_streams.ts`.
    */
   copyRecords: rpc<ForLog<{ position: number; end: number; chunk: number | null }>, LocatedBatch>({
     response: binary(struct({ position: u64, batch: records })),
   }),
   digest: rpc<SegmentTarget, Digest>(LONG_TIMEOUT),
-  /** Reads the `ProducerTable` at the end of a sealed segment. Its ages are relative, so clocks need not agree. */
+  /**
+   * Reads the `ProducerTable` at the end of a sealed segment. Its ages are relative, so clocks need
+   * not agree.
+   */
   producers: rpc<ForLog<SealedEnd>, Uint8Array>({ response: RAW }),
   /** Reads a queue state record of a sealed segment. */
   queues: rpc<ForLog<QueueRecordQuery>, Uint8Array>({ response: RAW }),
@@ -175,17 +189,22 @@ export function serveReplicas(segments: Segments, clock: Clock): Endpoints {
   });
 }
 
-/** Copies only the fields that identify a log. The target may be a larger object, which JSON would send in full. */
+/**
+ * Copies only the fields that identify a log. The target may be a larger object, which JSON would
+ * send in full.
+ */
 function logOf({ generation = 0, partition, segment }: SegmentTarget): SegmentTarget {
   return targetOf(partition, { number: segment, generation });
 }
 
 /**
- * Handles a `replicate` request with appends to several segments that node `from` leads. Responds when all are durable
- * or rejected. They share the local disk's syncs, so none waits long for the others.
+ * Handles a `replicate` request with appends to several segments that node `from` leads. Responds
+ * when all are durable or rejected. They share the local disk's syncs, so none waits long for the
+ * others.
  *
- * A segment may be fenced while its result waits for the other results. That is as safe as a network delay: the
- * acknowledged records were durable before the fence, so the fence response includes them.
+ * A segment may be fenced while its result waits for the other results. That is as safe as a
+ * network delay: the acknowledged records were durable before the fence, so the fence response
+ * includes them.
  */
 function handleReplicate(
   replicas: Replicas,
@@ -240,7 +259,10 @@ export class ReplicaCalls implements ReplicaLink {
     return await REPLICA_RPC.digest.call(this.#peers, node, logOf(target)).catch(failRead);
   }
 
-  /** Reads records from a remote replica. @throws {RemoteCorruptionError} if they are corrupt on that replica. */
+  /**
+   * Reads records from a remote replica.
+   * @throws {RemoteCorruptionError} if they are corrupt on that replica.
+   */
   async copy(
     node: number,
     place: SegmentTarget & { position: number; end: number; chunk?: number },
@@ -259,9 +281,9 @@ export class ReplicaCalls implements ReplicaLink {
   }
 
   /**
-   * Sends records to a node's replica, in call order. Since a node may lead thousands of segments, all appends to one
-   * node in an event loop turn share one request and one response. The bytes are copied before this returns. The
-   * listener is called once, asynchronously.
+   * Sends records to a node's replica, in call order. Since a node may lead thousands of segments,
+   * all appends to one node in an event loop turn share one request and one response. The bytes are
+   * copied before this returns. The listener is called once, asynchronously.
    */
   send(node: number, append: ReplicatedAppend, listener: ReplicateListener): void {
     const outgoing = this.#outgoing.get(node) ?? this.#addOutgoing(node);
@@ -270,8 +292,8 @@ export class ReplicaCalls implements ReplicaLink {
       this.#flush(node, outgoing);
     }
     replicatedAppend.write(outgoing.body, append);
-    // A microtask is late enough for batching, because writers send in synchronous bursts: at the end of an event loop
-    // turn, or when responses arrive.
+    // A microtask is late enough for batching, because writers send in synchronous bursts: at the
+    // end of an event loop turn, or when responses arrive.
     if (outgoing.listeners.push(listener) === 1) queueMicrotask(() => this.#flush(node, outgoing));
   }
 

@@ -15,14 +15,18 @@ export type BucketStatus = Pick<
 
 /** Age at which a verification is overdue. One starts at least daily, and may take hours. */
 const UNVERIFIED_MS_MAX = 36 * 3_600_000;
-/** A rolling restart counts as complete when every node has been up for this time, in milliseconds. */
+/**
+ * A rolling restart counts as complete when every node has been up for this time, in milliseconds.
+ */
 const RESTART_PAUSE_MS_MAX = 3_600_000;
 const RUNBOOKS = "docs/operating/runbooks";
 const MANIFEST_ADVICE =
   "Any copy of a manifest works, because the name includes the manifest's SHA-256. The segments that it lists are retained meanwhile. " +
   "If no copy exists, rebuild it from the segment objects: walrus cli damage accept. ";
 
-/** Formats the backup lag: `s3://backups/prod: 42 s behind`. Returns `null` if no node has a bucket. */
+/**
+ * Formats the backup lag: `s3://backups/prod: 42 s behind`. Returns `null` if no node has a bucket.
+ */
 export function backupLine(statuses: readonly BucketStatus[]): string | null {
   const report = newestOf(statuses);
   return report && `${report.url}: ${progressText(report)}`;
@@ -71,7 +75,8 @@ export function backupProblems(statuses: readonly BucketStatus[]): ClusterProble
   const groups = [...byUrl].map(([url, members]) =>
     `${url} (${members.map(({ id }) => id).join(", ")})`
   );
-  // A rolling restart that changes --bucket waits for `check` to pass. After it, a mismatch must fail the check.
+  // A rolling restart that changes --bucket waits for `check` to pass. After it, a mismatch must
+  // fail the check.
   const isRestarting = statuses.some(({ uptimeMs }) => uptimeMs < RESTART_PAUSE_MS_MAX);
   return [...accessProblems, {
     severity: isRestarting ? "note" : "warning",
@@ -80,7 +85,9 @@ export function backupProblems(statuses: readonly BucketStatus[]): ClusterProble
   }];
 }
 
-/** Returns the most recent report. That is the Raft leader's, which distributes the backup status. */
+/**
+ * Returns the most recent report. That is the Raft leader's, which distributes the backup status.
+ */
 function newestOf(statuses: readonly BucketStatus[]): BucketReport | null {
   return statuses.find(({ id, raftLeader }) => id === raftLeader)?.bucket ??
     statuses.flatMap(({ bucket }) => bucket ?? []).sort((a, b) =>
@@ -89,7 +96,10 @@ function newestOf(statuses: readonly BucketStatus[]): BucketReport | null {
     null;
 }
 
-/** Detects nodes whose bucket URLs lead to different storage. Skips nodes without access, which wrote no probe. */
+/**
+ * Detects nodes whose bucket URLs lead to different storage. Skips nodes without access, which
+ * wrote no probe.
+ */
 function sharingProblems(nodes: readonly (BucketReport & { id: number })[]): ClusterProblem[] {
   const working = new Set(nodes.filter(({ problem }) => problem === null).map(({ id }) => id));
   const pairs = nodes.flatMap(({ id, unseenNodes: unseen }) =>

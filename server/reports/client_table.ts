@@ -1,6 +1,6 @@
 /**
- * Counts the traffic of a node's clients. Connections with the same identity share a row, which outlasts them, so a
- * client that connects for each request has one too.
+ * Counts the traffic of a node's clients. Connections with the same identity share a row, which
+ * outlasts them, so a client that connects for each request has one too.
  *
  * The table is bounded: a connection holds one row, and few rows are kept without one.
  *
@@ -17,7 +17,10 @@ const WINDOW_MS = 10_000;
 const KEPT_WINDOWS = 30;
 /** Maximum number of rows without a connection. */
 export const CLOSED_ROWS_MAX = 2000;
-/** Each row may have `perRowMin` topics, and more while the table has room. Other topics count only in its total. */
+/**
+ * Each row may have `perRowMin` topics, and more while the table has room. Other topics count only
+ * in its total.
+ */
 const TOPICS = { perRowMin: 4, perRowMax: 1000, totalMax: 10_000 } as const;
 /** Maximum lengths of the texts that clients choose. */
 export const CLIENT_TEXT_CHARS_MAX = { name: 100, error: 200 } as const;
@@ -123,7 +126,10 @@ export class ClientTable {
     this.clock = clock;
   }
 
-  /** Advances the window, and deletes what has expired. Call it several times per second while there are clients. */
+  /**
+   * Advances the window, and deletes what has expired. Call it several times per second while there
+   * are clients.
+   */
   tick(): void {
     const window = Math.floor(this.clock.nowMs() / WINDOW_MS);
     if (window === this.window) return;
@@ -155,7 +161,10 @@ export class ClientTable {
     return row;
   }
 
-  /** Removes a connection. With `isHandshake`, it has only logged in under this identity, so the row needn't stay. */
+  /**
+   * Removes a connection. With `isHandshake`, it has only logged in under this identity, so the row
+   * needn't stay.
+   */
   close(row: ClientRow, { isHandshake = false }: { isHandshake?: boolean } = {}): void {
     if (--row.connections > 0) return;
     if (isHandshake && row.topics.size === 0 && row.lastError === null) return this.#delete(row);

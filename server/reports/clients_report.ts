@@ -143,7 +143,10 @@ function busiestFirst(a: Usage, b: Usage): number {
   return loadOf(b.perSecond) - loadOf(a.perSecond) || b.connections - a.connections;
 }
 
-/** Weighs traffic in produced bytes, so that a flood of small messages or of requests ranks high too. */
+/**
+ * Weighs traffic in produced bytes, so that a flood of small messages or of requests ranks high
+ * too.
+ */
 function loadOf({ consumedBytes, producedBytes, producedMessages, requests }: Traffic): number {
   return producedBytes + consumedBytes / 4 + 500 * (producedMessages + requests);
 }

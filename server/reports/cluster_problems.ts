@@ -1,6 +1,6 @@
 /**
- * Finds the problems of a cluster, each with advice for the operator. `walrus cli check`, the HTTP API and the console
- * show them.
+ * Finds the problems of a cluster, each with advice for the operator. `walrus cli check`, the HTTP
+ * API and the console show them.
  *
  * @module
  */
@@ -57,8 +57,9 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
   if (failure !== null) return withRunbook("runbooks/storage-failed.md", [failure]);
   const others = statuses.filter(({ id }) => id !== queriedNode.id);
   const all = [queriedNode, ...others];
-  // Without a majority no node catches up, and most background jobs fail. That would obscure the cause.
-  // Use the snapshot that reports the cause. The status may predate an election, and `check` would pass.
+  // Without a majority no node catches up, and most background jobs fail. That would obscure the
+  // cause. Use the snapshot that reports the cause. The status may predate an election, and `check`
+  // would pass.
   const showsEffects = hasRaftLeader(nodes);
   const sources: [runbook: string, problems: ClusterProblem[]][] = [
     ["runbooks/disk-full.md", diskProblems([queriedNode])],
@@ -125,8 +126,8 @@ function saturationProblems({ id, saturatedMs }: NodeStatus): ClusterProblem[] {
 }
 
 /**
- * Reports the impaired nodes, except those that are reported as down. A node that only blames itself counts too,
- * because it moves its partitions away.
+ * Reports the impaired nodes, except those that are reported as down. A node that only blames
+ * itself counts too, because it moves its partitions away.
  */
 function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): ClusterProblem[] {
   const own = statuses.flatMap(({ id, impaired }) => impaired.filter(({ node }) => node === id));
@@ -146,7 +147,9 @@ function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): Clus
   }));
 }
 
-/** Reports live nodes whose own problems are unknown, except those that are reported as impaired. */
+/**
+ * Reports live nodes whose own problems are unknown, except those that are reported as impaired.
+ */
 function missingStatusProblems({ nodes, queriedNode, statuses }: ClusterView): ClusterProblem[] {
   const covered = new Set([queriedNode, ...statuses].map(({ id }) => id));
   for (const { node } of queriedNode.impaired) covered.add(node);
@@ -168,7 +171,10 @@ function shutdownProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
   }));
 }
 
-/** Reports failed reads. Other replicas serve them, so clients notice nothing until one of those stops. */
+/**
+ * Reports failed reads. Other replicas serve them, so clients notice nothing until one of those
+ * stops.
+ */
 function readErrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
   return statuses.filter(({ hasRecentReadError }) => hasRecentReadError).map(({ id }) => ({
     severity: "warning",
@@ -177,7 +183,10 @@ function readErrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
   }));
 }
 
-/** Reports full disks. Metadata counts their replicas as present, so they don't show as under-replicated. */
+/**
+ * Reports full disks. Metadata counts their replicas as present, so they don't show as
+ * under-replicated.
+ */
 function diskProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
   return statuses.filter(({ isDiskFull }) => isDiskFull).map(({ id }) => ({
     severity: "error",
@@ -243,7 +252,10 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
   return problems;
 }
 
-/** Returns the nodes that will be voters once the live learners have caught up. The other learners are not promoted. */
+/**
+ * Returns the nodes that will be voters once the live learners have caught up. The other learners
+ * are not promoted.
+ */
 function targetVoters(nodes: readonly NodeReport[]): number[] {
   const topology = new Topology(
     nodes.map(({ id, machine, zone }) => ({
@@ -260,7 +272,10 @@ function targetVoters(nodes: readonly NodeReport[]): number[] {
   return chooseVoters(topology, candidates.map(({ id }) => id));
 }
 
-/** Only a note, because the operator may have chosen it. Otherwise a misplacement or a node that is down fails `check`. */
+/**
+ * Only a note, because the operator may have chosen it. Otherwise a misplacement or a node that is
+ * down fails `check`.
+ */
 function zoneToleranceProblems(affected: AffectedSegments): ClusterProblem[] {
   if (affected.partitions === 0) return [];
   return [{
@@ -288,7 +303,9 @@ function misplacementProblems(
   }];
 }
 
-/** Returns one problem for all under-replicated partitions, because they usually share the cause. */
+/**
+ * Returns one problem for all under-replicated partitions, because they usually share the cause.
+ */
 export function replicaProblems(view: ReplicaView): ClusterProblem[] {
   const { underReplicated } = view.unhealthy;
   const count = underReplicated.segments;
@@ -341,7 +358,10 @@ function replicaAdvice({ expectedNodes, nodes, unhealthy }: ReplicaView): string
     : "Wait for replication to finish";
 }
 
-/** Reports topics excluded from the backup. `false` is Kafka's default, so copied settings may have it by accident. */
+/**
+ * Reports topics excluded from the backup. `false` is Kafka's default, so copied settings may have
+ * it by accident.
+ */
 function exclusionProblems({ count, names }: ClusterView["notBackedUp"]): ClusterProblem[] {
   if (count === 0) return [];
   const listed = listNames(names, { total: count, max: names.length });
@@ -414,7 +434,10 @@ export function singleReplicaProblems(
   }];
 }
 
-/** The note for a restored cluster. It is shown while any segment that the restore truncated still exists. */
+/**
+ * The note for a restored cluster. It is shown while any segment that the restore truncated still
+ * exists.
+ */
 export const RESTORED_NOTE: ClusterProblem = {
   severity: "note",
   text: "the cluster was restored, and lacks the messages acknowledged after the restore point",

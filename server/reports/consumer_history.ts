@@ -1,8 +1,10 @@
 /**
- * The last hour of groups and queues. The group coordinator samples the groups, and the Raft leader the queues.
+ * The last hour of groups and queues. The group coordinator samples the groups, and the Raft leader
+ * the queues.
  *
- * The coordinator moves with each segment of the offsets topic. So each node keeps what it has recorded, in memory, and
- * a reader merges the records of all nodes. A node that is down or has restarted leaves a gap.
+ * The coordinator moves with each segment of the offsets topic. So each node keeps what it has
+ * recorded, in memory, and a reader merges the records of all nodes. A node that is down or has
+ * restarted leaves a gap.
  *
  * @module
  */
@@ -30,7 +32,10 @@ const QUEUES_MAX = 1000;
 const STALLS_MAX = 20_000;
 /** Bounds of the stalls that a node returns for all groups together. */
 const LISTED_STALLS = { groups: 500, perGroup: 4 };
-/** Sampling skips one interval for each such number of committed offsets, which bounds its share of the CPU. */
+/**
+ * Sampling skips one interval for each such number of committed offsets, which bounds its share of
+ * the CPU.
+ */
 const OFFSETS_PER_INTERVAL = 100_000;
 /** Maximum time to wait for another node's records, in milliseconds. */
 const TIMEOUT_MS = 500;

@@ -23,7 +23,10 @@ const INSPECTED_MAX = 100;
 /** Maximum number of concurrent reads of one request, and of the node. */
 const READ_LIMIT = { concurrency: 4 };
 const READS_MAX = 8;
-/** Maximum time that a request waits for its reads, in milliseconds. Late results serve the next request. */
+/**
+ * Maximum time that a request waits for its reads, in milliseconds. Late results serve the next
+ * request.
+ */
 const WAIT_MS_MAX = 400;
 const CACHED_MAX = 2000;
 
@@ -88,7 +91,10 @@ export class GroupInspector {
     return { ...report, positions, rebalances, nowMs };
   }
 
-  /** Inspects the stalled positions of many groups, and the one with the largest lag in each of their topics. */
+  /**
+   * Inspects the stalled positions of many groups, and the one with the largest lag in each of
+   * their topics.
+   */
   async sample(reports: readonly GroupReport[]): Promise<readonly SampledGroup[]> {
     const { clock, history } = this.#deps;
     if (reports.every(({ lag }) => lag === 0)) return reports;
@@ -126,7 +132,10 @@ export class GroupInspector {
     }));
   }
 
-  /** Returns the next messages that are cached, or can be read in time. Earlier positions are read first. */
+  /**
+   * Returns the next messages that are cached, or can be read in time. Earlier positions are read
+   * first.
+   */
   async #findAll(positions: readonly GroupOffset[]): Promise<Map<GroupOffset, NextMessage | null>> {
     const { clock } = this.#deps;
     const found = new Map<GroupOffset, NextMessage | null>();

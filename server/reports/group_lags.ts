@@ -1,7 +1,8 @@
 /**
- * Consumer lag metrics. Only the group coordinator reports them, so each group appears once. A scrape refreshes values
- * that are older than {@link AGE_MS_MAX}. If other nodes don't respond, it returns stale values instead of blocking,
- * because the node's other metrics matter most during an outage.
+ * Consumer lag metrics. Only the group coordinator reports them, so each group appears once. A
+ * scrape refreshes values that are older than {@link AGE_MS_MAX}. If other nodes don't respond, it
+ * returns stale values instead of blocking, because the node's other metrics matter most during an
+ * outage.
  *
  * @module
  */
@@ -26,7 +27,10 @@ export interface GroupLagList {
   groups: number;
   /** Lag by group and topic, largest first, at most {@link LAGS_MAX} rows. */
   lags: { group: string; topic: string; lag: number; missed: number; members: number }[];
-  /** The same for partitions without a committed offset. They raise no alert, because some groups never commit. */
+  /**
+   * The same for partitions without a committed offset. They raise no alert, because some groups
+   * never commit.
+   */
   withoutCommit: { group: string; topic: string; lag: number }[];
 }
 
@@ -47,7 +51,9 @@ export interface GroupLagsDeps {
 export class GroupLags {
   readonly #deps: GroupLagsDeps;
   #cached: { lags: GroupLagList; atMs: number } | null = null;
-  /** The last readings of the age, by topic and group. One missed reading must not reset an alert. */
+  /**
+   * The last readings of the age, by topic and group. One missed reading must not reset an alert.
+   */
   readonly #ages = new BoundedMap<string, { ageMs: number; atMs: number }>(2 * LAGS_MAX);
   #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
@@ -100,7 +106,10 @@ export class GroupLags {
     this.#deps = deps;
   }
 
-  /** Returns the lag, or `null` if this node isn't the coordinator or has no values yet. Never rejects. */
+  /**
+   * Returns the lag, or `null` if this node isn't the coordinator or has no values yet. Never
+   * rejects.
+   */
   async now(): Promise<GroupLagList | null> {
     const { clock, isCoordinator } = this.#deps;
     if (!isCoordinator()) {
@@ -178,7 +187,10 @@ function largestOf<Row extends { lag: number }>(rows: Row[]): Row[] {
   return rows.sort((a, b) => b.lag - a.lag).slice(0, LAGS_MAX);
 }
 
-/** Reserves half of the rows for groups with members. Abandoned groups have the largest lag, and would displace them. */
+/**
+ * Reserves half of the rows for groups with members. Abandoned groups have the largest lag, and
+ * would displace them.
+ */
 function isReported(rows: GroupLagList["lags"]): (row: GroupLagList["lags"][number]) => boolean {
   const empty = rows.filter(({ members }) => members === 0);
   const kept = new Set(

@@ -1,5 +1,6 @@
 /**
- * Selects the groups of a report. A cluster may have millions of committed offsets, so no report has all of them.
+ * Selects the groups of a report. A cluster may have millions of committed offsets, so no report
+ * has all of them.
  *
  * @module
  */
@@ -47,7 +48,10 @@ export interface GroupReportsDeps extends Pick<NodeContext, "clock" | "routes"> 
   readonly maybeYield: () => Promise<void> | undefined;
 }
 
-/** Reports groups for the broker. Reports of several groups are built one at a time, which bounds their memory. */
+/**
+ * Reports groups for the broker. Reports of several groups are built one at a time, which bounds
+ * their memory.
+ */
 export class GroupReports {
   readonly #deps: GroupReportsDeps;
   readonly #queue: SharedReports;
@@ -87,7 +91,10 @@ export class GroupReports {
     return { reports, total, next: count < names.length ? names[count - 1]! : null };
   }
 
-  /** Returns the first names after the cursor, sorted. There are more than `limit`, unless the page is the last. */
+  /**
+   * Returns the first names after the cursor, sorted. There are more than `limit`, unless the page
+   * is the last.
+   */
   async #select(
     { after = "", limit, matches = () => true, topic }: GroupQuery,
     members: ReadonlyMap<string, MembersReport>,
@@ -120,7 +127,10 @@ export class GroupReports {
     return { names: names.sort(), total };
   }
 
-  /** Visits all stored groups. Concurrent calls share a scan, so that the retries of impatient clients don't pile up. */
+  /**
+   * Visits all stored groups. Concurrent calls share a scan, so that the retries of impatient
+   * clients don't pile up.
+   */
   async #scan(visit: (group: StoredGroup) => void): Promise<void> {
     const errors: unknown[] = [];
     this.#visitors.push((group) => {

@@ -22,7 +22,9 @@ const EXPELLED_MS = POLL.intervalMs - 65_000;
 export const CRASH_LOOP = { restarts: 3, msMin: 55_000, withinMs: 1_200_000 } as const;
 /** Default ids of the clients that commit on a timer: librdkafka and ours. */
 const TIMER_CLIENTS: readonly string[] = ["rdkafka", "walrus-client"];
-/** KafkaJS commits after a whole fetch. It heartbeats between messages, so it leaves if it hangs. */
+/**
+ * KafkaJS commits after a whole fetch. It heartbeats between messages, so it leaves if it hangs.
+ */
 const KAFKAJS_ASSIGNOR = "RoundRobinAssigner";
 /** Maximum number of tracked partitions per group. */
 const STALLS_MAX = 200;
@@ -36,7 +38,9 @@ export interface Stall extends Pick<GroupOffset, "committedOffset" | "partition"
   readonly sinceMs: number;
   /** The first sample with any member, or none. */
   readonly firstMs: number;
-  /** Sums of committed offsets, which reveal progress. A stall from 0.4.0 has none, and is ignored. */
+  /**
+   * Sums of committed offsets, which reveal progress. A stall from 0.4.0 has none, and is ignored.
+   */
   readonly ownerSum: number;
   readonly groupSum: number;
   /** How long the member may need for one batch. `null` if there is no limit. */
@@ -55,7 +59,10 @@ export interface Evidence {
   readonly stall: Stall;
   /** The current owner. */
   readonly member: string | null;
-  /** Age of the next message. A consumer can lag by a transaction marker for hours before it arrives. */
+  /**
+   * Age of the next message. A consumer can lag by a transaction marker for hours before it
+   * arrives.
+   */
   readonly lagMs: number | null;
   readonly nowMs: number;
 }
@@ -134,7 +141,9 @@ export function stallFinder(
   };
 }
 
-/** Counts the restarts of each client. Only a loss before a join counts, because clients share ids. */
+/**
+ * Counts the restarts of each client. Only a loss before a join counts, because clients share ids.
+ */
 export function restartsOf(rebalances: readonly RebalanceEvent[]): Map<string, number> {
   const byClient = Map.groupBy(rebalances, ({ clientId, host }) => `${clientId} at ${host}`);
   const isRestart = ({ reason }: RebalanceEvent, i: number, events: RebalanceEvent[]) =>

@@ -1,8 +1,8 @@
 /**
  * The report of groups: their members, committed offsets and lag.
  *
- * In a partition without a committed offset, all retained messages count as lag. That is an upper bound, because the
- * server doesn't know the consumer's `auto.offset.reset`.
+ * In a partition without a committed offset, all retained messages count as lag. That is an upper
+ * bound, because the server doesn't know the consumer's `auto.offset.reset`.
  *
  * @module
  */
@@ -25,7 +25,10 @@ export interface GroupsView {
   readonly partitionNow: (name: string) => PartitionInfo | undefined;
   /** High watermarks of the partitions whose leaders responded. */
   readonly ends: ReadonlyMap<string, { readonly next: number }>;
-  /** Whether partitions with neither a commit nor a member get rows. For all groups, no quota would bound them. */
+  /**
+   * Whether partitions with neither a commit nor a member get rows. For all groups, no quota would
+   * bound them.
+   */
   readonly hasAllPartitions?: boolean;
   /** Called periodically to yield to the event loop. */
   readonly maybeYield: () => Promise<void> | undefined;
@@ -111,7 +114,10 @@ type Position = Pick<GroupOffset, "committedOffset" | "committed_ms" | "member">
 
 const NO_POSITION: Readonly<Position> = { committedOffset: null, committed_ms: null, member: null };
 
-/** Sums a group's lag by topic. `retained` caches each topic's message count for all groups. `NaN` is unknown. */
+/**
+ * Sums a group's lag by topic. `retained` caches each topic's message count for all groups. `NaN`
+ * is unknown.
+ */
 function topicLagsOf(
   rows: readonly GroupOffset[],
   { retained, view }: { view: GroupsView; retained: Map<string, number> },

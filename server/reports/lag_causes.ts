@@ -11,7 +11,10 @@ import { CRASH_LOOP, restartsOf, STUCK_MS } from "./group_verdict.ts";
 import type { Trend } from "./sampled_series.ts";
 import { OLD_TRANSACTION_MS } from "./transactions_report.ts";
 
-/** The samples in which a lag must grow. Each is compared with the one a minute earlier, which spans a commit. */
+/**
+ * The samples in which a lag must grow. Each is compared with the one a minute earlier, which spans
+ * a commit.
+ */
 const GROWTH = { seconds: 180, samplesMin: 4 };
 /** Maximum number of partitions to name for each kind of cause. */
 const PARTITIONS_MAX = 3;
@@ -35,7 +38,10 @@ export interface LagCause {
   position: { topic: string; partition: number; offset: number } | null;
 }
 
-/** Returns the causes of a group's lag. ⛔ Filter the group by the caller's ACLs first, because the texts name topics. */
+/**
+ * Returns the causes of a group's lag. ⛔ Filter the group by the caller's ACLs first, because the
+ * texts name topics.
+ */
 export function lagCausesOf(group: InspectedGroup): LagCause[] {
   const causes = [
     ...stuckConsumers(group),
@@ -54,7 +60,10 @@ export function lagMsOf(positions: SampledGroup["positions"]): number | null {
   return ages.length > 0 || positions.every(({ lag }) => lag === 0) ? Math.max(0, ...ages) : null;
 }
 
-/** Judges a group for a list. It falls behind if its lag is old, and has grown steadily for two minutes. */
+/**
+ * Judges a group for a list. It falls behind if its lag is old, and has grown steadily for two
+ * minutes.
+ */
 export function lagProblemOf(
   { lag, members, positions }: SampledGroup,
   { secondsAgo, values }: Trend,
@@ -94,7 +103,8 @@ function stallText({ group, members, positions }: InspectedGroup, row: Inspected
   const symptom = row.verdict === "crashing" ? "restarts again and again, and has" : "has";
   // By default, librdkafka has already committed the message at which it hangs.
   const step = row.verdict === "crashing" ? "Check its log" : "Restart it, and check its log";
-  // The faulty message may be a later one of its batch, or in another partition. Only the log tells.
+  // The faulty message may be a later one of its batch, or in another partition. Only the log
+  // tells.
   const { length } = positions.filter((each) => each.member === row.member && isStuck(each));
   const message = `offset ${row.nextOffset} of ${nameOf(row)}`;
   const where = length === 1 ? `at ${message}` : `in one of ${length} partitions`;

@@ -11,7 +11,10 @@ import type { ClusterProblem } from "./problem.ts";
 /** Fraction of a limit above which `check` and the alert warn. */
 export const LIMIT_WARNING_RATIO = 0.5;
 
-/** Reports the limits that are more than half used. A warning becomes an error when usage exceeds the limit. */
+/**
+ * Reports the limits that are more than half used. A warning becomes an error when usage exceeds
+ * the limit.
+ */
 export function limitProblems(
   nodes: readonly Pick<NodeStatus, "id" | "limits">[],
 ): ClusterProblem[] {

@@ -29,7 +29,10 @@ import {
   WRITABLE_SEGMENT_NUMBER_MAX,
 } from "../metadata/mod.ts";
 
-/** Declares the metadata metrics and limits. A small memory budget, `memoryBytes`, lowers some of them. */
+/**
+ * Declares the metadata metrics and limits. A small memory budget, `memoryBytes`, lowers some of
+ * them.
+ */
 export function metadataMetrics(state: () => MetadataState, memoryBytes: number): Metrics {
   const sum = (of: (partition: PartitionInfo) => number) =>
     state().partitions.values().reduce((total, partition) => total + of(partition), 0);

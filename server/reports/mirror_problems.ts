@@ -12,7 +12,10 @@ import {
 } from "../features/mirror/mod.ts";
 import { type ClusterProblem, NAMED_MAX, shortenList, spanText } from "./problem.ts";
 
-/** Time after which a retried failure fails `check`, in milliseconds. It exceeds a failover in the source. */
+/**
+ * Time after which a retried failure fails `check`, in milliseconds. It exceeds a failover in the
+ * source.
+ */
 const GRACE_MS = 15_000;
 /** Lag from which on it is noted, in milliseconds. */
 const NOTED_LAG_MS = 5000;

@@ -1,6 +1,6 @@
 /**
- * Counts misplaced segments for `check` and the metrics. A segment is misplaced if its replicas share a zone or a host
- * although a better placement exists.
+ * Counts misplaced segments for `check` and the metrics. A segment is misplaced if its replicas
+ * share a zone or a host although a better placement exists.
  *
  * @module
  */
@@ -11,7 +11,9 @@ import type { Misplacement, Topology } from "../cluster/placement/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { AffectedSegments } from "./unhealthy_partitions.ts";
 
-/** The number of zones, and of replicas, from which a majority can survive the failure of a zone. */
+/**
+ * The number of zones, and of replicas, from which a majority can survive the failure of a zone.
+ */
 const TOLERANT_MIN = 3;
 
 /** Inputs of the count, besides metadata. */
@@ -21,15 +23,18 @@ export interface PlacementView {
 }
 
 /**
- * Counts the misplaced segments for one report. Lost and draining nodes are not considered as alternatives, so a zone
- * outage does not make segments misplaced.
+ * Counts the misplaced segments for one report. Lost and draining nodes are not considered as
+ * alternatives, so a zone outage does not make segments misplaced.
  */
 export class MisplacedSegments {
   readonly counts: Readonly<Record<"zone" | "machine", AffectedSegments>> = {
     zone: new AffectedSegments(),
     machine: new AffectedSegments(),
   };
-  /** The open segments that the failure of one zone would take offline, although the cluster has enough zones. */
+  /**
+   * The open segments that the failure of one zone would take offline, although the cluster has
+   * enough zones.
+   */
   readonly zoneDependent: AffectedSegments = new AffectedSegments();
   readonly #hasEnoughZones: boolean;
   readonly #topology: Topology;

@@ -1,6 +1,7 @@
 /**
- * Read-only status reports about a node and the cluster: `STATE` and `METRICS`, node status, topics, nodes, groups and
- * transactions. The `*_problems.ts` files derive the findings of `walrus cli check` from them.
+ * Read-only status reports about a node and the cluster: `STATE` and `METRICS`, node status,
+ * topics, nodes, groups and transactions. The `*_problems.ts` files derive the findings of
+ * `walrus cli check` from them.
  *
  * Uses features, cluster, partitions and metadata. The broker calls it.
  *

@@ -1,6 +1,7 @@
 /**
- * The status of one node, for `check`, the console and `GET /v1/nodes`. It has details such as error messages and the
- * names of affected partitions. Nodes exchange it by RPC. Each field's type belongs to the component that reports it.
+ * The status of one node, for `check`, the console and `GET /v1/nodes`. It has details such as
+ * error messages and the names of affected partitions. Nodes exchange it by RPC. Each field's type
+ * belongs to the component that reports it.
  *
  * Metrics are separate. They are declared in the registry (metrics/mod.ts), and need no field here.
  *
@@ -56,7 +57,9 @@ export interface NodeStatus {
   readonly raftLeader: number | null;
   readonly nodeCount: number;
   readonly isDiskFull: boolean;
-  /** The storage error, or `null`. After a storage failure, the node's view of its peers is stale. */
+  /**
+   * The storage error, or `null`. After a storage failure, the node's view of its peers is stale.
+   */
   readonly storageFailure: string | null;
   readonly storedBytes: number;
   /** Absent if it is unknown. */
@@ -128,7 +131,10 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   queues: () => Promise<readonly QueueRow[]>;
 }
 
-/** Returns this node's status. It awaits only at the end, so the scheduler charges nearly all work to the caller. */
+/**
+ * Returns this node's status. It awaits only at the end, so the scheduler charges nearly all work
+ * to the caller.
+ */
 export async function nodeStatus(
   deps: StatusDeps,
   openTransactions: readonly WaitingPartition[],

@@ -1,6 +1,6 @@
 /**
- * The cluster overview, derived from metadata: totals, recent leader rotation, and unhealthy partitions. Its size is
- * bounded regardless of the number of topics.
+ * The cluster overview, derived from metadata: totals, recent leader rotation, and unhealthy
+ * partitions. Its size is bounded regardless of the number of topics.
  *
  * @module
  */

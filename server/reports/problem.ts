@@ -16,10 +16,16 @@ export interface ClusterProblem {
   readonly isPending?: boolean | undefined;
 }
 
-/** Maximum number of partitions, groups or objects to name in one problem. A failed node can affect all of them. */
+/**
+ * Maximum number of partitions, groups or objects to name in one problem. A failed node can affect
+ * all of them.
+ */
 export const NAMED_MAX = 3;
 
-/** Lists the first names, as in `a, b, c and 7 more`. `total` is the number of all items, if `names` is a sample. */
+/**
+ * Lists the first names, as in `a, b, c and 7 more`. `total` is the number of all items, if `names`
+ * is a sample.
+ */
 export function listNames(
   names: readonly string[],
   { max = NAMED_MAX, noun = "", total = names.length } = {},
@@ -56,8 +62,8 @@ export function problemLine({ advice, text }: ClusterProblem): string {
 }
 
 /**
- * Returns the node's storage failure as a problem, or `null`. Such a node is disconnected and considers all peers down,
- * so the rest of its report is meaningless.
+ * Returns the node's storage failure as a problem, or `null`. Such a node is disconnected and
+ * considers all peers down, so the rest of its report is meaningless.
  */
 export function storageFailureOf(
   { id, nodeCount, storageFailure: failure }: {

@@ -40,7 +40,10 @@ export class SampledSeries {
     this.#seriesMax = seriesMax;
   }
 
-  /** Adds a sample. Only the series with the largest values remain. Series without a reading are deleted. */
+  /**
+   * Adds a sample. Only the series with the largest values remain. Series without a reading are
+   * deleted.
+   */
   add(atMs: number, readings: readonly Reading[]): void {
     if (this.#timesMs.push(atMs) > SAMPLES_MAX) this.#timesMs.shift();
     const largest = readings.toSorted((a, b) => (b.value ?? 1) - (a.value ?? 1));
@@ -69,7 +72,10 @@ export interface Trend {
   values: number[];
 }
 
-/** Merges the samples of all nodes, and sums each name's topics. A sum with an unknown term is omitted. */
+/**
+ * Merges the samples of all nodes, and sums each name's topics. A sum with an unknown term is
+ * omitted.
+ */
 export function trendsOf(all: readonly Samples[], nowMs: number): (name: string) => Trend {
   const nodes = all.map(({ series, timesMs }) => (
     { timesMs, byName: Map.groupBy(series, ({ name }) => name) }

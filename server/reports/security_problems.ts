@@ -9,7 +9,10 @@ import { LOGIN_SOURCES, type MetadataState } from "../metadata/mod.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, spanText } from "./problem.ts";
 
 const DAY_MS = 86_400_000;
-/** Remaining validity below which a certificate is reported. The alert `WalrusCertificateExpiring` uses the same. */
+/**
+ * Remaining validity below which a certificate is reported. The alert `WalrusCertificateExpiring`
+ * uses the same.
+ */
 const CERTIFICATE_LEFT_MS_MIN = 21 * DAY_MS;
 /** Maximum number of resources that the note about unauthenticated access names. */
 const PUBLIC_RESOURCES_MAX = 20;
@@ -86,7 +89,10 @@ export function accessProblems(report: AccessReport): ClusterProblem[] {
   return problems;
 }
 
-/** Reports nodes that reject a login which others accept, and a closed cluster that has lost its logins. */
+/**
+ * Reports nodes that reject a login which others accept, and a closed cluster that has lost its
+ * logins.
+ */
 export function loginProblems(
   { hasOnlyExternalLogins, loginSources = [] }: AccessReport,
 ): ClusterProblem[] {

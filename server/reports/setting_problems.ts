@@ -1,5 +1,6 @@
 /**
- * Reports the nodes whose startup value of a cluster setting is not in effect, in `check` and in the log.
+ * Reports the nodes whose startup value of a cluster setting is not in effect, in `check` and in
+ * the log.
  *
  * @module
  */
@@ -15,7 +16,10 @@ import {
 } from "../metadata/mod.ts";
 import { type ClusterProblem, listNames, problemLine } from "./problem.ts";
 
-/** Describes a conflict. No data is at risk, so it is a note, unless it holds back the cleanup of topics. */
+/**
+ * Describes a conflict. No data is at risk, so it is a note, unless it holds back the cleanup of
+ * topics.
+ */
 export function settingProblem(conflict: SettingConflict): ClusterProblem {
   const { isDynamic, name, nodes, value } = conflict;
   const textOf = (value: string | undefined) =>

@@ -18,8 +18,8 @@ export class SharedReports {
   }
 
   /**
-   * Queues `make` and returns its result. Requests with the same `key` share the result if they arrive before `make`
-   * starts, so a report is never older than its request.
+   * Queues `make` and returns its result. Requests with the same `key` share the result if they
+   * arrive before `make` starts, so a report is never older than its request.
    */
   request<T>(key: unknown, make: () => T | Promise<T>): Promise<T> {
     const waiting = this.#waiting.get(key);

@@ -46,7 +46,9 @@ export const DETAILED_MAX = 1000;
 export interface StateView {
   topicId: string;
   isUnderReplicated: (segment: SegmentInfo) => boolean;
-  /** Committed entries and accepted bytes of the open segment; `null` if this node doesn't lead it. */
+  /**
+   * Committed entries and accepted bytes of the open segment; `null` if this node doesn't lead it.
+   */
   open: { count: number; bytes: number } | null;
 }
 

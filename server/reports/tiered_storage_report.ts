@@ -1,5 +1,6 @@
 /**
- * The status of tiered storage: offloaded segments, rehydration, and the bucket prefixes that the cluster depends on.
+ * The status of tiered storage: offloaded segments, rehydration, and the bucket prefixes that the
+ * cluster depends on.
  *
  * @module
  */
@@ -17,14 +18,23 @@ import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 export interface TieredStorageReport {
   /** Whether this node has a bucket. */
   hasBucket: boolean;
-  /** Whether the cluster's own prefix has a restore point, according to this node's last backup status. */
+  /**
+   * Whether the cluster's own prefix has a restore point, according to this node's last backup
+   * status.
+   */
   restorePoint: "exists" | "none" | "unknown";
   /** Number and payload size of the segments without a local replica. */
   offloadedSegments: number;
   offloadedBytes: number;
-  /** Offloaded segments that await rehydration, because their topic no longer has a local retention limit. */
+  /**
+   * Offloaded segments that await rehydration, because their topic no longer has a local retention
+   * limit.
+   */
   rehydratingSegments: number;
-  /** After a restore: the number of segments that are still under an earlier cluster's prefix, by prefix. */
+  /**
+   * After a restore: the number of segments that are still under an earlier cluster's prefix, by
+   * prefix.
+   */
   inOtherPrefixes: Record<string, number>;
 }
 
@@ -65,7 +75,10 @@ export function tieredStorageReport(
   };
 }
 
-/** Describes whether the cluster depends on its bucket, and on which prefixes. Returns no lines without a bucket. */
+/**
+ * Describes whether the cluster depends on its bucket, and on which prefixes. Returns no lines
+ * without a bucket.
+ */
 export function tieredStorageLines(report: TieredStorageReport): string[] {
   if (!report.hasBucket) return [];
   const { offloadedSegments: offloaded, rehydratingSegments: rehydrating } = report;

@@ -23,8 +23,8 @@ export interface TopicsView {
   isLive: (node: number) => boolean;
   underReplication: (partition: PartitionInfo) => (segment: SegmentInfo) => boolean;
   /**
-   * Returns the high watermark and the shared cursor, or `null` if they are unknown. Only the local leader has the
-   * cursor: a remote leader reports just the high watermark.
+   * Returns the high watermark and the shared cursor, or `null` if they are unknown. Only the local
+   * leader has the cursor: a remote leader reports just the high watermark.
    */
   led: (
     partition: PartitionInfo,
@@ -62,16 +62,16 @@ function bytesOf(segments: readonly SegmentInfo[]): number {
 }
 
 /**
- * Whether a partition is offline for writes. If the leader has the only replica of the open segment, no recovery
- * starts, and the partition waits for that node.
+ * Whether a partition is offline for writes. If the leader has the only replica of the open
+ * segment, no recovery starts, and the partition waits for that node.
  */
 export function isOffline(open: SegmentInfo, isLive: (node: number) => boolean): boolean {
   return open.isSealing || (open.replicas.length === 1 && !isLive(open.leader));
 }
 
 /**
- * Declares the metrics of partitions. A partition's leader reports its offsets. The Raft leader reports the other
- * metrics, because an unhealthy partition may have no leader.
+ * Declares the metrics of partitions. A partition's leader reports its offsets. The Raft leader
+ * reports the other metrics, because an unhealthy partition may have no leader.
  */
 export function partitionMetrics(
   all: () => Promise<readonly PartitionRow[]>,

@@ -9,7 +9,9 @@ const view = {
   led: ({ index }: { index: number }) => index === 2 ? null : { next: 10 + index, cursor: index },
 };
 
-/** Topic `t` with the given number of partitions. The last one has a sealed segment with 5 messages. */
+/**
+ * Topic `t` with the given number of partitions. The last one has a sealed segment with 5 messages.
+ */
 function topicWith(partitions: number) {
   const nodes = Array.from({ length: partitions }, () => ({ leader: 1, replicas: [1] }));
   const partition = partitions === 1 ? "t" : `t/${partitions - 1}`;

@@ -1,7 +1,7 @@
 /**
- * The report of open transactions. Partition leaders list their open transactions in their status, and the coordinator
- * adds the transactional id and owner. A transaction is hanging if it is open in a partition but unknown to the
- * coordinator.
+ * The report of open transactions. Partition leaders list their open transactions in their status,
+ * and the coordinator adds the transactional id and owner. A transaction is hanging if it is open
+ * in a partition but unknown to the coordinator.
  *
  * @module
  */
@@ -16,9 +16,15 @@ import { parsePartitionName } from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { type ClusterProblem, listNames, NAMED_MAX } from "./problem.ts";
 
-/** Maximum number of partitions that a node reports. Those with the oldest open transactions are chosen. */
+/**
+ * Maximum number of partitions that a node reports. Those with the oldest open transactions are
+ * chosen.
+ */
 const WAITING_MAX = 100;
-/** Age at which `check` lists a transaction, and the report tests whether it is hanging, in milliseconds. */
+/**
+ * Age at which `check` lists a transaction, and the report tests whether it is hanging, in
+ * milliseconds.
+ */
 export const OLD_TRANSACTION_MS = 10_000;
 /** Maximum number of partitions to examine, oldest transaction first. Each costs a few RPCs. */
 const EXAMINED_MAX = 20;
@@ -38,7 +44,10 @@ export interface WaitingPartition {
   heldMessages: number;
 }
 
-/** Returns the partitions with the oldest open transactions. `oldest` has one entry per locally led partition. */
+/**
+ * Returns the partitions with the oldest open transactions. `oldest` has one entry per locally led
+ * partition.
+ */
 export function waitingPartitions(oldest: readonly OpenTransaction[]): WaitingPartition[] {
   return oldest.toSorted((a, b) => b.openMs - a.openMs).slice(0, WAITING_MAX).map((open) => ({
     partition: open.partition,
@@ -134,7 +143,10 @@ function hangingRow({ openMs, producerId }: WaitingPartition): Row {
   };
 }
 
-/** Query the partition again after the coordinator. Otherwise a transaction that just completed seems to hang. */
+/**
+ * Query the partition again after the coordinator. Otherwise a transaction that just completed
+ * seems to hang.
+ */
 async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition): Promise<boolean> {
   const transaction = BigInt(waiting.transaction);
   if (waiting.openMs < OLD_TRANSACTION_MS || await calls.idOf(transaction) !== null) return false;
@@ -142,7 +154,10 @@ async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition)
   return producers.some((each) => each.transaction === transaction && each.openFrom !== null);
 }
 
-/** Returns the blocked groups. A group past the last stable offset uses `read_uncommitted`, and isn't blocked. */
+/**
+ * Returns the blocked groups. A group past the last stable offset uses `read_uncommitted`, and
+ * isn't blocked.
+ */
 async function blockedGroups(
   { positionsIn }: TransactionsView,
   { partition, lastStableOffset }: WaitingPartition,

@@ -32,7 +32,9 @@ const KNOWN: TransactionReport = {
   groups: [],
 };
 
-/** Returns the output of `check`. `isStillOpen` is the result of the second query to the partition. */
+/**
+ * Returns the output of `check`. `isStillOpen` is the result of the second query to the partition.
+ */
 async function check(known: TransactionReport | null, { isStillOpen = true } = {}) {
   const report = await transactionsReport({
     statuses: [{ openTransactions: waitingPartitions([OPEN]) }],

@@ -1,5 +1,6 @@
 /**
- * Counts the unhealthy partitions by cause, for `check`. The totals are exact, and the lists of names are bounded.
+ * Counts the unhealthy partitions by cause, for `check`. The totals are exact, and the lists of
+ * names are bounded.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Integrity protection for inter-node connections without TLS, after the handshake. A man in the middle can read the
- * traffic and close the connection. If it modifies, drops, replays or reorders bytes, the next read fails.
+ * Integrity protection for inter-node connections without TLS, after the handshake. A man in the
+ * middle can read the traffic and close the connection. If it modifies, drops, replays or reorders
+ * bytes, the next read fails.
  *
  * | offset | bytes | field |
  * | ------ | ----- | ----- |
@@ -8,8 +9,8 @@
  * | 4 | 16 m | one MAC for each chunk of the payload (64 KiB, except the last) |
  * | 4 + 16 m | n | payload: a slice of the frame stream |
  *
- * MAC nonces are sequence numbers. Each direction has a separate key, which both sides derive from the authenticated
- * secret and the handshake transcript.
+ * MAC nonces are sequence numbers. Each direction has a separate key, which both sides derive from
+ * the authenticated secret and the handshake transcript.
  *
  * @module
  */
@@ -18,7 +19,10 @@ import { concatBytes, type Connection, MalformedError, putU32 } from "../../worl
 import { packetMacOf } from "./proof.ts";
 
 const MAC_BYTES = 16;
-/** Bytes per MAC. No data is delivered before its MAC is verified, so chunks must be small for slow networks. */
+/**
+ * Bytes per MAC. No data is delivered before its MAC is verified, so chunks must be small for slow
+ * networks.
+ */
 const CHUNK_BYTES = 64 * 1024;
 /** Maximum size of a write. */
 export const WRITE_BYTES_MAX: number = 1024 * 1024;
@@ -149,8 +153,8 @@ export class AuthenticatedConnection implements Connection {
   /**
    * Writes at most {@link WRITE_BYTES_MAX}.
    *
-   * @param headroomBytes Number of bytes before `bytes` in its buffer that may be overwritten. If the header fits there
-   * ({@link HEAD_BYTES_MAX} always suffices), a single write is enough.
+   * @param headroomBytes Number of bytes before `bytes` in its buffer that may be overwritten. If
+   * the header fits there ({@link HEAD_BYTES_MAX} always suffices), a single write is enough.
    */
   write(bytes: Uint8Array, headroomBytes = 0): Promise<void> {
     const { buffer, byteOffset, length } = bytes;

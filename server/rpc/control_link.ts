@@ -1,8 +1,10 @@
 /**
- * The control connection to a peer, which carries Raft messages (docs/internals/failure-detection.md).
+ * The control connection to a peer, which carries Raft messages
+ * (docs/internals/failure-detection.md).
  *
- * On the main connection, a heartbeat waits behind the records in the socket buffers. A busy node can need longer than
- * an election timeout to read them. Priority in the send queue doesn't help, because those bytes have already left it.
+ * On the main connection, a heartbeat waits behind the records in the socket buffers. A busy node
+ * can need longer than an election timeout to read them. Priority in the send queue doesn't help,
+ * because those bytes have already left it.
  *
  * @module
  */
@@ -26,8 +28,8 @@ export interface ControlLinkDeps {
 }
 
 /**
- * Owns the control connection for the lifetime of one main connection. It connects on first use, because two Raft
- * followers rarely exchange messages.
+ * Owns the control connection for the lifetime of one main connection. It connects on first use,
+ * because two Raft followers rarely exchange messages.
  */
 export class ControlLink {
   readonly #deps: ControlLinkDeps;
@@ -40,14 +42,19 @@ export class ControlLink {
     this.#deps = deps;
   }
 
-  /** Returns the connection. If there is none, returns `null` and starts an attempt when one is due. */
+  /**
+   * Returns the connection. If there is none, returns `null` and starts an attempt when one is due.
+   */
   maybeConnect(): RpcConnection | null {
     if (this.#open !== null) return this.#open.rpc;
     if (this.#deps.clock.nowMs() >= this.#nextAttemptMs) this.#connect();
     return null;
   }
 
-  /** Closes the connection if its `hello` matches. It may use an older cluster secret than the main connection. */
+  /**
+   * Closes the connection if its `hello` matches. It may use an older cluster secret than the main
+   * connection.
+   */
   disconnect(matches: (hello: Hello) => boolean, reason: string): void {
     if (this.#open !== null && matches(this.#open.hello)) this.#open.rpc.close(reason);
   }

@@ -29,7 +29,10 @@ export class RpcDispatcher {
     this.#bugs = bugs;
   }
 
-  /** Adds services. Until a call sets `isComplete`, the node is starting, and unknown methods get a retriable error. */
+  /**
+   * Adds services. Until a call sets `isComplete`, the node is starting, and unknown methods get a
+   * retriable error.
+   */
   add(services: readonly Endpoints[], { isComplete }: { isComplete: boolean }): void {
     for (const endpoint of services.flatMap((service) => Object.values(service))) {
       const { id, name } = endpoint.method;
@@ -40,7 +43,10 @@ export class RpcDispatcher {
     this.#isComplete = isComplete;
   }
 
-  /** Handles one request. A bug fails only that RPC, and is logged here because the caller gets no stack trace. */
+  /**
+   * Handles one request. A bug fails only that RPC, and is logged here because the caller gets no
+   * stack trace.
+   */
   readonly handle: RpcHandler = (caller, id, body) => {
     const endpoint = this.#endpoints.get(id);
     if (endpoint === undefined) throw this.#unknownMethodError(id);
@@ -75,7 +81,8 @@ export class RpcDispatcher {
     const isOneWay = method instanceof OneWayMethod;
     // A one-way message has no response for the error, so `RpcServer` logs it.
     if (isOneWay && !isBug(error)) throw error;
-    // Repair and recovery report expected failures as a plain `Error`. Their callers log those, so they aren't bugs.
+    // Repair and recovery report expected failures as a plain `Error`. Their callers log those, so
+    // they aren't bugs.
     const isPlain = !isOneWay && error instanceof Error && error.constructor === Error;
     if (isBug(error) && !isPlain) {
       this.#bugs.report(error, { peer: caller.nodeId, method: method.name });
@@ -86,11 +93,13 @@ export class RpcDispatcher {
 
 /**
  * ⛔ A non-member may only request to join and query node addresses. It may be unauthenticated (see
- * `rejectionOfUnknownNode()` in membership/peer_acceptance.ts) or hold only a join token. By forging a member's Raft message
- * it could overwrite the log, and with a forged rollback counter it could lock that member out permanently.
+ * `rejectionOfUnknownNode()` in membership/peer_acceptance.ts) or hold only a join token. By
+ * forging a member's Raft message it could overwrite the log, and with a forged rollback counter it
+ * could lock that member out permanently.
  *
- * ⛔ A member must not join, because joining reveals the cluster secret and the request may be relayed by an attacker.
- * A one-shot connection does not name its target node, so any process at the address could relay the handshake.
+ * ⛔ A member must not join, because joining reveals the cluster secret and the request may be
+ * relayed by an attacker. A one-shot connection does not name its target node, so any process at
+ * the address could relay the handshake.
  */
 function authorizeNonMember(
   { clusterId, nodeId }: Caller,

@@ -9,8 +9,8 @@
  * | 8 | 4 | call id (request, response, error), else 0 |
  * | 12 | n | body |
  *
- * Body of an `error`: u32 code, string message, bytes detail (world/bytes.ts). Body of a `ping`: the sender's wall
- * clock, as u64 Unix time in milliseconds.
+ * Body of an `error`: u32 code, string message, bytes detail (world/bytes.ts). Body of a `ping`:
+ * the sender's wall clock, as u64 Unix time in milliseconds.
  *
  * @module
  */
@@ -24,10 +24,14 @@ const LENGTH_OVERHEAD_BYTES = FRAME_HEADER_BYTES - 4;
 /** Initial size of a reader's buffer. */
 export const READ_BUFFER_BYTES = 256 * 1024;
 /**
- * A grown buffer is retained up to this multiple of its initial size, because large frames often arrive in a row.
+ * A grown buffer is retained up to this multiple of its initial size, because large frames often
+ * arrive in a row.
  */
 const RETAINED_BUFFERS = 8;
-/** Minimum size of a partially received body that is read into a separate buffer. See {@link BodyMemory}. */
+/**
+ * Minimum size of a partially received body that is read into a separate buffer. See
+ * {@link BodyMemory}.
+ */
 const LARGE_BODY_BYTES = 64 * 1024;
 /** Initial size of the buffer during the handshake. */
 export const HANDSHAKE_BUFFER_BYTES = 4 * 1024;
@@ -59,7 +63,8 @@ export interface FrameHeader {
 }
 
 /**
- * Allocates the destination buffer for a large body, which avoids a copy. Returns `null` to use the reader's buffer.
+ * Allocates the destination buffer for a large body, which avoids a copy. Returns `null` to use the
+ * reader's buffer.
  */
 export type BodyMemory = (frame: FrameHeader, bodyBytes: number) => Uint8Array | null;
 
@@ -96,8 +101,9 @@ interface SeparateBody {
 }
 
 /**
- * Splits incoming bytes into frames without copying. Read into `space()`, call `filled(n)`, then consume frames with
- * `while (next())`. The body is a view that the next `space()` call may overwrite.
+ * Splits incoming bytes into frames without copying. Read into `space()`, call `filled(n)`, then
+ * consume frames with `while (next())`. The body is a view that the next `space()` call may
+ * overwrite.
  */
 export class FrameReader {
   kind: FrameKind = FrameKind.ping;
@@ -105,7 +111,9 @@ export class FrameReader {
   callId = 0;
   /** The current frame's body. */
   body: Uint8Array = new Uint8Array(0);
-  /** Whether the current body is in a buffer from {@link bodyMemory}, and therefore remains valid. */
+  /**
+   * Whether the current body is in a buffer from {@link bodyMemory}, and therefore remains valid.
+   */
   isBodySeparate = false;
   /** Optional allocator for large bodies. */
   bodyMemory: BodyMemory | null = null;
@@ -145,7 +153,8 @@ export class FrameReader {
       this.#moveTo(capacityBytes); // compacting is cheaper than small reads
     }
     const space = this.#bytes.subarray(this.#end);
-    // Limit the read, because the received prefix of a large body must be copied to its separate buffer.
+    // Limit the read, because the received prefix of a large body must be copied to its separate
+    // buffer.
     return this.bodyMemory === null ? space : space.subarray(0, LARGE_BODY_BYTES);
   }
 
@@ -162,7 +171,8 @@ export class FrameReader {
   /**
    * Advances to the next complete frame. Returns false if more bytes are needed.
    *
-   * @throws {MalformedError} if the bytes are not a valid frame. The rest of the stream is then unusable.
+   * @throws {MalformedError} if the bytes are not a valid frame. The rest of the stream is then
+   * unusable.
    */
   next(): boolean {
     if (this.#separateBody !== null) return this.#nextSeparateBody(this.#separateBody);
@@ -199,7 +209,10 @@ export class FrameReader {
     this.callId = this.#view.getUint32(at + 8, true);
   }
 
-  /** Switches the incomplete frame at `#start` to a separate buffer, if it is large and a buffer is available. */
+  /**
+   * Switches the incomplete frame at `#start` to a separate buffer, if it is large and a buffer is
+   * available.
+   */
   #beginSeparateBody(bodyBytes: number): boolean {
     const bodyStart = this.#start + FRAME_HEADER_BYTES;
     if (bodyBytes < LARGE_BODY_BYTES || this.#end < bodyStart || !this.bodyMemory) return false;
@@ -213,7 +226,10 @@ export class FrameReader {
     return true;
   }
 
-  /** The header fields are still valid from the start of the body, because frames are not interleaved. */
+  /**
+   * The header fields are still valid from the start of the body, because frames are not
+   * interleaved.
+   */
   #nextSeparateBody({ body, receivedBytes }: SeparateBody): boolean {
     if (receivedBytes < body.length) return false;
     this.body = body;
@@ -222,7 +238,10 @@ export class FrameReader {
     return true;
   }
 
-  /** Returns a reader with larger limits for use after the handshake. It takes over the unread bytes. */
+  /**
+   * Returns a reader with larger limits for use after the handshake. It takes over the unread
+   * bytes.
+   */
   upgraded(options: { bufferBytes: number; maxBodyBytes: number }): FrameReader {
     const larger = new FrameReader(options);
     const { rest } = this;
@@ -243,7 +262,8 @@ export class FrameReader {
   }
 
   /**
-   * Moves the unread bytes to the start of a buffer of `capacityBytes`. Reuses the current buffer if it has that size.
+   * Moves the unread bytes to the start of a buffer of `capacityBytes`. Reuses the current buffer
+   * if it has that size.
    */
   #moveTo(capacityBytes: number): void {
     if (capacityBytes === this.#bytes.length) {

@@ -17,12 +17,17 @@ const RETAINED_BUFFER_BYTES = 2 * 1024 * 1024;
 /** Maximum number of pooled buffers. */
 const SPARE_BUFFERS_MAX = 2;
 
-/** Returns the capacity of a send queue in bytes. It holds at least two frames of the maximum size. */
+/**
+ * Returns the capacity of a send queue in bytes. It holds at least two frames of the maximum size.
+ */
 export function outgoingBytesMax(maxBodyBytes: number): number {
   return Math.max(MAX_OUTGOING_BYTES, 2 * (maxBodyBytes + FRAME_HEADER_BYTES));
 }
 
-/** The destination of frames: a `Connection` or an `AuthenticatedConnection`, which documents `headroomBytes`. */
+/**
+ * The destination of frames: a `Connection` or an `AuthenticatedConnection`, which documents
+ * `headroomBytes`.
+ */
 export interface FrameConnection {
   write(bytes: Uint8Array, headroomBytes?: number): Promise<void>;
 }
@@ -36,8 +41,8 @@ export interface LargeBody {
   /** Called once, when `rest` is no longer needed. */
   readonly release: () => void;
   /**
-   * Number of bytes before `rest` in its buffer that may be overwritten. If the frame header and `head` fit there, the
-   * frame needs only one write and one wakeup of the receiver.
+   * Number of bytes before `rest` in its buffer that may be overwritten. If the frame header and
+   * `head` fit there, the frame needs only one write and one wakeup of the receiver.
    */
   readonly headroomBefore?: number | undefined;
 }
@@ -54,13 +59,15 @@ interface Buffer {
 }
 
 /**
- * Double-buffers outgoing frames: all frames that are queued during a write are batched into the next write.
+ * Double-buffers outgoing frames: all frames that are queued during a write are batched into the
+ * next write.
  *
- * Frames with a {@link LargeBody} are sent one at a time, and other queued frames go before each of them. A large
- * response for a client therefore does not delay an acknowledgement.
+ * Frames with a {@link LargeBody} are sent one at a time, and other queued frames go before each of
+ * them. A large response for a client therefore does not delay an acknowledgement.
  *
- * If more than one buffer is queued, one-way messages and pings take priority. Otherwise Raft heartbeats would wait
- * behind up to 64 MiB of records, and on a slow network heavy replication would cost the cluster its leader.
+ * If more than one buffer is queued, one-way messages and pings take priority. Otherwise Raft
+ * heartbeats would wait behind up to 64 MiB of records, and on a slow network heavy replication
+ * would cost the cluster its leader.
  */
 export class FrameQueue {
   readonly #connection: FrameConnection;
@@ -116,8 +123,8 @@ export class FrameQueue {
   }
 
   /**
-   * Queues a frame without copying its body. Later frames may overtake it. Returns false if the queue is full or
-   * closed. `release` is called in either case.
+   * Queues a frame without copying its body. Later frames may overtake it. Returns false if the
+   * queue is full or closed. `release` is called in either case.
    */
   pushLarge(header: FrameHeader, body: LargeBody): boolean {
     const { head, rest, release } = body;

@@ -1,5 +1,6 @@
 /**
- * The handshake between two nodes. Each node identifies and authenticates itself, and either may reject the other.
+ * The handshake between two nodes. Each node identifies and authenticates itself, and either may
+ * reject the other.
  *
  * | frame | from | body |
  * | ----- | ---- | ---- |
@@ -9,13 +10,16 @@
  * | `welcome` | acceptor | HMAC (bytes) over the transcript and the remainder of this frame; the fields of `hello` |
  * | or `refused` | acceptor | see below |
  *
- * ⛔ The `hello` is untrusted until the proof arrives, and must have no effect before then. The initiator authenticates
- * first. Otherwise any host could connect and run an offline brute-force attack on the response.
+ * ⛔ The `hello` is untrusted until the proof arrives, and must have no effect before then. The
+ * initiator authenticates first. Otherwise any host could connect and run an offline brute-force
+ * attack on the response.
  *
- * A secret rotation is self-authenticating (membership/sealed_secret.ts). A node on either side that has missed one
- * adopts it before the proof, so both sides authenticate with the latest secret.
+ * A secret rotation is self-authenticating (membership/sealed_secret.ts). A node on either side
+ * that has missed one adopts it before the proof, so both sides authenticate with the latest
+ * secret.
  *
- * The initiator verifies the `welcome`, and may itself send `refused`. The body of `hello` and `welcome`:
+ * The initiator verifies the `welcome`, and may itself send `refused`. The body of `hello` and
+ * `welcome`:
  *
  * | field | type | |
  * | ----- | ---- | - |
@@ -91,8 +95,8 @@ import {
 } from "./proof.ts";
 
 /**
- * The inter-node protocol version. Nodes are compatible if their versions differ by at most one. It is also the
- * newest metadata version that the node supports.
+ * The inter-node protocol version. Nodes are compatible if their versions differ by at most one. It
+ * is also the newest metadata version that the node supports.
  */
 export const PROTOCOL_VERSION: number = METADATA_FORMAT;
 /** The cluster UUID of a node that belongs to no cluster yet. */
@@ -123,8 +127,8 @@ export interface NodeIdentity {
 }
 
 /**
- * `stream` is a node's main persistent connection to a peer. `visit` is a one-shot connection for a single RPC.
- * `control` accompanies a main connection, and carries Raft messages (control_link.ts).
+ * `stream` is a node's main persistent connection to a peer. `visit` is a one-shot connection for a
+ * single RPC. `control` accompanies a main connection, and carries Raft messages (control_link.ts).
  */
 export type ConnectionPurpose = "stream" | "visit" | "control";
 
@@ -142,9 +146,14 @@ export interface Opening {
 /** The remote node's identity and authentication state. */
 export interface Hello extends NodeIdentity, Omit<Opening, "nonce"> {
   version: number;
-  /** ⛔ Whether the node has authenticated its {@link claim}. If not, all other fields are untrusted. */
+  /**
+   * ⛔ Whether the node has authenticated its {@link claim}. If not, all other fields are untrusted.
+   */
   isAuthenticated: boolean;
-  /** ⛔ Whether the node authenticated with a secret that has been rotated out. Such a node must be rejected. */
+  /**
+   * ⛔ Whether the node authenticated with a secret that has been rotated out. Such a node must be
+   * rejected.
+   */
   isOutdated?: boolean;
   /** Absent in a cluster that uses a password. */
   session?: SecretSession;
@@ -162,9 +171,14 @@ export const RejectionCode = {
   otherCluster: 3,
   /** The node's data directory was rolled back. Permanent. */
   rolledBackCopy: 4,
-  /** Another process with the same id and data directory is connected. Transient until that process exits. */
+  /**
+   * Another process with the same id and data directory is connected. Transient until that process
+   * exits.
+   */
   alreadyRunning: 5,
-  /** The rejecting node has the same id. This usually means that the node has connected to itself. */
+  /**
+   * The rejecting node has the same id. This usually means that the node has connected to itself.
+   */
   sameId: 6,
   /** The rejecting node has not joined a cluster yet. */
   noCluster: 7,
@@ -180,13 +194,16 @@ export type RejectionCode = number;
 export interface Rejection {
   reason: string;
   code: RejectionCode;
-  /** Whether the rejection is authenticated. Any process can listen at the address of a node that is down. */
+  /**
+   * Whether the rejection is authenticated. Any process can listen at the address of a node that is
+   * down.
+   */
   isAuthenticated: boolean;
 }
 
 /**
- * The decision to accept or reject a node. The reason appears in both nodes' logs, so it should be actionable. The
- * default code is `notNow`.
+ * The decision to accept or reject a node. The reason appears in both nodes' logs, so it should be
+ * actionable. The default code is `notNow`.
  */
 export type Acceptance =
   | { ok: true }
@@ -201,7 +218,9 @@ export class HandshakeRejectedError extends Error {
     message: string,
     /** The remote node's rejection, or `null` if the local node rejected the connection. */
     readonly peerRejection: Rejection | null,
-    /** Whether the local node rejected a removed node, or its own probe of an address in `--join`. */
+    /**
+     * Whether the local node rejected a removed node, or its own probe of an address in `--join`.
+     */
     readonly isExpected: boolean = false,
   ) {
     super(message);
@@ -235,7 +254,10 @@ export function encodeHello(
   return writer.copy();
 }
 
-/** Decodes an unauthenticated `hello`. @throws {MalformedError} if it is invalid or its version is unreadable. */
+/**
+ * Decodes an unauthenticated `hello`.
+ * @throws {MalformedError} if it is invalid or its version is unreadable.
+ */
 export function decodeHello(body: Uint8Array): Hello {
   const reader = new ByteReader(body);
   const version = readVersion(reader);
@@ -251,8 +273,8 @@ function readVersion(reader: ByteReader): number {
 }
 
 /**
- * Returns an error message if the protocol version in a `hello` is incompatible. Call it before decoding, because other
- * versions may have different fields.
+ * Returns an error message if the protocol version in a `hello` is incompatible. Call it before
+ * decoding, because other versions may have different fields.
  *
  * @throws {MalformedError}
  */
@@ -275,7 +297,10 @@ export function encodeRejection({ code, reason }: Pick<Rejection, "code" | "reas
   return new ByteWriter().string(text).u8(code).copy();
 }
 
-/** Decodes the body of `refused`, and verifies its proof with `isValidProof`. @throws {MalformedError} */
+/**
+ * Decodes the body of `refused`, and verifies its proof with `isValidProof`.
+ * @throws {MalformedError}
+ */
 export function decodeRejection(
   body: Uint8Array,
   isValidProof: (proof: Uint8Array, refused: Uint8Array) => boolean = () => false,
@@ -291,15 +316,23 @@ export function decodeRejection(
 export interface HandshakeOptions {
   clock: Clock;
   random: Random;
-  /** Returns the local identity. Called for every handshake, because the identity changes when the node joins. */
+  /**
+   * Returns the local identity. Called for every handshake, because the identity changes when the
+   * node joins.
+   */
   self: () => NodeIdentity;
   keys: NodeKeys;
   admit: Admit;
-  /** The connection's network. If it is not encrypted, all traffic after the handshake carries MACs. */
+  /**
+   * The connection's network. If it is not encrypted, all traffic after the handshake carries MACs.
+   */
   network: Pick<Network, "isEncrypted">;
   /** Timeout for the handshake, in milliseconds. */
   timeoutMs: number;
-  /** Maximum body size of a message. It must be the same on all nodes. Default: {@link MAX_BODY_BYTES}. */
+  /**
+   * Maximum body size of a message. It must be the same on all nodes. Default:
+   * {@link MAX_BODY_BYTES}.
+   */
   maxBodyBytes?: number | undefined;
 }
 
@@ -314,7 +347,8 @@ export interface HandshakeResult {
 /**
  * Performs the handshake on the connecting side. Closes the connection if it fails.
  *
- * @param options `forNode` is the id of the expected node, or 0 for any. `version` is the version to announce.
+ * @param options `forNode` is the id of the expected node, or 0 for any. `version` is the version
+ * to announce.
  * @throws {HandshakeRejectedError} if either side rejects the other.
  * @throws {MalformedError | NetworkError} if the peer is not a Walrus node.
  */
@@ -404,7 +438,8 @@ export function acceptHandshake(
     const generation = rotating?.generation ?? 0;
     const matchesProof = (key: Uint8Array) => isSameProof(proof, prove(key, "connect", transcript));
     const current = (await keys.accepted(claimed.claim)).find(matchesProof);
-    // Also try retired keys: a removed node trusts a rejection only if it is signed with the secret that it has.
+    // Also try retired keys: a removed node trusts a rejection only if it is signed with the secret
+    // that it has.
     const key = current ?? (hasSecret ? rotating?.retiredKeys().find(matchesProof) : undefined);
     const hello: Hello = {
       ...claimed,
@@ -433,7 +468,10 @@ export function acceptHandshake(
   });
 }
 
-/** Compares with the current generation, because the secret may have been rotated during the handshake. */
+/**
+ * Compares with the current generation, because the secret may have been rotated during the
+ * handshake.
+ */
 function sessionOf(
   { generation }: RotatingSecret,
   session: SecretSession,
@@ -442,8 +480,8 @@ function sessionOf(
 }
 
 /**
- * ⛔ An attacker at the address of a node that is down could relay the handshake to another node, and impersonate the
- * initiator there. The initiator therefore signs the id of its target.
+ * ⛔ An attacker at the address of a node that is down could relay the handshake to another node,
+ * and impersonate the initiator there. The initiator therefore signs the id of its target.
  */
 function rejectIfMisdirected(
   { forNode }: Hello,
@@ -477,8 +515,8 @@ async function sendRejection(
 }
 
 /**
- * ⛔ An attacker at the old address of a node could relay the entire handshake to the node's new address. All later
- * traffic is therefore authenticated with keys that only the two nodes have.
+ * ⛔ An attacker at the old address of a node could relay the entire handshake to the node's new
+ * address. All later traffic is therefore authenticated with keys that only the two nodes have.
  */
 function beginSession(
   connection: Connection,
@@ -529,7 +567,10 @@ async function withDeadline(
   }
 }
 
-/** Reads the next frame, which must be of this kind. For `isValidProof`, see {@link decodeRejection}. */
+/**
+ * Reads the next frame, which must be of this kind. For `isValidProof`, see
+ * {@link decodeRejection}.
+ */
 async function readFrame(
   connection: Connection,
   reader: FrameReader,

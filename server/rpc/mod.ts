@@ -1,7 +1,7 @@
 /**
- * RPC between nodes over any {@link Network}: handshakes, framing, connections to peers with reconnects, timeouts,
- * backpressure and liveness tracking. Each component declares its RPCs with `service.ts`, and `dispatcher.ts` routes
- * requests to them. Depends on `world/` and `common/`.
+ * RPC between nodes over any {@link Network}: handshakes, framing, connections to peers with
+ * reconnects, timeouts, backpressure and liveness tracking. Each component declares its RPCs with
+ * `service.ts`, and `dispatcher.ts` routes requests to them. Depends on `world/` and `common/`.
  *
  * @module
  */

@@ -1,10 +1,11 @@
 /**
  * Node epochs, which let other nodes detect a rolled-back data directory. All functions are pure.
  *
- * Each start of a node has a new node epoch, and metadata stores the last registered one. The epoch's UUID contains a
- * sequence number. In the handshake, a node sends the epochs recorded in its data directory. If the directory was
- * rolled back, the registered epoch is newer than the directory's contents. Peers detect this in one of two ways: the
- * registered sequence number is too high, or it matches but the directory has a different epoch with that number.
+ * Each start of a node has a new node epoch, and metadata stores the last registered one. The
+ * epoch's UUID contains a sequence number. In the handshake, a node sends the epochs recorded in
+ * its data directory. If the directory was rolled back, the registered epoch is newer than the
+ * directory's contents. Peers detect this in one of two ways: the registered sequence number is too
+ * high, or it matches but the directory has a different epoch with that number.
  *
  * | hex digits of a node epoch's UUID | |
  * | ----- | ----- |
@@ -18,7 +19,9 @@
 
 import { preserveDirectoryAdvice } from "../../storage/mod.ts";
 
-/** The earlier node epochs of a data directory, as stored in `node.json` and sent in the handshake. */
+/**
+ * The earlier node epochs of a data directory, as stored in `node.json` and sent in the handshake.
+ */
 export interface PastNodeEpochs {
   /** The last epoch that the node has observed in metadata, or `null` if there is none yet. */
   confirmed: string | null;
@@ -29,8 +32,8 @@ export interface PastNodeEpochs {
 /** The initial value for a data directory without recorded epochs. */
 export const NO_PAST_NODE_EPOCHS: PastNodeEpochs = { confirmed: null, pending: [] };
 /**
- * Maximum number of pending epochs, so that they fit in a handshake. An epoch that may have been registered is never
- * dropped. Instead, further starts get an epoch without a number.
+ * Maximum number of pending epochs, so that they fit in a handshake. An epoch that may have been
+ * registered is never dropped. Instead, further starts get an epoch without a number.
  */
 export const PENDING_NODE_EPOCHS_MAX = 40;
 
@@ -56,8 +59,9 @@ export function withPending(past: PastNodeEpochs, nodeEpoch: string): PastNodeEp
 }
 
 /**
- * Returns the epochs to persist after `nodeEpoch` has appeared in metadata. `nodeEpoch` is either pending or a later
- * epoch without a number. From then on, earlier epochs are recognized by their numbers.
+ * Returns the epochs to persist after `nodeEpoch` has appeared in metadata. `nodeEpoch` is either
+ * pending or a later epoch without a number. From then on, earlier epochs are recognized by their
+ * numbers.
  */
 export function withConfirmed(
   { confirmed, pending }: PastNodeEpochs,
@@ -70,8 +74,8 @@ export function withConfirmed(
 }
 
 /**
- * Whether a node's data directory was rolled back. `registered` is the node's epoch in the local metadata. That
- * metadata may be stale, so the epoch may predate those recorded in the directory.
+ * Whether a node's data directory was rolled back. `registered` is the node's epoch in the local
+ * metadata. That metadata may be stale, so the epoch may predate those recorded in the directory.
  */
 export function isRolledBackCopy(
   registered: string,
@@ -85,7 +89,10 @@ export function isRolledBackCopy(
   return confirmed === null || number >= (nodeEpochNumber(confirmed) ?? 0);
 }
 
-/** Returns the error message for both sides. `seen` is the event that the cluster observed and the directory lacks. */
+/**
+ * Returns the error message for both sides. `seen` is the event that the cluster observed and the
+ * directory lacks.
+ */
 export function rolledBackText(id: number, seen = "a later start of this node"): string {
   return `the data directory of node ${id} was rolled back: the cluster has seen ${seen}. ` +
     preserveDirectoryAdvice(id);

@@ -113,7 +113,8 @@ Deno.test("withConfirmed() drops earlier epochs, and unknown ones are still reco
     confirmed: second.nodeEpoch,
     pending: [after.nodeEpoch],
   });
-  // An epoch without a number was registered. Earlier ones are recognized by the number of the last pending one.
+  // An epoch without a number was registered. Earlier ones are recognized by the number of the last
+  // pending one.
   const settled = withConfirmed(after.former, uuid(++drawn));
   assert.deepEqual(settled, { confirmed: after.nodeEpoch, pending: [] });
   for (const known of [first.nodeEpoch, second.nodeEpoch, after.nodeEpoch]) {

@@ -1,5 +1,6 @@
 /**
- * A node's view of its peers: their addresses, an outgoing connection to each, and the time of the last contact.
+ * A node's view of its peers: their addresses, an outgoing connection to each, and the time of the
+ * last contact.
  *
  * @module
  */
@@ -36,22 +37,36 @@ import { type CallOptions, RpcConnection } from "./rpc_connection.ts";
 
 /** Backoff between connection attempts. */
 const CONNECT_BACKOFF = new Backoff({ minMs: 100, maxMs: 2000 });
-/** Number of attempts without backoff after a disconnect. A dying process often still accepts one more connection. */
+/**
+ * Number of attempts without backoff after a disconnect. A dying process often still accepts one
+ * more connection.
+ */
 const FAST_RETRIES = 5;
-/** Minimum connection lifetime (ms) before those attempts apply. A peer may close every connection immediately. */
+/**
+ * Minimum connection lifetime (ms) before those attempts apply. A peer may close every connection
+ * immediately.
+ */
 const STABLE_MS_MIN = 250;
-/** After more consecutive failures than this, a message from the peer no longer triggers an immediate attempt. */
+/**
+ * After more consecutive failures than this, a message from the peer no longer triggers an
+ * immediate attempt.
+ */
 const WAKE_FAILURES_MAX = 5;
 /**
- * Backoff for a peer on the same host. Attempts are cheap there, and a node with an empty disk waits only briefly for a
- * connection before it bootstraps a new cluster (`BOOTSTRAP_WAIT_LOOPBACK_MS`).
+ * Backoff for a peer on the same host. Attempts are cheap there, and a node with an empty disk
+ * waits only briefly for a connection before it bootstraps a new cluster
+ * (`BOOTSTRAP_WAIT_LOOPBACK_MS`).
  */
 const LOOPBACK_BACKOFF = new Backoff({ minMs: 100, maxMs: 200 });
 /**
- * Time after which an unreachable peer is logged as a warning, in milliseconds. A join or a restart takes less.
+ * Time after which an unreachable peer is logged as a warning, in milliseconds. A join or a restart
+ * takes less.
  */
 const WARN_AFTER_MS = 10_000;
-/** The same after an orderly shutdown. By default, the cluster then starts to replace the node's replicas. */
+/**
+ * The same after an orderly shutdown. By default, the cluster then starts to replace the node's
+ * replicas.
+ */
 export const WARN_AFTER_SHUTDOWN_MS = 60_000;
 /** Maximum number of calls that wait for a connection. `outgoingBytesMax` limits their size. */
 const MAX_WAITING_CALLS = 1024;
@@ -59,8 +74,8 @@ const MAX_WAITING_CALLS = 1024;
 /** Options of {@link Peers.send}. */
 export interface SendOptions {
   /**
-   * Whether to use the control connection while it is open. Such messages may be reordered or lost even if the main
-   * connection stays open. Default: false.
+   * Whether to use the control connection while it is open. Such messages may be reordered or lost
+   * even if the main connection stays open. Default: false.
    */
   readonly isControl?: boolean;
 }
@@ -73,7 +88,10 @@ export interface PeersOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   connectionTimeoutMs: number;
   /** Called when a peer, or another process at its address, rejects this node. */
   onRejected?: (nodeId: number, rejection: Rejection) => void;
-  /** Called, possibly repeatedly, when a peer's port is found closed. See {@link Peers.epochIfPortClosed}. */
+  /**
+   * Called, possibly repeatedly, when a peer's port is found closed. See
+   * {@link Peers.epochIfPortClosed}.
+   */
   onPeerPortClosed?: (nodeId: number) => void;
 }
 
@@ -107,7 +125,8 @@ export class Peers {
   /** Time of the last contact on each peer's incoming connection only. */
   readonly #lastInboundMs = new Map<number, number>();
   /**
-   * Offset of each peer's wall clock from the local monotonic clock. Changes of the local wall clock do not affect it.
+   * Offset of each peer's wall clock from the local monotonic clock. Changes of the local wall
+   * clock do not affect it.
    */
   readonly #wallOffsetsMs = new Map<number, number>();
   /** Peers that have an open incoming connection to this node. */
@@ -165,7 +184,10 @@ export class Peers {
     return this.#links.get(nodeId)?.hello;
   }
 
-  /** Records that the node's process is about to stop in an orderly way. That only lowers the level of log lines. */
+  /**
+   * Records that the node's process is about to stop in an orderly way. That only lowers the level
+   * of log lines.
+   */
   onShutdown(nodeId: number, nodeEpoch: string): void {
     const link = this.#links.get(nodeId);
     if (link !== undefined) link.shutdownEpoch = nodeEpoch;
@@ -181,7 +203,8 @@ export class Peers {
   }
 
   /**
-   * Resolves when the node is connected, changes its address or is removed. Resolves immediately for an unknown node.
+   * Resolves when the node is connected, changes its address or is removed. Resolves immediately
+   * for an unknown node.
    */
   connected(nodeId: number): Promise<void> {
     return this.#links.get(nodeId)?.connected ?? Promise.resolve();
@@ -193,9 +216,10 @@ export class Peers {
   }
 
   /**
-   * Calls a node and resolves with the response body, which the caller owns. `body` is copied before this returns.
-   * Calls to one node are sent in order. If there is no connection, a call waits for an attempt that is in progress,
-   * up to its timeout. During a backoff, it fails immediately.
+   * Calls a node and resolves with the response body, which the caller owns. `body` is copied
+   * before this returns. Calls to one node are sent in order. If there is no connection, a call
+   * waits for an attempt that is in progress, up to its timeout. During a backoff, it fails
+   * immediately.
    *
    * @throws {PeerUnavailableError | OverloadedError | CallTooLargeError} the request was not sent
    * @throws {CallTimeoutError | ConnectionLostError} the outcome is unknown
@@ -212,14 +236,17 @@ export class Peers {
     return Promise.reject(new PeerUnavailableError(`The address of node ${nodeId} is unknown.`));
   }
 
-  /** Sends a one-way message. Returns false if it was dropped because there is no connection or the queue is full. */
+  /**
+   * Sends a one-way message. Returns false if it was dropped because there is no connection or the
+   * queue is full.
+   */
   send(nodeId: number, method: number, body: Uint8Array, options?: SendOptions): boolean {
     return this.#links.get(nodeId)?.send(method, body, options) ?? false;
   }
 
   /**
-   * Calls the node at an address over a one-shot connection. Used for joining, before node ids are known. Fails like
-   * `call`, or with {HandshakeRejectedError} if either side rejects the other.
+   * Calls the node at an address over a one-shot connection. Used for joining, before node ids are
+   * known. Fails like `call`, or with {HandshakeRejectedError} if either side rejects the other.
    */
   async callAddress(
     address: Address,
@@ -269,9 +296,10 @@ export class Peers {
   }
 
   /**
-   * Records data from a node on its incoming connection. The address from the node's handshake takes precedence over
-   * the one in metadata, which may be stale. If metadata took precedence, each metadata update would restore the old
-   * addresses. After several nodes changed their addresses, they could then never register the new ones.
+   * Records data from a node on its incoming connection. The address from the node's handshake
+   * takes precedence over the one in metadata, which may be stale. If metadata took precedence,
+   * each metadata update would restore the old addresses. After several nodes changed their
+   * addresses, they could then never register the new ones.
    */
   onContact(nodeId: number, address?: Address): void {
     this.#recordContact(nodeId);
@@ -292,12 +320,13 @@ export class Peers {
   }
 
   /**
-   * Returns a node's epoch if its port is closed, or `null`. The port is closed if the host has closed the node's
-   * connections and refuses new ones. This suggests that the process has exited, but does not prove it.
+   * Returns a node's epoch if its port is closed, or `null`. The port is closed if the host has
+   * closed the node's connections and refuses new ones. This suggests that the process has exited,
+   * but does not prove it.
    *
-   * A refused connection counts only if this process was previously connected to the node, the attempt started after
-   * the last contact, and the node's incoming connection has closed too. A load balancer may refuse new connections to
-   * a healthy node.
+   * A refused connection counts only if this process was previously connected to the node, the
+   * attempt started after the last contact, and the node's incoming connection has closed too. A
+   * load balancer may refuse new connections to a healthy node.
    */
   epochIfPortClosed(nodeId: number): string | null {
     const link = this.#links.get(nodeId);
@@ -305,31 +334,36 @@ export class Peers {
     return link.refusedMs > this.lastContactMs(nodeId) ? link.hello.nodeEpoch : null;
   }
 
-  /** Starts a probe that checks whether the node's process exists. Returns `null` if its address is unknown. */
+  /**
+   * Starts a probe that checks whether the node's process exists. Returns `null` if its address is
+   * unknown.
+   */
   probe(nodeId: number, lifeMs: number): PortProbe | null {
     const address = this.addressOf(nodeId);
     return address === undefined ? null : new PortProbe(address, { ...this.#options, lifeMs });
   }
 
   /**
-   * Returns the local time of the last contact with the node on either connection, or −Infinity. Idle connections send
-   * a ping every 250 ms, so the last contact with a healthy node is at most that old.
+   * Returns the local time of the last contact with the node on either connection, or −Infinity.
+   * Idle connections send a ping every 250 ms, so the last contact with a healthy node is at most
+   * that old.
    */
   lastContactMs(nodeId: number): number {
     return this.#lastContactMs.get(nodeId) ?? -Infinity;
   }
 
   /**
-   * Returns the local time since which there has been no outgoing connection to the node. Returns Infinity if there is
-   * one, or if the address is unknown. The node may still have an incoming connection to this one.
+   * Returns the local time since which there has been no outgoing connection to the node. Returns
+   * Infinity if there is one, or if the address is unknown. The node may still have an incoming
+   * connection to this one.
    */
   disconnectedSinceMs(nodeId: number): number {
     return this.#links.get(nodeId)?.disconnectedSinceMs ?? Infinity;
   }
 
   /**
-   * Returns the local time of the last contact on the node's incoming connection, or −Infinity. There may have been
-   * later contact on the outgoing connection.
+   * Returns the local time of the last contact on the node's incoming connection, or −Infinity.
+   * There may have been later contact on the outgoing connection.
    */
   lastInboundMs(nodeId: number): number {
     return this.#lastInboundMs.get(nodeId) ?? -Infinity;
@@ -369,9 +403,9 @@ export class Peers {
 }
 
 /**
- * The outgoing connection to one peer. It connects immediately, and reconnects with exponential backoff until it is
- * closed. After a disconnect, it retries without backoff to detect a closed port. Calls wait in order during a
- * connection attempt, and fail immediately during a backoff.
+ * The outgoing connection to one peer. It connects immediately, and reconnects with exponential
+ * backoff until it is closed. After a disconnect, it retries without backoff to detect a closed
+ * port. Calls wait in order during a connection attempt, and fail immediately during a backoff.
  */
 class PeerLink {
   readonly nodeId: number;
@@ -397,8 +431,8 @@ class PeerLink {
   #cancelBackoff: AbortController | null = null;
   #lastError = "no connection attempt yet";
   /**
-   * The error that all calls share until the next attempt. Thousands of requests may wait for this peer, and capturing
-   * a stack trace for each would dominate their cost.
+   * The error that all calls share until the next attempt. Thousands of requests may wait for this
+   * peer, and capturing a stack trace for each would dominate their cost.
    */
   #rejection: PeerUnavailableError | null = null;
   /** The time at which the connection was lost. */
@@ -491,7 +525,10 @@ class PeerLink {
     }
   }
 
-  /** Whether a failed attempt is conclusive, so that the next one can back off. Also reports a closed port. */
+  /**
+   * Whether a failed attempt is conclusive, so that the next one can back off. Also reports a
+   * closed port.
+   */
   #isConclusive(error: unknown, attemptMs: number): boolean {
     const code = error instanceof NetworkError ? error.code : null;
     if (code !== "Refused") return code === "Timeout" || error instanceof HandshakeRejectedError;
@@ -587,11 +624,13 @@ class PeerLink {
   async #backOff(): Promise<void> {
     const { clock, random } = this.#options;
     const backoff = isLoopback(this.address.host) ? LOOPBACK_BACKOFF : CONNECT_BACKOFF;
-    // A closed connection does not count as a failure, and is followed by half of the initial backoff.
+    // A closed connection does not count as a failure, and is followed by half of the initial
+    // backoff.
     const backoffMs = backoff.delayMs(this.#failures, random);
     this.#cancelBackoff = new AbortController();
     const signal = AbortSignal.any([this.#cancelBackoff.signal, this.#stop.signal]);
-    // Every message from the peer cancels the backoff. After repeated failures, its first part cannot be cancelled.
+    // Every message from the peer cancels the backoff. After repeated failures, its first part
+    // cannot be cancelled.
     const firstMs = this.#failures > WAKE_FAILURES_MAX ? Math.min(backoffMs, backoff.minMs / 2) : 0;
     if (firstMs > 0) await sleep(clock, firstMs, this.#stop.signal).catch(() => {});
     await sleep(clock, backoffMs - firstMs, signal).catch(() => {});
@@ -604,8 +643,8 @@ class PeerLink {
     { memory, timeoutMs }: CallOptions,
   ): Promise<Uint8Array> {
     const { clock, maxBodyBytes = MAX_BODY_BYTES } = this.#options;
-    // The limit applies only while connecting. Once connected, the calls are about to be sent, and thousands of
-    // replication streams start at that time.
+    // The limit applies only while connecting. Once connected, the calls are about to be sent, and
+    // thousands of replication streams start at that time.
     const isFull = this.#waitingCalls >= MAX_WAITING_CALLS ||
       this.#waitingBytes + body.length > outgoingBytesMax(maxBodyBytes);
     if (isFull && this.#attempt !== null) {

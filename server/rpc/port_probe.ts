@@ -1,6 +1,7 @@
 /**
- * Checks whether the process of an unresponsive node still exists. The kernel accepts connections for a paused process
- * (SIGSTOP, swapping, a long GC pause), and closes them when the process exits.
+ * Checks whether the process of an unresponsive node still exists. The kernel accepts connections
+ * for a paused process (SIGSTOP, swapping, a long GC pause), and closes them when the process
+ * exits.
  *
  * @module
  */
@@ -9,14 +10,20 @@ import type { Address, Clock, Connection, Network, Timer } from "../../world/mod
 
 /** Timeout for the host to accept the connection, in milliseconds. */
 export const ACCEPT_MS = 100;
-/** If the timer is later than this (ms), the local process was paused and may have missed the result. */
+/**
+ * If the timer is later than this (ms), the local process was paused and may have missed the
+ * result.
+ */
 const LATE_MS = 20;
 /** Maximum number of waits when the timer is late. */
 const WAITS_MAX = 5;
 
 /** Holds one idle TCP connection to the node. */
 export class PortProbe {
-  /** `absent` if the connection was refused, closed or not accepted in time. In the last case it may become `open`. */
+  /**
+   * `absent` if the connection was refused, closed or not accepted in time. In the last case it may
+   * become `open`.
+   */
   state: "pending" | "open" | "absent" = "pending";
   readonly #clock: Clock;
   #timer: Timer | null = null;

@@ -1,9 +1,9 @@
 /**
- * Challenge-response authentication: two nodes prove that they have the same key without revealing it. Neither an
- * eavesdropper nor the peer learns anything that it could reuse to authenticate.
+ * Challenge-response authentication: two nodes prove that they have the same key without revealing
+ * it. Neither an eavesdropper nor the peer learns anything that it could reuse to authenticate.
  *
- * A proof is an HMAC-SHA-256 (RFC 2104) over the handshake transcript, which includes the nonces of both sides. It is
- * therefore valid for only one connection.
+ * A proof is an HMAC-SHA-256 (RFC 2104) over the handshake transcript, which includes the nonces of
+ * both sides. It is therefore valid for only one connection.
  *
  * @module
  */
@@ -52,13 +52,22 @@ export interface NodeKeys {
   readonly rotating?: RotatingSecret | undefined;
 }
 
-/** Lets a handshake update the side that has an older cluster secret (server/cluster/membership/node_secret.ts). */
+/**
+ * Lets a handshake update the side that has an older cluster secret
+ * (server/cluster/membership/node_secret.ts).
+ */
 export interface RotatingSecret {
   /** Number of rotations that this node has adopted. */
   readonly generation: number;
-  /** The latest rotation, or empty if there was none. It may be public, because only members can decrypt it. */
+  /**
+   * The latest rotation, or empty if there was none. It may be public, because only members can
+   * decrypt it.
+   */
   readonly rotation: Uint8Array;
-  /** Adopts a rotation if it is newer, is for this node, and comes from its cluster. Ignores all other bytes. */
+  /**
+   * Adopts a rotation if it is newer, is for this node, and comes from its cluster. Ignores all
+   * other bytes.
+   */
   learn(rotation: Uint8Array): void;
   /** Returns the keys of earlier secrets. ⛔ Use them only to authenticate a rejection. */
   retiredKeys(): readonly Uint8Array[];
@@ -72,7 +81,10 @@ export interface SecretSession {
   readonly transcript: readonly Uint8Array[];
 }
 
-/** The purpose of a proof. It provides domain separation, so that a proof cannot be reused for another purpose. */
+/**
+ * The purpose of a proof. It provides domain separation, so that a proof cannot be reused for
+ * another purpose.
+ */
 export type ProofPurpose =
   | "callee"
   | "caller"
@@ -85,8 +97,9 @@ export type ProofPurpose =
   | "welcome";
 
 /**
- * Computes a proof over the bodies of the handshake frames so far. For `caller` and `callee`, the result is not sent.
- * It is that side's MAC key for all traffic after the handshake (`authenticated_connection.ts`).
+ * Computes a proof over the bodies of the handshake frames so far. For `caller` and `callee`, the
+ * result is not sent. It is that side's MAC key for all traffic after the handshake
+ * (`authenticated_connection.ts`).
  */
 export function prove(
   key: Uint8Array,
@@ -105,7 +118,8 @@ export function isSameProof(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 /**
- * Returns the 16-byte ChaCha20-Poly1305 tag (RFC 8439) of an empty plaintext, with `bytes` as associated data.
+ * Returns the 16-byte ChaCha20-Poly1305 tag (RFC 8439) of an empty plaintext, with `bytes` as
+ * associated data.
  *
  * @param options `key` has 32 bytes. ⛔ `nonce` has 12 bytes, and must never repeat for a key.
  */

@@ -39,8 +39,8 @@ export const MAX_CALLS_HANDLED = 16 * 1024;
 /** While more than this many bytes of responses are queued, incoming requests are deferred. */
 const PAUSE_READING_BYTES = 8 * 1024 * 1024;
 /**
- * Size of deferred requests at which reading stops, even for heartbeats. It therefore exceeds the replication bytes
- * that one node has in flight to another (`STREAMED_BYTES_MAX`).
+ * Size of deferred requests at which reading stops, even for heartbeats. It therefore exceeds the
+ * replication bytes that one node has in flight to another (`STREAMED_BYTES_MAX`).
  */
 const DEFERRED_BYTES_MAX = 32 * 1024 * 1024;
 /** Approximate memory overhead of a deferred request, in bytes. */
@@ -54,12 +54,14 @@ const SEND_WALL_CLOCK_MS = 10_000;
 const EMPTY = new Uint8Array(0);
 
 /**
- * Handles one request or one-way message. It is called in order of arrival, without waiting for earlier requests.
- * ⚠ `body` is a view of the read buffer, valid until the handler returns or first awaits. Copy anything needed later.
- * To reject the request, throw an {@link RpcRejection}.
+ * Handles one request or one-way message. It is called in order of arrival, without waiting for
+ * earlier requests. ⚠ `body` is a view of the read buffer, valid until the handler returns or first
+ * awaits. Copy anything needed later. To reject the request, throw an {@link RpcRejection}.
  */
 export type Dispatch = (method: number, body: Uint8Array) => DispatchResult;
-/** A response body. It is copied before the next event loop turn, unless it is a {@link LargeBody}. */
+/**
+ * A response body. It is copied before the next event loop turn, unless it is a {@link LargeBody}.
+ */
 export type Reply = Uint8Array | LargeBody;
 /** The response body, or `undefined` for an empty one. */
 export type DispatchResult = Promise<Reply | void> | Reply | void;
@@ -70,7 +72,10 @@ interface Request {
   body: Uint8Array;
 }
 
-/** Allocates a buffer for a large response of the given size. The response is written to the start of the buffer. */
+/**
+ * Allocates a buffer for a large response of the given size. The response is written to the start
+ * of the buffer.
+ */
 export type ResponseMemory = (bytes: number) => Uint8Array;
 
 /** Options of one call. */
@@ -83,11 +88,17 @@ export interface CallOptions {
 /** Dependencies and callbacks of a connection. */
 export interface RpcConnectionOptions {
   clock: Clock;
-  /** The connection is closed after this time without any input. It must span several {@link IDLE_PING_MS}. */
+  /**
+   * The connection is closed after this time without any input. It must span several
+   * {@link IDLE_PING_MS}.
+   */
   connectionTimeoutMs: number;
   /** Absent on the calling side, where an incoming request is a protocol error. */
   dispatch?: Dispatch;
-  /** Maximum size of the responses that wait for queue capacity. Beyond it, all but small responses are dropped. */
+  /**
+   * Maximum size of the responses that wait for queue capacity. Beyond it, all but small responses
+   * are dropped.
+   */
   waitingBytesMax?: number | undefined;
   /** Called when any bytes arrive, or when the peer consumes responses while reading is paused. */
   onContact: () => void;
@@ -99,7 +110,9 @@ export interface RpcConnectionOptions {
   onHandlerFailed?: (error: unknown, method: number) => void;
 }
 
-/** One connection between two nodes, after the handshake. Call `start()` when its owner is ready. */
+/**
+ * One connection between two nodes, after the handshake. Call `start()` when its owner is ready.
+ */
 export class RpcConnection {
   readonly remote: string;
   readonly #connection: Connection;
@@ -157,7 +170,8 @@ export class RpcConnection {
   }
 
   /**
-   * Sends a request and resolves with the response body, which the caller owns. `body` is copied before this returns.
+   * Sends a request and resolves with the response body, which the caller owns. `body` is copied
+   * before this returns.
    *
    * @throws {PeerUnavailableError | OverloadedError | CallTooLargeError} the request was not sent
    * @throws {CallTimeoutError | ConnectionLostError} the outcome is unknown
@@ -185,7 +199,10 @@ export class RpcConnection {
     );
   }
 
-  /** Sends a one-way message. Returns false if it was dropped, for example because the queue is full. */
+  /**
+   * Sends a one-way message. Returns false if it was dropped, for example because the queue is
+   * full.
+   */
   send(method: number, body: Uint8Array): boolean {
     if (this.#isClosed || this.#sizeError(body)) return false;
     return this.#push(FrameKind.oneway, { method, callId: 0, body });
@@ -274,8 +291,9 @@ export class RpcConnection {
   }
 
   /**
-   * Whether to defer requests because the peer is not reading its responses. One-way messages and pings are never
-   * deferred. Otherwise a slow network would cost this node its lease while the Raft leader's clients read heavily.
+   * Whether to defer requests because the peer is not reading its responses. One-way messages and
+   * pings are never deferred. Otherwise a slow network would cost this node its lease while the
+   * Raft leader's clients read heavily.
    */
   get #shouldDefer(): boolean {
     if (this.#options.dispatch === undefined) return false;
@@ -370,12 +388,13 @@ export class RpcConnection {
   }
 
   /**
-   * If the queue is full, the response waits, because the peer's clients may legitimately request that much. Closing
-   * the connection instead would leave the outcome of all other calls unknown.
+   * If the queue is full, the response waits, because the peer's clients may legitimately request
+   * that much. Closing the connection instead would leave the outcome of all other calls unknown.
    *
-   * The waiting responses are bounded, because on a slow network calls time out and are retried while their responses
-   * still wait. Excess responses are dropped, as if the network had lost them. An error response would wrongly imply
-   * that the request had no effect, although a `GET` has already consumed its messages.
+   * The waiting responses are bounded, because on a slow network calls time out and are retried
+   * while their responses still wait. Excess responses are dropped, as if the network had lost
+   * them. An error response would wrongly imply that the request had no effect, although a `GET`
+   * has already consumed its messages.
    */
   #queueResponse(header: FrameHeader, body: Uint8Array): void {
     if (this.#queue.push(header, body)) return;
@@ -415,8 +434,8 @@ export class RpcConnection {
 
   #maybePing(): void {
     const nowMs = this.#options.clock.nowMs();
-    // After a local process pause, the input from that period is still unread. A late tick therefore does not
-    // indicate that the peer is down.
+    // After a local process pause, the input from that period is still unread. A late tick
+    // therefore does not indicate that the peer is down.
     const isLate = nowMs - this.#lastTickMs > 2 * IDLE_PING_MS;
     this.#lastTickMs = nowMs;
     const silentMs = nowMs - this.#lastContactMs;
@@ -444,8 +463,9 @@ interface PendingCall {
 }
 
 /**
- * The calls in flight on one connection. Assigns call ids, and enforces all deadlines with one timer. The timer is set
- * to the earliest deadline, so it fires about once per timeout period, not once per call.
+ * The calls in flight on one connection. Assigns call ids, and enforces all deadlines with one
+ * timer. The timer is set to the earliest deadline, so it fires about once per timeout period, not
+ * once per call.
  */
 class CallTable {
   readonly #clock: Clock;
@@ -482,8 +502,9 @@ class CallTable {
   }
 
   /**
-   * Returns the buffer for a large response that has started to arrive, or `null` if its call is no longer pending. If
-   * the call times out before the response is complete, the buffer must not be reused.
+   * Returns the buffer for a large response that has started to arrive, or `null` if its call is no
+   * longer pending. If the call times out before the response is complete, the buffer must not be
+   * reused.
    */
   memoryFor(callId: number, bytes: number): Uint8Array | null {
     const call = this.#pending.get(callId);
@@ -491,8 +512,8 @@ class CallTable {
   }
 
   /**
-   * Completes a call. Ignores an unknown call id, whose call has timed out. The body is copied, unless `isSeparate`
-   * indicates that it is in a buffer from {@link memoryFor}.
+   * Completes a call. Ignores an unknown call id, whose call has timed out. The body is copied,
+   * unless `isSeparate` indicates that it is in a buffer from {@link memoryFor}.
    */
   resolve(callId: number, body: Uint8Array, isSeparate: boolean): void {
     this.#take(callId)?.resolve(isSeparate ? body : copyShort(body));

@@ -24,9 +24,14 @@ import {
 } from "./handshake.ts";
 import { type DispatchResult, RpcConnection } from "./rpc_connection.ts";
 
-/** Maximum number of incoming inter-node connections. A main connection and its control connection count as one. */
+/**
+ * Maximum number of incoming inter-node connections. A main connection and its control connection
+ * count as one.
+ */
 const MAX_NODE_CONNECTIONS = 256;
-/** Maximum number of those connections that are still in the handshake or are one-shot connections. */
+/**
+ * Maximum number of those connections that are still in the handshake or are one-shot connections.
+ */
 export const MAX_PENDING_CONNECTIONS = 64;
 /** Timeout for a handshake, in milliseconds. */
 export const HANDSHAKE_TIMEOUT_MS = 5000;
@@ -34,7 +39,10 @@ export const HANDSHAKE_TIMEOUT_MS = 5000;
 export const FAILURES_LOGGED_MAX = 64;
 /** Minimum interval between resets of a full set of tracked failures, in milliseconds. */
 const FAILURES_RESET_MS = 60_000;
-/** Minimum interval between warnings about the connection limit (ms). A flood would otherwise repeat the warning. */
+/**
+ * Minimum interval between warnings about the connection limit (ms). A flood would otherwise repeat
+ * the warning.
+ */
 const FULL_LOG_MS = 60_000;
 
 /** The sender of a message. */
@@ -44,8 +52,9 @@ export interface Caller extends Hello {
 }
 
 /**
- * Handles a request or one-way message, in order of arrival on its connection. ⚠ `body` is valid until the handler
- * returns or first awaits. Copy anything needed later. To reject a request, throw `RpcRejection`.
+ * Handles a request or one-way message, in order of arrival on its connection. ⚠ `body` is valid
+ * until the handler returns or first awaits. Copy anything needed later. To reject a request, throw
+ * `RpcRejection`.
  */
 export type RpcHandler = (from: Caller, method: number, body: Uint8Array) => DispatchResult;
 
@@ -73,7 +82,10 @@ export interface RpcServerOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   onContact: (nodeId: number, address?: Address) => void;
   /** Called when a node's persistent connection closes and no newer one has replaced it. */
   onCallerDisconnected?: (nodeId: number) => void;
-  /** Called when a handler throws anything other than an `RpcRejection`. The node decides whether to continue. */
+  /**
+   * Called when a handler throws anything other than an `RpcRejection`. The node decides whether to
+   * continue.
+   */
   onHandlerFailed?: (error: unknown, method: number) => void;
 }
 
@@ -83,19 +95,24 @@ export class RpcServer {
   readonly #options: RpcServerOptions;
   readonly #listener: Listener;
   /**
-   * Connections that may be evicted for a new one. One-shot connections are included, because otherwise any host
-   * that may request to join could lock out all nodes.
+   * Connections that may be evicted for a new one. One-shot connections are included, because
+   * otherwise any host that may request to join could lock out all nodes.
    */
   readonly #pending = new PendingConnections(MAX_PENDING_CONNECTIONS);
   readonly #open = new Map<RpcConnection, Hello>();
-  /** The persistent connection of each node. A newer one replaces it, so that messages stay in order. */
+  /**
+   * The persistent connection of each node. A newer one replaces it, so that messages stay in
+   * order.
+   */
   readonly #streams = new Map<number, { nodeEpoch: string; rpc: RpcConnection }>();
   /**
-   * The control connection of each node. It ends with the main connection, so that only one process of a node can
-   * send Raft messages.
+   * The control connection of each node. It ends with the main connection, so that only one process
+   * of a node can send Raft messages.
    */
   readonly #controls = new Map<number, RpcConnection>();
-  /** Handshake failures since the last successful persistent connection. Each reason is logged once. */
+  /**
+   * Handshake failures since the last successful persistent connection. Each reason is logged once.
+   */
   readonly #failuresLogged = new Set<string>();
   /** The earliest time at which a full `#failuresLogged` may be cleared again. */
   #nextResetMs = 0;
@@ -143,8 +160,8 @@ export class RpcServer {
   }
 
   /**
-   * Returns whether a new connection can be accepted. At the limit, evicts a pending connection. If that was a real
-   * node's connection, the node reconnects.
+   * Returns whether a new connection can be accepted. At the limit, evicts a pending connection. If
+   * that was a real node's connection, the node reconnects.
    */
   #hasCapacity(connection: Connection): boolean {
     const isFull = this.#pending.isFull ||
@@ -192,7 +209,8 @@ export class RpcServer {
     const reason = error.message.replaceAll(remote, "");
     if (this.#failuresLogged.has(reason)) return;
     if (this.#failuresLogged.size >= FAILURES_LOGGED_MAX) {
-      // An attacker can produce any number of distinct failures, and would fill the disk with log lines.
+      // An attacker can produce any number of distinct failures, and would fill the disk with log
+      // lines.
       const nowMs = this.#options.clock.nowMs();
       if (nowMs < this.#nextResetMs) return;
       this.#nextResetMs = nowMs + FAILURES_RESET_MS;
@@ -201,7 +219,8 @@ export class RpcServer {
     this.#failuresLogged.add(reason);
     // A removed node keeps connecting while it stops, and may learn of its removal that way.
     const isRefused = error instanceof HandshakeRejectedError && !error.isExpected;
-    // During a join, members learn of the new node before it does and connect too early. That is expected.
+    // During a join, members learn of the new node before it does and connect too early. That is
+    // expected.
     const isTooEarly = isRefused && this.#options.self().clusterId === NO_CLUSTER;
     const level = isTooEarly ? "debug" : isRefused ? "warn" : "info";
     this.#options.logger.log(level, "inter-node handshake failed", {
@@ -215,8 +234,8 @@ export class RpcServer {
     const caller: Caller = { ...hello, remote: connection.remote };
     const isStream = hello.purpose === "stream";
     const onContact = () => {
-      // A node without a cluster may have a member's id after losing that member's disk. If it counted as contact,
-      // the member would appear alive and would never be replaced.
+      // A node without a cluster may have a member's id after losing that member's disk. If it
+      // counted as contact, the member would appear alive and would never be replaced.
       if (hello.clusterId === NO_CLUSTER) return;
       this.#options.onContact(
         hello.nodeId,
@@ -250,8 +269,9 @@ export class RpcServer {
       const older = this.#streams.get(hello.nodeId);
       this.#streams.set(hello.nodeId, { nodeEpoch: hello.nodeEpoch, rpc });
       older?.rpc.close(`Node ${hello.nodeId} opened a newer connection.`);
-      // Only persistent connections reset the set of logged failures. In a cluster without authentication, any host
-      // could alternate one-shot connections with failures, and fill the disk with log lines.
+      // Only persistent connections reset the set of logged failures. In a cluster without
+      // authentication, any host could alternate one-shot connections with failures, and fill the
+      // disk with log lines.
       this.#failuresLogged.clear();
     } else if (hello.purpose === "control") {
       this.#controls.get(hello.nodeId)?.close(`Node ${hello.nodeId} opened a newer connection.`);

@@ -31,7 +31,10 @@ const soon = { timeoutMs: 5000 };
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-/** Runs a test with two nodes, on the real and the simulated network. Node 1 has the address of node 2. */
+/**
+ * Runs a test with two nodes, on the real and the simulated network. Node 1 has the address of
+ * node 2.
+ */
 function testBoth(
   name: string,
   options: () => TestNodeOptions,
@@ -54,7 +57,10 @@ function testBoth(
   }
 }
 
-/** Like `testBoth`, but waits for the connection, because the first attempts may time out on a busy host. */
+/**
+ * Like `testBoth`, but waits for the connection, because the first attempts may time out on a busy
+ * host.
+ */
 function testConnected(...[name, options, test]: Parameters<typeof testBoth>): void {
   testBoth(name, options, async (world, nodes) => {
     await world.until(() => nodes[0].peers.isConnected(2));

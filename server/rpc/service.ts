@@ -1,9 +1,10 @@
 /**
- * Defines RPCs between nodes. A component declares a service and serves it in the same file. The service's methods are
- * also its client stubs.
+ * Defines RPCs between nodes. A component declares a service and serves it in the same file. The
+ * service's methods are also its client stubs.
  *
- * A method's id is a hash of `service.method`, so there is no central list of ids. The dispatcher detects collisions at
- * startup. The names are part of the protocol: an older node treats a renamed method as unknown.
+ * A method's id is a hash of `service.method`, so there is no central list of ids. The dispatcher
+ * detects collisions at startup. The names are part of the protocol: an older node treats a renamed
+ * method as unknown.
  *
  * @example
  * ```ts
@@ -43,9 +44,15 @@ export interface MethodOptions<Request, Response> {
   readonly timeoutMs?: number;
   /** Whether a call may be retried if its response is lost. Default: false. */
   readonly isIdempotent?: boolean;
-  /** ⛔ The non-members that may call the method, even unauthenticated. Default: none. See `dispatcher.ts`. */
+  /**
+   * ⛔ The non-members that may call the method, even unauthenticated. Default: none. See
+   * `dispatcher.ts`.
+   */
   readonly allowedNonMembers?: "all" | "withoutCluster";
-  /** Whether an authenticated node of this cluster may call it over a one-shot connection. Default: false. */
+  /**
+   * Whether an authenticated node of this cluster may call it over a one-shot connection. Default:
+   * false.
+   */
   readonly allowsOneShot?: boolean;
 }
 
@@ -82,8 +89,9 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
   }
 
   /**
-   * Calls another node. The request is encoded and copied before this returns. Never throws synchronously. Rejects like
-   * `Peers.call`, or with a `RejectedError` if the node does not support the method.
+   * Calls another node. The request is encoded and copied before this returns. Never throws
+   * synchronously. Rejects like `Peers.call`, or with a `RejectedError` if the node does not
+   * support the method.
    */
   call(
     peers: Pick<Peers, "call">,
@@ -161,8 +169,8 @@ export function defineService<Declared extends Record<string, (name: string) => 
 }
 
 /**
- * One handler for each method of a service. Handlers are called in order of arrival, without waiting for earlier ones.
- * Their errors reach the caller with the error code (`common/errors.ts`).
+ * One handler for each method of a service. Handlers are called in order of arrival, without
+ * waiting for earlier ones. Their errors reach the caller with the error code (`common/errors.ts`).
  */
 export type Handlers<Service> = {
   readonly [Name in keyof Service]: Service[Name] extends Method<infer Request, infer Response>

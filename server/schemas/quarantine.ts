@@ -1,5 +1,6 @@
 /**
- * Keeps the inputs that have crashed the sandbox away from it. Each crash delays all of the node's conversions.
+ * Keeps the inputs that have crashed the sandbox away from it. Each crash delays all of the node's
+ * conversions.
  *
  * @module
  */
@@ -8,7 +9,10 @@ import { sha256Of } from "../../world/mod.ts";
 
 /** Time after the last crash at which a quarantine ends, in milliseconds. */
 const QUARANTINE_MS = 60_000;
-/** Number of crashes that affect only their own input. Each further one halves the size of the accepted inputs. */
+/**
+ * Number of crashes that affect only their own input. Each further one halves the size of the
+ * accepted inputs.
+ */
 const ISOLATED_CRASHES_MAX = 6;
 
 /** The crashes of one schema in one topic. `SchemaCodec` owns it. */
@@ -22,7 +26,10 @@ export class Quarantine {
   #crashes = 0;
   #inputBytesMax = Infinity;
 
-  /** Returns the first inputs, as far as they may be converted together. There are none if the first is rejected. */
+  /**
+   * Returns the first inputs, as far as they may be converted together. There are none if the first
+   * is rejected.
+   */
   admit(inputs: readonly Uint8Array[]): readonly Uint8Array[] {
     const batch = this.#suspects > 0 ? inputs.slice(0, 1) : inputs;
     this.#suspects = Math.max(0, this.#suspects - 1);

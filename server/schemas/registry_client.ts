@@ -1,6 +1,7 @@
 /**
- * Fetches schemas from a registry with Confluent's API. ⛔ It requests only paths below the configured URL, and its
- * errors quote nothing from a response but the status, because clients receive them.
+ * Fetches schemas from a registry with Confluent's API. ⛔ It requests only paths below the
+ * configured URL, and its errors quote nothing from a response but the status, because clients
+ * receive them.
  *
  * @module
  */
@@ -19,7 +20,10 @@ const LOOKUPS_MAX = 8;
 /** Maximum size of the cache: entries, and characters of schemas. */
 const ENTRIES_MAX = 2000;
 const CACHE_CHARS_MAX = 4 * 1024 * 1024;
-/** Time for which a schema is cached by its id, in milliseconds. Ids change only if the registry is replaced. */
+/**
+ * Time for which a schema is cached by its id, in milliseconds. Ids change only if the registry is
+ * replaced.
+ */
 const ID_MS = 600_000;
 /** The same for a subject's version, and for a failure. */
 const VERSION_MS = 1000;
@@ -57,8 +61,8 @@ interface Entry {
 }
 
 /**
- * Owns the cache of schemas. Lookups throw `InvalidSettingError` for an unknown or unusable schema, and
- * `UnavailableError` if a retry may help.
+ * Owns the cache of schemas. Lookups throw `InvalidSettingError` for an unknown or unusable schema,
+ * and `UnavailableError` if a retry may help.
  */
 export class RegistryClient {
   readonly #access: RegistryAccess;
@@ -150,7 +154,8 @@ export class RegistryClient {
         if (seen.add(name).size > REFERENCES_MAX) {
           throw new InvalidSettingError(`the schema has more than ${REFERENCES_MAX} references`);
         }
-        // Messages outlive their subjects. Version -1 is the latest, which must not be a deleted one.
+        // Messages outlive their subjects. Version -1 is the latest, which must not be a deleted
+        // one.
         const query = version.version > 0 ? "?deleted=true" : "";
         const { schema: text } = await visit(versionPath(version) + query);
         references.push({ name, text });

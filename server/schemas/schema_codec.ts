@@ -27,15 +27,24 @@ const BATCH_BYTES = 64 * 1024;
 const BATCH_INPUTS_MAX = 1000;
 /** Total length of results after which {@link SchemaCodec.decode} returns, in characters. */
 const DECODED_CHARS = 1024 * 1024;
-/** Maximum size of the messages that one call encodes, in bytes. A schema's defaults can make them much larger. */
+/**
+ * Maximum size of the messages that one call encodes, in bytes. A schema's defaults can make them
+ * much larger.
+ */
 const ENCODED_BYTES_MAX = 4 * 1024 * 1024;
 const QUARANTINED_MAX = 1000;
-/** Time for which it is cached whether a subject exists, in milliseconds, and the maximum number of subjects. */
+/**
+ * Time for which it is cached whether a subject exists, in milliseconds, and the maximum number of
+ * subjects.
+ */
 const SUBJECT_MS = 10_000;
 const SUBJECTS_MAX = 2000;
 /** Number of bytes that hold the message indexes of any real Protobuf payload. */
 const INDEXES_BYTES = 32;
-/** Maximum number of batches that wait for the sandbox. Their requests hold memory that other clients need. */
+/**
+ * Maximum number of batches that wait for the sandbox. Their requests hold memory that other
+ * clients need.
+ */
 const WAITING_MAX = 64;
 const PARTS = ["key", "value"] as const;
 
@@ -75,7 +84,10 @@ interface Job {
   readonly payload: Uint8Array;
 }
 
-/** Owns the node's registry client and the queue for its sandbox. HTTP routes call it, after authorization. */
+/**
+ * Owns the node's registry client and the queue for its sandbox. HTTP routes call it, after
+ * authorization.
+ */
 export class SchemaCodec {
   readonly registry: RegistryClient;
   readonly #world: SchemaWorld;
@@ -97,7 +109,10 @@ export class SchemaCodec {
     return unframe(message, "value") !== null || unframe(message, "key") !== null;
   }
 
-  /** Decodes the first messages, at least one. A failure is part of the result. @throws {UnavailableError} under overload. */
+  /**
+   * Decodes the first messages, at least one. A failure is part of the result.
+   * @throws {UnavailableError} under overload.
+   */
   async decode(
     messages: readonly Content[],
     { signal, topic }: { topic: string; signal: AbortSignal },
@@ -212,8 +227,8 @@ export class SchemaCodec {
   }
 
   /**
-   * Encodes a key with the schema of the message `like`, or with the latest one of `TOPIC-key`. Returns `null` if there
-   * is no such schema.
+   * Encodes a key with the schema of the message `like`, or with the latest one of `TOPIC-key`.
+   * Returns `null` if there is no such schema.
    *
    * @throws {InvalidSettingError | UnavailableError} as {@link encode} does.
    */
@@ -257,7 +272,10 @@ export class SchemaCodec {
     return exists;
   }
 
-  /** Completes and removes the first jobs of one schema, at least one. Returns the length of their JSON. */
+  /**
+   * Completes and removes the first jobs of one schema, at least one. Returns the length of their
+   * JSON.
+   */
   async #decodeFirst(
     jobs: Job[],
     scope: Pick<Conversion, "mayHaveWindow" | "topic">,

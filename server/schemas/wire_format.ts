@@ -1,6 +1,6 @@
 /**
- * Confluent's wire format. The schema's id precedes the payload, or is in the header `__key_schema_id` or
- * `__value_schema_id`.
+ * Confluent's wire format. The schema's id precedes the payload, or is in the header
+ * `__key_schema_id` or `__value_schema_id`.
  *
  * | bytes | content |
  * | --- | --- |
@@ -30,7 +30,10 @@ export interface Content extends Readonly<Record<Part, Uint8Array | null>> {
   readonly headers: readonly { readonly name: string; readonly value: Uint8Array | null }[];
 }
 
-/** Returns the schema id and the payload, with any message indexes. Returns `null` if the part has no id. */
+/**
+ * Returns the schema id and the payload, with any message indexes. Returns `null` if the part has
+ * no id.
+ */
 export function unframe(message: Content, part: Part): { id: string; payload: Uint8Array } | null {
   const bytes = message[part];
   if (bytes === null) return null;
@@ -57,7 +60,10 @@ function hasIdHeader(message: Content, part: Part): boolean {
   return message.headers.some(({ name }) => name === HEADERS[part]);
 }
 
-/** Whether the part may be a plain 64-bit number, or one with a window. From 2^24 on, those begin like a schema id. */
+/**
+ * Whether the part may be a plain 64-bit number, or one with a window. From 2^24 on, those begin
+ * like a schema id.
+ */
 export function mayBeLong(message: Content, part: Part): boolean {
   const bytes = message[part];
   if (bytes === null || hasIdHeader(message, part)) return false;
@@ -72,7 +78,9 @@ export function mayBeBinaryKey(message: Content): boolean {
   return BINARY_KEY_LENGTHS.includes(message.key?.length ?? 0) && !hasIdHeader(message, "key");
 }
 
-/** Returns a key with another payload, in the form of the message's key. That must have a schema id. */
+/**
+ * Returns a key with another payload, in the form of the message's key. That must have a schema id.
+ */
 export function keyLike(message: Content, payload: Uint8Array): Uint8Array {
   const key = message.key!;
   // It is negative if a header has the message indexes.
@@ -82,7 +90,10 @@ export function keyLike(message: Content, payload: Uint8Array): Uint8Array {
     : concatBytes([key.subarray(0, headBytes), payload]);
 }
 
-/** Replaces a part with the id and the payload. It drops the part's header, which readers would prefer. */
+/**
+ * Replaces a part with the id and the payload. It drops the part's header, which readers would
+ * prefer.
+ */
 export function frame<Message extends Content>(
   message: Message,
   part: Part,

@@ -46,7 +46,9 @@ export interface ServicesDeps extends NodeComponents {
   events?: SegmentEvents | undefined;
 }
 
-/** Each component receives these fields, and declares the ones that it uses in its own `…Deps` type. */
+/**
+ * Each component receives these fields, and declares the ones that it uses in its own `…Deps` type.
+ */
 export interface Base extends ServicesDeps, Omit<BaseContext, "isOpen"> {
   readonly settings: NodeSettings;
   readonly isLost: (node: number) => boolean;

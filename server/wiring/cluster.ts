@@ -49,7 +49,8 @@ export function wireCluster(base: Base, deps: ClusterDeps): ClusterLayer {
   const topology = () => placer.topology();
   const availableNodes = () => liveness.availableNodes();
   const balanceAfterMs = settings.get("balanceAfterMs");
-  // Repair uses `isLive`, not `availableNodes`. A stopping node accepts no new replicas, but may be the only source.
+  // Repair uses `isLive`, not `availableNodes`. A stopping node accepts no new replicas, but may be
+  // the only source.
   const repair = new Repair({
     ...base,
     link,

@@ -13,7 +13,10 @@ import type { SchemaWorld } from "../schemas/mod.ts";
 
 /** The injected environment of a node, with optional extensions. */
 export interface NodeWorld extends World, BucketWorld {
-  /** The Unix socket in the data directory. It acts as the first client listener, without TLS. The node closes it. */
+  /**
+   * The Unix socket in the data directory. It acts as the first client listener, without TLS. The
+   * node closes it.
+   */
   ownerListener?: Listener;
   /** Receives segment events (replication/segment/segment_events.ts). */
   segmentEvents?: SegmentEvents;
@@ -21,16 +24,23 @@ export interface NodeWorld extends World, BucketWorld {
   auditLogger?: Logger;
   /** Starts a log cleaner thread. By default the cleaner runs on the node's thread. */
   startCleaner?: () => CleanerThread;
-  /** Measures the data file system. If absent, or if it returns `null`, the node assumes enough free space. */
+  /**
+   * Measures the data file system. If absent, or if it returns `null`, the node assumes enough free
+   * space.
+   */
   volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
   /**
-   * Called before the node bootstraps a cluster, once all other nodes in `--join` have reported that they have none. It
-   * may restore a backup to the disk, or throw to prevent the start. `hasCluster` asks the nodes again.
+   * Called before the node bootstraps a cluster, once all other nodes in `--join` have reported
+   * that they have none. It may restore a backup to the disk, or throw to prevent the start.
+   * `hasCluster` asks the nodes again.
    */
   beforeBootstrap?: (hasCluster: () => Promise<boolean>) => Promise<void>;
   /** Temporary files for idle groups and transactional ids. By default they are in memory. */
   scratch?: Scratch;
-  /** Reads a small file with credentials for another system. Its errors omit the path and the content. */
+  /**
+   * Reads a small file with credentials for another system. Its errors omit the path and the
+   * content.
+   */
   readConfigFile?: (path: string) => Promise<string>;
   /** Sends requests to other systems, such as identity providers. */
   http?: HttpClient;

@@ -1,9 +1,10 @@
 /**
- * The two mirrored files of one cold list. The cold list is the on-disk index of sealed logs, which keeps their
- * metadata out of checkpoints. See `layout/cold_record.ts` for the format.
+ * The two mirrored files of one cold list. The cold list is the on-disk index of sealed logs, which
+ * keeps their metadata out of checkpoints. See `layout/cold_record.ts` for the format.
  *
- * Every read checks both copies and returns the record from a valid one. The list therefore survives any corruption
- * that does not affect the same record in both copies, and the scrub detects corruption in either copy.
+ * Every read checks both copies and returns the record from a valid one. The list therefore
+ * survives any corruption that does not affect the same record in both copies, and the scrub
+ * detects corruption in either copy.
  *
  * @module
  */
@@ -39,7 +40,10 @@ const SCAN_BYTES = 1 << 20;
 /** The generation and valid length of a list. */
 type ColdListEnd = Omit<ColdListImage, "live">;
 
-/** Returns the record at an offset, or `null` if both copies are corrupt. ⚠ The view is valid until the next call. */
+/**
+ * Returns the record at an offset, or `null` if both copies are corrupt. ⚠ The view is valid until
+ * the next call.
+ */
 export type ColdCursor = (offset: number) => Promise<Uint8Array | null>;
 
 /** Cold records that are appended with one sync. */
@@ -67,14 +71,19 @@ export class ColdBatch {
 /** One generation of the cold list. Owns its open files. */
 export class ColdList {
   readonly key: ColdKey;
-  /** Number of bytes and records that are durable in both copies. Any data beyond them is ignored. */
+  /**
+   * Number of bytes and records that are durable in both copies. Any data beyond them is ignored.
+   */
   lengthBytes: number;
   records: number;
   /** File names of the copies that are missing or contain a corrupt record. */
   readonly damaged: Set<string> = new Set();
   /** The copies that exist. */
   readonly files: DiskFile[] = [];
-  /** Whether a read failed with an I/O error. The affected records appear corrupt, but a later read may succeed. */
+  /**
+   * Whether a read failed with an I/O error. The affected records appear corrupt, but a later read
+   * may succeed.
+   */
   hasReadError = false;
   readonly #disk: ReadableDisk;
   readonly #loads = new Set<Promise<unknown>>();
@@ -100,7 +109,10 @@ export class ColdList {
     );
   }
 
-  /** Creates an empty list. Its directory entries are durable after the first append. @throws {DiskError} */
+  /**
+   * Creates an empty list. Its directory entries are durable after the first append.
+   * @throws {DiskError}
+   */
   static create(
     disk: Disk,
     { generation, key }: { generation: number; key: FrameKey },

@@ -1,16 +1,19 @@
 /**
- * Moves the metadata (the *image*) of sealed logs from the checkpoint to the cold list, a separate index on disk
- * (docs/internals/cold-logs.md). A log is *cold* if its image is in that list, and *warm* otherwise.
+ * Moves the metadata (the *image*) of sealed logs from the checkpoint to the cold list, a separate
+ * index on disk (docs/internals/cold-logs.md). A log is *cold* if its image is in that list, and
+ * *warm* otherwise.
  *
- * A cold record is just another encoding of a log's image. A checkpoint has one live bit per record, and recovery
- * treats a live record like an image in the checkpoint, so the journal's rules also apply to cold logs. A deletion is a
- * journal record plus a cleared bit, and needs no space in the list. A truncation, a trim or corruption makes a log
- * warm again: checkpoints then contain its image.
+ * A cold record is just another encoding of a log's image. A checkpoint has one live bit per
+ * record, and recovery treats a live record like an image in the checkpoint, so the journal's rules
+ * also apply to cold logs. A deletion is a journal record plus a cleared bit, and needs no space in
+ * the list. A truncation, a trim or corruption makes a log warm again: checkpoints then contain its
+ * image.
  *
- * If a record is corrupt in both copies, its log reports corruption, and the owner deletes and replaces the log. The
- * next rewrite of the list reclaims the log's space (`lost_space.ts`).
+ * If a record is corrupt in both copies, its log reports corruption, and the owner deletes and
+ * replaces the log. The next rewrite of the list reclaims the log's space (`lost_space.ts`).
  *
- * The list is modified only as the first step of writing a checkpoint, so modifications never run concurrently.
+ * The list is modified only as the first step of writing a checkpoint, so modifications never run
+ * concurrently.
  *
  * @module
  */
@@ -36,11 +39,17 @@ import { ColdBatch, ColdList } from "./cold_list.ts";
 import { LoadedExtents } from "./loaded_extents.ts";
 import { LostSpace } from "./lost_space.ts";
 
-/** Target size of the records that are appended with one sync, in bytes. The main thread encodes them. */
+/**
+ * Target size of the records that are appended with one sync, in bytes. The main thread encodes
+ * them.
+ */
 const BATCH_BYTES = 1 << 20;
 /** Backoff after a failed rewrite, in milliseconds. Each attempt may copy hundreds of megabytes. */
 const REWRITE_RETRY_MS = 60_000;
-/** A gap at the end of a file counts as small if it is at most the file size divided by this (2 MiB per GiB). */
+/**
+ * A gap at the end of a file counts as small if it is at most the file size divided by this (2 MiB
+ * per GiB).
+ */
 const FILE_END_DIVISOR = 512;
 /** Number of checkpoints on disk. */
 const CHECKPOINTS = 2;
@@ -52,7 +61,10 @@ interface Retired {
   readonly release: () => void | Promise<void>;
 }
 
-/** Owns the cold list, and tracks which logs are warm, sealed or cold. Called by the store and its checkpoints. */
+/**
+ * Owns the cold list, and tracks which logs are warm, sealed or cold. Called by the store and its
+ * checkpoints.
+ */
 export class ColdLogs implements ColdStorage {
   /** See `LogStore.observeColdList()`. */
   onWrite: ((writing: Promise<void>) => void) | null = null;
@@ -70,7 +82,10 @@ export class ColdLogs implements ColdStorage {
   #liveBytes = 0;
   /** See `ColdListImage.live`. Allocated with spare capacity. */
   #live = new Uint8Array(0);
-  /** Number of deleted logs with an unreadable record, and how many of them had their space located and freed. */
+  /**
+   * Number of deleted logs with an unreadable record, and how many of them had their space located
+   * and freed.
+   */
   readonly #losses = { total: 0, found: 0, freed: 0 };
   /** `null` until a log has become cold. */
   #list: ColdList | null = null;
@@ -102,7 +117,10 @@ export class ColdLogs implements ColdStorage {
     return this.hasSealed || this.#retired.length > 0 || this.#isDamaged || this.#hasFailed;
   }
 
-  /** The list's state for a checkpoint. ⛔ `live` is a view, so it reflects logs that become warm during encoding. */
+  /**
+   * The list's state for a checkpoint. ⛔ `live` is a view, so it reflects logs that become warm
+   * during encoding.
+   */
   get image(): ColdListImage | undefined {
     if (this.#list === null) return undefined;
     const { key: { generation }, lengthBytes, records } = this.#list;
@@ -115,7 +133,10 @@ export class ColdLogs implements ColdStorage {
     else this.#registerCold(log, log.cold);
   }
 
-  /** Opens the list that recovery used. Must be called before the first checkpoint. @throws {DiskError} */
+  /**
+   * Opens the list that recovery used. Must be called before the first checkpoint.
+   * @throws {DiskError}
+   */
   async begin(
     found: { list: ColdListImage | undefined; damaged: readonly string[]; isClean: boolean },
   ): Promise<void> {
@@ -135,8 +156,8 @@ export class ColdLogs implements ColdStorage {
         file,
       });
     }
-    // ⛔ Drop the cached pages, as for data files. After a lost write, the kernel may also lose the next write to the
-    // same location.
+    // ⛔ Drop the cached pages, as for data files. After a lost write, the kernel may also lose the
+    // next write to the same location.
     if (!found.isClean) await disk.reload(list.files);
   }
 
@@ -163,7 +184,10 @@ export class ColdLogs implements ColdStorage {
     }
   }
 
-  /** ⛔ Call before modifying a log, with its extents loaded. Otherwise checkpoints would reference a stale record. */
+  /**
+   * ⛔ Call before modifying a log, with its extents loaded. Otherwise checkpoints would reference a
+   * stale record.
+   */
   makeWarm(log: LogState): void {
     assert(!log.isUnloaded || log.isClosed, "a log becomes warm only with its extents loaded");
     if (log.cold !== null) {
@@ -186,7 +210,8 @@ export class ColdLogs implements ColdStorage {
 
   /** Loads a cold log that is being deleted, so that its space can be freed. Never rejects. */
   async loadDeletedCold(log: LogState): Promise<void> {
-    // Clear the bit immediately, because the next checkpoint may contain a new log with the same name.
+    // Clear the bit immediately, because the next checkpoint may contain a new log with the same
+    // name.
     this.#setLive(log.cold!, false);
     try {
       await this.withExtents(log, () => Promise.resolve(this.makeWarm(log)));
@@ -268,12 +293,17 @@ export class ColdLogs implements ColdStorage {
     return this.#live.subarray(0, length);
   }
 
-  /** Records a failure without failing the checkpoint, which then contains the log images itself. */
+  /**
+   * Records a failure without failing the checkpoint, which then contains the log images itself.
+   */
   async #recordOutcome(writing: Promise<void>): Promise<void> {
     this.#hasFailed = await writing.then(() => false, () => true);
   }
 
-  /** ⛔ Calls `release` only after both checkpoints have been rewritten, because recovery may use either. */
+  /**
+   * ⛔ Calls `release` only after both checkpoints have been rewritten, because recovery may use
+   * either.
+   */
   #retire(release: Retired["release"]): void {
     this.#retired.push({ until: this.#checkpoints + CHECKPOINTS, release });
   }
@@ -332,7 +362,8 @@ export class ColdLogs implements ColdStorage {
   #isReady(log: LogState): boolean {
     if (!this.#sealed.has(log) || log.damaged.length > 0) return false;
     if (log.extentsSyncedPosition !== log.endPosition) return false;
-    // ⛔ The log must be unchanged since the checkpoint mark. Otherwise replay would add its newer extents twice.
+    // ⛔ The log must be unchanged since the checkpoint mark. Otherwise replay would add its newer
+    // extents twice.
     if (!this.#store.mark.isUnchanged(log)) return false;
     // The eraser skips cold logs, so it must have finished with these extents.
     return log.extents.every((extent) => {
@@ -342,8 +373,8 @@ export class ColdLogs implements ColdStorage {
   }
 
   /**
-   * Releases the unused end of the last extent, and merges small gaps into the preceding extents. Otherwise each extent
-   * would leave a free range in memory that is too small for almost any log.
+   * Releases the unused end of the last extent, and merges small gaps into the preceding extents.
+   * Otherwise each extent would leave a free range in memory that is too small for almost any log.
    */
   #fitExtents(log: LogState): void {
     const { files } = this.#store;
@@ -477,7 +508,10 @@ function encodedLog(log: LogState): Uint8Array {
   return out.view;
 }
 
-/** Returns the length of the free range after an extent if it is small relative to the extent or file, otherwise 0. */
+/**
+ * Returns the length of the free range after an extent if it is small relative to the extent or
+ * file, otherwise 0.
+ */
 function smallGapAfter(extent: Extent): number {
   const { file, length, start } = extent.range;
   const end = start + length;

@@ -139,7 +139,10 @@ class Bench {
     this.drive.flipBit(CHECKPOINT_NAMES[a! > b! ? 0 : 1], 20, 0);
   }
 
-  /** Runs passes until `isDone` returns true after a checkpoint, and kills the process at that point. */
+  /**
+   * Runs passes until `isDone` returns true after a checkpoint, and kills the process at that
+   * point.
+   */
   async killAfterCheckpoint(isDone: () => boolean): Promise<void> {
     const killed = Promise.withResolvers<boolean>();
     this.afterCheckpoint = () => {
@@ -303,7 +306,8 @@ Deno.test("A log that gains an extent after the checkpoint mark stays in that ch
   await bench.append("b", 3, 60);
   assert.equal(bench.log("b").extents.length, 0, "only the journal has its records");
   bench.log("b").seal();
-  // The checkpoint mark triggers the move, and these syncs make the moved records durable immediately.
+  // The checkpoint mark triggers the move, and these syncs make the moved records durable
+  // immediately.
   let isSyncing = true;
   void (async () => {
     while (isSyncing) await bench.store.create(`${bench.clock.nowMs()}`).sync();

@@ -1,7 +1,8 @@
 /**
- * Reads the cold logs of a checkpoint for recovery and verification. Cold logs are sealed logs whose metadata is in a
- * separate index, the cold list. The list is scanned once. For each log, only the image without extents and the space
- * that the extents occupy are retained in memory. docs/internals/cold-logs.md defines rule CL3.
+ * Reads the cold logs of a checkpoint for recovery and verification. Cold logs are sealed logs
+ * whose metadata is in a separate index, the cold list. The list is scanned once. For each log,
+ * only the image without extents and the space that the extents occupy are retained in memory.
+ * docs/internals/cold-logs.md defines rule CL3.
  *
  * @module
  */
@@ -25,7 +26,10 @@ import {
 } from "../layout/mod.ts";
 import { ColdList } from "./cold_list.ts";
 
-/** Maximum number of logs that recovery may drop: one block of records. More would suggest mismatched files. */
+/**
+ * Maximum number of logs that recovery may drop: one block of records. More would suggest
+ * mismatched files.
+ */
 const DROPPED_LOGS_MAX = BLOCK_BYTES / COLD_RECORD_ALIGN_BYTES;
 
 /** The contents of the cold list that one checkpoint references. */
@@ -65,8 +69,8 @@ export class FoundColdLogs {
   }
 
   /**
-   * ⛔ CL3. Recovery drops a log whose cold record is unreadable, and reuses its space. This check therefore throws
-   * unless the loss is certain to be permanent.
+   * ⛔ CL3. Recovery drops a log whose cold record is unreadable, and reuses its space. This check
+   * therefore throws unless the loss is certain to be permanent.
    *
    * @throws {MissingFileError | CorruptColdListError}
    */
@@ -75,7 +79,10 @@ export class FoundColdLogs {
     if (this.lost.length > (this.#isFullyRead ? DROPPED_LOGS_MAX : 0)) throw this.lost[0];
   }
 
-  /** Loads the extents of each log, which makes it warm. @throws {CorruptColdListError | DiskError} */
+  /**
+   * Loads the extents of each log, which makes it warm.
+   * @throws {CorruptColdListError | DiskError}
+   */
   async makeWarm(logs: readonly LogImage[], onLoaded?: (log: LogImage) => void): Promise<void> {
     if (logs.length === 0) return;
     await this.#withList(async (list) => {

@@ -1,6 +1,7 @@
 /**
- * An LRU cache of the extents of cold logs, bounded by `coldExtentsMax`. A cold log is a sealed log whose extent list
- * is stored on disk, and is loaded only when it is needed (docs/internals/cold-logs.md).
+ * An LRU cache of the extents of cold logs, bounded by `coldExtentsMax`. A cold log is a sealed log
+ * whose extent list is stored on disk, and is loaded only when it is needed
+ * (docs/internals/cold-logs.md).
  *
  * @module
  */
@@ -28,8 +29,9 @@ export class LoadedExtents {
   }
 
   /**
-   * Ensures that a cold log's extents are loaded. Returns a promise only if they must be read from disk.
-   * ⛔ Increment `log.users` first, and decrement it only when the extents are no longer needed.
+   * Ensures that a cold log's extents are loaded. Returns a promise only if they must be read from
+   * disk. ⛔ Increment `log.users` first, and decrement it only when the extents are no longer
+   * needed.
    */
   load(log: LogState): Promise<void> | undefined {
     assert(log.users > 0, "a log is pinned before its extents are loaded");
@@ -45,7 +47,10 @@ export class LoadedExtents {
     return loading;
   }
 
-  /** Marks a loaded cold log as recently used. May evict any log that has no read or change in flight. */
+  /**
+   * Marks a loaded cold log as recently used. May evict any log that has no read or change in
+   * flight.
+   */
   add(log: LogState): void {
     this.remove(log);
     // Add 1, so that empty logs also count toward the limit.

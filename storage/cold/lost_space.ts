@@ -1,6 +1,7 @@
 /**
- * Finds the space of deleted cold logs whose records in the cold list are unreadable (docs/internals/cold-logs.md).
- * That space is the part of all cold logs' space that no readable record references.
+ * Finds the space of deleted cold logs whose records in the cold list are unreadable
+ * (docs/internals/cold-logs.md). That space is the part of all cold logs' space that no readable
+ * record references.
  *
  * @module
  */
@@ -13,7 +14,10 @@ import {
   FreeSpace,
 } from "../layout/mod.ts";
 
-/** The state of one search, which `ColdLogs` runs during a rewrite. No log may become cold during the search. */
+/**
+ * The state of one search, which `ColdLogs` runs during a rewrite. No log may become cold during
+ * the search.
+ */
 export class LostSpace {
   readonly #files: DataFiles;
   /** Cold space that no record has referenced so far, by file number. */
@@ -30,14 +34,20 @@ export class LostSpace {
     }
   }
 
-  /** ⛔ Must be called with the record of every log that is still cold. Otherwise its extents would be overwritten. */
+  /**
+   * ⛔ Must be called with the record of every log that is still cold. Otherwise its extents would
+   * be overwritten.
+   */
   keep(body: Uint8Array): void {
     decodeLogWithoutExtents(body, (fileNumber, start, sizeBytes) => {
       this.#unreferenced.get(fileNumber)!.remove(start, start + alignExtent(sizeBytes));
     });
   }
 
-  /** Removes the lost ranges from the cold space and returns them. ⛔ Excludes logs that have since become warm. */
+  /**
+   * Removes the lost ranges from the cold space and returns them. ⛔ Excludes logs that have since
+   * become warm.
+   */
   take(): ByteRange[] {
     return [...this.#unreferenced].flatMap(([number, space]) => {
       const file = this.#files.get(number);

@@ -1,6 +1,7 @@
 /**
- * CRC-32C (Castagnoli, RFC 3720 appendix B.4), the checksum of everything that Walrus writes to disk. This is the
- * fallback implementation. When the native shim is available, its faster function is injected instead.
+ * CRC-32C (Castagnoli, RFC 3720 appendix B.4), the checksum of everything that Walrus writes to
+ * disk. This is the fallback implementation. When the native shim is available, its faster function
+ * is injected instead.
  *
  * @module
  */
@@ -8,7 +9,8 @@
 import { assert, wrapU32 } from "../../world/mod.ts";
 
 /**
- * Returns the CRC of `bytes[start, end)` as an unsigned 32-bit integer. `seed` is 0, or the CRC of the preceding bytes.
+ * Returns the CRC of `bytes[start, end)` as an unsigned 32-bit integer. `seed` is 0, or the CRC of
+ * the preceding bytes.
  */
 export type Crc32c = (bytes: Uint8Array, start: number, end: number, seed: number) => number;
 
@@ -17,7 +19,10 @@ const POLYNOMIAL = 0x82f63b78;
 /** Number of bytes processed per step (slicing-by-8). */
 const SLICES = 8;
 
-/** Builds the lookup tables. Table k, at [256 k, 256 (k + 1)), holds the CRC of a byte followed by k zero bytes. */
+/**
+ * Builds the lookup tables. Table k, at [256 k, 256 (k + 1)), holds the CRC of a byte followed by k
+ * zero bytes.
+ */
 function makeTables(): Int32Array {
   const tables = new Int32Array(SLICES * 256);
   for (let value = 0; value < 256; value++) {
@@ -67,9 +72,13 @@ export function crc32cByTables(
   return wrapU32(~crc);
 }
 
-/** Returns the checksum of two concatenated byte ranges, given the checksum of each and the length of the second. */
+/**
+ * Returns the checksum of two concatenated byte ranges, given the checksum of each and the length
+ * of the second.
+ */
 export function joinCrc32c(first: number, second: number, secondBytes: number): number {
-  // Each byte of the second range multiplies the first checksum by x^8. The highest bit represents x^0.
+  // Each byte of the second range multiplies the first checksum by x^8. The highest bit represents
+  // x^0.
   for (let power = 0x00800000; secondBytes > 0; secondBytes = Math.floor(secondBytes / 2)) {
     if (secondBytes % 2 === 1) first = productOf(first, power);
     power = productOf(power, power);
@@ -78,8 +87,9 @@ export function joinCrc32c(first: number, second: number, secondBytes: number): 
 }
 
 /**
- * Returns the index of the one bit whose flip explains `difference`, the XOR of the actual and the expected CRC, or
- * `null` if there is none. ⚠ Other damage yields an index with a probability of `8 * lengthBytes / 2 ** 32`.
+ * Returns the index of the one bit whose flip explains `difference`, the XOR of the actual and the
+ * expected CRC, or `null` if there is none. ⚠ Other damage yields an index with a probability of
+ * `8 * lengthBytes / 2 ** 32`.
  */
 export function findFlippedBit(difference: number, lengthBytes: number): number | null {
   let effect = 1;

@@ -32,7 +32,10 @@ function crc32cNaively(bytes: Uint8Array, start: number, end: number, seed: numb
   return ~crc >>> 0;
 }
 
-/** These lengths cover every loop: bytes, words, short lanes (3 × 192), long lanes (3 × 2048) and folding. */
+/**
+ * These lengths cover every loop: bytes, words, short lanes (3 × 192), long lanes (3 × 2048) and
+ * folding.
+ */
 const BYTES = fc.uint8Array({ maxLength: 64 });
 const LONG = fc.tuple(fc.integer({ min: 0, max: 20_000 }), fc.integer()).map(([length, seed]) => {
   const bytes = new Uint8Array(length);

@@ -18,7 +18,10 @@ export class LogExistsError extends Error {
   override readonly name = "LogExistsError";
 }
 
-/** An earlier sync failed or an invariant was violated. The store rejects all appends until it is restarted. */
+/**
+ * An earlier sync failed or an invariant was violated. The store rejects all appends until it is
+ * restarted.
+ */
 export class StoreFailedError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "StoreFailedError";
@@ -28,8 +31,8 @@ const DISK_ADVICE =
   "Check the disk, then restart the process; acknowledged data will be recovered from disk.";
 const LOST_FILES_ADVICE = "Stop the process, restore the files, and start it again.";
 /**
- * Returns the operator advice for an unusable data directory. ⛔ Never advise deleting or emptying the directory,
- * because it may be the last copy of the data.
+ * Returns the operator advice for an unusable data directory. ⛔ Never advise deleting or emptying
+ * the directory, because it may be the last copy of the data.
  */
 export function preserveDirectoryAdvice(
   nodeId?: number,
@@ -55,8 +58,9 @@ export function storeFailure(cause: unknown): StoreFailedError {
 }
 
 /**
- * There is not enough free space for this append. No acknowledged data is lost, and appends succeed again once space
- * is available. If the process is killed before then, the rejected records may still be on disk.
+ * There is not enough free space for this append. No acknowledged data is lost, and appends succeed
+ * again once space is available. If the process is killed before then, the rejected records may
+ * still be on disk.
  */
 export class DiskFullError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
@@ -69,7 +73,10 @@ export class TooLargeError extends Error {
   override readonly name = "TooLargeError";
 }
 
-/** A string contains an unpaired surrogate. UTF-8 cannot encode it, so it would not be read back unchanged. */
+/**
+ * A string contains an unpaired surrogate. UTF-8 cannot encode it, so it would not be read back
+ * unchanged.
+ */
 export class IllFormedTextError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "IllFormedTextError";
@@ -85,7 +92,10 @@ export class OutOfRangeError extends Error {
 export class CorruptionError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "CorruptionError";
-  /** Takes the log name, the first unreadable position, and the file and byte offset of the corrupt frame. */
+  /**
+   * Takes the log name, the first unreadable position, and the file and byte offset of the corrupt
+   * frame.
+   */
   constructor(
     readonly log: string,
     readonly position: number,
@@ -100,8 +110,8 @@ export class CorruptionError extends Error {
 }
 
 /**
- * The journal is corrupt, and later records depend on the lost ones. The store cannot determine which log owns which
- * space, so it refuses to open and modifies nothing.
+ * The journal is corrupt, and later records depend on the lost ones. The store cannot determine
+ * which log owns which space, so it refuses to open and modifies nothing.
  */
 export class CorruptJournalError extends CorruptionError {
   /** Takes the journal position, and the file and byte offset of the corrupt frame. */
@@ -134,8 +144,9 @@ export class CorruptColdListError extends CorruptionError {
 const LISTED_FILES_MAX = 3;
 
 /**
- * Files in the data directory are missing, truncated or replaced. Their disk may not be mounted yet, so the store
- * refuses to open and modifies nothing. No data is lost if the files are restored.
+ * Files in the data directory are missing, truncated or replaced. Their disk may not be mounted
+ * yet, so the store refuses to open and modifies nothing. No data is lost if the files are
+ * restored.
  */
 export class MissingFileError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
@@ -169,18 +180,27 @@ export class UnstableDiskError extends Error {
   }
 }
 
-/** The directory is locked by another process, has a newer format, or is not a Walrus data directory. */
+/**
+ * The directory is locked by another process, has a newer format, or is not a Walrus data
+ * directory.
+ */
 export class ForeignDirectoryError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "ForeignDirectoryError";
 }
 
-/** The directory is too damaged for a start. It is thrown, or is the `cause` of a more specific error. */
+/**
+ * The directory is too damaged for a start. It is thrown, or is the `cause` of a more specific
+ * error.
+ */
 export class UnusableDirectoryError extends ForeignDirectoryError {
   /** False if both checkpoints are lost, which `walrus restore --from-dir` needs. */
   readonly isRestorable: boolean;
 
-  /** @param problem The message without its advice, which depends on whether the cluster has other nodes. */
+  /**
+   * @param problem The message without its advice, which depends on whether the cluster has other
+   * nodes.
+   */
   constructor(
     readonly problem: string,
     { isRestorable = true, nodeId, ...options }: ErrorOptions & {

@@ -1,6 +1,6 @@
 /**
- * Foundations of the storage engine: its interfaces (`types.ts`), errors, record encoding (`record_batch.ts`) and the
- * checksum. Uses only `world/`.
+ * Foundations of the storage engine: its interfaces (`types.ts`), errors, record encoding
+ * (`record_batch.ts`) and the checksum. Uses only `world/`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Log records encoded back to back in one buffer. The same encoding is used between sockets, logs, disks and replicas,
- * so nothing is allocated per record.
+ * Log records encoded back to back in one buffer. The same encoding is used between sockets, logs,
+ * disks and replicas, so nothing is allocated per record.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -16,16 +16,18 @@
  * | 0 1 | `batch` | message count (4), maximum timestamp so far (8), then a Kafka record batch |
  * | 0 1 | `blank` | like `batch`, with the count's highest bit set: a gap record, which has offsets but no messages |
  *
- * A gap record either ends after the timestamp, or wraps a Kafka batch that only Kafka clients can interpret.
- * ⛔ Every offset must belong to a record. Recovery expects each frame to start at exactly the next offset, so it would
- * treat everything after an unrecorded gap as a torn write and truncate it.
+ * A gap record either ends after the timestamp, or wraps a Kafka batch that only Kafka clients can
+ * interpret. ⛔ Every offset must belong to a record. Recovery expects each frame to start at
+ * exactly the next offset, so it would treat everything after an unrecorded gap as a torn write and
+ * truncate it.
  *
- * Timestamps are signed milliseconds since the Unix epoch. Each record stores the segment's maximum timestamp up to and
- * including itself. That value never decreases, which allows a binary search by time.
+ * Timestamps are signed milliseconds since the Unix epoch. Each record stores the segment's maximum
+ * timestamp up to and including itself. That value never decreases, which allows a binary search by
+ * time.
  *
- * **Positions and offsets count messages, not records**: a `batch` occupies one of each per message.
- * A record is never split, so a position may fall inside a record. Use {@link splitRecords} to advance by `n`
- * positions.
+ * **Positions and offsets count messages, not records**: a `batch` occupies one of each per
+ * message. A record is never split, so a position may fall inside a record. Use
+ * {@link splitRecords} to advance by `n` positions.
  *
  * @module
  */
@@ -47,8 +49,8 @@ export const RECORD_HEADER_BYTES = 4;
 /** Maximum number of messages in a record. */
 export const BATCH_MESSAGES_MAX: number = 2 ** 19;
 /**
- * Maximum number of positions in a frame or journal record. ⛔ Their count fields have 32 bits, and no size limit
- * implies this one: 128 KiB of gap records can span 2^32 positions.
+ * Maximum number of positions in a frame or journal record. ⛔ Their count fields have 32 bits, and
+ * no size limit implies this one: 128 KiB of gap records can span 2^32 positions.
  */
 export const FRAME_POSITIONS_MAX: number = 2 ** 31;
 const LENGTH_MASK = 0x3fffffff;
@@ -101,7 +103,10 @@ export interface BatchPrefix {
 export class RecordBatchBuilder implements RecordBatch {
   #buffer: Uint8Array;
   #view: DataView;
-  /** The last view returned by `bytes`. It is cached, because successive batches often have the same length. */
+  /**
+   * The last view returned by `bytes`. It is cached, because successive batches often have the same
+   * length.
+   */
   #bytes: Uint8Array | null = null;
   #length = 0;
   #count = 0;
@@ -161,7 +166,8 @@ export class RecordBatchBuilder implements RecordBatch {
    * Appends a copy of a Kafka batch.
    *
    * @param batch.messages Number of messages, from 1 to {@link BATCH_MESSAGES_MAX}.
-   * @param batch.isBlank Write a gap record, which occupies `messages` offsets. `source` may then be empty.
+   * @param batch.isBlank Write a gap record, which occupies `messages` offsets. `source` may then
+   * be empty.
    * @param batch.timestampMs The segment's maximum timestamp up to and including this batch.
    */
   addBatch(source: Uint8Array, batch: BatchPrefix): void {
@@ -170,7 +176,10 @@ export class RecordBatchBuilder implements RecordBatch {
     this.endBatch(at + source.length, batch);
   }
 
-  /** Reserves space for a batch that the caller writes in place, and returns its start index in {@link buffer}. */
+  /**
+   * Reserves space for a batch that the caller writes in place, and returns its start index in
+   * {@link buffer}.
+   */
   beginBatch(lengthBytesMax: number): number {
     const at = this.#length + RECORD_HEADER_BYTES + BATCH_PREFIX_BYTES;
     const next = at + lengthBytesMax;
@@ -245,7 +254,10 @@ export function batchOf(
   return { bytes, count, entryCount };
 }
 
-/** Iterates over encoded records without allocating: `while (reader.next()) use(reader.start, reader.end)`. */
+/**
+ * Iterates over encoded records without allocating:
+ * `while (reader.next()) use(reader.start, reader.end)`.
+ */
 export class RecordReader {
   readonly bytes: Uint8Array;
   /** Index of the current record's header in `bytes`. */
@@ -258,7 +270,10 @@ export class RecordReader {
   isBatch = false;
   /** Whether the current record is a gap record, which has offsets but no messages. */
   isBlank = false;
-  /** Number of positions in the current record: the message count of a batch or gap record, otherwise 1. */
+  /**
+   * Number of positions in the current record: the message count of a batch or gap record,
+   * otherwise 1.
+   */
   positions = 0;
 
   /** Avoids a `DataView`, which costs more to create than reading a small batch. */
@@ -266,7 +281,10 @@ export class RecordReader {
     this.bytes = bytes;
   }
 
-  /** Advances to the next record, or returns false at the end. The bytes must already have been validated. */
+  /**
+   * Advances to the next record, or returns false at the end. The bytes must already have been
+   * validated.
+   */
   next(): boolean {
     const at = this.end;
     if (at === this.bytes.length) return false;
@@ -296,7 +314,10 @@ export class RecordReader {
     return this.isControl ? 0 : this.positions;
   }
 
-  /** The segment's maximum timestamp up to the end of this batch or gap record. -1 for other records. */
+  /**
+   * The segment's maximum timestamp up to the end of this batch or gap record. -1 for other
+   * records.
+   */
   get largestTimestampMs(): number {
     if (!this.isBatch && !this.isBlank) return NO_TIMESTAMP;
     const at = this.start - TIMESTAMP_BYTES;
@@ -332,7 +353,9 @@ export interface RecordCounts {
   payloadBytes: number;
 }
 
-/** Counts encoded records. Returns `null` if a header is invalid or the last record is incomplete. */
+/**
+ * Counts encoded records. Returns `null` if a header is invalid or the last record is incomplete.
+ */
 export function countRecords(bytes: Uint8Array): RecordCounts | null {
   let at = 0;
   let count = 0;
@@ -358,7 +381,10 @@ export function countRecords(bytes: Uint8Array): RecordCounts | null {
   return { count, entryCount, payloadBytes };
 }
 
-/** Decodes a batch, gap or control record at `at` in unverified bytes. Returns `null` if there can be none. */
+/**
+ * Decodes a batch, gap or control record at `at` in unverified bytes. Returns `null` if there can
+ * be none.
+ */
 export function peekRecord(
   bytes: Uint8Array,
   at: number,
@@ -381,7 +407,10 @@ export function hasMessages({ bytes, entryCount }: RecordBatch): boolean {
   return false;
 }
 
-/** Returns the payload size of a batch, or `null` if its bytes are malformed or do not match its counts. */
+/**
+ * Returns the payload size of a batch, or `null` if its bytes are malformed or do not match its
+ * counts.
+ */
 export function payloadBytesOf({ bytes, count, entryCount }: RecordBatch): number | null {
   const counted = countRecords(bytes);
   const isValid = counted?.count === count && counted.entryCount === entryCount;

@@ -8,8 +8,8 @@ import type { LatencyHistogram } from "./latency_buckets.ts";
 import type { RecordBatch } from "./record_batch.ts";
 
 /**
- * Controls when an append resolves. `each`: after an fsync that covers it. `{ ms }`: after the write, with an fsync at
- * least every `ms` milliseconds. `none`: after the write.
+ * Controls when an append resolves. `each`: after an fsync that covers it. `{ ms }`: after the
+ * write, with an fsync at least every `ms` milliseconds. `none`: after the write.
  */
 export type FsyncPolicy = "each" | "none" | { ms: number };
 
@@ -21,39 +21,52 @@ export interface ReadResult extends RecordBatch {
   readonly firstOffset: number;
   /** With `wholeFrames`: whether the result ends inside a multi-frame append. */
   readonly isContinued: boolean;
-  /** Whether the read stopped before any limit because the next records are elsewhere on disk and need another read. */
+  /**
+   * Whether the read stopped before any limit because the next records are elsewhere on disk and
+   * need another read.
+   */
   readonly isCutShort?: boolean;
 }
 
-/** Limits of a read. A read returns at least one record if there is any, even if it exceeds `maxBytes`. */
+/**
+ * Limits of a read. A read returns at least one record if there is any, even if it exceeds
+ * `maxBytes`.
+ */
 export interface ReadLimits {
   maxBytes: number;
   /** Maximum number of positions. */
   maxRecords?: number;
   /**
-   * Return only complete frames, except at `maxRecords` or the end of the log. The result then ends on an append
-   * boundary, unless `isContinued` is set. The first frame is returned even if it exceeds `maxBytes`.
+   * Return only complete frames, except at `maxRecords` or the end of the log. The result then ends
+   * on an append boundary, unless `isContinued` is set. The first frame is returned even if it
+   * exceeds `maxBytes`.
    */
   wholeFrames?: boolean;
   /**
-   * A buffer that the read may use; the result may be a view of it. Large allocations are expensive, because the kernel
-   * zeroes and reclaims the pages each time.
+   * A buffer that the read may use; the result may be a view of it. Large allocations are
+   * expensive, because the kernel zeroes and reclaims the pages each time.
    */
   window?: Uint8Array;
   /**
-   * Treat unreadable sectors as corrupt, and add them to the log's `damage`. For callers that repair the log and have
-   * confirmed that the I/O error is persistent.
+   * Treat unreadable sectors as corrupt, and add them to the log's `damage`. For callers that
+   * repair the log and have confirmed that the I/O error is persistent.
    */
   treatsLostAsCorrupt?: boolean;
 }
 
-/** Reads from a data file until `into` is full or the file ends, and returns the number of bytes read. */
+/**
+ * Reads from a data file until `into` is full or the file ends, and returns the number of bytes
+ * read.
+ */
 export type ReadFile = (
   name: string,
   range: { fileOffset: number; into: Uint8Array },
 ) => Promise<number>;
 
-/** The location of consecutive records within one extent. Plain data, so that any thread can call `readFrames()`. */
+/**
+ * The location of consecutive records within one extent. Plain data, so that any thread can call
+ * `readFrames()`.
+ */
 export interface LocatedFrames {
   /** The range of positions, `[from, to)`. */
   readonly from: number;
@@ -63,7 +76,10 @@ export interface LocatedFrames {
   readonly fileName: string;
   /** File offset of the extent. */
   readonly start: number;
-  /** A frame that starts at or before `from`, and its location in the extent. No frame ends after `endLocation`. */
+  /**
+   * A frame that starts at or before `from`, and its location in the extent. No frame ends after
+   * `endLocation`.
+   */
   readonly at: { position: number; offset: number; payload: number };
   readonly location: number;
   readonly endLocation: number;
@@ -76,22 +92,26 @@ export interface LocatedFrames {
 
 /**
  * Receives the outcome of an append, at any layer from the log to a client session. It is either
- * `Promise.withResolvers()` or an object that avoids the promise. Exactly one method is called, once, and only after
- * the append call has returned.
+ * `Promise.withResolvers()` or an object that avoids the promise. Exactly one method is called,
+ * once, and only after the append call has returned.
  *
- * A log calls `resolve` synchronously within a commit cycle, in append order. `resolve` may append again, but must
- * not throw. The log calls `reject` after it has rolled back the records.
+ * A log calls `resolve` synchronously within a commit cycle, in append order. `resolve` may append
+ * again, but must not throw. The log calls `reject` after it has rolled back the records.
  */
 export interface AppendWaiter {
-  /** Called once the batch meets the log's durability mode. For a log, `first` is the position of its first record. */
+  /**
+   * Called once the batch meets the log's durability mode. For a log, `first` is the position of
+   * its first record.
+   */
   resolve(first: number): void;
   reject(error: unknown): void;
 }
 
 /**
- * A named log. *Positions* count messages and control records; *offsets* count only messages. Both start at 0 and are
- * contiguous. `startPosition ≤ durablePosition ≤ endPosition`. A batch is one record with many messages, and is never
- * split: a truncation or trim inside a batch is rounded down to its start.
+ * A named log. *Positions* count messages and control records; *offsets* count only messages. Both
+ * start at 0 and are contiguous. `startPosition ≤ durablePosition ≤ endPosition`. A batch is one
+ * record with many messages, and is never split: a truncation or trim inside a batch is rounded
+ * down to its start.
  */
 export interface Log {
   readonly name: string;
@@ -103,7 +123,9 @@ export interface Log {
   /** One past the last accepted record. `append` advances it synchronously, before any I/O. */
   readonly endPosition: number;
   readonly endOffset: number;
-  /** One past the last record that is synced to disk. For modes other than `each`, see {@link sync}. */
+  /**
+   * One past the last record that is synced to disk. For modes other than `each`, see {@link sync}.
+   */
   readonly durablePosition: number;
   readonly durableOffset: number;
   /** Payload bytes between start and end. Used for reporting and limits. */
@@ -111,66 +133,73 @@ export interface Log {
   /** Ranges that are unreadable because of corrupt frames. Empty in a healthy log. */
   readonly damage: readonly CorruptRange[];
   /**
-   * False if acknowledged records may be missing: after corruption was detected, or after an unclean shutdown in a mode
-   * other than `each` (unless the boot id shows that only the process crashed). See "uncertain replica" in
-   * docs/internals/failover.md.
+   * False if acknowledged records may be missing: after corruption was detected, or after an
+   * unclean shutdown in a mode other than `each` (unless the boot id shows that only the process
+   * crashed). See "uncertain replica" in docs/internals/failover.md.
    */
   readonly certain: boolean;
   /** See {@link seal}. */
   readonly isSealed: boolean;
 
   /**
-   * Appends the batch atomically. Resolves with the position of its first record once the batch meets the log's
-   * durability mode. The call copies the bytes and advances `endPosition` before it returns. Records are stored, and
-   * promises resolve, in call order.
+   * Appends the batch atomically. Resolves with the position of its first record once the batch
+   * meets the log's durability mode. The call copies the bytes and advances `endPosition` before it
+   * returns. Records are stored, and promises resolve, in call order.
    *
-   * This method applies no backpressure. Check `LogStore.backlogged` first, and wait for `LogStore.drained()`.
+   * This method applies no backpressure. Check `LogStore.backlogged` first, and wait for
+   * `LogStore.drained()`.
    *
-   * @throws {LogClosedError | StoreFailedError | DiskFullError | TooLargeError} as rejections. When the disk is full,
-   * all of this log's appends that are not yet durable are also rejected, and `endPosition` is rolled back to
-   * `durablePosition`.
+   * @throws {LogClosedError | StoreFailedError | DiskFullError | TooLargeError} as rejections. When
+   * the disk is full, all of this log's appends that are not yet durable are also rejected, and
+   * `endPosition` is rolled back to `durablePosition`.
    */
   append(batch: RecordBatch): Promise<number>;
-  /** Like {@link append}, but without allocating a promise. For callers that append to thousands of logs. */
+  /**
+   * Like {@link append}, but without allocating a promise. For callers that append to thousands of
+   * logs.
+   */
   appendFor(waiter: AppendWaiter, batch: RecordBatch): void;
   /**
-   * Reads written records of all kinds, starting at `position`. An unresolved append may or may not be included, so
-   * callers must limit reads to committed records.
+   * Reads written records of all kinds, starting at `position`. An unresolved append may or may not
+   * be included, so callers must limit reads to committed records.
    *
    * @throws {OutOfRangeError | CorruptionError}
    */
   read(position: number, limits: ReadLimits): Promise<ReadResult>;
   /**
-   * Like {@link read}, and at the same cost, but starts at a message offset, which must already be written. The
-   * position of that message is `firstPosition + (offset - firstOffset)`.
+   * Like {@link read}, and at the same cost, but starts at a message offset, which must already be
+   * written. The position of that message is `firstPosition + (offset - firstOffset)`.
    *
    * @throws {OutOfRangeError | CorruptionError}
    */
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult>;
   /**
-   * Returns all written records from a message offset on, if they are in memory and within `maxBytes`. Otherwise returns
-   * `null`, and the caller must use {@link readFromOffset}.
+   * Returns all written records from a message offset on, if they are in memory and within
+   * `maxBytes`. Otherwise returns `null`, and the caller must use {@link readFromOffset}.
    */
   readTail(offset: number, limits: TailLimits): ReadResult | null;
   /**
-   * Locates the records from `from` up to `to` or the end of their extent. Returns `null` if the records are not in an
-   * extent yet, in which case the caller must use `read`.
+   * Locates the records from `from` up to `to` or the end of their extent. Returns `null` if the
+   * records are not in an extent yet, in which case the caller must use `read`.
    *
    * @throws {OutOfRangeError | CorruptionError}
    */
   locate(from: number, to: number): Promise<LocatedFrames | null>;
   /**
-   * Returns the last control record, or `null` if there is none. Owners that persist state in control records use it to
-   * recover that state. It costs one read, because the store tracks the last frame that contains a control record.
+   * Returns the last control record, or `null` if there is none. Owners that persist state in
+   * control records use it to recover that state. It costs one read, because the store tracks the
+   * last frame that contains a control record.
    *
-   * @param options With `skipsCorrupt`, returns the last control record of an intact frame instead of throwing.
+   * @param options With `skipsCorrupt`, returns the last control record of an intact frame instead
+   * of throwing.
    */
   lastControl(
     options?: { skipsCorrupt: boolean },
   ): Promise<{ position: number; payload: Uint8Array } | null>;
 
   /**
-   * Returns the unverified bytes of a corrupt range, for a caller whose records have checksums of their own.
+   * Returns the unverified bytes of a corrupt range, for a caller whose records have checksums of
+   * their own.
    *
    * @param position The start of a range in {@link damage}.
    * @throws {OutOfRangeError} if there is no such range.
@@ -183,16 +212,18 @@ export interface Log {
   /** Resolves when all records accepted so far are synced, regardless of the durability mode. */
   sync(): Promise<void>;
   /**
-   * Like `sync`, but also waits until the records are in the log's extents. Until then, reads may be served from the
-   * in-memory copy of journaled records. ⛔ Call it before verifying a log that replaces other data.
+   * Like `sync`, but also waits until the records are in the log's extents. Until then, reads may
+   * be served from the in-memory copy of journaled records. ⛔ Call it before verifying a log that
+   * replaces other data.
    *
    * @throws {DiskFullError | LogClosedError | StoreFailedError}
    */
   syncToExtents(): Promise<void>;
   /**
-   * Marks the log as complete. Appends then fail with `LogClosedError` until `truncateTail` removes records. During
-   * later calls of `LogStore.erase`, the store frees the log's unused space and moves the log to the cold list.
-   * ⚠ The seal is persistent only after that move. After a restart, call this again if `isSealed` is false.
+   * Marks the log as complete. Appends then fail with `LogClosedError` until `truncateTail` removes
+   * records. During later calls of `LogStore.erase`, the store frees the log's unused space and
+   * moves the log to the cold list. ⚠ The seal is persistent only after that move. After a restart,
+   * call this again if `isSealed` is false.
    */
   seal(): void;
 }
@@ -211,11 +242,17 @@ export interface CorruptBytes {
   readonly first: { readonly position: number; readonly offset: number };
   /** Where the log continues. */
   readonly next: { readonly position: number; readonly offset: number };
-  /** Everything after the first frame's header. Empty if the bytes are gone, or belong to another log. */
+  /**
+   * Everything after the first frame's header. Empty if the bytes are gone, or belong to another
+   * log.
+   */
   readonly bytes: Uint8Array;
   /** Whether a block of the range has failed with an I/O error in this read. */
   readonly isUnreadable: boolean;
-  /** What that header claims: the CRC-32C of the first `bodyBytes` bytes, continued from `seed`, is `checksum`. */
+  /**
+   * What that header claims: the CRC-32C of the first `bodyBytes` bytes, continued from `seed`, is
+   * `checksum`.
+   */
   readonly frame: { readonly bodyBytes: number; readonly seed: number; readonly checksum: number };
 }
 
@@ -223,11 +260,15 @@ export interface CorruptBytes {
 export interface RecoveryReport {
   /** Whether the previous process shut down cleanly. */
   clean: boolean;
-  /** Whether the shutdown was unclean and the host may also have stopped, so that unsynced records may be lost. */
+  /**
+   * Whether the shutdown was unclean and the host may also have stopped, so that unsynced records
+   * may be lost.
+   */
   powerMayHaveFailed: boolean;
   /**
-   * Whether recovery knows where the synced records ended, so that it has reported every loss of them. False after a
-   * power loss in a busy store, and after a crash without a valid commit record.
+   * Whether recovery knows where the synced records ended, so that it has reported every loss of
+   * them. False after a power loss in a busy store, and after a crash without a valid commit
+   * record.
    */
   areEndsProven: boolean;
   /** The default durability of the previous process, which may differ from the current one. */
@@ -235,7 +276,10 @@ export interface RecoveryReport {
   logs: number;
   bytes: number;
   bytesScanned: number;
-  /** Bytes that were rewritten and synced after an unclean shutdown, because no sync was known to cover them. */
+  /**
+   * Bytes that were rewritten and synced after an unclean shutdown, because no sync was known to
+   * cover them.
+   */
   bytesWrittenBack: number;
   durationMs: number;
   /** Torn writes that were truncated. No valid frame of the log followed them. */
@@ -250,7 +294,9 @@ export interface StoreStats {
   payloadBytes: number;
   commits: number;
   syncs: number;
-  /** Size of the files on disk, excluding holes and the freed space that the next `erase` releases. */
+  /**
+   * Size of the files on disk, excluding holes and the freed space that the next `erase` releases.
+   */
   fileBytes: number;
   files: number;
   /** Number of sealed logs in the cold list. */
@@ -279,32 +325,48 @@ export interface LogStore {
   readonly stats: StoreStats;
   /** The part of `stats.fileBytes` that no log uses, in bytes. */
   readonly unusedBytes: number;
-  /** Set after a failed sync or a violated invariant. All later appends are rejected with this error. */
+  /**
+   * Set after a failed sync or a violated invariant. All later appends are rejected with this
+   * error.
+   */
   readonly failure: Error | null;
   /** Payload bytes that all logs have accepted since the store was opened. */
   readonly appendedBytes: number;
-  /** Whether the uncommitted bytes exceed the limit. If so, wait for `drained()` before the next append. */
+  /**
+   * Whether the uncommitted bytes exceed the limit. If so, wait for `drained()` before the next
+   * append.
+   */
   readonly backlogged: boolean;
   drained(): Promise<void>;
   /** Resolves when `failure` is set. */
   readonly failed: Promise<Error>;
-  /** Called when a commit has been in flight for more than `stallMs`. `resumed` resolves when it completes. */
+  /**
+   * Called when a commit has been in flight for more than `stallMs`. `resumed` resolves when it
+   * completes.
+   */
   onStalled: ((resumed: Promise<void>) => void) | null;
   /**
-   * Called during a read that extends a log's `damage` (`corrupt`), or that fails with an I/O error (`unreadable`).
-   * The next `erase` or checkpoint persists the damage.
+   * Called during a read that extends a log's `damage` (`corrupt`), or that fails with an I/O error
+   * (`unreadable`). The next `erase` or checkpoint persists the damage.
    */
   onDamage: ((log: Log, kind: "corrupt" | "unreadable") => void) | null;
-  /** Calls `listener` when a checkpoint starts. If the checkpoint fails, the store retains its journal. */
+  /**
+   * Calls `listener` when a checkpoint starts. If the checkpoint fails, the store retains its
+   * journal.
+   */
   observeCheckpoints(listener: (writing: Promise<void>) => void): void;
-  /** Calls `listener` when a cold list write starts. If the write fails, the sealed logs stay in the checkpoint. */
+  /**
+   * Calls `listener` when a cold list write starts. If the write fails, the sealed logs stay in the
+   * checkpoint.
+   */
   observeColdList(listener: (writing: Promise<void>) => void): void;
 
   /** The file reader for `readFrames()` on the store's own thread. */
   readonly readFile: ReadFile;
   /**
-   * Whether the disk fails to read in general, and not only in some sectors. Reads the checkpoints past the page cache.
-   * Data files don't qualify, because their unwritten ranges read without any I/O.
+   * Whether the disk fails to read in general, and not only in some sectors. Reads the checkpoints
+   * past the page cache. Data files don't qualify, because their unwritten ranges read without any
+   * I/O.
    */
   isDiskUnreadable(): Promise<boolean>;
   get(name: string): Log | undefined;
@@ -319,20 +381,21 @@ export interface LogStore {
   /** Returns all logs in creation order. */
   list(): Log[];
   /**
-   * Durably deletes the log and frees its space. After a {@link DiskFullError}, the log is deleted in memory but may
-   * reappear after a crash. Retry when there is free space.
+   * Durably deletes the log and frees its space. After a {@link DiskFullError}, the log is deleted
+   * in memory but may reappear after a crash. Retry when there is free space.
    *
    * @throws {DiskFullError}
    */
   delete(name: string): Promise<void>;
   /**
-   * Durably erases deleted data from the files, and returns freed space to the file system. This covers logs that were
-   * deleted or truncated before the call, even by earlier processes, and extents that a trim has freed. Appends are not
-   * blocked. Call it periodically; it does nothing unless there was a deletion or a seal.
+   * Durably erases deleted data from the files, and returns freed space to the file system. This
+   * covers logs that were deleted or truncated before the call, even by earlier processes, and
+   * extents that a trim has freed. Appends are not blocked. Call it periodically; it does nothing
+   * unless there was a deletion or a seal.
    *
    * @param onProgress Called after each step.
-   * @throws {Error} if some data was not erased, for example on a full disk or after a corrupt frame. The next call
-   * retries.
+   * @throws {Error} if some data was not erased, for example on a full disk or after a corrupt
+   * frame. The next call retries.
    */
   erase(onProgress?: () => void): Promise<void>;
   /**
@@ -347,6 +410,9 @@ export interface LogStore {
 /** The limit and the memory of `Log.readTail`. */
 export interface TailLimits {
   readonly maxBytes: number;
-  /** Returns the buffer for the result and a header in front of it. It is called only if there is a result. */
+  /**
+   * Returns the buffer for the result and a header in front of it. It is called only if there is a
+   * result.
+   */
   readonly allocate: (lengthBytes: number) => Uint8Array;
 }

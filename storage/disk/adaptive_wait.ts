@@ -1,15 +1,19 @@
 /**
- * Decides whether the main thread may block on an inline commit instead of returning to the event loop.
+ * Decides whether the main thread may block on an inline commit instead of returning to the event
+ * loop.
  *
- * Blocking makes a single writer 25% faster, but is harmful if the disk is slow or the event loop has other work. Both
- * conditions are detected from earlier waits.
+ * Blocking makes a single writer 25% faster, but is harmful if the disk is slow or the event loop
+ * has other work. Both conditions are detected from earlier waits.
  *
  * @module
  */
 
 import { type Clock, nextTurn } from "../../world/mod.ts";
 
-/** Maximum number of consecutive waits before yielding to the event loop. Bounds the delay of other work. */
+/**
+ * Maximum number of consecutive waits before yielding to the event loop. Bounds the delay of other
+ * work.
+ */
 const WAITS_PER_TURN_MAX = 8;
 /** An event loop turn that takes longer than this, in milliseconds, is considered busy. */
 const IDLE_TURN_MS_MAX = 0.2;
@@ -37,8 +41,8 @@ export class AdaptiveWait {
   }
 
   /**
-   * Records a wait, and whether the commit completed during it. Usually returns `null`. When it is time to yield to the
-   * event loop, returns a promise that the commit must also await.
+   * Records a wait, and whether the commit completed during it. Usually returns `null`. When it is
+   * time to yield to the event loop, returns a promise that the commit must also await.
    */
   recordWait(hasCompleted: boolean): Promise<void> | null {
     this.#waitedMs = this.#clock.nowMs();

@@ -8,7 +8,10 @@
 import fs from "node:fs";
 import { diskErrorFrom } from "./disk_errors.ts";
 
-/** Writes `bytes[start, end)` at `fileOffset`, continuing after short writes. Throws the unwrapped system error. */
+/**
+ * Writes `bytes[start, end)` at `fileOffset`, continuing after short writes. Throws the unwrapped
+ * system error.
+ */
 export function writeFully(
   fd: number,
   range: { bytes: Uint8Array; start: number; end: number; fileOffset: number },
@@ -47,7 +50,10 @@ export function settle(
   return new Promise((resolve, reject) => call((error) => error ? reject(error) : resolve()));
 }
 
-/** Opens a file. New files get mode 0600 regardless of the directory's permissions, because they may hold secrets. */
+/**
+ * Opens a file. New files get mode 0600 regardless of the directory's permissions, because they may
+ * hold secrets.
+ */
 export function openDescriptor(path: string, flags: number): Promise<number> {
   return new Promise((resolve, reject) =>
     fs.open(path, flags, 0o600, (error, fd) => error ? reject(error) : resolve(fd))
@@ -55,8 +61,8 @@ export function openDescriptor(path: string, flags: number): Promise<number> {
 }
 
 /**
- * Closes a descriptor and ignores errors. Linux releases the descriptor even on error, so the call must not be retried.
- * An error can only concern unsynced writes, and nothing relies on those.
+ * Closes a descriptor and ignores errors. Linux releases the descriptor even on error, so the call
+ * must not be retried. An error can only concern unsynced writes, and nothing relies on those.
  */
 export function closeDescriptor(fd: number): void {
   try {
@@ -66,7 +72,10 @@ export function closeDescriptor(fd: number): void {
   }
 }
 
-/** Makes a directory's entries durable. @throws {DiskError} `op: "sync"`, or the system error if the open fails. */
+/**
+ * Makes a directory's entries durable.
+ * @throws {DiskError} `op: "sync"`, or the system error if the open fails.
+ */
 export async function syncDirectory(path: string): Promise<void> {
   const fd = await openDescriptor(path, fs.constants.O_RDONLY);
   try {

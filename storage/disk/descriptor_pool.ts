@@ -1,8 +1,10 @@
 /**
- * Bounds the number of open file descriptors. A node with 20 TB has 20,000 data files, but uses only a few at a time.
+ * Bounds the number of open file descriptors. A node with 20 TB has 20,000 data files, but uses
+ * only a few at a time.
  *
- * ⛔ A file keeps its descriptors until all its writes are synced. The kernel reports a writeback error only to
- * descriptors that were open before the error, so a sync on a new descriptor could succeed although data was lost.
+ * ⛔ A file keeps its descriptors until all its writes are synced. The kernel reports a writeback
+ * error only to descriptors that were open before the error, so a sync on a new descriptor could
+ * succeed although data was lost.
  *
  * @module
  */
@@ -11,10 +13,16 @@ import { DiskError, type DiskFile, type DiskRead, type DiskWrite } from "../../w
 import { closeDescriptor } from "./calls.ts";
 import { acquire, type Descriptors, type OpenFile, release } from "./open_file.ts";
 
-/** Target number of open files, each with two descriptors. Files that are in use or unsynced may exceed it. */
+/**
+ * Target number of open files, each with two descriptors. Files that are in use or unsynced may
+ * exceed it.
+ */
 export const OPEN_FILES_MAX = 256;
 
-/** Tracks the open files of one disk. Evicts descriptors with the second-chance algorithm, and reopens on demand. */
+/**
+ * Tracks the open files of one disk. Evicts descriptors with the second-chance algorithm, and
+ * reopens on demand.
+ */
 export class DescriptorPool {
   readonly #reopen: (file: OpenFile) => Promise<Descriptors>;
   /** Open files in eviction order. */
@@ -27,8 +35,8 @@ export class DescriptorPool {
   }
 
   /**
-   * Pins each file for an operation, and reopens idle ones. Returns a promise only if a file must be reopened. The
-   * caller must call `release` afterwards, unless this throws or rejects.
+   * Pins each file for an operation, and reopens idle ones. Returns a promise only if a file must
+   * be reopened. The caller must call `release` afterwards, unless this throws or rejects.
    */
   acquire(
     transfers: readonly (DiskWrite | DiskRead)[],
@@ -72,7 +80,10 @@ export class DescriptorPool {
     }
   }
 
-  /** Reopens a file. If connections have exhausted the descriptors, evicts another file so that disk I/O can go on. */
+  /**
+   * Reopens a file. If connections have exhausted the descriptors, evicts another file so that disk
+   * I/O can go on.
+   */
   async #reopenOrReplace(file: OpenFile): Promise<Descriptors> {
     try {
       return await this.#reopen(file);

@@ -1,8 +1,9 @@
 /**
- * Reads data files with O_DIRECT, for a thread that reads each byte only once. Buffered reads would use up to ten times
- * the CPU, and would evict the pages that clients read.
+ * Reads data files with O_DIRECT, for a thread that reads each byte only once. Buffered reads would
+ * use up to ten times the CPU, and would evict the pages that clients read.
  *
- * Direct reads observe all earlier writes, because the kernel first flushes the dirty pages in their range.
+ * Direct reads observe all earlier writes, because the kernel first flushes the dirty pages in
+ * their range.
  *
  * @module
  */
@@ -12,14 +13,18 @@ import { promisify } from "node:util";
 import { DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
 import type { ReadFile } from "../common/mod.ts";
 
-/** Maximum size of one read request. On ext4, buffered writes to the same file block until it completes. */
+/**
+ * Maximum size of one read request. On ext4, buffered writes to the same file block until it
+ * completes.
+ */
 const READ_BYTES = 1024 * 1024 + DIRECT_BLOCK_BYTES;
 
 const read = promisify(fs.read);
 
 /**
- * Creates a reader that holds no file open between reads, so that deleting a file frees its space. It falls back to
- * buffered reads if O_DIRECT is unsupported, or if `newBuffer` does not align to {@link DIRECT_BLOCK_BYTES}.
+ * Creates a reader that holds no file open between reads, so that deleting a file frees its space.
+ * It falls back to buffered reads if O_DIRECT is unsupported, or if `newBuffer` does not align to
+ * {@link DIRECT_BLOCK_BYTES}.
  */
 export function directReaderOf(
   directory: string,

@@ -1,6 +1,6 @@
 /**
- * The base class of both real disk backends. It handles names, sizes, the lock and small files with ordinary system
- * calls. None of this is on a hot path.
+ * The base class of both real disk backends. It handles names, sizes, the lock and small files with
+ * ordinary system calls. None of this is on a hot path.
  *
  * @module
  */
@@ -47,7 +47,10 @@ const STAT_BLOCK_BYTES = 512;
 const FILES_PER_BATCH = 64;
 /** Number of attempts for a rollback, so that it tolerates one failed system call. */
 const ROLLBACK_ATTEMPTS = 2;
-/** Errors of file systems without `fallocate`: ext2, NFS 3, older ZFS. Node reports EOPNOTSUPP as ENOTSUP. */
+/**
+ * Errors of file systems without `fallocate`: ext2, NFS 3, older ZFS. Node reports EOPNOTSUPP as
+ * ENOTSUP.
+ */
 const NO_FALLOCATE_ERRORS = ["ENOTSUP", "ENOSYS"];
 
 /** Options shared by both real disk backends. */
@@ -61,12 +64,17 @@ export interface DirectoryDiskOptions {
   shim: Shim | null;
 }
 
-/** Owns a data directory's lock and open files. Implements the parts of {@link Disk} that all backends share. */
+/**
+ * Owns a data directory's lock and open files. Implements the parts of {@link Disk} that all
+ * backends share.
+ */
 export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"> {
   abstract readonly backend: Disk["backend"];
   readonly reason: string;
   readonly directory: string;
-  /** The shim's checksum function, or the TypeScript fallback. Valid only while the disk is open. */
+  /**
+   * The shim's checksum function, or the TypeScript fallback. Valid only while the disk is open.
+   */
   readonly crc32c: Crc32c;
   protected readonly descriptors: DescriptorPool = new DescriptorPool(({ name }) =>
     this.#openDescriptors(name, { create: false })
@@ -76,15 +84,19 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   readonly #lock: DirectoryLock;
   readonly #files = new Set<OpenFile>();
   readonly #smallFiles: SmallFiles;
-  /** Targets of symbolic links whose removal failed, by link name. The link may no longer exist on retry. */
+  /**
+   * Targets of symbolic links whose removal failed, by link name. The link may no longer exist on
+   * retry.
+   */
   readonly #linkTargets = new Map<string, string>();
   readonly #watch: NameWatch | null;
   /** The first sync that failed. */
   #failedSync: DiskError | null = null;
   #closed = false;
   /**
-   * SIGXFSZ handler that makes writes beyond `ulimit -f` fail instead of killing the process. Used only without the
-   * shim and libc, because Deno installs it with a delay. Node ignores the signal by default.
+   * SIGXFSZ handler that makes writes beyond `ulimit -f` fail instead of killing the process. Used
+   * only without the shim and libc, because Deno installs it with a delay. Node ignores the signal
+   * by default.
    */
   readonly #onSizeLimit: (() => void) | null = null;
 
@@ -220,14 +232,15 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       const syncFd = this.#isReadOnly ? null : directFd ?? await openOne(O_RDWR);
       const { blocks, size: sizeBytes } = fs.fstatSync(handle);
       const isSparse = blocks * STAT_BLOCK_BYTES < sizeBytes;
-      // Direct writes of a killed process may still be in flight to space that is now free. An fallocate of existing
-      // space changes nothing, but waits for those writes (ext4, XFS).
+      // Direct writes of a killed process may still be in flight to space that is now free. An
+      // fallocate of existing space changes nothing, but waits for those writes (ext4, XFS).
       if (sizeBytes > 0 && !this.#isReadOnly) await this.#tryReserve(handle, 0, 1);
       const id = await fileIdOf(handle, path);
       return { handle, directFd, syncFd, id, sizeBytes, isSparse };
     } catch (error) {
       for (const fd of opened) closeDescriptor(fd);
-      // Delete the new file. Otherwise every failed attempt on a full disk would leave an empty file.
+      // Delete the new file. Otherwise every failed attempt on a full disk would leave an empty
+      // file.
       if (mustBeNew && opened.length > 0) await fs.promises.rm(path).catch(() => {});
       throw diskErrorFrom(error, "open", name);
     }
@@ -245,7 +258,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
         writeFully(file.handle, { bytes: tail, start: 0, end: tail.length, fileOffset });
       }
       await settle((done) => fs.fdatasync(file.handle, done)).catch((error) => {
-        // Some file systems report ENOSPC only at sync. Only the tail was written, so this failure is not fatal.
+        // Some file systems report ENOSPC only at sync. Only the tail was written, so this failure
+        // is not fatal.
         const { code } = diskErrorFrom(error, "allocate", file.name);
         throw code === "NoSpace" ? error : diskErrorFrom(error, "sync", file.name);
       });
@@ -309,12 +323,14 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /**
-   * ⛔ Must not use the descriptor that commits sync. The kernel reports a writeback error once per descriptor, so with
-   * a shared descriptor, this call or a commit could consume the error and let the other succeed.
+   * ⛔ Must not use the descriptor that commits sync. The kernel reports a writeback error once per
+   * descriptor, so with a shared descriptor, this call or a commit could consume the error and let
+   * the other succeed.
    */
   async sync(requested: readonly DiskFile[]): Promise<void> {
     this.assertWritable();
-    // Skip idle files, which are already synced. Reopening one could hit the descriptor limit and fail the store.
+    // Skip idle files, which are already synced. Reopening one could hit the descriptor limit and
+    // fail the store.
     const files = (requested as readonly OpenFile[]).filter(({ isIdle }) => !isIdle);
     acquire([], files);
     try {
@@ -354,7 +370,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     this.descriptors.remove(file);
     if (file.isIdle) return;
     if (file.syncFd !== null) closeDescriptor(file.syncFd);
-    // Close on another thread, because the last close of a deleted file frees its blocks. Errors: see closeDescriptor.
+    // Close on another thread, because the last close of a deleted file frees its blocks. Errors:
+    // see closeDescriptor.
     await settle((done) => fs.close(file.handle, done)).catch(() => {});
   }
 
@@ -367,7 +384,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       if (linkTarget !== null) this.#linkTargets.set(name, linkTarget);
       await this.#smallFiles.remove(name);
       await syncDirectory(this.directory);
-      // Also delete the link's target. Do this last, because a dangling link would block the creation of a new file.
+      // Also delete the link's target. Do this last, because a dangling link would block the
+      // creation of a new file.
       const target = this.#linkTargets.get(name);
       if (target !== undefined) await fs.promises.rm(target, { force: true });
       this.#linkTargets.delete(name);
@@ -411,8 +429,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /**
-   * ⛔ Throws if any sync has failed. The kernel reports such an error only once, and later syncs of the file or
-   * directory succeed. The disk therefore latches the error and rejects all further modifications.
+   * ⛔ Throws if any sync has failed. The kernel reports such an error only once, and later syncs of
+   * the file or directory succeed. The disk therefore latches the error and rejects all further
+   * modifications.
    */
   protected assertWritable(): void {
     if (this.#failedSync !== null) throw this.#failedSync;
@@ -424,7 +443,10 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     return error;
   }
 
-  /** Writes synchronously. This is cheapest, because Deno runs positional writes on the main thread anyway. */
+  /**
+   * Writes synchronously. This is cheapest, because Deno runs positional writes on the main thread
+   * anyway.
+   */
   protected writeOnMainThread({ file, buffer, bufferOffset, length, fileOffset }: DiskWrite): void {
     const end = bufferOffset + length;
     try {
@@ -442,7 +464,10 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   /** Called once, after all in-flight operations have completed. */
   protected closeBackend(): void {}
 
-  /** Called if the file system lacks `fallocate`, which is needed to wait for a killed process's direct writes. */
+  /**
+   * Called if the file system lacks `fallocate`, which is needed to wait for a killed process's
+   * direct writes.
+   */
   protected avoidDirectWrites(): void {}
 
   /** Sets the file's length and allocates the new blocks. If it throws, the length is unknown. */
@@ -472,8 +497,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 }
 
 /**
- * Frees the space that a failed `allocate` added, and sets `sizeBytes` to the actual length. A truncation is not undone.
- * Without this, a retry with a smaller size would leave the file longer than expected, with its footer in the middle.
+ * Frees the space that a failed `allocate` added, and sets `sizeBytes` to the actual length. A
+ * truncation is not undone. Without this, a retry with a smaller size would leave the file longer
+ * than expected, with its footer in the middle.
  */
 function rollBack(file: OpenFile, formerBytes: number): void {
   for (let attempt = 0; attempt < ROLLBACK_ATTEMPTS; attempt++) {
@@ -488,7 +514,9 @@ function rollBack(file: OpenFile, formerBytes: number): void {
   }
 }
 
-/** Allocates space by writing zeroes, the slow fallback. Yields to the event loop between writes. */
+/**
+ * Allocates space by writing zeroes, the slow fallback. Yields to the event loop between writes.
+ */
 async function writeZeroes(fd: number, from: number, to: number): Promise<void> {
   const zeroes = new Uint8Array(Math.min(ZEROES_BYTES, to - from));
   for (let at = from; at < to; at += zeroes.length) {
@@ -499,8 +527,9 @@ async function writeZeroes(fd: number, from: number, to: number): Promise<void> 
 }
 
 /**
- * Removes the temporary files of incomplete checkpoints, because a full disk may have no space for another one. Does
- * nothing unless the directory contains a Walrus checkpoint, because the files may belong to another program.
+ * Removes the temporary files of incomplete checkpoints, because a full disk may have no space for
+ * another one. Does nothing unless the directory contains a Walrus checkpoint, because the files
+ * may belong to another program.
  */
 export async function removeLeftovers(directory: string): Promise<void> {
   for (const name of CHECKPOINT_NAMES) {
@@ -532,7 +561,10 @@ function nullIfMissing(error: NodeJS.ErrnoException): null {
   throw error;
 }
 
-/** Resolves a symbolic link to a file. Returns `null` if the path is not a link or its target is not a file. */
+/**
+ * Resolves a symbolic link to a file. Returns `null` if the path is not a link or its target is not
+ * a file.
+ */
 async function linkedFile(path: string): Promise<string | null> {
   const { lstat, realpath, stat } = fs.promises;
   if (!(await lstat(path).catch(nullIfMissing))?.isSymbolicLink()) return null;

@@ -1,9 +1,10 @@
 /**
- * Ensures that only one process uses a data directory. The kernel releases the locks when the process exits.
+ * Ensures that only one process uses a data directory. The kernel releases the locks when the
+ * process exits.
  *
- * Both the file `LOCK` and the directory itself are locked. Operators sometimes delete a lock file that they assume is
- * stale, which would let another process lock a new one. Where directories cannot be locked (Windows, some network
- * file systems), only the file is locked.
+ * Both the file `LOCK` and the directory itself are locked. Operators sometimes delete a lock file
+ * that they assume is stale, which would let another process lock a new one. Where directories
+ * cannot be locked (Windows, some network file systems), only the file is locked.
  *
  * @module
  */
@@ -15,7 +16,10 @@ import { type LockableFile, openLockable } from "./lockable_file.ts";
 /** The process that uses the directory holds an exclusive lock on this file. */
 export const LOCK_FILE = "LOCK";
 
-/** Maximum wait for the second lock, in milliseconds. A killed process does not release both locks atomically. */
+/**
+ * Maximum wait for the second lock, in milliseconds. A killed process does not release both locks
+ * atomically.
+ */
 const LOCK_WAIT_MS_MAX = 500;
 const LOCK_RETRY_MS = 10;
 
@@ -52,8 +56,9 @@ export class DirectoryLock {
   }
 
   /**
-   * Throws unless `path` is still the directory that was locked. If it was replaced and another process uses it, our
-   * writes by path would destroy that process's data. The lock file is checked only if the directory is not locked.
+   * Throws unless `path` is still the directory that was locked. If it was replaced and another
+   * process uses it, our writes by path would destroy that process's data. The lock file is checked
+   * only if the directory is not locked.
    */
   assertLocked(path: string): void {
     const handle = (this.#directory ?? this.#file)?.statSync();
@@ -64,9 +69,9 @@ export class DirectoryLock {
   }
 
   /**
-   * Unlocks explicitly before closing. Closing alone is not enough while this process forks a child, because the child
-   * shares all open files and their locks until it calls exec. The lock file is released last, because the next process
-   * locks it first and then needs the directory.
+   * Unlocks explicitly before closing. Closing alone is not enough while this process forks a
+   * child, because the child shares all open files and their locks until it calls exec. The lock
+   * file is released last, because the next process locks it first and then needs the directory.
    */
   release(): void {
     for (const handle of [this.#directory, this.#file]) {
@@ -76,7 +81,9 @@ export class DirectoryLock {
   }
 }
 
-/** Opens the lock file. Returns `null` in read-only mode if there is none, for example in a backup. */
+/**
+ * Opens the lock file. Returns `null` in read-only mode if there is none, for example in a backup.
+ */
 async function openFile(path: string, isReadOnly: boolean): Promise<LockableFile | null> {
   try {
     return await openLockable(path, { isReadOnly });

@@ -14,7 +14,8 @@ const CODES: Record<string, DiskError["code"]> = {
   ENOSPC: "NoSpace",
   EDQUOT: "NoSpace",
   EFBIG: "NoSpace",
-  // Too many open files, usually connections. The disk is healthy, and a retry succeeds once some are closed.
+  // Too many open files, usually connections. The disk is healthy, and a retry succeeds once some
+  // are closed.
   EMFILE: "NoSpace",
   ENFILE: "NoSpace",
   EACCES: "Denied",

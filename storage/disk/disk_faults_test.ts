@@ -1,4 +1,7 @@
-/** Tests the real disks with failing system calls. The simulated disk's faults are in `tests/sim/world/`. */
+/**
+ * Tests the real disks with failing system calls. The simulated disk's faults are in
+ * `tests/sim/world/`.
+ */
 import assert from "node:assert/strict";
 import { statfs } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
@@ -9,8 +12,8 @@ import { buildShim } from "../../ffi/build.ts";
 import { openDisk } from "./mod.ts";
 
 /**
- * Code that fills the array `open`. Deno sets up its signal handling shortly after startup, and panics if it gets no
- * descriptor then. A listener makes it do so first, as in a node.
+ * Code that fills the array `open`. Deno sets up its signal handling shortly after startup, and
+ * panics if it gets no descriptor then. A listener makes it do so first, as in a node.
  */
 const USE_ALL_DESCRIPTORS = `Deno.addSignalListener("SIGHUP", () => {});
   try { for (;;) open.push(fs.openSync("/dev/null")); } catch {}`;
@@ -113,8 +116,8 @@ function isDiskError(expected: Pick<DiskError, "op" | "code" | "file">) {
 }
 
 /**
- * Files that always fail, without root and even with io_uring. The process's own memory returns EIO, because
- * page 0 is unmapped. /dev/full returns ENOSPC. Neither can be synced.
+ * Files that always fail, without root and even with io_uring. The process's own memory returns
+ * EIO, because page 0 is unmapped. /dev/full returns ENOSPC. Neither can be synced.
  */
 const FAILING = [
   { name: "bad", target: "/proc/self/mem", code: "Io" },
@@ -473,7 +476,8 @@ Deno.test({
     inTemporaryDirectory(async (directory) => {
       const path = `${directory}/a`;
       await Deno.writeFile(path, Uint8Array.of(1));
-      // The child uses all descriptors except `left`. One suffices for the file, but not also for its directory.
+      // The child uses all descriptors except `left`. One suffices for the file, but not also for
+      // its directory.
       const program = `
         import * as fs from "node:fs";
         import { SmallFiles } from ${JSON.stringify(import.meta.resolve("./small_files.ts"))};
@@ -542,8 +546,9 @@ async function withTmpfs(
 }
 
 /**
- * Waits up to two minutes for `isOver`. Another test's worker may be spawning a child, which holds copies of
- * all descriptors until its exec. Until then, the file system is busy, and deleted files still use space.
+ * Waits up to two minutes for `isOver`. Another test's worker may be spawning a child, which holds
+ * copies of all descriptors until its exec. Until then, the file system is busy, and deleted files
+ * still use space.
  */
 async function whileChildrenStart(isOver: () => Promise<boolean>): Promise<void> {
   const start = performance.now();
@@ -622,7 +627,10 @@ testBackends(
 const whyNoVolume = await FaultyVolume.whyNot();
 const shim = await buildShim();
 
-/** Without the shim, a disk zero-fills the space that it allocates, so later writes need no new blocks. */
+/**
+ * Without the shim, a disk zero-fills the space that it allocates, so later writes need no new
+ * blocks.
+ */
 function testNewBlocks(what: string, check: (backend: Backend) => Promise<void>): void {
   const backends = BACKENDS.filter(({ backend }) => backend !== "no shim");
   testBackends(what, whyNoVolume ?? (shim.ok ? null : shim.reason), check, backends);
@@ -715,7 +723,8 @@ testNewBlocks(
         const file = await disk.open("a", { create: false });
         await disk.reload([file]);
         const read = readOf(file, 0, lengthBytes);
-        // The lost bytes are never returned. Linux 6.18 returns zeroes, and 7.3 fails the read until a rewrite.
+        // The lost bytes are never returned. Linux 6.18 returns zeroes, and 7.3 fails the read
+        // until a rewrite.
         await disk.read([read]).then(
           () => assertBytes(read.buffer, bytes(0)),
           (error) => assert.ok(isDiskError({ op: "read", code: "Io", file: "a" })(error)),

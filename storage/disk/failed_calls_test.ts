@@ -1,4 +1,7 @@
-/** Fails each system call of each real disk operation, and compares the disk's state with the file system. */
+/**
+ * Fails each system call of each real disk operation, and compares the disk's state with the file
+ * system.
+ */
 import assert from "node:assert/strict";
 import fs from "node:fs";
 import { type Disk, DiskError, type DiskFile } from "../../world/mod.ts";
@@ -91,7 +94,9 @@ interface Operation {
   mustBeDone(): void;
 }
 
-/** Fails each call alone, and together with the next one, which is often the rollback. Then retries. */
+/**
+ * Fails each call alone, and together with the next one, which is often the rollback. Then retries.
+ */
 function testEachCall(
   what: string,
   prepare: (disk: Disk, directory: string) => Promise<Operation>,
@@ -142,7 +147,10 @@ function namesIn(directory: string): string[] {
   return fs.readdirSync(directory).filter((name) => name !== "LOCK").sort();
 }
 
-/** Resizes a file from `from` to `to` bytes. A retry requests `retry` bytes, as a store does on a full disk. */
+/**
+ * Resizes a file from `from` to `to` bytes. A retry requests `retry` bytes, as a store does on a
+ * full disk.
+ */
 function resizing({ from, retry, to }: { from: number; to: number; retry: number }) {
   return async (disk: Disk, directory: string): Promise<Operation> => {
     const file = await disk.open("data", { create: true });

@@ -1,5 +1,6 @@
 /**
- * The fallback disk backend, based on positional reads and writes. Used if native I/O is unavailable or disabled.
+ * The fallback disk backend, based on positional reads and writes. Used if native I/O is
+ * unavailable or disabled.
  *
  * @module
  */
@@ -44,7 +45,8 @@ export class FileDisk extends DirectoryDisk implements Disk {
     onCommitStarted(syncs);
     try {
       for (const write of writes) this.writeOnMainThread(write);
-      // Wait for all syncs even if one fails, so that none is still in flight when the commit returns.
+      // Wait for all syncs even if one fails, so that none is still in flight when the commit
+      // returns.
       const syncResults = await Promise.allSettled(
         syncs.map((file) => settle((done) => fs.fdatasync(file.handle, done))),
       );

@@ -1,6 +1,6 @@
 /**
- * File operations through libc: punching and filling holes, and evicting cached pages. Deno has no API for them, and
- * they must also work without the shim.
+ * File operations through libc: punching and filling holes, and evicting cached pages. Deno has no
+ * API for them, and they must also work without the shim.
  *
  * @module
  */
@@ -22,8 +22,9 @@ const SYMBOLS = {
 } as const;
 
 /**
- * Deallocates a range, and returns whether it succeeded. The cause of a failure is unavailable, because `errno` is set
- * on another thread. The caller then overwrites the range instead, and that write reports any disk error.
+ * Deallocates a range, and returns whether it succeeded. The cause of a failure is unavailable,
+ * because `errno` is set on another thread. The caller then overwrites the range instead, and that
+ * write reports any disk error.
  */
 export function punchHole({ file, fileOffset, length }: DiskRange): Promise<boolean> {
   const mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
@@ -32,7 +33,10 @@ export function punchHole({ file, fileOffset, length }: DiskRange): Promise<bool
   );
 }
 
-/** Allocates a range. Returns false if the platform does not support it. Throws the unwrapped system error. */
+/**
+ * Allocates a range. Returns false if the platform does not support it. Throws the unwrapped system
+ * error.
+ */
 export function allocateRange({ file, fileOffset, length }: DiskRange): Promise<boolean> {
   return withLibc(async ({ posix_fallocate: allocate }) => {
     for (;;) {
@@ -48,8 +52,8 @@ export function allocateRange({ file, fileOffset, length }: DiskRange): Promise<
 }
 
 /**
- * Evicts the clean pages of open files from the page cache. Does nothing if libc is unavailable. Runs on another
- * thread, because it takes up to a second for a large store.
+ * Evicts the clean pages of open files from the page cache. Does nothing if libc is unavailable.
+ * Runs on another thread, because it takes up to a second for a large store.
  */
 export async function dropPageCache(descriptors: readonly number[]): Promise<void> {
   await withLibc(async ({ posix_fadvise: advise }) => {
@@ -57,7 +61,10 @@ export async function dropPageCache(descriptors: readonly number[]): Promise<voi
   });
 }
 
-/** Makes writes beyond `ulimit -f` fail with EFBIG instead of killing the process. Returns false without libc. */
+/**
+ * Makes writes beyond `ulimit -f` fail with EFBIG instead of killing the process. Returns false
+ * without libc.
+ */
 export function ignoreSizeLimitSignal(): boolean {
   const libc = openLibc({ signal: { parameters: ["i32", "i64"], result: "i64" } });
   libc?.symbols.signal(SIGXFSZ, SIG_IGN);

@@ -1,6 +1,6 @@
 /**
- * File locks for Deno and Node. ⛔ Both must use `flock`. On Linux, an `fcntl` lock does not conflict with it, so a Node
- * process and a Deno process could open the same directory.
+ * File locks for Deno and Node. ⛔ Both must use `flock`. On Linux, an `fcntl` lock does not
+ * conflict with it, so a Node process and a Deno process could open the same directory.
  *
  * @module
  */
@@ -32,8 +32,8 @@ export function mustSupportLocks(): void {
 }
 
 /**
- * Opens a file, and creates it unless `isReadOnly` is set. The mode is 0600: any user who can read the file could lock
- * it and prevent the next process from starting.
+ * Opens a file, and creates it unless `isReadOnly` is set. The mode is 0600: any user who can read
+ * the file could lock it and prevent the next process from starting.
  */
 export async function openLockable(
   path: string,

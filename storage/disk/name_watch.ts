@@ -1,8 +1,8 @@
 /**
  * Periodically checks that open files are still reachable by their paths.
  *
- * If the directory is deleted, moved, replaced by a copy or hidden by a mount, the process can keep writing to its open
- * files. Every sync succeeds, but the data is missing after a restart.
+ * If the directory is deleted, moved, replaced by a copy or hidden by a mount, the process can keep
+ * writing to its open files. Every sync succeeds, but the data is missing after a restart.
  *
  * @module
  */
@@ -15,7 +15,10 @@ import type { FileId, OpenFile } from "./open_file.ts";
 const CHECK_INTERVAL_MS = 2000;
 /** Maximum number of files per check. A large store is covered over several checks. */
 const FILES_PER_CHECK = 100;
-/** Errors that indicate a missing file. ESTALE means that it was deleted on a network file system's server. */
+/**
+ * Errors that indicate a missing file. ESTALE means that it was deleted on a network file system's
+ * server.
+ */
 const MISSING_FILE_ERRORS = ["ENOENT", "ENOTDIR", "ESTALE"];
 
 /** Returns the id of an open file, or `null` if the file system has no stable inode numbers. */
@@ -34,7 +37,10 @@ export class NameWatch {
   readonly #timer: ReturnType<typeof setInterval>;
   #onLost!: (error: DiskError) => void;
   #checking: Promise<void> | null = null;
-  /** Start index of the next check. Idle files rotate separately, so that they don't delay checks of active files. */
+  /**
+   * Start index of the next check. Idle files rotate separately, so that they don't delay checks of
+   * active files.
+   */
   readonly #next = { used: 0, idle: 0 };
 
   /** `afterCheck` is called after each check that found all files. */

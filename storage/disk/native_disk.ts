@@ -1,10 +1,11 @@
 /**
  * The disk backend of the native shim, with or without io_uring. There are two kinds of commits:
  *
- * - **Inline**: one write to one file, and its sync. This is the common case unless many logs are busy. The main thread
- *   submits both requests itself, which takes two thirds of the CPU time of waking another thread. It needs io_uring.
- * - **Threaded**: all other commits, and inline commits that the kernel rejects. One shim call on a runtime thread
- *   performs all writes and syncs.
+ * - **Inline**: one write to one file, and its sync. This is the common case unless many logs are
+ *   busy. The main thread submits both requests itself, which takes two thirds of the CPU time of
+ *   waking another thread. It needs io_uring.
+ * - **Threaded**: all other commits, and inline commits that the kernel rejects. One shim call on a
+ *   runtime thread performs all writes and syncs.
  *
  * Each batch of reads is also one shim call on a runtime thread.
  *
@@ -51,8 +52,8 @@ export const READ_RING_ENTRIES = 64;
 /** Maximum number of read batches in flight. Each occupies a runtime thread. */
 const READ_RINGS_MAX = 4;
 /**
- * While the disk has commits, large reads start only below this many bytes in flight. A commit waits behind them at the
- * device. Two reads of a replay fit, which keeps the device busy.
+ * While the disk has commits, large reads start only below this many bytes in flight. A commit
+ * waits behind them at the device. Two reads of a replay fit, which keeps the device busy.
  */
 const READ_IN_FLIGHT_BYTES_MAX = 1536 * 1024;
 /** Reads up to this size are not held back, in bytes. */
@@ -60,9 +61,15 @@ const SMALL_READ_BYTES_MAX = 128 * 1024;
 /** Time after a commit for which more are expected, in milliseconds. */
 const COMMITS_EXPECTED_MS = 1000;
 
-/** Reads up to this size are first attempted from the page cache on the main thread, which takes at most 10 µs. */
+/**
+ * Reads up to this size are first attempted from the page cache on the main thread, which takes at
+ * most 10 µs.
+ */
 const CACHED_READ_BYTES_MAX = 64 * 1024;
-/** The size limit when no other read is in flight, so that a thread would add no parallelism. Takes at most 0.2 ms. */
+/**
+ * The size limit when no other read is in flight, so that a thread would add no parallelism. Takes
+ * at most 0.2 ms.
+ */
 const SINGLE_READ_BYTES_MAX = 2 * 1024 * 1024;
 /** Maximum number of reads in a batch that is attempted from the page cache. */
 const CACHED_READS_MAX = 16;
@@ -70,7 +77,10 @@ const CACHED_READS_MAX = 16;
 const CACHED_WRITE_BYTES_MAX = 256 * 1024;
 /** Maximum size of an inline commit. Larger commits are faster in chunks, on another thread. */
 const INLINE_COMMIT_BYTES_MAX = 512 * 1024;
-/** Minimum size of a buffer in huge pages. It excludes staging buffers, of which an idle store touches little. */
+/**
+ * Minimum size of a buffer in huge pages. It excludes staging buffers, of which an idle store
+ * touches little.
+ */
 const HUGE_BUFFER_BYTES_MIN = 6 * 1024 * 1024;
 /** Maximum time that the main thread blocks on an inline commit, in microseconds. */
 const INLINE_COMMIT_WAIT_US_MAX = 200;
@@ -115,14 +125,23 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   #readerCount = 0;
   /** `null` without io_uring, or if the kernel is too old. */
   readonly #inlineCommits: InlineCommits | null;
-  /** Whether direct writes are enabled. False after one was rejected, or if the file system lacks `fallocate`. */
+  /**
+   * Whether direct writes are enabled. False after one was rejected, or if the file system lacks
+   * `fallocate`.
+   */
   #useDirect = true;
   #waitingReads: WaitingReads[] = [];
-  /** The large reads that wait for {@link READ_IN_FLIGHT_BYTES_MAX}, and the size of the admitted ones. */
+  /**
+   * The large reads that wait for {@link READ_IN_FLIGHT_BYTES_MAX}, and the size of the admitted
+   * ones.
+   */
   readonly #heldReads: { lengthBytes: number; admit: () => void }[] = [];
   #admittedBytes = 0;
   #lastCommitMs = -Infinity;
-  /** The writes of the in-flight commit. The reference keeps their buffers alive while the kernel reads them. */
+  /**
+   * The writes of the in-flight commit. The reference keeps their buffers alive while the kernel
+   * reads them.
+   */
   #inFlightWrites: readonly DiskWrite[] | null = null;
   /** The promise of the most recent commit. */
   #lastCommit: Promise<void> = Promise.resolve();
@@ -203,9 +222,10 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   /**
    * Writes through the page cache, on another thread.
    *
-   * Must not run concurrently with a commit to the same file, which may use direct I/O. If another reader, such as a
-   * backup, reads the file at that time, one large folio may cover both ranges. The kernel then cannot invalidate the
-   * commit's stale cached bytes, and reports that as a failed sync (EIO).
+   * Must not run concurrently with a commit to the same file, which may use direct I/O. If another
+   * reader, such as a backup, reads the file at that time, one large folio may cover both ranges.
+   * The kernel then cannot invalidate the commit's stale cached bytes, and reports that as a failed
+   * sync (EIO).
    */
   override async write(writes: readonly DiskWrite[]): Promise<void> {
     this.assertWritable();
@@ -335,7 +355,10 @@ export class NativeDisk extends DirectoryDisk implements Disk {
     return job.failure();
   }
 
-  /** Attempts the reads from the page cache. For small reads, this is cheaper than waking another thread. */
+  /**
+   * Attempts the reads from the page cache. For small reads, this is cheaper than waking another
+   * thread.
+   */
   #maybeReadCached(reads: readonly DiskRead[]): boolean {
     const lengthBytes = lengthOf(reads);
     const isOnlyRead = this.#idleReaders.length === this.#readerCount;
@@ -364,7 +387,8 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   #maybeRead(): void {
     if (this.#waitingReads.length === 0) return;
     if (this.#idleReaders.length === 0 && this.#readerCount < READ_RINGS_MAX) {
-      // If another ring cannot be opened (no memory or descriptors), continue with the existing ones.
+      // If another ring cannot be opened (no memory or descriptors), continue with the existing
+      // ones.
       const opened = this.#shim.openRing(READ_RING_ENTRIES, { isPlain: this.backend === "file" });
       if (opened.ok) this.#addReader(opened.ring);
     }
@@ -415,7 +439,10 @@ export type InlineOutcome = "done" | "repeat" | { op: "write" | "sync"; errno: n
 /** Runs the inline commits of one `NativeDisk`, one at a time. Owns the `DurableWriter`. */
 export class InlineCommits {
   readonly #writer: Pick<DurableWriter, "fd" | "start" | "result" | "finished" | "close">;
-  /** Set only if there is no watcher. An inline commit is then faster only if the main thread can block on it. */
+  /**
+   * Set only if there is no watcher. An inline commit is then faster only if the main thread can
+   * block on it.
+   */
   readonly #wait: AdaptiveWait | null;
   readonly #unwatch: (() => void) | undefined;
   #onDone: ((outcome: InlineOutcome) => void) | null = null;
@@ -435,7 +462,10 @@ export class InlineCommits {
     this.#wait = watcher === null ? new AdaptiveWait(clock) : null;
   }
 
-  /** Starts an inline commit, or returns false if it is not eligible. Calls `onDone` once, possibly synchronously. */
+  /**
+   * Starts an inline commit, or returns false if it is not eligible. Calls `onDone` once, possibly
+   * synchronously.
+   */
   start(
     writes: readonly DiskWrite[],
     syncs: readonly DiskFile[],
@@ -476,7 +506,10 @@ export class InlineCommits {
     onDone(this.#outcomeOf(result));
   }
 
-  /** ⛔ A failed sync is never retried. A write is retried only if its error does not indicate a disk fault. */
+  /**
+   * ⛔ A failed sync is never retried. A write is retried only if its error does not indicate a disk
+   * fault.
+   */
   #outcomeOf(result: Exclude<DurableResult, "running">): InlineOutcome {
     if (result === "done") return result;
     if (result === "refused") return "repeat";

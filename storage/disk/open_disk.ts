@@ -23,11 +23,17 @@ export interface OpenDiskOptions {
   directory: string;
   /** Use the fallback backend even if io_uring is available (`WALRUS_DISABLE_IO_URING`). */
   disableUring?: boolean;
-  /** Read and write only through the runtime, so that no native commit can outlive a terminated Worker. */
+  /**
+   * Read and write only through the runtime, so that no native commit can outlive a terminated
+   * Worker.
+   */
   disableNativeIo?: boolean;
   /** Never write or create anything, so that the directory can be mounted read-only. */
   isReadOnly?: boolean;
-  /** Write commits that do not sync through the page cache, even large ones. They then do not wait for the device. */
+  /**
+   * Write commits that do not sync through the page cache, even large ones. They then do not wait
+   * for the device.
+   */
   prefersPageCache?: boolean;
   /** The path of a prebuilt shim. Default: see `openShim`. */
   shimPath?: string;
@@ -42,10 +48,11 @@ export interface RealDisk extends Disk {
 }
 
 /**
- * Opens a directory as a disk. Uses io_uring if available, and positional reads and writes otherwise. The disk's
- * `reason` explains the choice.
+ * Opens a directory as a disk. Uses io_uring if available, and positional reads and writes
+ * otherwise. The disk's `reason` explains the choice.
  *
- * @throws {DiskError} `Locked` if this or another process has the directory open. `Denied` if it is not writable.
+ * @throws {DiskError} `Locked` if this or another process has the directory open. `Denied` if it is
+ * not writable.
  */
 export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
   const { disableUring = false, isReadOnly = false, shimPath, watcher = null } = options;
@@ -113,14 +120,16 @@ async function lockDirectory(directory: string, isReadOnly: boolean): Promise<Di
 }
 
 /**
- * Durably creates the directory and its parents. Otherwise a crash could lose the directory with its synced files.
- * The default mode is 0700, because the directory holds all messages and the users' credentials.
+ * Durably creates the directory and its parents. Otherwise a crash could lose the directory with
+ * its synced files. The default mode is 0700, because the directory holds all messages and the
+ * users' credentials.
  */
 export async function makeDirectory(directory: string, { mode = 0o700 } = {}): Promise<void> {
   const parent = dirname(directory);
   if (parent === directory || await exists(directory)) return;
   await makeDirectory(parent, { mode: 0o777 });
-  // Also sync before mkdir: if syncs fail here, the next start must not find the directory and assume it is durable.
+  // Also sync before mkdir: if syncs fail here, the next start must not find the directory and
+  // assume it is durable.
   await syncDirectory(parent);
   await fs.promises.mkdir(directory, { recursive: true, mode });
   await syncDirectory(parent);

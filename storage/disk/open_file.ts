@@ -17,26 +17,39 @@ export interface FileId {
   ino: number;
 }
 
-/** An open file of a real disk. `handle` is its descriptor. An *idle* file has no descriptors until its next use. */
+/**
+ * An open file of a real disk. `handle` is its descriptor. An *idle* file has no descriptors until
+ * its next use.
+ */
 export class OpenFile implements DiskFile {
   readonly name: string;
   handle = -1;
   /** The O_DIRECT descriptor, or `null` if direct writes are unsupported. */
   directFd: number | null = null;
   /**
-   * The descriptor for syncs outside commits: `directFd` or another one, or `null` on a read-only disk. ⛔ It is opened
-   * together with `handle`, because the kernel reports a writeback error only to descriptors that were already open.
+   * The descriptor for syncs outside commits: `directFd` or another one, or `null` on a read-only
+   * disk. ⛔ It is opened together with `handle`, because the kernel reports a writeback error only
+   * to descriptors that were already open.
    */
   syncFd: number | null = null;
-  /** See {@link FileId}. `null` while idle, because on some file systems the id is stable only while a file is open. */
+  /**
+   * See {@link FileId}. `null` while idle, because on some file systems the id is stable only while
+   * a file is open.
+   */
   id: FileId | null = null;
   sizeBytes: number;
   readonly isSparse: boolean;
-  /** Number of in-flight operations. The descriptor stays open until it is 0, or the kernel could reuse its number. */
+  /**
+   * Number of in-flight operations. The descriptor stays open until it is 0, or the kernel could
+   * reuse its number.
+   */
   users = 0;
   /** Whether an operation has started since the pool last considered evicting the file. */
   wasUsed = true;
-  /** Number of completed modifications, successful or not, and how many of them are covered by a sync. */
+  /**
+   * Number of completed modifications, successful or not, and how many of them are covered by a
+   * sync.
+   */
   changes = 0;
   syncedChanges = 0;
   /** The value of `changes` when the in-flight commit started. */
@@ -85,9 +98,13 @@ export function onCommitStarted(syncs: readonly DiskFile[]): void {
   for (const file of syncs as readonly OpenFile[]) file.commitChanges = file.changes;
 }
 
-/** Must be called when a commit completes. `synced` lists its synced files, and is empty if it failed. */
+/**
+ * Must be called when a commit completes. `synced` lists its synced files, and is empty if it
+ * failed.
+ */
 export function onCommitEnded(writes: readonly DiskWrite[], synced: readonly DiskFile[]): void {
-  // A commit's syncs cover its own writes, but not other writes that completed while it was in flight.
+  // A commit's syncs cover its own writes, but not other writes that completed while it was in
+  // flight.
   for (const file of synced as readonly OpenFile[]) {
     if (file.commitChanges === file.changes) file.commitChanges = -1;
   }

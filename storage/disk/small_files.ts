@@ -1,6 +1,7 @@
 /**
- * Small files, such as checkpoints, that are replaced atomically. The store is unreadable after a restart without them.
- * This process therefore keeps the files that it wrote open, in order to restore them if they are deleted externally.
+ * Small files, such as checkpoints, that are replaced atomically. The store is unreadable after a
+ * restart without them. This process therefore keeps the files that it wrote open, in order to
+ * restore them if they are deleted externally.
  *
  * @module
  */
@@ -14,7 +15,10 @@ import { diskErrorFrom } from "./disk_errors.ts";
 /** File name suffix of a file that is still being written. */
 export const TEMPORARY_SUFFIX = ".tmp";
 
-/** Larger files are written on another thread. For smaller ones, dispatching takes longer than the write. */
+/**
+ * Larger files are written on another thread. For smaller ones, dispatching takes longer than the
+ * write.
+ */
 const INLINE_WRITE_BYTES_MAX = 64 * 1024;
 
 /** Callbacks of the disk that owns the files. */
@@ -25,13 +29,19 @@ export interface SmallFilesOwner {
   recordFailure(error: DiskError): DiskError;
 }
 
-/** Writes and restores the small files of one directory, and owns their descriptors. Used by `DirectoryDisk`. */
+/**
+ * Writes and restores the small files of one directory, and owns their descriptors. Used by
+ * `DirectoryDisk`.
+ */
 export class SmallFiles {
   readonly #directory: string;
   readonly #owner: SmallFilesOwner;
   /** Descriptors by name. */
   readonly #descriptors = new Map<string, number>();
-  /** Tail of the write queue. Writes are serialized, so that none closes a descriptor that another is reading. */
+  /**
+   * Tail of the write queue. Writes are serialized, so that none closes a descriptor that another
+   * is reading.
+   */
   #queueTail: Promise<unknown> = Promise.resolve();
 
   constructor(directory: string, owner: SmallFilesOwner) {
@@ -55,7 +65,10 @@ export class SmallFiles {
     }
   }
 
-  /** Deletes any file in the directory. A small file remains subject to `restore` until its deletion succeeds. */
+  /**
+   * Deletes any file in the directory. A small file remains subject to `restore` until its deletion
+   * succeeds.
+   */
   remove(name: string): Promise<void> {
     const unlink = () => fs.promises.rm(`${this.#directory}/${name}`, { force: true });
     if (!this.#descriptors.has(name)) return unlink();
@@ -94,9 +107,11 @@ export class SmallFiles {
       if (!IS_NODE && bytes.length > INLINE_WRITE_BYTES_MAX) {
         await Deno.writeFile(temporary, bytes, { create: false });
       } else writeFully(temporaryFd, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
-      // A failure here loses nothing, because the old file still exists. Some file systems report ENOSPC only now.
+      // A failure here loses nothing, because the old file still exists. Some file systems report
+      // ENOSPC only now.
       await settle((done) => fs.fsync(temporaryFd, done));
-      // Open the directory before the rename. A failed sync is fatal, and EMFILE must not be mistaken for one.
+      // Open the directory before the rename. A failed sync is fatal, and EMFILE must not be
+      // mistaken for one.
       const parent = await openDescriptor(this.#directory, O_RDONLY);
       directory = parent;
       await fs.promises.rename(temporary, path);
@@ -105,7 +120,8 @@ export class SmallFiles {
       op = "sync";
       await settle((done) => fs.fsync(parent, done));
     } catch (error) {
-      // Delete the temporary file only if we opened it. It may belong to a process that replaced the directory.
+      // Delete the temporary file only if we opened it. It may belong to a process that replaced
+      // the directory.
       const isOwnFile = fd !== null;
       if (isOwnFile) await fs.promises.rm(temporary, { force: true }).catch(() => {});
       throw this.#owner.recordFailure(diskErrorFrom(error, op, name));

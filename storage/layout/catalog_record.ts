@@ -1,32 +1,36 @@
 /**
- * The catalog: the records in the journal (log id 1) that describe logs and their extents. The journal also holds data
- * records that are not yet in their logs' extents (writing/journal.ts).
+ * The catalog: the records in the journal (log id 1) that describe logs and their extents. The
+ * journal also holds data records that are not yet in their logs' extents (writing/journal.ts).
  *
- * A catalog record is written in the same commit as the frames that depend on it. It may be written in the next commit
- * if the journal also holds those frames' records (writing/record_mover.ts). If a crash loses an extent's catalog
- * record, the extent is free again, and no acknowledged record existed only there. If the catalog record survives
- * without the frames, the extent is empty. Space that a record frees is reused only after that record is synced.
+ * A catalog record is written in the same commit as the frames that depend on it. It may be written
+ * in the next commit if the journal also holds those frames' records (writing/record_mover.ts). If
+ * a crash loses an extent's catalog record, the extent is free again, and no acknowledged record
+ * existed only there. If the catalog record survives without the frames, the extent is empty. Space
+ * that a record frees is reused only after that record is synced.
  *
- * Each record starts with its kind (1 byte) and a log id (4). The fields of each kind follow, with sizes in bytes:
+ * Each record starts with its kind (1 byte) and a log id (4). The fields of each kind follow, with
+ * sizes in bytes:
  *
- * 1. Log created: name (4 + n), whether a durability mode follows (1), durability mode (5, optional).
+ * 1. Log created: name (4 + n), whether a durability mode follows (1), durability mode (5,
+ *    optional).
  * 2. Log deleted: no further fields.
- * 3. Extent added: file number (4), file offset (8), size (8), generation (4), log point at which the extent starts
- *    (24). Then, for the log's previous extent: new size + 1, or 0 if there is no previous extent (8), used bytes (8),
- *    last control frame (8).
- * 4. Tail truncated: log point of the new end (24), number of remaining extents (4). Then, for the last remaining
- *    extent: size (8), used bytes (8), last control frame (8).
+ * 3. Extent added: file number (4), file offset (8), size (8), generation (4), log point at which
+ *    the extent starts (24). Then, for the log's previous extent: new size + 1, or 0 if there is no
+ *    previous extent (8), used bytes (8), last control frame (8).
+ * 4. Tail truncated: log point of the new end (24), number of remaining extents (4). Then, for the
+ *    last remaining extent: size (8), used bytes (8), last control frame (8).
  * 5. Head trimmed: log point of the new start (24), number of removed extents (4).
- * 6. Data: position (8), offset (8), number of positions (4), number of offsets (4), position up to which the log's
- *    extents are synced (8), encoded log records (journal.ts). A data record without log records states that the
- *    extents were written up to `position`.
+ * 6. Data: position (8), offset (8), number of positions (4), number of offsets (4), position up to
+ *    which the log's extents are synced (8), encoded log records (journal.ts). A data record
+ *    without log records states that the extents were written up to `position`.
  *
- * A log point consists of a position, an offset and a payload byte count. "Last control frame" is the position of the
- * extent's last frame with a control record, plus 1, or 0 if there is no such frame.
+ * A log point consists of a position, an offset and a payload byte count. "Last control frame" is
+ * the position of the extent's last frame with a control record, plus 1, or 0 if there is no such
+ * frame.
  *
- * An extent's journal epoch is that of the frame that contains its record. A checkpoint is a snapshot of memory, where
- * a change is visible before its record is written, so it may already reflect later journal records. Applying a record
- * is therefore idempotent.
+ * An extent's journal epoch is that of the frame that contains its record. A checkpoint is a
+ * snapshot of memory, where a change is visible before its record is written, so it may already
+ * reflect later journal records. Applying a record is therefore idempotent.
  *
  * @module
  */
@@ -70,8 +74,9 @@ export type CatalogRecord =
     generation: number;
     first: LogPoint;
     /**
-     * The previous extent shrinks to `previousBytes`, of which frames use `previousUsedBytes`. The size is −1 if the
-     * log had no extent. If the replayed log nevertheless has a previous extent, a later trim record removes it.
+     * The previous extent shrinks to `previousBytes`, of which frames use `previousUsedBytes`. The
+     * size is −1 if the log had no extent. If the replayed log nevertheless has a previous extent,
+     * a later trim record removes it.
      */
     previousBytes: number;
     previousUsedBytes: number;
@@ -88,8 +93,9 @@ export type CatalogRecord =
   }
   | { kind: "headTrimmed"; logId: number; start: LogPoint; extents: number }
   /**
-   * A data record with no payload. It states that the log's extents contain records up to this position that were never
-   * journaled. Data records with a payload have their own codec: see {@link DataRecords}.
+   * A data record with no payload. It states that the log's extents contain records up to this
+   * position that were never journaled. Data records with a payload have their own codec: see
+   * {@link DataRecords}.
    */
   | { kind: "data" } & DataFields;
 
@@ -97,7 +103,10 @@ export type CatalogRecord =
 export const DATA_RECORD_BYTES = 1 + 4 + 8 + 8 + 4 + 4 + 8;
 const DATA_KIND = 6;
 
-/** Size of an encoded extent record. Each journal extent reserves this much space for the link to the next one. */
+/**
+ * Size of an encoded extent record. Each journal extent reserves this much space for the link to
+ * the next one.
+ */
 export const EXTENT_RECORD_BYTES = 1 + 4 + 4 + 8 + 8 + 4 + 24 + 24;
 
 type RecordOf<Kind extends CatalogRecord["kind"]> = Extract<CatalogRecord, { kind: Kind }>;
@@ -171,7 +180,10 @@ export function readDataRecord(
   };
 }
 
-/** Decodes a catalog record. For data records with a payload, use {@link readDataRecord}. @throws {MalformedError} */
+/**
+ * Decodes a catalog record. For data records with a payload, use {@link readDataRecord}.
+ * @throws {MalformedError}
+ */
 export function decodeCatalogRecord(bytes: Uint8Array): CatalogRecord {
   const from = new ByteReader(bytes);
   const kind = KINDS[from.u8() - 1];
@@ -205,13 +217,17 @@ export class CatalogReplay {
     return this.#logs.get(logId);
   }
 
-  /** Applies a record. `journalEpoch` is that of the frame that contains it. @throws {MalformedError} */
+  /**
+   * Applies a record. `journalEpoch` is that of the frame that contains it.
+   * @throws {MalformedError}
+   */
   apply(record: CatalogRecord, journalEpoch: number): void {
     const { image } = this;
     if (record.kind === "created") {
       image.nextLogId = Math.max(image.nextLogId, record.logId + 1);
       if (this.#logs.has(record.logId)) return;
-      // The log was deleted before the checkpoint, which already contains a newer log with the same name.
+      // The log was deleted before the checkpoint, which already contains a newer log with the same
+      // name.
       if ((this.#ids.get(record.name) ?? 0) > record.logId) return;
       this.#logs.set(record.logId, newLogImage(record.logId, record.name, record.durability));
       return;
@@ -263,16 +279,22 @@ export class CatalogReplay {
     else data.push(next);
   }
 
-  /** Cold logs with deferred records. Load their extents, then call {@link applyDeferred} for each. */
+  /**
+   * Cold logs with deferred records. Load their extents, then call {@link applyDeferred} for each.
+   */
   get deferredLogs(): LogImage[] {
     return [...this.#deferred.keys()];
   }
 
-  /** Applies the deferred records of a log whose extents are now loaded. @throws {MalformedError} */
+  /**
+   * Applies the deferred records of a log whose extents are now loaded.
+   * @throws {MalformedError}
+   */
   applyDeferred(log: LogImage): void {
     for (const change of this.#deferred.get(log)!) change();
     this.#deferred.delete(log);
-    // Release the extents of a deleted log. The caller still references it, and the journal may delete terabytes.
+    // Release the extents of a deleted log. The caller still references it, and the journal may
+    // delete terabytes.
     if (!this.#logs.has(log.id)) log.extents = [];
   }
 
@@ -283,8 +305,9 @@ export class CatalogReplay {
   }
 
   /**
-   * Returns the log's image, or `null` if the log was deleted. A journal record can refer to a deleted log, because the
-   * checkpoint may already reflect a deletion that comes later in the journal.
+   * Returns the log's image, or `null` if the log was deleted. A journal record can refer to a
+   * deleted log, because the checkpoint may already reflect a deletion that comes later in the
+   * journal.
    *
    * @throws {MalformedError} if the log never existed.
    */
@@ -305,8 +328,8 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
   const last = log.extents.at(-1);
   if (last !== undefined && record.previousBytes >= 0) {
     last.sizeBytes = record.previousBytes;
-    // Store the extent's final state separately, because recovery must scan from the end that the checkpoint recorded.
-    // Only a later truncation record applies this state.
+    // Store the extent's final state separately, because recovery must scan from the end that the
+    // checkpoint recorded. Only a later truncation record applies this state.
     last.closed = { usedBytes: record.previousUsedBytes, lastControl: record.previousLastControl };
   }
   // An extent that was never written is dropped.
@@ -317,7 +340,8 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
 }
 
 function truncateLogTail(log: LogImage, record: RecordOf<"tailTruncated">): void {
-  // The checkpoint already reflects this truncation and a later trim: it was taken before they reached the journal.
+  // The checkpoint already reflects this truncation and a later trim: it was taken before they
+  // reached the journal.
   if (record.extents > log.extents.length) return;
   log.extents.length = record.extents;
   for (const extent of log.extents) Object.assign(extent, extent.closed);

@@ -92,7 +92,8 @@ Deno.test("CatalogReplay skips records of a deleted log, and rejects those of an
 Deno.test("CatalogReplay merges adjacent records of a log up to a size limit", () => {
   const replay = newReplay(20);
   replay.apply({ kind: "created", logId: 21, name: "a", durability: null }, 1);
-  // Records of one byte at these positions. The second one is a control record, which has no offset.
+  // Records of one byte at these positions. The second one is a control record, which has no
+  // offset.
   for (
     const [position, offset] of [[0, 0], [1, 1], [2, 1], [9, 8], [10, 9], [11, 10], [12, 11], [
       13,

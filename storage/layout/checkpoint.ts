@@ -1,8 +1,9 @@
 /**
  * The checkpoint: a small file with all the state that recovery needs, except the newest records.
  *
- * Checkpoints alternate between `checkpoint-a` and `checkpoint-b`, and each file is replaced atomically. If one is
- * corrupt, recovery scans more but loses nothing, because the journal is retained back to the older one.
+ * Checkpoints alternate between `checkpoint-a` and `checkpoint-b`, and each file is replaced
+ * atomically. If one is corrupt, recovery scans more but loses nothing, because the journal is
+ * retained back to the older one.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -26,12 +27,12 @@
  *
  * Checkpoints from before 0.3 lack the synced ends. Those only serve to detect corruption.
  *
- * The format version covers the entire directory, so increment it for any incompatible change. A process
- * writes both checkpoints before its first record. An older version therefore rejects the directory instead of
- * mistaking new records for a torn write.
+ * The format version covers the entire directory, so increment it for any incompatible change. A
+ * process writes both checkpoints before its first record. An older version therefore rejects the
+ * directory instead of mistaking new records for a torn write.
  *
- * A point (24) consists of position, offset and payload bytes. A durability (5) is a tag (0 `each`, 1 `none`, 2 `ms`),
- * followed by the interval in milliseconds.
+ * A point (24) consists of position, offset and payload bytes. A durability (5) is a tag (0 `each`,
+ * 1 `none`, 2 `ms`), followed by the interval in milliseconds.
  *
  * @module
  */
@@ -160,7 +161,10 @@ export function decodeLog(encoded: Uint8Array): LogImage {
   return LOG.read(new ByteReader(encoded));
 }
 
-/** Like {@link decodeLog}, but only reports each extent's location to `onExtent`. Startup visits millions of them. */
+/**
+ * Like {@link decodeLog}, but only reports each extent's location to `onExtent`. Startup visits
+ * millions of them.
+ */
 export function decodeLogWithoutExtents(
   encoded: Uint8Array,
   onExtent: (fileNumber: number, start: number, sizeBytes: number) => void,
@@ -179,7 +183,10 @@ function u64At(source: Uint8Array, at: number): number {
   return joinHalves(getU32(source, at), getU32(source, at + 4));
 }
 
-/** Hand-written encoder for {@link LOG}. With thousands of logs, the generic one would use 10% of a busy node's CPU. */
+/**
+ * Hand-written encoder for {@link LOG}. With thousands of logs, the generic one would use 10% of a
+ * busy node's CPU.
+ */
 export function encodeLog(out: ByteWriter, log: LogImage): void {
   const { damage, durability, extents } = log;
   out.u32(log.id).string(log.name).bool(durability !== null);
@@ -221,7 +228,10 @@ export function encodeCheckpoint(image: LazyStoreImage, crc: Crc32c): Uint8Array
   }
 }
 
-/** Like {@link encodeCheckpoint}, but lets the caller yield between steps. The result is a view of `out`. */
+/**
+ * Like {@link encodeCheckpoint}, but lets the caller yield between steps. The result is a view of
+ * `out`.
+ */
 export function* encodeInSteps(
   image: LazyStoreImage,
   { crc, logsPerStep, out }: { crc: Crc32c; logsPerStep: number; out: ByteWriter },
@@ -239,8 +249,8 @@ export function* encodeInSteps(
     if (log.syncedEnd !== undefined) encodeCommittedEnd(syncedEnds, log.syncedEnd);
     if (++count % logsPerStep === 0) yield;
   }
-  // ⛔ Don't yield between the last log and the cold list's live bits. A log that becomes warm in between would be
-  // missing from both.
+  // ⛔ Don't yield between the last log and the cold list's live bits. A log that becomes warm in
+  // between would be missing from both.
   COLD_LIST.write(out, image.coldList ?? null);
   out.raw(syncedEnds.view);
   const bytes = out.view;

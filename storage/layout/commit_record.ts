@@ -1,7 +1,8 @@
 /**
- * The commit record states where the logs ended at the last commit. It is stored apart from their frames, so recovery
- * can tell lost frames from frames that were never written. It is the "persist record" of Alagappan et al.,
- * "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018), section 3.3.3.
+ * The commit record states where the logs ended at the last commit. It is stored apart from their
+ * frames, so recovery can tell lost frames from frames that were never written. It is the "persist
+ * record" of Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018),
+ * section 3.3.3.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -44,13 +45,19 @@ export interface CommitRecord {
   /** Orders the records of a journal epoch. */
   sequence: number;
   checkpointSequence: number;
-  /** Whether a power loss can leave this record as the newest, although later commits were acknowledged. */
+  /**
+   * Whether a power loss can leave this record as the newest, although later commits were
+   * acknowledged.
+   */
   mayLag: boolean;
   /** Whether `logs` is incomplete, because the disk was full. */
   isPartial: boolean;
   journalWrittenPosition: number;
   journalSyncedPosition: number;
-  /** For each log that has bypassed the journal since the older checkpoint: its synced end, and a later written one. */
+  /**
+   * For each log that has bypassed the journal since the older checkpoint: its synced end, and a
+   * later written one.
+   */
   logs: CommittedEnd[];
 }
 
@@ -68,7 +75,10 @@ const RECORD = struct<CommitRecord>({
   logs: list(COMMITTED_END),
 });
 
-/** Encodes a record, and returns a view of `out`. Every commit calls it, so it avoids the slower generic encoder. */
+/**
+ * Encodes a record, and returns a view of `out`. Every commit calls it, so it avoids the slower
+ * generic encoder.
+ */
 export function encodeCommitRecord(
   record: CommitRecord,
   { key, out }: { key: FrameKey; out: ByteWriter },
@@ -85,7 +95,10 @@ export function encodeCommitRecord(
   return bytes;
 }
 
-/** Decodes the record at the start of a file. Returns `null` if it is corrupt, or belongs to another store. */
+/**
+ * Decodes the record at the start of a file. Returns `null` if it is corrupt, or belongs to another
+ * store.
+ */
 export function decodeCommitRecord(bytes: Uint8Array, key: FrameKey): CommitRecord | null {
   if (bytes.length < BODY_AT) return null;
   const length = getU32(bytes, LENGTH_AT);

@@ -43,23 +43,38 @@ export function dataFileNumber(name: string): number | null {
 /** The in-memory state of one data file: its free space, holes and sync status. */
 export class DataFile {
   readonly number: number;
-  /** `null` if extents reference the file but it is missing. The store can then be inspected, but not opened. */
+  /**
+   * `null` if extents reference the file but it is missing. The store can then be inspected, but
+   * not opened.
+   */
   readonly disk: DiskFile | null;
   /** The identity in the file's footer. See {@link decodeFileFooter}. */
   readonly identity: ReturnType<typeof decodeFileFooter>;
   /** Space that belongs to no extent and is allocated in the file system. */
   readonly free: FreeSpace;
-  /** Space that belongs to no extent and may be unallocated. Only `DataFiles.fillHole` may move it to `free`. */
+  /**
+   * Space that belongs to no extent and may be unallocated. Only `DataFiles.fillHole` may move it
+   * to `free`.
+   */
   readonly holes: FreeSpace = new FreeSpace(0);
-  /** Ranges that may contain deleted data, regardless of their current owner. The next eraser pass erases them. */
+  /**
+   * Ranges that may contain deleted data, regardless of their current owner. The next eraser pass
+   * erases them.
+   */
   readonly stale: FreeSpace = new FreeSpace(0);
   /** Stale ranges that the current eraser pass has not erased yet. */
   readonly erasing: FreeSpace = new FreeSpace(0);
-  /** Space of cold logs. It is tracked here because their extents are not in memory and their records can be lost. */
+  /**
+   * Space of cold logs. It is tracked here because their extents are not in memory and their
+   * records can be lost.
+   */
   readonly cold: FreeSpace = new FreeSpace(0);
   /** Whether the file was written since its last sync. */
   isDirty = false;
-  /** Incremented when a write starts and when it ends. If it is unchanged across a sync, the file is clean. */
+  /**
+   * Incremented when a write starts and when it ends. If it is unchanged across a sync, the file is
+   * clean.
+   */
   writes = 0;
   /** Token of the last {@link WriteList} cycle that wrote to this file. */
   listedIn: object | null = null;
@@ -120,10 +135,15 @@ export class DataFile {
 const EXTENTS_PER_HOLE_FILL = 4;
 /** Number of files that are opened concurrently. */
 const OPEN_CONCURRENCY = 32;
-/** Number of newest files that are opened at startup. Older files get their descriptors on first use. */
+/**
+ * Number of newest files that are opened at startup. Older files get their descriptors on first
+ * use.
+ */
 const OPENED_FILES_MAX = 128;
 
-/** Owns a store's data files, and allocates extents in them (first fit, in ascending file order). */
+/**
+ * Owns a store's data files, and allocates extents in them (first fit, in ascending file order).
+ */
 export class DataFiles {
   readonly #disk: ReadableDisk;
   /** The same disk as `#disk`. `null` until files may be created and deleted. */
@@ -145,7 +165,10 @@ export class DataFiles {
     this.#limits = limits;
   }
 
-  /** Opens the directory's data files. No file can be created or deleted until {@link allowChanges} is called. */
+  /**
+   * Opens the directory's data files. No file can be created or deleted until {@link allowChanges}
+   * is called.
+   */
   static async open(disk: ReadableDisk, limits: StorageLimits): Promise<DataFiles> {
     const files = new DataFiles(disk, limits);
     const fileNumbers: number[] = [];
@@ -188,9 +211,10 @@ export class DataFiles {
   }
 
   /**
-   * Enables creating and deleting files. ⛔ Call it only after recovery has found all required files and all extents
-   * have marked their space as allocated. Unused files of another store are left untouched, because they may be its only copy.
-   * Files whose creation was interrupted by a crash are deleted.
+   * Enables creating and deleting files. ⛔ Call it only after recovery has found all required files
+   * and all extents have marked their space as allocated. Unused files of another store are left
+   * untouched, because they may be its only copy. Files whose creation was interrupted by a crash
+   * are deleted.
    */
   async allowChanges(disk: Disk, storeId: string): Promise<void> {
     this.#writable = disk;
@@ -199,7 +223,8 @@ export class DataFiles {
     for (const file of [...this.#byNumber.values()]) {
       if (!file.isUnused) continue;
       if (isOwn(file, storeId)) {
-        // Rewrite the footer. If a process crashed while creating the file, it may be only in the page cache.
+        // Rewrite the footer. If a process crashed while creating the file, it may be only in the
+        // page cache.
         const { number, disk: opened } = file;
         const tail = encodeFileFooter({ number, storeId });
         await disk.allocate(opened!, opened!.sizeBytes, tail);
@@ -211,7 +236,10 @@ export class DataFiles {
     }
   }
 
-  /** Treats all free space as stale and possibly sparse, because checkpoints record neither erasure nor holes. */
+  /**
+   * Treats all free space as stale and possibly sparse, because checkpoints record neither erasure
+   * nor holes.
+   */
   #markFreeSpaceStale(file: DataFile): void {
     for (const span of [...file.free.within(0, Infinity)]) {
       file.stale.add(span.start, span.start + span.length);
@@ -273,7 +301,10 @@ export class DataFiles {
     file.free.remove(start, start + length);
   }
 
-  /** Allocates space for an extent from the first file that has enough. Returns `null` if none has: see {@link grow}. */
+  /**
+   * Allocates space for an extent from the first file that has enough. Returns `null` if none has:
+   * see {@link grow}.
+   */
   allocate(length: number): ByteRange | null {
     for (const file of this.withSpace()) {
       const start = file.free.allocate(length);
@@ -296,8 +327,8 @@ export class DataFiles {
   }
 
   /**
-   * Like {@link allocate}, but adds a file if necessary. That file may fill the disk, because a new journal epoch needs the
-   * space, and nothing can be deleted without a journal.
+   * Like {@link allocate}, but adds a file if necessary. That file may fill the disk, because a new
+   * journal epoch needs the space, and nothing can be deleted without a journal.
    *
    * @throws {DiskError} For example `NoSpace`.
    */
@@ -328,7 +359,10 @@ export class DataFiles {
     return [...ranges.intersection(file.free)].flatMap((span) => this.#unitsIn(span) ?? []);
   }
 
-  /** Removes and returns the first complete hole units in `[from, to)` of `source` (the file's `free` or `holes`). */
+  /**
+   * Removes and returns the first complete hole units in `[from, to)` of `source` (the file's
+   * `free` or `holes`).
+   */
   removeUnits(
     file: DataFile,
     source: FreeSpace,
@@ -364,8 +398,8 @@ export class DataFiles {
   }
 
   /**
-   * Alignment of holes. It keeps small gaps between extents from becoming holes, and lets a restart identify every
-   * range that may be a hole.
+   * Alignment of holes. It keeps small gaps between extents from becoming holes, and lets a restart
+   * identify every range that may be a hole.
    */
   get #holeUnitBytes(): number {
     return alignExtent(this.#limits.extentBytesMax / EXTENT_SHRINK_MAX);
@@ -379,8 +413,9 @@ export class DataFiles {
   }
 
   /**
-   * Like {@link #fillHoles}, but leaves `fileSpareBytes` free on the disk by allocating that much first and punching it
-   * afterwards. Otherwise small holes could consume all released reserved space, and no checkpoint could be written.
+   * Like {@link #fillHoles}, but leaves `fileSpareBytes` free on the disk by allocating that much
+   * first and punching it afterwards. Otherwise small holes could consume all released reserved
+   * space, and no checkpoint could be written.
    */
   async #fillHolesWithSpare(length: number): Promise<boolean> {
     const disk = this.#writableDisk;
@@ -409,7 +444,10 @@ export class DataFiles {
     }
   }
 
-  /** Fills the first holes that are large enough for a request of `length` bytes. Returns whether any were filled. */
+  /**
+   * Fills the first holes that are large enough for a request of `length` bytes. Returns whether
+   * any were filled.
+   */
   async #fillHoles(length: number): Promise<boolean> {
     const { extentBytesMax } = this.#limits;
     const unit = this.#holeUnitBytes;
@@ -436,11 +474,14 @@ export class DataFiles {
   }
 
   /**
-   * Adds free space by filling holes, or else by creating a file that fits an extent of `length` bytes.
+   * Adds free space by filling holes, or else by creating a file that fits an extent of `length`
+   * bytes.
    *
    * @param options.lengthMin Minimum file size if the disk is nearly full. Default: `length`.
-   * @param options.mayFillDisk Whether a minimum-size file may use the space left for checkpoints. Default: false.
-   * @param options.wantedBytes A larger file size than usual. It adds at most half to the size of the store.
+   * @param options.mayFillDisk Whether a minimum-size file may use the space left for checkpoints.
+   * Default: false.
+   * @param options.wantedBytes A larger file size than usual. It adds at most half to the size of
+   * the store.
    * @throws {DiskError} For example `NoSpace`.
    */
   async grow(
@@ -472,7 +513,10 @@ export class DataFiles {
     this.#add(this.#newFile(number, disk, { number, storeId: this.#storeId }));
   }
 
-  /** Removes and returns the files without extents. Retains one such file if space for the next extent is scarce. */
+  /**
+   * Removes and returns the files without extents. Retains one such file if space for the next
+   * extent is scarce.
+   */
   takeUnused(): DataFile[] {
     const unused = this.withSpace().filter((file) => file.isUnused);
     const needsSpareFile = unused.length === this.#byNumber.size ||
@@ -494,7 +538,8 @@ export class DataFiles {
   }
 
   async close(): Promise<void> {
-    // Clear the map first, so that an upload in progress sees a missing file instead of a closed one.
+    // Clear the map first, so that an upload in progress sees a missing file instead of a closed
+    // one.
     const files = [...this.#byNumber.values()];
     this.#byNumber.clear();
     this.#withSpace = null;
@@ -521,7 +566,10 @@ export class DataFiles {
     return this.#writable;
   }
 
-  /** Creates an empty file. Skips numbers that are in use, because a missing file may have reappeared. */
+  /**
+   * Creates an empty file. Skips numbers that are in use, because a missing file may have
+   * reappeared.
+   */
   async #create(): Promise<{ number: number; disk: DiskFile }> {
     for (;;) {
       const number = this.#nextNumber++;
@@ -557,8 +605,9 @@ export class DataFiles {
   }
 
   /**
-   * Returns whether `bytes` of free space are usable by any log. Small gaps, such as the one at the end of each file,
-   * are excluded because large logs cannot use them. The two newest files are checked first, and usually have enough.
+   * Returns whether `bytes` of free space are usable by any log. Small gaps, such as the one at the
+   * end of each file, are excluded because large logs cannot use them. The two newest files are
+   * checked first, and usually have enough.
    */
   hasCapacityFor(bytes: number): boolean {
     const capacityIn = (back: number) =>
@@ -608,7 +657,10 @@ function diskRangeOf({ file, start, length }: ByteRange): DiskRange {
   return { file: file.disk!, fileOffset: start, length };
 }
 
-/** Returns whether the footer identifies the file as part of the store. A corrupt footer counts as a match. */
+/**
+ * Returns whether the footer identifies the file as part of the store. A corrupt footer counts as a
+ * match.
+ */
 export function isOwn({ identity, number }: DataFile, storeId: string): boolean {
   if (identity === null) return true;
   return identity !== "empty" && identity.number === number && identity.storeId === storeId;

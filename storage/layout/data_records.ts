@@ -1,6 +1,6 @@
 /**
- * Log records that recovery finds in the journal. There may be a million of about 100 bytes each, so consecutive
- * records of a log share one buffer and one object.
+ * Log records that recovery finds in the journal. There may be a million of about 100 bytes each,
+ * so consecutive records of a log share one buffer and one object.
  *
  * @module
  */
@@ -42,7 +42,10 @@ export class DataRecords {
     return this.#buffer.view;
   }
 
-  /** Returns whether the given records follow these and fit within `bytesMax` and {@link FRAME_POSITIONS_MAX}. */
+  /**
+   * Returns whether the given records follow these and fit within `bytesMax` and
+   * {@link FRAME_POSITIONS_MAX}.
+   */
   isFollowedBy(
     { count, position }: Pick<DataFields, "count" | "position">,
     { bytes, bytesMax }: { bytes: number; bytesMax: number },

@@ -1,5 +1,6 @@
 /**
- * An extent is a byte range of a data file that belongs to one log. It has a sparse index of its frames.
+ * An extent is a byte range of a data file that belongs to one log. It has a sparse index of its
+ * frames.
  *
  * @module
  */
@@ -47,15 +48,21 @@ enum Field {
 }
 
 /**
- * A sparse index from log points to frame locations, relative to the start of an extent. The first frame, at location
- * 0, may be omitted.
+ * A sparse index from log points to frame locations, relative to the start of an extent. The first
+ * frame, at location 0, may be omitted.
  */
 export class FrameIndex {
   /** The shared, immutable index of extents in which only the first frame is known. */
   static readonly NO_POINTS: FrameIndex = new FrameIndex();
-  /** The points in ascending order, interleaved. One array per field would use more memory than a small extent. */
+  /**
+   * The points in ascending order, interleaved. One array per field would use more memory than a
+   * small extent.
+   */
   readonly #values: number[] = [];
-  /** While sequential reads build the index, the start of the first frame that none has passed. `null` if complete. */
+  /**
+   * While sequential reads build the index, the start of the first frame that none has passed.
+   * `null` if complete.
+   */
   frontier: LogPoint | null = null;
 
   /** Returns whether the target is within one stride of a point. */
@@ -112,7 +119,9 @@ export class FrameIndex {
     return this.#values[index * FIELDS + field]!;
   }
 
-  /** Returns the index of the last point whose `field` is at most `value`, or -1 if there is none. */
+  /**
+   * Returns the index of the last point whose `field` is at most `value`, or -1 if there is none.
+   */
   #lastAtMost(field: Field, value: number): number {
     return bisect(this.size, (index) => this.#value(index, field) <= value) - 1;
   }
@@ -153,7 +162,10 @@ export class Extent implements ExtentFields {
   isNew = false;
   /** Whether the extent's space was freed. Reads from it may then return arbitrary data. */
   isFreed = false;
-  /** Number of bytes from the extent's start that have been written at least once since preallocation. */
+  /**
+   * Number of bytes from the extent's start that have been written at least once since
+   * preallocation.
+   */
   zeroedBytes: number;
   /**
    * End of the zeroes written ahead of the frames. Unlike `zeroedBytes`, it assumes nothing about
@@ -190,7 +202,10 @@ export class Extent implements ExtentFields {
     this.file.stale.add(this.start + this.usedBytes, this.start + alignExtent(this.sizeBytes));
   }
 
-  /** The extent's allocated range. Its length is rounded up, because a truncation can leave `sizeBytes` unaligned. */
+  /**
+   * The extent's allocated range. Its length is rounded up, because a truncation can leave
+   * `sizeBytes` unaligned.
+   */
   get range(): ByteRange {
     return { file: this.file, start: this.start, length: alignExtent(this.sizeBytes) };
   }

@@ -1,5 +1,6 @@
 /**
- * Iterates over the frames of one extent through a read window. Used for reads, recovery and verification.
+ * Iterates over the frames of one extent through a read window. Used for reads, recovery and
+ * verification.
  *
  * @module
  */
@@ -21,7 +22,10 @@ export interface FrameSource {
 /** The start point and bounds of a cursor. */
 interface CursorOptions {
   logId: number;
-  /** End of the extent's valid records: the start of the next extent, or the written end of the log. Default: none. */
+  /**
+   * End of the extent's valid records: the start of the next extent, or the written end of the log.
+   * Default: none.
+   */
   validEnd?: Readonly<LogPoint>;
   /** The log point of the first frame. */
   at: Readonly<LogPoint>;
@@ -47,7 +51,10 @@ export function cursorOver(
 
 const UNBOUNDED: Readonly<LogPoint> = { position: Infinity, offset: Infinity, payload: Infinity };
 
-/** Tracks the location of the next frame in an extent, and the log point at which that frame must start. */
+/**
+ * Tracks the location of the next frame in an extent, and the log point at which that frame must
+ * start.
+ */
 export class ExtentCursor {
   readonly extent: Extent;
   readonly validEnd: Readonly<LogPoint>;
@@ -106,7 +113,10 @@ export class ExtentCursor {
     return this.#window.subarray(start, Math.max(start, to - this.#windowLocation));
   }
 
-  /** Returns whether the records of the just-validated frame are complete and match the counts in its header. */
+  /**
+   * Returns whether the records of the just-validated frame are complete and match the counts in
+   * its header.
+   */
   isBodyComplete(): boolean {
     return this.#scanner!.isBodyComplete(this.location - this.#windowLocation);
   }
@@ -125,14 +135,18 @@ export class ExtentCursor {
     return verdict === "frame" && !isNext ? "bad" : verdict;
   }
 
-  /** Validates the current frame, loading it if necessary. A frame that is truncated by the end of the file is bad. */
+  /**
+   * Validates the current frame, loading it if necessary. A frame that is truncated by the end of
+   * the file is bad.
+   */
   async validate(): Promise<Exclude<FrameVerdict, "short">> {
     const verdict = this.tryValidate();
     if (verdict !== null) return verdict;
     await this.#load(this.#windowBytes);
     const retried = this.tryValidate();
     if (retried !== null) return retried;
-    // If the extent was freed concurrently, its file may be deleted. Readers check for that before using the verdict.
+    // If the extent was freed concurrently, its file may be deleted. Readers check for that before
+    // using the verdict.
     if (this.extent.isFreed || this.#loadedBytesAhead() < FRAME_HEADER_BYTES) return "bad";
     await this.#load(FRAME_HEADER_BYTES + this.header.bodyBytes);
     return this.tryValidate() ?? "bad";
@@ -147,7 +161,10 @@ export class ExtentCursor {
     this.location = this.end;
   }
 
-  /** Advances to the next valid frame or the end of the extent. Returns the point at which the log continues. */
+  /**
+   * Advances to the next valid frame or the end of the extent. Returns the point at which the log
+   * continues.
+   */
   async skipCorruptRange(): Promise<LogPoint> {
     const found = await this.findAfter();
     const isInside = found !== null && found.first.position < this.validEnd.position;
@@ -157,8 +174,8 @@ export class ExtentCursor {
   }
 
   /**
-   * Loads the remainder of the extent, and finds the next valid frame after the cursor. `syncedPosition` is the highest
-   * synced position that any of the following valid frames records.
+   * Loads the remainder of the extent, and finds the next valid frame after the cursor.
+   * `syncedPosition` is the highest synced position that any of the following valid frames records.
    */
   async findAfter(): Promise<
     { location: number; first: LogPoint; syncedPosition: number } | null

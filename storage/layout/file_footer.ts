@@ -1,6 +1,7 @@
 /**
- * The footer is the last block of each data file. It identifies the file, so that recovery can detect a replacement: an
- * empty file, a file of another store, or a copy of another file of this store.
+ * The footer is the last block of each data file. It identifies the file, so that recovery can
+ * detect a replacement: an empty file, a file of another store, or a copy of another file of this
+ * store.
  *
  * Every sector of the block contains the same bytes, so that the loss of one sector is harmless:
  *
@@ -42,7 +43,10 @@ export function encodeFileFooter({ number, storeId }: FileIdentity): Uint8Array 
   return block;
 }
 
-/** Decodes a footer. Returns `empty` if it is all zeroes (file creation did not complete), or `null` if corrupt. */
+/**
+ * Decodes a footer. Returns `empty` if it is all zeroes (file creation did not complete), or `null`
+ * if corrupt.
+ */
 export function decodeFileFooter(block: Uint8Array): FileIdentity | "empty" | null {
   for (let at = 0; at + END <= block.length; at += SECTOR_BYTES) {
     const sector = block.subarray(at, at + END);

@@ -1,7 +1,7 @@
 /**
- * A frame is the checksummed unit on disk, and holds consecutive records of one log. An append that is too large for
- * one frame spans several, and all but the last are flagged as continued. Recovery retains such a multi-frame append
- * completely or not at all. Frames are aligned to 8 bytes.
+ * A frame is the checksummed unit on disk, and holds consecutive records of one log. An append that
+ * is too large for one frame spans several, and all but the last are flagged as continued. Recovery
+ * retains such a multi-frame append completely or not at all. Frames are aligned to 8 bytes.
  *
  * | at | bytes | field (little-endian) |
  * | -- | ----- | --------------------- |
@@ -19,12 +19,14 @@
  *
  * Why these fields are needed:
  *
- * - _Journal epoch and generation_: space is reused and files are preallocated, so a stale frame with a valid checksum
- *   may lie where the next frame is expected. Only frames that match the current extent are valid.
- * - _Unsynced positions_: if frames are written with no sync between them, a crash may persist a later frame and lose
- *   an earlier frame. That is a torn write. An invalid frame is corrupt only if a later frame shows that it was synced.
- * - _Salt_: without the salt, a client cannot forge a payload that looks like a frame of this store. Payloads therefore
- *   cannot mislead the search for the next frame after a bad one.
+ * - _Journal epoch and generation_: space is reused and files are preallocated, so a stale frame
+ *   with a valid checksum may lie where the next frame is expected. Only frames that match the
+ *   current extent are valid.
+ * - _Unsynced positions_: if frames are written with no sync between them, a crash may persist a
+ *   later frame and lose an earlier frame. That is a torn write. An invalid frame is corrupt only
+ *   if a later frame shows that it was synced.
+ * - _Salt_: without the salt, a client cannot forge a payload that looks like a frame of this
+ *   store. Payloads therefore cannot mislead the search for the next frame after a bad one.
  *
  * @module
  */
@@ -45,7 +47,10 @@ import type { Crc32c } from "../common/mod.ts";
 export const FRAME_HEADER_BYTES = 48;
 /** Frame alignment, in bytes. */
 export const FRAME_ALIGN_BYTES = 8;
-/** Number of zero bytes after the last frame of a write. No frame starts with them, because an epoch is never 0. */
+/**
+ * Number of zero bytes after the last frame of a write. No frame starts with them, because an epoch
+ * is never 0.
+ */
 export const TERMINATOR_BYTES = 16;
 
 /** Location of the journal epoch in a frame header. */
@@ -56,7 +61,10 @@ const LENGTH_MASK = 0x3fffffff;
 const BATCHES_BIT = 0x40000000;
 const CONTINUED_BIT = 0x80000000;
 const POSITION_AT = 32;
-/** Number of position bits in the high word. The remaining bits hold the high bits of `unsyncedPositions`. */
+/**
+ * Number of position bits in the high word. The remaining bits hold the high bits of
+ * `unsyncedPositions`.
+ */
 const POSITION_HIGH_BITS = 21;
 const POSITION_HIGH_MASK = 2 ** POSITION_HIGH_BITS - 1;
 const TWO_32 = 2 ** 32;
@@ -67,7 +75,10 @@ const UNSYNCED_POSITIONS_MAX = 2 ** (64 - POSITION_HIGH_BITS) - 1;
 export class FrameHeader {
   bodyBytes = 0;
   isContinued = false;
-  /** Whether the frame contains batch records. If so, the payload size cannot be derived from `count`. */
+  /**
+   * Whether the frame contains batch records. If so, the payload size cannot be derived from
+   * `count`.
+   */
   hasBatches = false;
   logId = 0;
   journalEpoch = 0;
@@ -100,7 +111,10 @@ export interface FrameBuffer {
 export interface FrameKey {
   readonly crc: Crc32c;
   readonly salt: number;
-  /** If set, a reader corrects one flipped bit per frame in its buffer, and reports an id of that frame. */
+  /**
+   * If set, a reader corrects one flipped bit per frame in its buffer, and reports an id of that
+   * frame.
+   */
   readonly onCorrected?: ((frame: string) => void) | undefined;
 }
 
@@ -157,7 +171,9 @@ export function decodeFrameHeader(view: DataView, at: number, into: FrameHeader)
   into.firstOffset = getU64(view, at + 40);
 }
 
-/** Returns whether the checksum of the frame at `at` is valid. The body must be within the buffer. */
+/**
+ * Returns whether the checksum of the frame at `at` is valid. The body must be within the buffer.
+ */
 export function isChecksumValid(
   { bytes, view }: FrameBuffer,
   at: number,
@@ -167,7 +183,10 @@ export function isChecksumValid(
   return view.getUint32(at, true) === key.crc(bytes, at + LENGTH_AT, end, key.salt);
 }
 
-/** Returns the body size and checksum that an unverified header claims, and the header's own CRC as the body's seed. */
+/**
+ * Returns the body size and checksum that an unverified header claims, and the header's own CRC as
+ * the body's seed.
+ */
 export function claimsOfHeader(
   bytes: Uint8Array,
   key: FrameKey,

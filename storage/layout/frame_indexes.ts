@@ -1,5 +1,6 @@
 /**
- * Bounds the total memory of the frame indexes, which would otherwise grow by 0.6 GB per TB of data.
+ * Bounds the total memory of the frame indexes, which would otherwise grow by 0.6 GB per TB of
+ * data.
  *
  * @module
  */
@@ -8,8 +9,9 @@ import type { Extent } from "./extent.ts";
 import type { ExtentImage } from "./store_image.ts";
 
 /**
- * Fixed memory cost of an extent, measured in index points. It must be counted, because the cache also retains the
- * extents of deleted logs until they are evicted, and small logs have only one point per extent.
+ * Fixed memory cost of an extent, measured in index points. It must be counted, because the cache
+ * also retains the extents of deleted logs until they are evicted, and small logs have only one
+ * point per extent.
  */
 export const EXTENT_POINTS = 12;
 
@@ -18,7 +20,10 @@ export class FrameIndexes {
   readonly #pointsMax: number;
   /** The cost in points of each extent with a nonempty index, least recently used first. */
   readonly #extents = new Map<Extent, number>();
-  /** Extents that still have a cached index although their cold log has unloaded its extents, by location. */
+  /**
+   * Extents that still have a cached index although their cold log has unloaded its extents, by
+   * location.
+   */
   readonly #unloaded = new Map<string, Extent>();
   #points = 0;
 
@@ -26,7 +31,10 @@ export class FrameIndexes {
     this.#pointsMax = indexPointsMax;
   }
 
-  /** Call after an index was used or has grown. May evict other indexes, which the next read then rebuilds. */
+  /**
+   * Call after an index was used or has grown. May evict other indexes, which the next read then
+   * rebuilds.
+   */
   markUsed(extent: Extent): void {
     this.#evict(extent);
     const { size = 0 } = extent.index ?? {};
@@ -42,7 +50,10 @@ export class FrameIndexes {
     }
   }
 
-  /** Retains an extent that its cold log unloads while the extent has an index, so that the next read needs no scan. */
+  /**
+   * Retains an extent that its cold log unloads while the extent has an index, so that the next
+   * read needs no scan.
+   */
   trackUnloaded(extent: Extent): void {
     if (this.#extents.has(extent)) this.#unloaded.set(keyOf(extent), extent);
   }

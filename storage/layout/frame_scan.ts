@@ -29,8 +29,8 @@ interface FrameOwner {
 }
 
 /**
- * The result of validating a location. `frame`: a valid frame of the extent. `empty`: zeroes, as after the last
- * frame. `bad`: anything else. `short`: more bytes are needed to decide.
+ * The result of validating a location. `frame`: a valid frame of the extent. `empty`: zeroes, as
+ * after the last frame. `bad`: anything else. `short`: more bytes are needed to decide.
  */
 export type FrameVerdict = "frame" | "empty" | "bad" | "short";
 
@@ -49,8 +49,8 @@ export class FrameScanner {
   }
 
   /**
-   * Validates the bytes at `at`. `extentBytesLeft` is the distance from there to the extent's end; the window may be
-   * shorter. After the verdict "frame", `header` holds the frame's fields.
+   * Validates the bytes at `at`. `extentBytesLeft` is the distance from there to the extent's end;
+   * the window may be shorter. After the verdict "frame", `header` holds the frame's fields.
    */
   validate(at: number, extentBytesLeft: number): FrameVerdict {
     const verdict = this.#check(at, extentBytesLeft);
@@ -97,7 +97,10 @@ export class FrameScanner {
     return isChecksumValid(this.#buffer, at, { bodyBytes, key: this.#key }) ? "frame" : "bad";
   }
 
-  /** Returns the index of the first valid frame at or after `at` that starts beyond `position`, or -1. */
+  /**
+   * Returns the index of the first valid frame at or after `at` that starts beyond `position`, or
+   * -1.
+   */
   findAfter(at: number, position: number): number {
     const { bytes, view } = this.#buffer;
     const first = Math.ceil(at / FRAME_ALIGN_BYTES) * FRAME_ALIGN_BYTES;
@@ -113,7 +116,10 @@ export class FrameScanner {
     return -1;
   }
 
-  /** Returns whether the records of the just-validated frame at `at` are complete and match its header's counts. */
+  /**
+   * Returns whether the records of the just-validated frame at `at` are complete and match its
+   * header's counts.
+   */
   isBodyComplete(at: number): boolean {
     const start = at + FRAME_HEADER_BYTES;
     const body = this.#buffer.bytes.subarray(start, start + this.header.bodyBytes);

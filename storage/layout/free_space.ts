@@ -39,7 +39,10 @@ export class FreeSpace {
     return this.#largeRangeBytes;
   }
 
-  /** Allocates `length` contiguous bytes (first fit). Returns their start, or -1 if no range is large enough. */
+  /**
+   * Allocates `length` contiguous bytes (first fit). Returns their start, or -1 if no range is
+   * large enough.
+   */
   allocate(length: number): number {
     if (length > this.#longestRangeBound) return -1;
     let longest = 0;
@@ -127,7 +130,10 @@ export class FreeSpace {
     return (this.#starts[this.#firstEndingAfter(start)] ?? end) < end;
   }
 
-  /** Yields the set's ranges within `[from, to)`, in ascending order. ⚠ Do not modify the set while iterating. */
+  /**
+   * Yields the set's ranges within `[from, to)`, in ascending order. ⚠ Do not modify the set while
+   * iterating.
+   */
   *within(from: number, to: number): Generator<Span> {
     for (let index = this.#firstEndingAfter(from); index < this.#starts.length; index++) {
       const start = Math.max(from, this.#starts[index]!);
@@ -136,7 +142,10 @@ export class FreeSpace {
     }
   }
 
-  /** Yields the intersection of both sets, in ascending order. ⚠ Do not modify either while iterating. */
+  /**
+   * Yields the intersection of both sets, in ascending order. ⚠ Do not modify either while
+   * iterating.
+   */
   *intersection(other: FreeSpace): Generator<Span> {
     if (other.#freeBytes === 0) return;
     for (const { start, length } of this.within(0, Infinity)) {

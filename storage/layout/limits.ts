@@ -17,25 +17,39 @@ export interface StorageLimits {
    * until its files reach `fileBytesMin`. Meanwhile, `fileSpareBytes` is scaled down too.
    */
   smallStartBytes: number;
-  /** A new file is about the store's size divided by this, which keeps the unused fraction small. */
+  /**
+   * A new file is about the store's size divided by this, which keeps the unused fraction small.
+   */
   fileSizeDivisor: number;
   /**
-   * Disk space that must remain free after a data file is created; otherwise a smaller file is created. The store
-   * cannot operate without space for checkpoints.
+   * Disk space that must remain free after a data file is created; otherwise a smaller file is
+   * created. The store cannot operate without space for checkpoints.
    */
   fileSpareBytes: number;
-  /** Approximate amount of freed space that erasure retains for new extents. The rest returns to the file system. */
+  /**
+   * Approximate amount of freed space that erasure retains for new extents. The rest returns to the
+   * file system.
+   */
   freeBytesRetained: number;
   /** Size of a log's first extent. Each later extent is as large as all previous ones combined. */
   extentBytesMin: number;
   extentBytesMax: number;
   /** Size of the first journal extent of an epoch. */
   journalExtentBytesMin: number;
-  /** Target size of the frames into which a commit cycle merges appends. A read must verify an entire frame. */
+  /**
+   * Target size of the frames into which a commit cycle merges appends. A read must verify an
+   * entire frame.
+   */
   frameBytesTarget: number;
-  /** A log with at least this much data in a cycle writes to its extents instead of the journal. 0: always. */
+  /**
+   * A log with at least this much data in a cycle writes to its extents instead of the journal. 0:
+   * always.
+   */
   extentWriteBytesMin: number;
-  /** A log with at least this much data in a synced cycle may bypass the journal (`writing/journal_bypass.ts`). */
+  /**
+   * A log with at least this much data in a synced cycle may bypass the journal
+   * (`writing/journal_bypass.ts`).
+   */
   bypassLogBytesMin: number;
   /** It does so only if such logs have at least this much data in total. */
   bypassCycleBytesMin: number;
@@ -44,21 +58,31 @@ export interface StorageLimits {
   /** Size of the cache for the frames that bypass the journal, and of each of its buffers. */
   tailCacheBytes: number;
   tailBufferBytes: number;
-  /** A log also writes to its extents after this much data in single-log cycles (`writing/single_log_writes.ts`). */
+  /**
+   * A log also writes to its extents after this much data in single-log cycles
+   * (`writing/single_log_writes.ts`).
+   */
   singleLogBytesMin: number;
   /**
-   * Number of single-log writes that use the page cache after a read. A caught-up consumer reads again within that many
-   * writes, so its reads stay cached.
+   * Number of single-log writes that use the page cache after a read. A caught-up consumer reads
+   * again within that many writes, so its reads stay cached.
    */
   cachedWritesAfterRead: number;
   /**
-   * A log with at least this much journaled data is busy: its records move to its extents concurrently with commits.
-   * If they accumulated to `extentWriteBytesMin`, a commit would have to write them.
+   * A log with at least this much journaled data is busy: its records move to its extents
+   * concurrently with commits. If they accumulated to `extentWriteBytesMin`, a commit would have to
+   * write them.
    */
   busyLogBytesMin: number;
-  /** A busy log must also have this many cycles' worth of journaled data, so that each move is large. */
+  /**
+   * A busy log must also have this many cycles' worth of journaled data, so that each move is
+   * large.
+   */
   busyLogCyclesMin: number;
-  /** Bounds of the data moved from the journal to extents per cycle. They limit how long a move delays appends. */
+  /**
+   * Bounds of the data moved from the journal to extents per cycle. They limit how long a move
+   * delays appends.
+   */
   cycleMoveBytesMin: number;
   cycleMoveBytesMax: number;
   /** Maximum encoded size of a batch for `append`. */
@@ -66,14 +90,20 @@ export interface StorageLimits {
   /** `backlogged` is true while the uncommitted bytes exceed this. */
   pendingBytesMax: number;
   /**
-   * A cycle with at least this many bytes starts immediately. The threshold is higher for cycles that sync, because a
-   * sync costs as much as writing several MiB.
+   * A cycle with at least this many bytes starts immediately. The threshold is higher for cycles
+   * that sync, because a sync costs as much as writing several MiB.
    */
   cycleBytesMin: number;
   syncedCycleBytesMin: number;
-  /** A cycle with at least this many logs also starts immediately. Its CPU time then roughly equals its disk time. */
+  /**
+   * A cycle with at least this many logs also starts immediately. Its CPU time then roughly equals
+   * its disk time.
+   */
   cycleLogsMin: number;
-  /** A cycle may wait for the next appends of just-acknowledged producers if it would then reach this size. */
+  /**
+   * A cycle may wait for the next appends of just-acknowledged producers if it would then reach
+   * this size.
+   */
   delayedCycleBytesMin: number;
   /** Size of a staging buffer. */
   chunkBytes: number;
@@ -81,25 +111,37 @@ export interface StorageLimits {
   chunksPooled: number;
   /** Distance between index points. */
   indexStrideBytes: number;
-  /** Maximum total number of index points in memory. A point uses 35 bytes, and each extent counts as 12 more points. */
+  /**
+   * Maximum total number of index points in memory. A point uses 35 bytes, and each extent counts
+   * as 12 more points.
+   */
   indexPointsMax: number;
   /** Bytes appended between checkpoints. This bounds how much recovery scans. */
   checkpointEveryBytes: number;
   /**
-   * Range of journal bytes between checkpoints, which also roughly bounds the records in memory. The effective value
-   * grows with the checkpoint size, so that each log's records are moved in large chunks.
+   * Range of journal bytes between checkpoints, which also roughly bounds the records in memory.
+   * The effective value grows with the checkpoint size, so that each log's records are moved in
+   * large chunks.
    */
   checkpointEveryJournalBytesMin: number;
   checkpointEveryJournalBytes: number;
-  /** Number of logs that a checkpoint encodes before yielding. One step takes less than a millisecond. */
+  /**
+   * Number of logs that a checkpoint encodes before yielding. One step takes less than a
+   * millisecond.
+   */
   checkpointLogsPerStep: number;
   /** Maximum number of cached extents of cold logs. Each uses about 200 bytes. */
   coldExtentsMax: number;
-  /** The cold list is rewritten when its dead records exceed both this size and half of the list. */
+  /**
+   * The cold list is rewritten when its dead records exceed both this size and half of the list.
+   */
   coldDeadBytesMin: number;
   /** Size of the first read of a log's tail during recovery. */
   recoveryProbeBytes: number;
-  /** Maximum amount of never-written space that is zero-filled ahead of small frames. 0 disables this. */
+  /**
+   * Maximum amount of never-written space that is zero-filled ahead of small frames. 0 disables
+   * this.
+   */
   zeroAheadBytes: number;
   /** Maximum size of the zeroes that a commit writes ahead of busy logs (`writing/prefill.ts`). */
   prefillBytesMax: number;
@@ -107,7 +149,10 @@ export interface StorageLimits {
   prefillCycleBytesMin: number;
   /** A disk that commits to new space within this many milliseconds gets no such zeroes. */
   prefillCommitMsMin: number;
-  /** Interval of the check for a stalled commit, in milliseconds. A stall is detected after one to two intervals. */
+  /**
+   * Interval of the check for a stalled commit, in milliseconds. A stall is detected after one to
+   * two intervals.
+   */
   stallMs: number;
 }
 
@@ -163,16 +208,19 @@ export const DEFAULT_LIMITS: StorageLimits = {
 };
 
 /**
- * Logs with a higher id reject appends as if the disk were full, unless they are critical. Log ids have 32 bits and are
- * never reused. The remaining ids are reserved for internal logs, so that the node can still start, serve reads and be
- * drained.
+ * Logs with a higher id reject appends as if the disk were full, unless they are critical. Log ids
+ * have 32 bits and are never reused. The remaining ids are reserved for internal logs, so that the
+ * node can still start, serve reads and be drained.
  */
 export const WRITABLE_LOG_ID_MAX = 4_000_000_000;
 
 /** Alignment of the start and end of extents, in bytes. */
 export const EXTENT_ALIGN_BYTES = 4 * KIB;
 
-/** Maximum factor by which an extent may be smaller than requested. Beyond that, a new file is created. */
+/**
+ * Maximum factor by which an extent may be smaller than requested. Beyond that, a new file is
+ * created.
+ */
 export const EXTENT_SHRINK_MAX = 8;
 
 /** Applies overrides to {@link DEFAULT_LIMITS}, and asserts that the result is consistent. */

@@ -10,7 +10,11 @@ import type { LogImage } from "./store_image.ts";
 /** Maximum length of a name, in UTF-8 bytes. */
 const NAME_BYTES_MAX = 600;
 
-/** Validates a log name. @throws {TooLargeError} @throws {IllFormedTextError} if it would not survive a restart. */
+/**
+ * Validates a log name.
+ * @throws {TooLargeError}
+ * @throws {IllFormedTextError} if it would not survive a restart.
+ */
 export function validateLogName(name: string): void {
   const { length } = utf8Of(name, "A log's name");
   if (length > 0 && length <= NAME_BYTES_MAX) return;
@@ -18,7 +22,8 @@ export function validateLogName(name: string): void {
 }
 
 /**
- * ⛔ Rejects duplicate log names. Only one of the logs could be looked up, and the other's space would count as free.
+ * ⛔ Rejects duplicate log names. Only one of the logs could be looked up, and the other's space
+ * would count as free.
  *
  * @throws {ForeignDirectoryError}
  */

@@ -52,9 +52,12 @@ Deno.test("LogStore.create() during a delete of the same name leaves one such lo
 });
 
 /**
- * 1. A log is created on a full disk. Once there is space, the next cycle first starts a new journal epoch.
- * 2. After the epoch's first checkpoint, the log is deleted and recreated. The second has only the new log.
- * 3. The cycle writes the old log's creation record. The process is killed before the deletion record is written.
+ * 1. A log is created on a full disk. Once there is space, the next cycle first starts a new
+ *    journal epoch.
+ * 2. After the epoch's first checkpoint, the log is deleted and recreated. The second has only the
+ *    new log.
+ * 3. The cycle writes the old log's creation record. The process is killed before the deletion
+ *    record is written.
  */
 Deno.test("LogStore recovers one log if it was deleted and recreated while a journal epoch started", async () => {
   const entry = batchOf(new Uint8Array(100));

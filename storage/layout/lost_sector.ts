@@ -16,7 +16,10 @@ export function isLostSector(error: unknown): error is DiskError {
   return error instanceof DiskError && error.op === "read" && error.code === "Io";
 }
 
-/** Returns whether the offset is on a sector boundary, where a loss can start without affecting earlier bytes. */
+/**
+ * Returns whether the offset is on a sector boundary, where a loss can start without affecting
+ * earlier bytes.
+ */
 export function isSectorStart(fileOffset: number): boolean {
   return fileOffset % SECTOR_BYTES === 0;
 }

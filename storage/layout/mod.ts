@@ -1,7 +1,8 @@
 /**
- * The on-disk format: data files with extents, frames (`frame.ts`), the catalog (`catalog_record.ts`), checkpoints
- * (`checkpoint.ts`), the commit record (`commit_record.ts`) and the cold list (`cold_record.ts`). This module locates,
- * encodes and decodes data, and contains no policy. Uses `common/`.
+ * The on-disk format: data files with extents, frames (`frame.ts`), the catalog
+ * (`catalog_record.ts`), checkpoints (`checkpoint.ts`), the commit record (`commit_record.ts`) and
+ * the cold list (`cold_record.ts`). This module locates, encodes and decodes data, and contains no
+ * policy. Uses `common/`.
  *
  * @module
  */

@@ -22,7 +22,10 @@ import { dataFileNumber } from "./data_files.ts";
 /** The file that holds the reserved space. */
 export const RESERVE_FILE = "reserve";
 
-/** Returns whether a store may have created a file with this name. Other programs may use the same names. */
+/**
+ * Returns whether a store may have created a file with this name. Other programs may use the same
+ * names.
+ */
 export function isStoreFile(name: string): boolean {
   return [...CHECKPOINT_NAMES, ...COMMIT_RECORD_NAMES, RESERVE_FILE].includes(name) ||
     dataFileNumber(name) !== null || coldFileGeneration(name) !== null;

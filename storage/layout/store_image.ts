@@ -1,6 +1,6 @@
 /**
- * The contents of a checkpoint as plain values: the logs, their extents, and the known durable end of each log.
- * Recovery applies catalog records to this image.
+ * The contents of a checkpoint as plain values: the logs, their extents, and the known durable end
+ * of each log. Recovery applies catalog records to this image.
  *
  * @module
  */
@@ -25,7 +25,10 @@ export interface ExtentImage {
   lastControl: number;
   /** Whether the space after the frames may contain deleted data of a previous owner. */
   hasStaleTail: boolean;
-  /** Set only during replay: the final `usedBytes` and `lastControl`, as recorded when the next extent was added. */
+  /**
+   * Set only during replay: the final `usedBytes` and `lastControl`, as recorded when the next
+   * extent was added.
+   */
   closed?: { usedBytes: number; lastControl: number };
 }
 
@@ -43,7 +46,10 @@ export interface ColdLocation {
 /** The cold list in a checkpoint. */
 export interface ColdListImage {
   generation: number;
-  /** Length in bytes and number of records of the valid prefix of the files. Any data beyond it is ignored. */
+  /**
+   * Length in bytes and number of records of the valid prefix of the files. Any data beyond it is
+   * ignored.
+   */
   lengthBytes: number;
   records: number;
   /** One bit per record, set if its log belongs to this checkpoint. */
@@ -85,9 +91,15 @@ export interface LogImage {
   isUncertain: boolean;
   /** The first retained record. */
   start: LogPoint;
-  /** The point up to which the log is known to be durable. It is in the last extent that does not start after it. */
+  /**
+   * The point up to which the log is known to be durable. It is in the last extent that does not
+   * start after it.
+   */
   knownEnd: LogPoint;
-  /** The end of the writes that the checkpoint synced after its mark. Replay may have to add its extent. */
+  /**
+   * The end of the writes that the checkpoint synced after its mark. Replay may have to add its
+   * extent.
+   */
   syncedEnd?: CommittedEnd | undefined;
   extents: ExtentImage[];
   damage: CorruptRangeImage[];
@@ -102,7 +114,9 @@ export interface StoreImage {
   /** A random id that identifies this directory. */
   storeId: string;
   salt: number;
-  /** The journal epoch when the checkpoint was written. Frames that are written afterwards carry it. */
+  /**
+   * The journal epoch when the checkpoint was written. Frames that are written afterwards carry it.
+   */
   journalEpoch: number;
   nextGeneration: number;
   nextLogId: number;

@@ -1,5 +1,6 @@
 /**
- * The storage engine as a library: {@link Walrus}. Uses the rest of `storage/`, and the host's disk and clock.
+ * The storage engine as a library: {@link Walrus}. Uses the rest of `storage/`, and the host's disk
+ * and clock.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
  * Settles the promises of appends, and pipelines a large load.
  *
- * Callers usually append again when their append resolves. If all of them resume at once, they share one commit: the
- * disk is idle while they run, and the processor is idle during the write. So a large load resumes in two halves, one
- * event loop turn apart. One half then fills the next commit while the disk writes the other.
+ * Callers usually append again when their append resolves. If all of them resume at once, they
+ * share one commit: the disk is idle while they run, and the processor is idle during the write. So
+ * a large load resumes in two halves, one event loop turn apart. One half then fills the next
+ * commit while the disk writes the other.
  *
  * @module
  */
@@ -21,7 +22,10 @@ interface PendingAppendsOptions {
   readonly onFailed: (error: unknown) => Promise<never>;
 }
 
-/** Owns the appends of one `Walrus` until their promises settle. They resolve in the order of their commits. */
+/**
+ * Owns the appends of one `Walrus` until their promises settle. They resolve in the order of their
+ * commits.
+ */
 export class PendingAppends {
   readonly #options: PendingAppendsOptions;
   /** Size of the appends whose promises are not settled. */

@@ -5,8 +5,9 @@
  * | ----- | ----- |
  * | 8 | offset of the next entry to read |
  *
- * ⛔ The read position is stored in the same log as the entries, so that a crash cannot lose the entries but retain the
- * position. Otherwise new entries would reuse the offsets of consumed entries that were lost, and would be skipped.
+ * ⛔ The read position is stored in the same log as the entries, so that a crash cannot lose the
+ * entries but retain the position. Otherwise new entries would reuse the offsets of consumed
+ * entries that were lost, and would be skipped.
  *
  * @module
  */
@@ -68,7 +69,9 @@ function payloadsOf(bytes: Uint8Array, countMax: number): Uint8Array[] {
   return payloads;
 }
 
-/** Owns the read position of one topic, and trims its log as entries are consumed. Used by `Walrus`. */
+/**
+ * Owns the read position of one topic, and trims its log as entries are consumed. Used by `Walrus`.
+ */
 export class Topic {
   readonly log: Log;
   readonly #host: TopicHost;
@@ -79,9 +82,15 @@ export class Topic {
   /** The durable read position. */
   #durableOffset = 0;
   #loadingPosition: Promise<void> | null = null;
-  /** In-flight read position updates, in order: the record's log position, and the previous read position. */
+  /**
+   * In-flight read position updates, in order: the record's log position, and the previous read
+   * position.
+   */
   readonly #pendingUpdates: { position: number; previousOffset: number }[] = [];
-  /** Tail of the read queue. Reads are serialized, but wait concurrently for their updates to become durable. */
+  /**
+   * Tail of the read queue. Reads are serialized, but wait concurrently for their updates to become
+   * durable.
+   */
   #readQueue: Promise<unknown> = Promise.resolve();
   /** Bytes consumed since the last trim attempt. */
   #readBytes = 0;
@@ -124,8 +133,8 @@ export class Topic {
   }
 
   /**
-   * Reads acknowledged entries from `offset`, up to `maxBytes`. Returns at least one if any exists, but maybe not all.
-   * Each has its own buffer.
+   * Reads acknowledged entries from `offset`, up to `maxBytes`. Returns at least one if any exists,
+   * but maybe not all. Each has its own buffer.
    */
   async readFrom(offset: number, maxBytes: number): Promise<StoredEntry[]> {
     const views = await this.#readViews(offset, maxBytes);
@@ -145,7 +154,10 @@ export class Topic {
     return payloadsOf(isSmall ? bytes.slice() : bytes, this.#readableEndOffset - offset);
   }
 
-  /** Reads one entry, or up to `maxBytes`, at the read position. Advances the position if `checkpoint` is set. */
+  /**
+   * Reads one entry, or up to `maxBytes`, at the read position. Advances the position if
+   * `checkpoint` is set.
+   */
   async read(options: { maxBytes: number | null; checkpoint: boolean }): Promise<Uint8Array[]> {
     const { entries } = await this.#enqueue(() => this.#consume(options));
     if (this.#readBytes >= this.#host.trimEveryBytes) void this.trim();
@@ -178,8 +190,8 @@ export class Topic {
   }
 
   /**
-   * Frees the space before the durable read position. Never rejects: after corruption or on a full disk, the next
-   * attempt retries. If the store has failed, the next append reports it.
+   * Frees the space before the durable read position. Never rejects: after corruption or on a full
+   * disk, the next attempt retries. If the store has failed, the next append reports it.
    */
   trim(): Promise<void> {
     return this.#trimming ??= this.#trim().catch(() => {}).finally(() => this.#trimming = null);
@@ -231,7 +243,8 @@ export class Topic {
       entries = maxBytes === null
         ? await this.#readOne(from, checkpoint)
         : await this.#readViews(from, maxBytes);
-      // A rejected update may have rolled back the position while this read was waiting for the disk.
+      // A rejected update may have rolled back the position while this read was waiting for the
+      // disk.
       this.#undoRejected();
     } while (this.#readOffset !== from);
     if (!checkpoint || entries.length === 0) return { entries, moved: null };
@@ -254,7 +267,10 @@ export class Topic {
     return taken;
   }
 
-  /** Loads the read position. If its control record was trimmed, the position is the start of the log. */
+  /**
+   * Loads the read position. If its control record was trimmed, the position is the start of the
+   * log.
+   */
   #loadReadPosition(): Promise<void> {
     return this.#loadingPosition ??= this.log.lastControl().catch((error) => {
       if (!(error instanceof CorruptionError)) throw error;
@@ -274,7 +290,10 @@ export class Topic {
     });
   }
 
-  /** Appends the read position to the log. If the append is rejected, the position rolls back to `previousOffset`. */
+  /**
+   * Appends the read position to the log. If the append is rejected, the position rolls back to
+   * `previousOffset`.
+   */
   async #persistPosition(previousOffset: number): Promise<void> {
     const offset = this.#readOffset;
     this.#pendingUpdates.push({ position: this.log.endPosition, previousOffset });
@@ -289,9 +308,10 @@ export class Topic {
   }
 
   /**
-   * ⛔ Rolls back to the first entry whose position update was rejected, because that entry was never returned. Other
-   * reads and appends may run before the rejection is delivered, so this detects it from the log's end: a rejected
-   * record's position is at or after the end. That holds only if this is called before every append.
+   * ⛔ Rolls back to the first entry whose position update was rejected, because that entry was
+   * never returned. Other reads and appends may run before the rejection is delivered, so this
+   * detects it from the log's end: a rejected record's position is at or after the end. That holds
+   * only if this is called before every append.
    */
   #undoRejected(): void {
     const { endPosition } = this.log;
@@ -313,8 +333,8 @@ export class Topic {
       const { firstOffset, firstPosition } = await log.readFromOffset(offset, { maxBytes: 0 });
       position = firstPosition + offset - firstOffset;
     }
-    // On a full disk, the newest records may exist only in the journal, and trimming them is rejected. Trim older
-    // records first to free space.
+    // On a full disk, the newest records may exist only in the journal, and trimming them is
+    // rejected. Trim older records first to free space.
     for (let kept = 0;; kept = 2 * kept + 1) {
       try {
         if (kept > 0) await log.trimHead(Math.max(log.startPosition, position - kept));

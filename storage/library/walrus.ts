@@ -44,18 +44,21 @@ export interface WalrusOptions {
   /** The data directory. Default: `./walrus-data`. */
   dataDir?: string;
   /**
-   * Opens an isolated log in a subdirectory of `dataDir`. Any text of 1 to 80 bytes in UTF-8 is valid. Each namespace
-   * has its own topics, read positions and lock. Omit the option to open the log in `dataDir` itself.
+   * Opens an isolated log in a subdirectory of `dataDir`. Any text of 1 to 80 bytes in UTF-8 is
+   * valid. Each namespace has its own topics, read positions and lock. Omit the option to open the
+   * log in `dataDir` itself.
    */
   namespace?: string;
   /**
-   * Persist the read position after this many entries. With 1, the default, it is durable before an entry is returned,
-   * so no entry is returned twice. With a larger value, up to that many entries are redelivered after a crash.
+   * Persist the read position after this many entries. With 1, the default, it is durable before an
+   * entry is returned, so no entry is returned twice. With a larger value, up to that many entries
+   * are redelivered after a crash.
    */
   persistEvery?: number;
   /**
-   * Controls when an append resolves. `each` (the default): after an fsync, so that it survives a power failure.
-   * `{ ms }`: after the write, with an fsync at that interval. `none`: after the write.
+   * Controls when an append resolves. `each` (the default): after an fsync, so that it survives a
+   * power failure. `{ ms }`: after the write, with an fsync at that interval. `none`: after the
+   * write.
    */
   fsync?: FsyncPolicy;
   /** Use the runtime's file I/O even if io_uring or the native shim is available. */
@@ -65,7 +68,8 @@ export interface WalrusOptions {
 }
 
 /**
- * A write-ahead log with many topics in one directory. Only one process can use the directory at a time.
+ * A write-ahead log with many topics in one directory. Only one process can use the directory at a
+ * time.
  *
  * Concurrent appends share one fsync. Each topic has one durable read position, which `commit`,
  * `readNext` and `batchReadForTopic` advance. The space before that position is freed. Reads by
@@ -73,9 +77,9 @@ export interface WalrusOptions {
  *
  * An argument of the wrong type, an unknown option or a surplus argument causes a `TypeError`.
  *
- * ⚠ In a Worker, await `close()` before calling `terminate()`. With native I/O, a running commit outlives the Worker
- * and accesses memory and descriptors that may have been reused, which usually crashes the process. `disableUring`
- * avoids this problem.
+ * ⚠ In a Worker, await `close()` before calling `terminate()`. With native I/O, a running commit
+ * outlives the Worker and accesses memory and descriptors that may have been reused, which usually
+ * crashes the process. `disableUring` avoids this problem.
  *
  * @example
  * ```ts
@@ -130,13 +134,16 @@ export class Walrus implements AsyncDisposable {
   /**
    * Opens a data directory, and creates it if necessary.
    *
-   * By default, appends resolve after an fsync (`fsync: "each"`). The Rust library with the same interface syncs every
-   * 200 ms instead; use `fsync: { ms: 200 }` for that behavior.
+   * By default, appends resolve after an fsync (`fsync: "each"`). The Rust library with the same
+   * interface syncs every 200 ms instead; use `fsync: { ms: 200 }` for that behavior.
    *
    * @param options The directory, durability mode and other settings. All are optional.
-   * @throws {DiskError} `Locked` if this or another process has the directory open. `Denied` if it is not writable.
-   * @throws {ForeignDirectoryError} The checkpoints are corrupt, belong to another program, or have a newer format.
-   * @throws {CorruptionError} The journal is corrupt. `walrus verify` reports what is still readable.
+   * @throws {DiskError} `Locked` if this or another process has the directory open. `Denied` if it
+   * is not writable.
+   * @throws {ForeignDirectoryError} The checkpoints are corrupt, belong to another program, or have
+   * a newer format.
+   * @throws {CorruptionError} The journal is corrupt. `walrus verify` reports what is still
+   * readable.
    * @throws {UnstableDiskError} The disk returns different data on each read.
    * @throws {RangeError} An option has an invalid value.
    *
@@ -207,13 +214,17 @@ export class Walrus implements AsyncDisposable {
     }
   }
 
-  /** Resolves when the store has failed, for example after a failed sync or when its directory was deleted. */
+  /**
+   * Resolves when the store has failed, for example after a failed sync or when its directory was
+   * deleted.
+   */
   get failed(): Promise<Error> {
     return this.#store.failed;
   }
 
   /**
-   * Appends one entry. The first append creates the topic. The bytes are copied before the call returns.
+   * Appends one entry. The first append creates the topic. The bytes are copied before the call
+   * returns.
    *
    * @param topic Up to 598 bytes of UTF-8.
    * @param payload The entry. A string is stored as UTF-8, and an object as JSON.
@@ -242,7 +253,8 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Appends the entries atomically. Their total size, plus 4 bytes per entry, must not exceed 256 MiB.
+   * Appends the entries atomically. Their total size, plus 4 bytes per entry, must not exceed 256
+   * MiB.
    *
    * @param topic Up to 598 bytes of UTF-8.
    * @param payloads The entries, in order.
@@ -301,8 +313,8 @@ export class Walrus implements AsyncDisposable {
    * Returns the next entry of the topic, or `null` if there is none yet.
    *
    * @param topic The topic name. An unknown topic is treated as empty.
-   * @param options If `checkpoint` is true (the default), the read position advances past the entry, and is persisted
-   * according to `persistEvery`. If it is false, the call only peeks.
+   * @param options If `checkpoint` is true (the default), the read position advances past the
+   * entry, and is persisted according to `persistEvery`. If it is false, the call only peeks.
    * @throws {CorruptionError} The entry is corrupt on disk.
    *
    * @example
@@ -328,13 +340,14 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Returns the next entries of the topic, in order. Returns at least one if any exists, even if it exceeds `maxBytes`.
-   * It may return fewer entries than would fit, so call it until the result is empty. The entries of one result are
-   * views of one buffer, so copy an entry to retain or transfer it alone.
+   * Returns the next entries of the topic, in order. Returns at least one if any exists, even if it
+   * exceeds `maxBytes`. It may return fewer entries than would fit, so call it until the result is
+   * empty. The entries of one result are views of one buffer, so copy an entry to retain or
+   * transfer it alone.
    *
    * @param topic The topic name.
-   * @param options `maxBytes`: maximum total size, counting 4 extra bytes per entry (default 1 MiB).
-   * `checkpoint`: see `readNext`.
+   * @param options `maxBytes`: maximum total size, counting 4 extra bytes per entry (default 1
+   * MiB). `checkpoint`: see `readNext`.
    * @throws {CorruptionError}
    *
    * @example
@@ -359,10 +372,12 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Returns entries starting at an offset, at least one if any exists. Does not advance the read position.
+   * Returns entries starting at an offset, at least one if any exists. Does not advance the read
+   * position.
    *
    * @param topic The topic name.
-   * @param offset Offset of the first entry. Entries before the read position may already be deleted.
+   * @param offset Offset of the first entry. Entries before the read position may already be
+   * deleted.
    * @param options `maxBytes`: see `batchReadForTopic`.
    * @throws {OutOfRangeError} The entry was deleted, or the offset is not a non-negative integer.
    * @throws {CorruptionError}
@@ -396,7 +411,8 @@ export class Walrus implements AsyncDisposable {
    * read position: see {@link commit}.
    *
    * @param topic The topic name. The topic is created if it does not exist.
-   * @param options `from`: the first offset (default: the read position). `signal`: stops the iteration.
+   * @param options `from`: the first offset (default: the read position). `signal`: stops the
+   * iteration.
    * @throws {CorruptionError}
    *
    * @example
@@ -540,8 +556,8 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Returns the number of entries ever appended to the topic, including consumed ones. This is also the offset of the
-   * next entry.
+   * Returns the number of entries ever appended to the topic, including consumed ones. This is also
+   * the offset of the next entry.
    *
    * @example
    * ```ts

@@ -171,7 +171,8 @@ Deno.test("Walrus.appendForTopic() preserves call order", async () => {
 });
 
 Deno.test("Walrus.batchReadForTopic() skips no entry between the extents and the journal", async () => {
-  // The newest entries are in the journal, older ones in extents. Reads must cross from one to the other.
+  // The newest entries are in the journal, older ones in extents. Reads must cross from one to the
+  // other.
   const walrus = await open(newDrive());
   const texts: string[] = [];
   const seen: string[] = [];

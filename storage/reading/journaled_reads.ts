@@ -10,8 +10,9 @@ import { ReadBuilder } from "./read_builder.ts";
 import { type ReadLimits, RecordReader } from "../common/mod.ts";
 
 /**
- * Collects journaled records, starting at a position or offset within the first frame. `validEnd` is the end position of
- * the last frame. Copy the result at once, because the source buffers are reused.
+ * Collects journaled records, starting at a position or offset within the first frame. `validEnd`
+ * is the end position of the last frame. Copy the result at once, because the source buffers are
+ * reused.
  */
 export function collectJournaled(
   frames: JournaledFrames,
@@ -29,7 +30,9 @@ export function collectJournaled(
   return out!;
 }
 
-/** Returns the position of the last frame that contains a control record, or -1 if there is none. */
+/**
+ * Returns the position of the last frame that contains a control record, or -1 if there is none.
+ */
 export function lastJournaledControl(frames: JournaledFrames): number {
   let last = -1;
   while (frames.next()) if (frames.count > frames.entryCount) last = frames.position;

@@ -1,8 +1,10 @@
 /**
- * Reads records from locations that `Log.locate` returned. It needs no store, so it can run on another thread.
+ * Reads records from locations that `Log.locate` returned. It needs no store, so it can run on
+ * another thread.
  *
- * The store may reassign the space to another log during the read. However, each frame's checksum covers its log id,
- * extent and position. A read therefore either returns records that the log once had at these positions, or fails.
+ * The store may reassign the space to another log during the read. However, each frame's checksum
+ * covers its log id, extent and position. A read therefore either returns records that the log once
+ * had at these positions, or fails.
  *
  * @module
  */
@@ -12,7 +14,10 @@ import { DataFile, Extent, ExtentCursor, FRAME_HEADER_BYTES } from "../layout/mo
 import type { Crc32c, LocatedFrames, ReadFile, ReadResult } from "../common/mod.ts";
 import { ReadBuilder } from "./read_builder.ts";
 
-/** The frames are corrupt or were freed, or their file is unreadable. `Log.read` can distinguish these cases. */
+/**
+ * The frames are corrupt or were freed, or their file is unreadable. `Log.read` can distinguish
+ * these cases.
+ */
 export class UnreadableFramesError extends Error {
   override readonly name = "UnreadableFramesError";
 }
@@ -59,7 +64,8 @@ function cursorAt(frames: LocatedFrames, deps: FrameReaderDeps): ExtentCursor {
     for (const read of reads) {
       const { buffer, bufferOffset, fileOffset, length } = read;
       const into = buffer.subarray(bufferOffset, bufferOffset + length);
-      // Reuse the start of this frame from the previous read. No result has overwritten those bytes.
+      // Reuse the start of this frame from the previous read. No result has overwritten those
+      // bytes.
       const overlap = last.bytes.subarray(fileOffset - last.fileOffset).subarray(0, length);
       into.set(overlap);
       const rest = { fileOffset: fileOffset + overlap.length, into: into.subarray(overlap.length) };

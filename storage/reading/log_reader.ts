@@ -38,7 +38,10 @@ import { collectJournaled, lastJournaledControl, positionInBody } from "./journa
 import { ReadBuilder } from "./read_builder.ts";
 import { SalvageReader } from "./salvage_reader.ts";
 
-/** Thrown to restart a read after a concurrent truncation or trim, which may have reassigned the space. */
+/**
+ * Thrown to restart a read after a concurrent truncation or trim, which may have reassigned the
+ * space.
+ */
 class StaleRead {}
 
 /** Dependencies of a {@link LogReader}. */
@@ -52,12 +55,17 @@ type ReaderDeps = Pick<StoreDeps, "indexes" | "journaled" | "key" | "limits" | "
   onDamage: (log: LogState, kind: "corrupt" | "unreadable") => void;
 };
 
-/** Serves all reads of one store, and builds frame indexes on demand. Called by the store's logs. */
+/**
+ * Serves all reads of one store, and builds frame indexes on demand. Called by the store's logs.
+ */
 export class LogReader {
   readonly #store: ReaderDeps;
   readonly #scans = new Map<Extent, Promise<void>>();
   readonly #scanPermits = new Semaphore(SCANS_MAX);
-  /** A reader that treats unreadable sectors as corrupt. Created on the first read with `treatsLostAsCorrupt`. */
+  /**
+   * A reader that treats unreadable sectors as corrupt. Created on the first read with
+   * `treatsLostAsCorrupt`.
+   */
   #salvage: LogReader | null = null;
   #inFlightCount = 0;
   #isClosed = false;
@@ -86,8 +94,9 @@ export class LogReader {
   }
 
   /**
-   * Returns the log point at a position, and its location in the extents. A batch is never split, so a position
-   * inside a batch is rounded down to its start. The caller must discard the result if the log changed during the call.
+   * Returns the log point at a position, and its location in the extents. A batch is never split,
+   * so a position inside a batch is rounded down to its start. The caller must discard the result
+   * if the log changed during the call.
    */
   pointAt(
     log: LogState,
@@ -196,14 +205,18 @@ export class LogReader {
       if (all.length <= FRAME_HEADER_BYTES) return { ...NO_CONTENT, first, next, isUnreadable };
       const frame = claimsOfHeader(all, key);
       const bytes = all.subarray(FRAME_HEADER_BYTES);
-      // ⛔ A rejected frame with a valid checksum is stale: the disk has lost the write that replaced it.
+      // ⛔ A rejected frame with a valid checksum is stale: the disk has lost the write that
+      // replaced it.
       const isStale = frame.bodyBytes <= bytes.length &&
         key.crc(bytes, 0, frame.bodyBytes, frame.seed) === frame.checksum;
       return { ...isStale ? NO_CONTENT : { bytes, frame }, first, next, isUnreadable };
     });
   }
 
-  /** Returns the last control record in the frame that starts at `position`, or `null` if it was trimmed. */
+  /**
+   * Returns the last control record in the frame that starts at `position`, or `null` if it was
+   * trimmed.
+   */
   async #lastControlIn(
     log: LogState,
     position: number,
@@ -219,8 +232,9 @@ export class LogReader {
   }
 
   /**
-   * Returns the position of the extent's last frame with a control record before `position`. Returns -1 if there is
-   * none or the read became stale, so the caller must check whether the log has changed.
+   * Returns the position of the extent's last frame with a control record before `position`.
+   * Returns -1 if there is none or the read became stale, so the caller must check whether the log
+   * has changed.
    */
   async lastControlFrame(log: LogState, extent: Extent, position: number): Promise<number> {
     let last = -1;
@@ -240,7 +254,8 @@ export class LogReader {
 
   /** Returns a frame index that covers the target, and builds it by a scan if necessary. */
   async #ensureIndex(log: LogState, extent: Extent, target: LogTarget): Promise<FrameIndex> {
-    // A replay enters an extent at its start, and builds the index as it reads. The last extent may still grow.
+    // A replay enters an extent at its start, and builds the index as it reads. The last extent may
+    // still grow.
     const isAtStart = target.at === extent.first[target.measure];
     if (extent.index === null && isAtStart && extent !== log.extents.at(-1)) {
       extent.index = new FrameIndex();
@@ -293,7 +308,10 @@ export class LogReader {
     return await this.#readFrom(log, { measure: "position", at: position }, limits);
   }
 
-  /** Collects written records from the journal's copies or from the tail cache. Returns `null` if neither has them. */
+  /**
+   * Collects written records from the journal's copies or from the tail cache. Returns `null` if
+   * neither has them.
+   */
   #collectInMemory(log: LogState, target: LogTarget, limits: ReadLimits): ReadBuilder | null {
     const { at, measure } = target;
     if (at >= log.extentsWritten[measure]) {
@@ -311,7 +329,8 @@ export class LogReader {
     const position = target.measure === "position" ? target.at : null;
     const cursor = await this.#cursorAt(log, target, limits);
     const validEnd = Math.min(cursor.validEnd.position, log.extentsWritten.position);
-    // For a read by offset, the position is unknown until the frame that contains the offset is found.
+    // For a read by offset, the position is unknown until the frame that contains the offset is
+    // found.
     let out = position === null ? null : new ReadBuilder(position, limits);
     while (cursor.at.position < validEnd && !out?.isFull) {
       const hasRecords = out !== null && out.count > 0;
@@ -362,7 +381,8 @@ export class LogReader {
     log: LogState,
     position: number,
   ): Promise<{ point: LogPoint; extentIndex: number; usedBytes: number }> {
-    // At or after the end of the extents, older records were truncated and newer ones are in the journal.
+    // At or after the end of the extents, older records were truncated and newer ones are in the
+    // journal.
     if (position >= log.extentsWritten.position) {
       const last = log.extents.length - 1;
       const usedBytes = log.extents[last]?.usedBytes ?? 0;
@@ -413,7 +433,8 @@ export class LogReader {
     const start = point?.location ?? 0;
     const end = start + indexStrideBytes + moreBytes;
     if (moreBytes >= TRIMMED_READ_BYTES_MIN && index.frontier === null && end < extent.usedBytes) {
-      // A partly loaded frame is useless, and the next read loads it again. With large batches, that is a third more.
+      // A partly loaded frame is useless, and the next read loads it again. With large batches,
+      // that is a third more.
       const lastFrame = index.floorLocation(end);
       if (lastFrame > start && end - lastFrame > 2 * indexStrideBytes) moreBytes -= end - lastFrame;
     }
@@ -431,7 +452,8 @@ export class LogReader {
     },
   ): ExtentCursor {
     const { indexStrideBytes } = this.#store.limits;
-    // Once a log is known to be damaged, an unreadable sector must not fail the reads of its neighbors.
+    // Once a log is known to be damaged, an unreadable sector must not fail the reads of its
+    // neighbors.
     const source = log.damaged.length === 0
       ? this.#store
       : { key: this.#store.key, disk: disk ?? new SalvageReader(this.#store.disk) };
@@ -446,19 +468,28 @@ export class LogReader {
     });
   }
 
-  /** Restarts the read if the extent was freed. Freed space may contain any data, which is not corruption. */
+  /**
+   * Restarts the read if the extent was freed. Freed space may contain any data, which is not
+   * corruption.
+   */
   #checkStale(log: LogState, extent: Extent, position: number | null): void {
     if (extent.isFreed || log.isClosed) throw new StaleRead();
     if (position !== null && position >= log.extentsWritten.position) throw new StaleRead();
   }
 
-  /** Restarts a read past the extent's end. Truncated space may belong to another log, and is not corrupt. */
+  /**
+   * Restarts a read past the extent's end. Truncated space may belong to another log, and is not
+   * corrupt.
+   */
   #checkTruncated(log: LogState, extent: Extent, position: number): void {
     const end = log.extentEnd(log.extents.indexOf(extent));
     if (position >= end.position) throw new StaleRead();
   }
 
-  /** Skips a corrupt range before the requested record. @throws {CorruptionError} if the range contains the record. */
+  /**
+   * Skips a corrupt range before the requested record.
+   * @throws {CorruptionError} if the range contains the record.
+   */
   async #skipCorruptRangeOrThrow(
     log: LogState,
     cursor: ExtentCursor,
@@ -468,7 +499,10 @@ export class LogReader {
     if (cursor.at[target.measure] > target.at) throw error;
   }
 
-  /** Records the current frame as corrupt, advances the cursor to the next valid frame, and returns the error. */
+  /**
+   * Records the current frame as corrupt, advances the cursor to the next valid frame, and returns
+   * the error.
+   */
   async #corruptRangeAt(log: LogState, cursor: ExtentCursor): Promise<CorruptionError> {
     const { extent } = cursor;
     const first = { ...cursor.at };
@@ -502,7 +536,10 @@ export class LogReader {
     extent.index = index.size === 0 ? FrameIndex.NO_POINTS : index;
   }
 
-  /** Calls `visit` for each frame of an extent that starts before `validEnd`, and records corrupt ranges. */
+  /**
+   * Calls `visit` for each frame of an extent that starts before `validEnd`, and records corrupt
+   * ranges.
+   */
   async #visitFrames(
     log: LogState,
     extent: Extent,
@@ -532,16 +569,21 @@ const TRIMMED_READ_BYTES_MIN = 512 * 1024;
 /** Read size for extent scans, in bytes. */
 const SCAN_WINDOW_BYTES = 1 << 20;
 /**
- * Maximum number of concurrent extent scans. A failover reads the ends of thousands of logs. Unbounded, these scans
- * would use gigabytes of memory, and none would finish before the requesting nodes time out.
+ * Maximum number of concurrent extent scans. A failover reads the ends of thousands of logs.
+ * Unbounded, these scans would use gigabytes of memory, and none would finish before the requesting
+ * nodes time out.
  */
 const SCANS_MAX = 16;
-/** Maximum number of attempts for a read that races with truncations or trims. Exceeding it indicates a bug. */
+/**
+ * Maximum number of attempts for a read that races with truncations or trims. Exceeding it
+ * indicates a bug.
+ */
 const STALE_READS_MAX = 1000;
 
 /**
- * Returns the error for a record that precedes all extents. The record is lost if it is in a corrupt range whose extent
- * was freed. If it is in no such range, the log has changed, and the read is stale.
+ * Returns the error for a record that precedes all extents. The record is lost if it is in a
+ * corrupt range whose extent was freed. If it is in no such range, the log has changed, and the
+ * read is stale.
  */
 function errorBeforeFirstExtent(log: LogState, { at, measure }: LogTarget): Error | StaleRead {
   const damage = log.damaged.find(({ first, next }) => first[measure] <= at && at < next[measure]);

@@ -1,6 +1,7 @@
 /**
- * The read path. `log_reader.ts` reads records from extents and the journal, and verifies frame checksums.
- * `located_frames.ts` reads extents from another thread. Uses `common/`, `layout/` and the log state in `writing/`.
+ * The read path. `log_reader.ts` reads records from extents and the journal, and verifies frame
+ * checksums. `located_frames.ts` reads extents from another thread. Uses `common/`, `layout/` and
+ * the log state in `writing/`.
  *
  * @module
  */

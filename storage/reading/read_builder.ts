@@ -18,7 +18,10 @@ interface ValidFrame {
   isContinued: boolean;
 }
 
-/** Collects records from frames into a {@link ReadResult}, up to the read's limits. Frame headers are omitted. */
+/**
+ * Collects records from frames into a {@link ReadResult}, up to the read's limits. Frame headers
+ * are omitted.
+ */
 export class ReadBuilder {
   count = 0;
   isFull = false;
@@ -70,12 +73,18 @@ export class ReadBuilder {
     }
   }
 
-  /** Returns the result in place. The frames must be in order in one buffer, which may be overwritten. */
+  /**
+   * Returns the result in place. The frames must be in order in one buffer, which may be
+   * overwritten.
+   */
   finish(): ReadResult {
     return this.#resultOf(this.#slices.length > 1 ? this.#compact() : joinBytes(this.#slices));
   }
 
-  /** Returns the result as a copy: in `window` if it fits. As with a disk read, a header fits in front of it. */
+  /**
+   * Returns the result as a copy: in `window` if it fits. As with a disk read, a header fits in
+   * front of it.
+   */
   copyTo(window: Uint8Array | undefined): ReadResult {
     const end = FRAME_HEADER_BYTES + this.#bytes;
     const fits = window !== undefined && end <= window.length;
@@ -144,7 +153,10 @@ export class ReadBuilder {
     this.#add(body.subarray(start, end), count, entryCount);
   }
 
-  /** Compacts the records in place, over the frame headers. This is cheaper than allocating a zeroed buffer. */
+  /**
+   * Compacts the records in place, over the frame headers. This is cheaper than allocating a zeroed
+   * buffer.
+   */
   #compact(): Uint8Array {
     const { buffer, byteOffset } = this.#slices[0]!;
     const bytes = new Uint8Array(buffer, byteOffset, this.#bytes);

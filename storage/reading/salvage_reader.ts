@@ -1,6 +1,6 @@
 /**
- * Reads as much as possible from a failing disk. Unreadable blocks are filled with bytes that cannot form a valid
- * frame, so that callers treat exactly those ranges as corrupt.
+ * Reads as much as possible from a failing disk. Unreadable blocks are filled with bytes that
+ * cannot form a valid frame, so that callers treat exactly those ranges as corrupt.
  *
  * @module
  */
@@ -11,7 +11,9 @@ import { BLOCK_BYTES, isLostSector } from "../layout/mod.ts";
 /** The fill byte for unreadable blocks. It is nonzero, because zeroes mark the end of a log. */
 const UNREADABLE_BYTE = 0xff;
 
-/** Wraps a disk and skips blocks that contain an unreadable sector. The kernel reads whole blocks. */
+/**
+ * Wraps a disk and skips blocks that contain an unreadable sector. The kernel reads whole blocks.
+ */
 export class SalvageReader implements Pick<Disk, "read"> {
   /** The file offset of the first block that was unreadable, or Infinity. */
   firstUnreadableOffset = Infinity;

@@ -19,8 +19,9 @@ const lengthsOf = async (store: LogStore, name: string) =>
   (await payloadsOf(store.get(name))).map(({ length }) => length);
 
 /**
- * Builds an entry of forged frames that are valid except for the salt: they have the correct log id, journal epoch
- * and generation, ascending positions, and a checksum. The salt never leaves the store's files.
+ * Builds an entry of forged frames that are valid except for the salt: they have the correct log
+ * id, journal epoch and generation, ascending positions, and a checksum. The salt never leaves the
+ * store's files.
  */
 function forge(
   marks: { journalEpoch: number; generation: number; salt: number },
@@ -31,7 +32,8 @@ function forge(
   const frameBytes = FRAME_HEADER_BYTES + FORGED_BODY_BYTES;
   const key = { crc: crc32cByTables, salt: marks.salt };
   let position = 3;
-  // The entry starts 4 bytes after a multiple of 8. Recovery searches for frames only at multiples of 8.
+  // The entry starts 4 bytes after a multiple of 8. Recovery searches for frames only at multiples
+  // of 8.
   for (let at = 4; at + frameBytes <= bytes.length; at += frameBytes, position++) {
     const header: FrameHeader = {
       bodyBytes: FORGED_BODY_BYTES,
@@ -52,7 +54,10 @@ function forge(
   return bytes;
 }
 
-/** Creates a killed store whose log `a` has two entries and the forged one. Also returns its frames' ids. */
+/**
+ * Creates a killed store whose log `a` has two entries and the forged one. Also returns its frames'
+ * ids.
+ */
 async function storeWith(makeEntry: (own: { salt: number; journalEpoch: number }) => Uint8Array) {
   const drive = newDrive();
   const store = await open(drive, { limits: {} });

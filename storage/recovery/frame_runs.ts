@@ -54,7 +54,10 @@ export function cursorOfRun({ end, extent, logId }: FrameRun, deps: RecoveryDeps
   );
 }
 
-/** Reads all data files, and returns the valid frames of one journal epoch. The salt excludes forged frames. */
+/**
+ * Reads all data files, and returns the valid frames of one journal epoch. The salt excludes forged
+ * frames.
+ */
 export async function findFrameRuns(deps: RecoveryDeps, journalEpoch: number): Promise<FrameRun[]> {
   const runs: FrameRun[] = [];
   const buffer = new Uint8Array(WINDOW_BYTES);

@@ -36,7 +36,10 @@ interface Place {
   bodyBytes: number;
 }
 
-/** Creates a killed store with the given number of entries. Returns its drive and its journal frames, in order. */
+/**
+ * Creates a killed store with the given number of entries. Returns its drive and its journal
+ * frames, in order.
+ */
 async function storeOf(
   entries: number,
   { limits = LIMITS, lengths = () => 90 }: {
@@ -137,7 +140,8 @@ Deno.test("Recovery reports a corrupt journal after the link and the end of the 
 });
 
 Deno.test("Recovery reports a corrupt journal after any lost sector or block near the link", async () => {
-  // The first entry's length shifts all later frames, so that they start and end at every offset in a sector.
+  // The first entry's length shifts all later frames, so that they start and end at every offset in
+  // a sector.
   for (let shift = 0; shift < SECTOR_BYTES; shift += 8) {
     const lengths = (index: number) => index === 0 ? 90 + shift : 90;
     const { drive, frames } = await storeOf(MANY, { lengths, limits: SHORT_LIMITS });

@@ -22,7 +22,10 @@ export interface LastCommit {
   record: CommitRecord | null;
   /** The file that has `record`. */
   fileName: string | null;
-  /** Whether both files have a valid record of that epoch. Any other file may have had a newer record. */
+  /**
+   * Whether both files have a valid record of that epoch. Any other file may have had a newer
+   * record.
+   */
   isIntact: boolean;
   /** A checkpoint with this sequence was durable. 0 if unknown. */
   checkpointSequence: number;
@@ -53,8 +56,8 @@ export async function readLastCommit(
 }
 
 /**
- * Returns the ends that the logs must reach according to the commit record and the checkpoint, by log id and highest
- * first. Call it after the journal's replay, and before the scans.
+ * Returns the ends that the logs must reach according to the commit record and the checkpoint, by
+ * log id and highest first. Call it after the journal's replay, and before the scans.
  */
 export function committedEndsOf(
   logs: readonly LogImage[],

@@ -235,8 +235,8 @@ const CHECKPOINT_LIMITS = {
 };
 
 /**
- * Acknowledges `<value>` in the journal, and starts a checkpoint. The disk hangs after `steps` more writes and syncs.
- * `older` is the data file at the checkpoint's mark.
+ * Acknowledges `<value>` in the journal, and starts a checkpoint. The disk hangs after `steps` more
+ * writes and syncs. `older` is the data file at the checkpoint's mark.
  */
 async function interruptCheckpoint(steps: number) {
   let stepsLeft = Infinity;

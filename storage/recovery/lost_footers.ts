@@ -1,8 +1,9 @@
 /**
- * Rewrites the footers that were zeroed or cut off. A file's frames prove its identity as well as its footer does.
+ * Rewrites the footers that were zeroed or cut off. A file's frames prove its identity as well as
+ * its footer does.
  *
- * ⛔ Nothing is written unless footers are the only damage of these files, and no other file is missing. A file whose
- * copy is still in progress has no footer either.
+ * ⛔ Nothing is written unless footers are the only damage of these files, and no other file is
+ * missing. A file whose copy is still in progress has no footer either.
  *
  * @module
  */
@@ -20,7 +21,10 @@ import { cursorOfRun, frameRunsOf } from "./frame_runs.ts";
 import { requiredSizesOf } from "./missing_files.ts";
 import { readCheckpoint, recover, type RecoveryWorld } from "./recovery.ts";
 
-/** Returns whether footers were rewritten. The caller must then open the files again. @throws {DiskError} */
+/**
+ * Returns whether footers were rewritten. The caller must then open the files again.
+ * @throws {DiskError}
+ */
 export async function rewriteLostFooters(
   files: DataFiles,
   world: RecoveryWorld & { disk: Disk },

@@ -1,8 +1,9 @@
 /**
  * Checks that all data files referenced by a store's logs are present.
  *
- * ⛔ Recovery runs this check before it determines where logs end. A file on an unmounted disk is indistinguishable from
- * a torn write. Truncating the log there would lose the file's data permanently, even after the file is restored.
+ * ⛔ Recovery runs this check before it determines where logs end. A file on an unmounted disk is
+ * indistinguishable from a torn write. Truncating the log there would lose the file's data
+ * permanently, even after the file is restored.
  *
  * @module
  */
@@ -16,8 +17,9 @@ import {
 } from "../layout/mod.ts";
 
 /**
- * Returns a description of each file that is missing, replaced, or too short for its extents. A crash cannot cause
- * these states, because a file is fully created before any extent in it is recorded.
+ * Returns a description of each file that is missing, replaced, or too short for its extents. A
+ * crash cannot cause these states, because a file is fully created before any extent in it is
+ * recorded.
  */
 export function findMissing(
   files: DataFiles,

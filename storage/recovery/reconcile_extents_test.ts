@@ -14,7 +14,10 @@ function logOf(...extents: ExtentImage[]): LogImage {
   return { id: 2, name: "log", extents, ...rest };
 }
 
-/** Reconciles the log with these journal extents. Returns the file, start and size of its remaining extents. */
+/**
+ * Reconciles the log with these journal extents. Returns the file, start and size of its remaining
+ * extents.
+ */
 function cut(log: LogImage, ...journal: ExtentImage[]): number[][] {
   reconcileExtents([log], journal);
   return log.extents.map(({ fileNumber, start, sizeBytes }) => [fileNumber, start, sizeBytes]);

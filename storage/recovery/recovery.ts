@@ -1,6 +1,6 @@
 /**
- * Rebuilds a store's state. Loads the newest valid checkpoint, replays the journal, and scans each log for frames that
- * were written after the checkpoint. Writes nothing.
+ * Rebuilds a store's state. Loads the newest valid checkpoint, replays the journal, and scans each
+ * log for frames that were written after the checkpoint. Writes nothing.
  *
  * @module
  */
@@ -66,7 +66,10 @@ export interface RecoveryWorld extends Pick<FrameKey, "onCorrected"> {
   limits: StorageLimits;
   /** The host's boot id, or "" if unknown. */
   bootId: string;
-  /** For inspection. A corrupt journal or missing files then yield a partial result instead of an error. */
+  /**
+   * For inspection. A corrupt journal or missing files then yield a partial result instead of an
+   * error.
+   */
   isReadOnly?: boolean;
 }
 
@@ -74,13 +77,19 @@ export interface RecoveryWorld extends Pick<FrameKey, "onCorrected"> {
 export interface Recovered {
   /** The state on disk, including the journal's own log. */
   image: StoreImage;
-  /** Records that are durable in the journal but not in their log's extents, by log id and in order. */
+  /**
+   * Records that are durable in the journal but not in their log's extents, by log id and in order.
+   */
   journaled: Map<number, DataRecords[]>;
-  /** Frames that no sync is known to cover. They must be rewritten and synced before the store relies on them. */
+  /**
+   * Frames that no sync is known to cover. They must be rewritten and synced before the store
+   * relies on them.
+   */
   unsyncedFrames: UnsyncedFrameRange[];
   /**
-   * Extents that belong to no log but stay allocated until both checkpoints are of a new journal epoch. These are the
-   * extents after truncated tails, and the journal extents that the older checkpoint needs.
+   * Extents that belong to no log but stay allocated until both checkpoints are of a new journal
+   * epoch. These are the extents after truncated tails, and the journal extents that the older
+   * checkpoint needs.
    */
   heldExtents: ExtentImage[];
   /** With `isReadOnly`: the corrupt journal frame at which replay stopped. */
@@ -206,13 +215,15 @@ export async function recover(
     { ...world, cold, files, key, lastCommit },
     report,
   );
-  // ⛔ After a fallback, the older checkpoint's earlier journal extents were already freed and may have been reused.
+  // ⛔ After a fallback, the older checkpoint's earlier journal extents were already freed and may
+  // have been reused.
   if (!isFallback) recovery.heldExtents.push(...olderExtents);
   if (report.clean) recovery.requireFilesOf(checkpoint.image.logs);
   const image = report.clean ? checkpoint.image : await recovery.run();
   const { journaled, unsyncedFrames, heldExtents, catalogCorruption, missing } = recovery;
   for (const log of image.logs) summarize(log, report);
-  // Log torn tails last, because replay reclassifies some as corruption and extends others from the journal.
+  // Log torn tails last, because replay reclassifies some as corruption and extends others from the
+  // journal.
   for (const torn of report.torn) world.logger.log("warn", "truncated a torn tail", { ...torn });
   report.durationMs = world.clock.nowMs() - startMs;
   return { image, journaled, unsyncedFrames, heldExtents, catalogCorruption, missing, report };
@@ -225,7 +236,10 @@ class Recovery {
   readonly #world: RecoveryContext;
   readonly #report: RecoveryReport;
   #catalogIsTorn = false;
-  /** The corrupt journal range at which replay stopped. Only a read-only recovery continues after it. */
+  /**
+   * The corrupt journal range at which replay stopped. Only a read-only recovery continues after
+   * it.
+   */
   catalogCorruption: CorruptRange | null = null;
   missing: string[] = [];
   journaled = new Map<number, DataRecords[]>();
@@ -265,7 +279,10 @@ class Recovery {
     }
   }
 
-  /** Replays the journal. It must have no gaps, because a lost record could assign an extent to the wrong log. */
+  /**
+   * Replays the journal. It must have no gaps, because a lost record could assign an extent to the
+   * wrong log.
+   */
   async #replayCatalog(): Promise<StoreImage> {
     const { frameBytesTarget } = this.#world.limits;
     const replay = new CatalogReplay(this.#image, { joinedBytesMax: frameBytesTarget });
@@ -315,7 +332,10 @@ class Recovery {
     return !this.#report.powerMayHaveFailed && log.knownEnd.position < writtenPosition;
   }
 
-  /** Scans the logs' tails. Most logs end where the checkpoint says, which one small batched read per log confirms. */
+  /**
+   * Scans the logs' tails. Most logs end where the checkpoint says, which one small batched read
+   * per log confirms.
+   */
   async #scanTails(logs: readonly LogImage[]): Promise<void> {
     const { record } = this.#world.lastCommit;
     const ends = committedEndsOf(logs, { journalEpoch: this.#image.journalEpoch, record });
@@ -349,9 +369,10 @@ class Recovery {
   }
 
   /**
-   * ⛔ Only a log whose last extent is of the current journal epoch can have grown. An epoch never writes to extents of
-   * earlier epochs, and its checkpoint covers all valid frames in them. Any later frame there belongs to a rejected
-   * append. Accepting it would shadow acknowledged records at the same positions in the journal.
+   * ⛔ Only a log whose last extent is of the current journal epoch can have grown. An epoch never
+   * writes to extents of earlier epochs, and its checkpoint covers all valid frames in them. Any
+   * later frame there belongs to a rejected append. Accepting it would shadow acknowledged records
+   * at the same positions in the journal.
    */
   #mayHaveGrown({ extents }: LogImage): boolean {
     return extents.at(-1)?.journalEpoch === this.#image.journalEpoch;
@@ -391,8 +412,8 @@ class Recovery {
   }
 
   /**
-   * Returns whether the journal contains all of a log's records from `start` on, up to at least `endMin`. If so, a
-   * bad frame there was only a copy.
+   * Returns whether the journal contains all of a log's records from `start` on, up to at least
+   * `endMin`. If so, a bad frame there was only a copy.
    */
   #journalHasAll({ id }: LogImage, { start, endMin }: { start: number; endMin: number }): boolean {
     let end = start;
@@ -410,9 +431,10 @@ class Recovery {
   }
 
   /**
-   * Retains the journaled records that are not in the log's extents. If they start after the log's end, the records in
-   * the gap were written to the extents and lost. If those had been synced, the gap is corruption. Otherwise neither
-   * they nor any later records were acknowledged as durable, and the log ends before the gap.
+   * Retains the journaled records that are not in the log's extents. If they start after the log's
+   * end, the records in the gap were written to the extents and lost. If those had been synced, the
+   * gap is corruption. Otherwise neither they nor any later records were acknowledged as durable,
+   * and the log ends before the gap.
    */
   #applyJournaled(log: LogImage): void {
     const data = this.journaled.get(log.id);
@@ -446,7 +468,10 @@ class Recovery {
     for (const torn of this.#report.torn) if (torn.log === log.name) torn.position = end;
   }
 
-  /** Reports a torn tail for a log whose lost frames read as zeroes, so that its scan found a normal end. */
+  /**
+   * Reports a torn tail for a log whose lost frames read as zeroes, so that its scan found a normal
+   * end.
+   */
   #recordMissingTail(log: LogImage): void {
     if (this.#report.torn.some((torn) => torn.log === log.name)) return;
     this.#recordTorn(log, endLocationOf(log));
@@ -457,7 +482,10 @@ class Recovery {
     this.#report.torn = this.#report.torn.filter((torn) => torn.log !== log.name);
   }
 
-  /** Marks logs that may have lost acknowledged records (docs/internals/failover.md). No restart clears the flag. */
+  /**
+   * Marks logs that may have lost acknowledged records (docs/internals/failover.md). No restart
+   * clears the flag.
+   */
   #markUncertainLogs(logs: readonly LogImage[]): void {
     const isAllWritten = isSameBoot(this.#image, this.#world.bootId);
     for (const log of logs) {
@@ -474,7 +502,10 @@ function takeOlderJournal({ logs }: StoreImage): ExtentImage[] {
   return extents.splice(0, extents.length - 1);
 }
 
-/** Returns whether the host has not rebooted since the image was written. If so, unsynced writes are still intact. */
+/**
+ * Returns whether the host has not rebooted since the image was written. If so, unsynced writes are
+ * still intact.
+ */
 function isSameBoot(image: StoreImage, bootId: string): boolean {
   return image.bootId !== "" && image.bootId === bootId;
 }

@@ -1,5 +1,6 @@
 /**
- * Reads what is left of a store, even if it refuses to open (docs/internals/directory-restore.md). Writes nothing.
+ * Reads what is left of a store, even if it refuses to open (docs/internals/directory-restore.md).
+ * Writes nothing.
  *
  * @module
  */
@@ -128,11 +129,15 @@ export class StoreRemains {
     return this.#deps.files.close();
   }
 
-  /** Adds the copies of a damaged log's records that are still in freed parts of the journal. Reads all data files. */
+  /**
+   * Adds the copies of a damaged log's records that are still in freed parts of the journal. Reads
+   * all data files.
+   */
   async searchCopiesOf(name: string): Promise<void> {
     const log = this.#found.values().find(({ image }) => image.name === name);
     if (log === undefined) return;
-    // ⛔ An earlier epoch counts only up to the end of its extents. Later positions may have been torn and reused.
+    // ⛔ An earlier epoch counts only up to the end of its extents. Later positions may have been
+    // torn and reused.
     const ends = new Map<number, number>();
     for (const run of frameRunsOf(log.image)) {
       const cursor = cursorOfRun(run, this.#deps);
@@ -156,7 +161,9 @@ export class StoreRemains {
     return this.#found.get(id);
   }
 
-  /** Finds the frames of one journal epoch without the catalog, and reads the journal past its gaps. */
+  /**
+   * Finds the frames of one journal epoch without the catalog, and reads the journal past its gaps.
+   */
   async #search(
     logOf: (id: number) => FoundLog | undefined,
     options: { epoch: number; journalStart?: number; endPosition?: number },

@@ -1,9 +1,10 @@
 /**
- * Finds the end of a log. Scans its frames from the known end through all later extents, and classifies bad frames.
+ * Finds the end of a log. Scans its frames from the known end through all later extents, and
+ * classifies bad frames.
  *
- * ⛔ A bad or absent frame is *corrupt* if the checkpoint, the commit record or a later frame shows that it had been
- * synced. Nothing is truncated then: the range is recorded as corrupt, and the log continues after it. Any other bad
- * frame is *torn*, and the log is truncated there.
+ * ⛔ A bad or absent frame is *corrupt* if the checkpoint, the commit record or a later frame shows
+ * that it had been synced. Nothing is truncated then: the range is recorded as corrupt, and the log
+ * continues after it. Any other bad frame is *torn*, and the log is truncated there.
  *
  * @module
  */
@@ -36,7 +37,10 @@ interface ExpectedEnd {
   isEndProven: boolean;
   /** The end of the last synced write to the log's extents. */
   synced?: CommittedEnd | undefined;
-  /** Whether the journal has all of the log's records from a position on. Its frames there are only copies. */
+  /**
+   * Whether the journal has all of the log's records from a position on. Its frames there are only
+   * copies.
+   */
   isJournaledFrom?: (position: number) => boolean;
 }
 
@@ -46,7 +50,9 @@ export interface FileLocation {
   fileOffset: number;
 }
 
-/** The end of a corrupt range: a location in its extent, and the point at which the log continues. */
+/**
+ * The end of a corrupt range: a location in its extent, and the point at which the log continues.
+ */
 interface Continuation {
   location: number;
   first: LogPoint;
@@ -79,7 +85,9 @@ export class TailScan {
   bytesScanned = 0;
   /** Valid frames that no sync is known to cover. */
   readonly unsyncedFrames: UnsyncedFrames;
-  /** Extents after the truncation point. Their frames may be the only evidence of the torn write. */
+  /**
+   * Extents after the truncation point. Their frames may be the only evidence of the torn write.
+   */
   readonly truncatedExtents: ExtentImage[] = [];
   readonly #log: LogImage;
   readonly #store: RecoveryDeps;
@@ -150,8 +158,8 @@ export class TailScan {
   }
 
   /**
-   * Scans the frames of one extent. `isCleanEnd` is set if they end normally: either this is the last extent,
-   * or the next extent starts where they end.
+   * Scans the frames of one extent. `isCleanEnd` is set if they end normally: either this is the
+   * last extent, or the next extent starts where they end.
    */
   async #scanExtent(
     index: number,
@@ -192,7 +200,10 @@ export class TailScan {
     return this.#at.position < (this.#expected.synced?.end.position ?? 0);
   }
 
-  /** Returns what the commit record and later frames show about a bad frame. `nextFrame` is in the same extent. */
+  /**
+   * Returns what the commit record and later frames show about a bad frame. `nextFrame` is in the
+   * same extent.
+   */
   async #findEvidence(
     index: number,
     nextFrame: { syncedPosition: number } | null,
@@ -207,7 +218,10 @@ export class TailScan {
     return syncedPosition < 0 ? "none" : "written";
   }
 
-  /** Returns the highest synced position that an extent's frames record, or -1 if it has no valid frame. */
+  /**
+   * Returns the highest synced position that an extent's frames record, or -1 if it has no valid
+   * frame.
+   */
   async #syncedPositionIn(image: ExtentImage): Promise<number> {
     const cursor = this.#cursor(image, 0);
     copyPoint(cursor.at, image.first);
@@ -216,7 +230,10 @@ export class TailScan {
     return Math.max(first, (await cursor.findAfter())?.syncedPosition ?? -1);
   }
 
-  /** Returns where the synced frames of an extent ended, from the commit record or from the next extent. */
+  /**
+   * Returns where the synced frames of an extent ended, from the commit record or from the next
+   * extent.
+   */
   #endOfFrames(index: number): Continuation {
     const { synced } = this.#expected;
     const { closed, generation, sizeBytes } = this.#log.extents[index]!;

@@ -18,7 +18,10 @@ const SMALL = 40;
 /** Large enough to be written to the log's extents. */
 const LARGE = TINY_LIMITS.extentWriteBytesMin;
 
-/** Creates a killed store whose log `log` has entries of these lengths. Entry n is filled with the byte n + 1. */
+/**
+ * Creates a killed store whose log `log` has entries of these lengths. Entry n is filled with the
+ * byte n + 1.
+ */
 async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
   const drive = newDrive();
   const store = await open(drive);
@@ -31,7 +34,10 @@ async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
   return drive;
 }
 
-/** Like {@link storeOf}, but a power loss has removed the commit record of the last entry. It needs three entries. */
+/**
+ * Like {@link storeOf}, but a power loss has removed the commit record of the last entry. It needs
+ * three entries.
+ */
 async function unprovenStoreOf(lengths: readonly number[]): Promise<SimDrive> {
   const drive = await storeOf(lengths);
   drive.crash("lost");
@@ -158,7 +164,8 @@ Deno.test("Recovery detects a frame after a torn write again until a checkpoint 
   lose(drive, 1);
   for (const end of ["kill", "crash", "close", "kill", "room"] as const) {
     const isFull = end !== "room";
-    // There is space for a new journal and to rewrite the newest checkpoint, but not for a new checkpoint.
+    // There is space for a new journal and to rewrite the newest checkpoint, but not for a new
+    // checkpoint.
     for (const [file, after] of [["checkpoint-a", 0], ["checkpoint-b", 1]] as const) {
       if (isFull) drive.fail({ op: "write", code: "NoSpace", file, after, times: 100 });
     }

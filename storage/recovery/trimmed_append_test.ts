@@ -5,7 +5,9 @@ import { batchOf, RecordBatchBuilder } from "../mod.ts";
 import { newDrive, open, payloadsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
-/** The journal and the log's extents are in different files. Records move early, and in one slice. */
+/**
+ * The journal and the log's extents are in different files. Records move early, and in one slice.
+ */
 const LIMITS = {
   ...TINY_LIMITS,
   fileBytesMin: 16 * 1024,
@@ -20,8 +22,8 @@ const RECORDS = Array.from({ length: 12 }, (_, index) => new Uint8Array(146).fil
 /**
  * 1. A large append is in the journal, and moves to two extents without a sync.
  * 2. A trim removes the first of them.
- * 3. The power fails when the trim is durable but the second extent is not. The journal still has the append's first
- *    part, which is no longer in the log.
+ * 3. The power fails when the trim is durable but the second extent is not. The journal still has
+ *    the append's first part, which is no longer in the log.
  */
 Deno.test("A log that was trimmed inside a large append has the same end after a power loss", async () => {
   // The size of the first record determines which records are in the second extent.

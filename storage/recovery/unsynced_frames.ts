@@ -1,14 +1,19 @@
 /**
  * Tracks which of the recovered frames may exist only in the page cache.
  *
- * Each frame records its log's synced position at write time (`unsyncedPositions` in frame.ts). In the journal, all
- * frames before that position are on disk. write_back.ts rewrites the remainder, usually the last cycle's frames.
+ * Each frame records its log's synced position at write time (`unsyncedPositions` in frame.ts). In
+ * the journal, all frames before that position are on disk. write_back.ts rewrites the remainder,
+ * usually the last cycle's frames.
  *
- * ⛔ This does not hold for the extents of other logs, whose records may have been synced only in the journal:
+ * ⛔ This does not hold for the extents of other logs, whose records may have been synced only in
+ * the journal:
  *
- * 1. A record moves from the journal to its log's extents. The device fails that write, and no sync reports it.
- * 2. The log's next frame marks the record as synced, which is true only of its copy in the journal.
- * 3. The process is killed. The next process finds the record in the page cache, and frees the old journal.
+ * 1. A record moves from the journal to its log's extents. The device fails that write, and no sync
+ *    reports it.
+ * 2. The log's next frame marks the record as synced, which is true only of its copy in the
+ *    journal.
+ * 3. The process is killed. The next process finds the record in the page cache, and frees the old
+ *    journal.
  * 4. A power loss destroys the only copy.
  *
  * For those logs, all frames since the last checkpoint therefore count as unsynced.

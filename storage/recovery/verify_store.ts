@@ -1,6 +1,6 @@
 /**
- * Reads an entire store and reports corruption. Optionally passes all readable entries to a visitor (`walrus dump`).
- * Writes nothing.
+ * Reads an entire store and reports corruption. Optionally passes all readable entries to a visitor
+ * (`walrus dump`). Writes nothing.
  *
  * @module
  */
@@ -37,8 +37,8 @@ export interface VerifyWorld {
 export interface BadFrame extends CorruptRange {
   log: string;
   /**
-   * `torn`: an incomplete write at the end of a log, as left by a crash. No acknowledged data is lost. Corruption of a
-   * log's very last frame is indistinguishable from this.
+   * `torn`: an incomplete write at the end of a log, as left by a crash. No acknowledged data is
+   * lost. Corruption of a log's very last frame is indistinguishable from this.
    */
   kind: "corrupt" | "torn";
 }
@@ -61,9 +61,15 @@ export interface VerifyReport {
   clean: boolean;
   logs: VerifiedLog[];
   bad: BadFrame[];
-  /** A description of each missing or truncated data file. The node refuses to start until they are restored. */
+  /**
+   * A description of each missing or truncated data file. The node refuses to start until they are
+   * restored.
+   */
   missing: string[];
-  /** Name of a corrupt or missing checkpoint or cold list copy. No data is lost, because the other copy suffices. */
+  /**
+   * Name of a corrupt or missing checkpoint or cold list copy. No data is lost, because the other
+   * copy suffices.
+   */
   badIndex: string | null;
   files: number;
   fileBytes: number;
@@ -82,11 +88,14 @@ export interface EntryVisitor {
   /** Returns the names of the logs to read, in order. */
   choose(names: readonly string[]): readonly string[];
   /**
-   * Receives the record whose first message is at `offset`. Called in log order. ⚠ `bytes[recordStart, end)` is valid
-   * only during the call.
+   * Receives the record whose first message is at `offset`. Called in log order. ⚠
+   * `bytes[recordStart, end)` is valid only during the call.
    */
   take(log: string, offset: number, entry: VisitedEntry): void;
-  /** Receives the payload of a control record, in order with the entries. ⚠ It is valid only during the call. */
+  /**
+   * Receives the payload of a control record, in order with the entries. ⚠ It is valid only during
+   * the call.
+   */
   takeControl?(payload: Uint8Array): void;
 }
 
@@ -96,8 +105,8 @@ const WINDOW_BYTES = 1 << 20;
 /**
  * Verifies every frame of every log. Returns `null` if the directory contains no store.
  *
- * A corrupt journal is reported as corruption of the log `catalog`. The other logs are then verified in the state that
- * replay reached.
+ * A corrupt journal is reported as corruption of the log `catalog`. The other logs are then
+ * verified in the state that replay reached.
  *
  * @param visitor If `null`, all logs are verified, in any order.
  * @throws {ForeignDirectoryError} if no checkpoint can be read.

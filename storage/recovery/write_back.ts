@@ -5,13 +5,14 @@
  *
  * 1. The next process reads frames from the page cache that are not on disk.
  * 2. Its sync finds no dirty pages, and succeeds.
- * 3. A power loss destroys data that the process has acknowledged (docs/internals/crash-recovery.md).
+ * 3. A power loss destroys data that the process has acknowledged
+ *    (docs/internals/crash-recovery.md).
  *
  * Rewriting the same bytes makes the pages dirty again.
  *
- * Frames are read and validated again before the rewrite, which detects pages that the kernel has evicted since the
- * scan. A crash during the rewrite leaves each sector with either its old or its new contents. The original crash could
- * have produced the same state.
+ * Frames are read and validated again before the rewrite, which detects pages that the kernel has
+ * evicted since the scan. A crash during the rewrite leaves each sector with either its old or its
+ * new contents. The original crash could have produced the same state.
  *
  * @module
  */
@@ -26,7 +27,9 @@ import {
 } from "../layout/mod.ts";
 import type { UnsyncedFrameRange } from "./unsynced_frames.ts";
 
-/** Initial and maximum read size per range, in bytes. A larger frame is still loaded in one read. */
+/**
+ * Initial and maximum read size per range, in bytes. A larger frame is still loaded in one read.
+ */
 const WINDOW_BYTES_MIN = 1 << 14;
 const WINDOW_BYTES_MAX = 1 << 20;
 /** Maximum number of bytes and of writes per disk call. */
@@ -42,8 +45,9 @@ interface WriteBackWorld extends FrameSource {
 }
 
 /**
- * Rewrites the frames in `ranges`, syncs their files, and returns the number of bytes written. Returns `null` if frames
- * have disappeared because the kernel evicted unsynced pages. Recovery must then restart.
+ * Rewrites the frames in `ranges`, syncs their files, and returns the number of bytes written.
+ * Returns `null` if frames have disappeared because the kernel evicted unsynced pages. Recovery
+ * must then restart.
  *
  * @throws {DiskError}
  */
@@ -52,8 +56,9 @@ export async function writeBack(
   world: WriteBackWorld,
 ): Promise<number | null> {
   const rewriter = new WriteBack(world);
-  // ⛔ Process each log's ranges in order. If a frame is evicted, the preceding range appears to end in zeroes, and
-  // writes them over that frame. In log order, the frame's own read follows and detects the loss.
+  // ⛔ Process each log's ranges in order. If a frame is evicted, the preceding range appears to end
+  // in zeroes, and writes them over that frame. In log order, the frame's own read follows and
+  // detects the loss.
   const remainingLogs = Map.groupBy(ranges, ({ logId }) => logId).values();
   const runWorker = async () => {
     for (const logRanges of remainingLogs) {
@@ -80,7 +85,9 @@ class WriteBack {
     this.#world = world;
   }
 
-  /** Queues a range for rewriting. Returns false if its bytes have changed since the recovery scan. */
+  /**
+   * Queues a range for rewriting. Returns false if its bytes have changed since the recovery scan.
+   */
   async add(range: UnsyncedFrameRange): Promise<boolean> {
     const cursor = cursorOver(range.extent, this.#world, {
       ...range,
@@ -99,7 +106,8 @@ class WriteBack {
       cursor.advance();
     }
     await this.#queueWrite(cursor, { from, to: cursor.location });
-    // Also rewrite the zeroes that mark the log's end. Stale bytes there would look like a torn tail.
+    // Also rewrite the zeroes that mark the log's end. Stale bytes there would look like a torn
+    // tail.
     if (await cursor.validate() !== "empty") return true;
     const end = Math.min(cursor.location + TERMINATOR_BYTES, cursor.endLocation);
     await this.#queueWrite(cursor, { from: cursor.location, to: end });

@@ -27,7 +27,9 @@ import {
 } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
-/** Opens the store in a new process on the same host, after killing the process that had it open. */
+/**
+ * Opens the store in a new process on the same host, after killing the process that had it open.
+ */
 const open = (drive: SimDrive, options: TestStoreOptions = {}) =>
   openStore(drive, { ...options, bootId: "this one" });
 
@@ -165,8 +167,8 @@ Deno.test("openLogStore() restarts recovery when the page cache evicts unsynced 
 });
 
 /**
- * A disk whose page cache evicts each page that is read after the reload. Concurrent reads run in descending offset
- * order. The evicted data is not on disk, so the later reads return zeroes there.
+ * A disk whose page cache evicts each page that is read after the reload. Concurrent reads run in
+ * descending offset order. The evicted data is not on disk, so the later reads return zeroes there.
  */
 function forgetful(disk: Disk): Disk {
   let waiting: { read: DiskRead; done: () => void }[] | null = null;

@@ -1,5 +1,6 @@
 /**
- * Manages journal epochs and checkpoints, which make a store recoverable from two small files and the journal.
+ * Manages journal epochs and checkpoints, which make a store recoverable from two small files and
+ * the journal.
  *
  * @module
  */
@@ -25,18 +26,32 @@ import type { LogState } from "./log_state.ts";
 import type { Reserve } from "./reserve.ts";
 import type { StoreDeps } from "./store_parts.ts";
 
-/** Minimum store size, in minimum-size files, for creating files in advance. A smaller store may never need them. */
+/**
+ * Minimum store size, in minimum-size files, for creating files in advance. A smaller store may
+ * never need them.
+ */
 const GROW_AHEAD_FILES_MIN = 4;
-/** Backoff after a failure to create a file in advance, in milliseconds. On a full disk, every commit would retry. */
+/**
+ * Backoff after a failure to create a file in advance, in milliseconds. On a full disk, every
+ * commit would retry.
+ */
 const GROW_AHEAD_RETRY_MS = 1000;
 
-/** Bytes moved to extents per new journal byte: for busy logs, and for old records that delay a checkpoint. */
+/**
+ * Bytes moved to extents per new journal byte: for busy logs, and for old records that delay a
+ * checkpoint.
+ */
 const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 4 } as const;
 
-/** Target ratio of journal bytes to checkpoint bytes. It bounds the write overhead of checkpoints. */
+/**
+ * Target ratio of journal bytes to checkpoint bytes. It bounds the write overhead of checkpoints.
+ */
 const JOURNAL_BYTES_PER_CHECKPOINT_BYTE = 64;
 
-/** Number of extents after which a new journal epoch starts and resets the 32-bit generation counter to 1. */
+/**
+ * Number of extents after which a new journal epoch starts and resets the 32-bit generation counter
+ * to 1.
+ */
 const GENERATIONS_PER_EPOCH = 2 ** 31;
 
 /** Dependencies and recovered state of a {@link CheckpointManager}. */
@@ -50,7 +65,10 @@ export interface CheckpointManagerOptions {
   checkpoint: { name: string; bytes: Uint8Array } | null;
   /** Extents that stay allocated until a new journal epoch has started. */
   heldExtents: readonly ExtentImage[];
-  /** Returns the store's image without the journal's log. The logs are described as of the checkpoint mark. */
+  /**
+   * Returns the store's image without the journal's log. The logs are described as of the
+   * checkpoint mark.
+   */
   describe(): Omit<
     CheckpointContent,
     "journalEpoch" | "nextGeneration" | "isClean"
@@ -75,22 +93,32 @@ interface ReplayStart {
 
 const NO_REPLAY_START: ReplayStart = { serial: 0, extent: null, bytes: 0 };
 
-/** Schedules checkpoints, starts journal epochs and frees released space. The group commit calls it after a cycle. */
+/**
+ * Schedules checkpoints, starts journal epochs and frees released space. The group commit calls it
+ * after a cycle.
+ */
 export class CheckpointManager {
   readonly #store: StoreDeps;
   readonly #options: CheckpointManagerOptions;
-  /** The journal's last extent at the newest checkpoint. Only the older checkpoint needs the extents before it. */
+  /**
+   * The journal's last extent at the newest checkpoint. Only the older checkpoint needs the extents
+   * before it.
+   */
   #checkpointTail: Extent | null = null;
   /**
-   * Journal extents of earlier epochs, and extents that recovery truncated. They are freed once both checkpoints are of
-   * the current epoch.
+   * Journal extents of earlier epochs, and extents that recovery truncated. They are freed once
+   * both checkpoints are of the current epoch.
    *
-   * ⛔ Frames after a torn write may be the only evidence of it, so they must survive until a checkpoint marks their log
-   * as uncertain. Also, if the newer checkpoint becomes corrupt, recovery needs the journal since the older one.
+   * ⛔ Frames after a torn write may be the only evidence of it, so they must survive until a
+   * checkpoint marks their log as uncertain. Also, if the newer checkpoint becomes corrupt,
+   * recovery needs the journal since the older one.
    */
   readonly #heldExtents: Extent[] = [];
   #active: ActiveCheckpoint | null = null;
-  /** The commit counters at the start of the last checkpoint. `#journalBytes` is also updated when one is skipped. */
+  /**
+   * The commit counters at the start of the last checkpoint. `#journalBytes` is also updated when
+   * one is skipped.
+   */
   #writtenBytes = 0;
   #journalBytes = 0;
   /** Whether old records are being moved for a skipped checkpoint. See {@link #checkOverdue}. */
@@ -102,8 +130,8 @@ export class CheckpointManager {
   /** Earliest time to create a file in advance. `Infinity` while a creation is in progress. */
   #growAheadAtMs = -Infinity;
   /**
-   * Whether the journaled records of busy logs are moved to their extents. After a move runs out of space, it is false
-   * until the next checkpoint starts, because further attempts would also fail.
+   * Whether the journaled records of busy logs are moved to their extents. After a move runs out of
+   * space, it is false until the next checkpoint starts, because further attempts would also fail.
    */
   #isMovingBusy = true;
   #isFullLogged = false;
@@ -131,12 +159,18 @@ export class CheckpointManager {
     }
   }
 
-  /** The {@link serial} of the older checkpoint on disk. Recovery never reads the journal before that checkpoint. */
+  /**
+   * The {@link serial} of the older checkpoint on disk. Recovery never reads the journal before
+   * that checkpoint.
+   */
   get olderSerial(): number {
     return this.#olderStart.serial;
   }
 
-  /** The obsolete prefix of a journal extent. ⛔ Neither checkpoint may need it. Earlier extents are already free. */
+  /**
+   * The obsolete prefix of a journal extent. ⛔ Neither checkpoint may need it. Earlier extents are
+   * already free.
+   */
   get obsoleteJournal(): { extent: Extent; bytes: number } | null {
     const { extent, bytes } = this.#olderStart;
     const isRetained = extent !== null && this.#options.journal.log.extents.includes(extent);
@@ -166,7 +200,8 @@ export class CheckpointManager {
    * Runs after each cycle. Frees released space, and advances a checkpoint if one is due:
    *
    * 1. The checkpoint starts. Its replay will start at the journal's current end.
-   * 2. During each following cycle, some of the earlier journaled records move to their logs' extents.
+   * 2. During each following cycle, some of the earlier journaled records move to their logs'
+   *    extents.
    * 3. All files are synced, and then the checkpoint is written. Cycles continue concurrently.
    */
   afterCycle(cycle: Cycle): void {
@@ -185,8 +220,9 @@ export class CheckpointManager {
     this.#seenJournalBytes += newBytes;
     if (this.commit.wasOutOfSpace) this.#isMovingBusy = false;
     if (this.#active === null && this.#isDue()) {
-      // ⛔ Don't start a checkpoint while the records of new extents are unwritten, because replay would add those
-      // extents twice. Return without starting another move, so that the checkpoint can start after the next cycle.
+      // ⛔ Don't start a checkpoint while the records of new extents are unwritten, because replay
+      // would add those extents twice. Return without starting another move, so that the checkpoint
+      // can start after the next cycle.
       if (this.commit.filling.hasNewExtents) return;
       this.#beginCheckpoint();
     }
@@ -208,8 +244,9 @@ export class CheckpointManager {
   }
 
   /**
-   * Bounds memory while a slow checkpoint write delays the next checkpoint. The delayed checkpoint is skipped, but the
-   * journaled records move as if it had started. All of them must move, because each buffer holds records of all logs.
+   * Bounds memory while a slow checkpoint write delays the next checkpoint. The delayed checkpoint
+   * is skipped, but the journaled records move as if it had started. All of them must move, because
+   * each buffer holds records of all logs.
    */
   #checkOverdue(): void {
     const { journalBytes, journaled } = this.commit;
@@ -238,7 +275,10 @@ export class CheckpointManager {
     );
   }
 
-  /** Returns how many bytes to move. It exceeds the incoming bytes, or the journal would grow without bound. */
+  /**
+   * Returns how many bytes to move. It exceeds the incoming bytes, or the journal would grow
+   * without bound.
+   */
   #moveBytes(which: "busy" | "old", newBytes: number): number {
     const { cycleMoveBytesMin: min, cycleMoveBytesMax: max } = this.#store.limits;
     return Math.min(max, Math.max(min, MOVED_PER_NEW_BYTE[which] * newBytes));
@@ -248,7 +288,10 @@ export class CheckpointManager {
     return this.#store.epoch.nextGeneration >= GENERATIONS_PER_EPOCH;
   }
 
-  /** Returns the journal bytes between checkpoints. Small checkpoints are cheap, so they are taken more often. */
+  /**
+   * Returns the journal bytes between checkpoints. Small checkpoints are cheap, so they are taken
+   * more often.
+   */
   #journalBytesMax(): number {
     const { checkpointWriter } = this.#options;
     const { checkpointEveryJournalBytesMin: min, checkpointEveryJournalBytes: max } =
@@ -283,7 +326,10 @@ export class CheckpointManager {
     }
   }
 
-  /** Waits until the empty data files are deleted, and retries those that failed. @throws {DiskError} */
+  /**
+   * Waits until the empty data files are deleted, and retries those that failed.
+   * @throws {DiskError}
+   */
   async finishRemovals(): Promise<void> {
     await this.#background;
     for (; this.#failedRemovals.length > 0; this.#failedRemovals.shift()) {
@@ -299,7 +345,8 @@ export class CheckpointManager {
       return;
     }
     this.#growAheadAtMs = Infinity;
-    // A commit syncs each file that it writes, so the next extents of all busy logs should share one.
+    // A commit syncs each file that it writes, so the next extents of all busy logs should share
+    // one.
     const wantedBytes = this.#options.layout.bypassingCount * 2 * limits.extentBytesMax;
     const growing = files.grow(limits.extentBytesMax, { wantedBytes }).then(
       () => {
@@ -321,7 +368,10 @@ export class CheckpointManager {
     await this.#options.reserve.idle();
   }
 
-  /** Writes a new store's first checkpoint. Data files without a checkpoint would look like a corrupt store. */
+  /**
+   * Writes a new store's first checkpoint. Data files without a checkpoint would look like a
+   * corrupt store.
+   */
   async writeFirst(): Promise<void> {
     await this.#options.checkpointWriter.write(() => this.#image(null));
   }
@@ -334,7 +384,8 @@ export class CheckpointManager {
         "all files are synced before a clean checkpoint",
       );
     }
-    // Abandon any checkpoint that is waiting for space. A clean checkpoint must describe the logs' current state.
+    // Abandon any checkpoint that is waiting for space. A clean checkpoint must describe the logs'
+    // current state.
     this.#endCheckpoint();
     await this.#options.checkpointWriter.write(() => ({
       ...this.#image(this.#journalImage()),
@@ -342,7 +393,10 @@ export class CheckpointManager {
     }));
   }
 
-  /** Starts the process's first epoch. If the disk is full, the first append that finds free space starts it. */
+  /**
+   * Starts the process's first epoch. If the disk is full, the first append that finds free space
+   * starts it.
+   */
   async start(): Promise<void> {
     try {
       await this.begin(null);
@@ -354,7 +408,10 @@ export class CheckpointManager {
     }
   }
 
-  /** Starts a new epoch after a write ran out of space, or when the generations are exhausted. @throws {DiskError} */
+  /**
+   * Starts a new epoch after a write ran out of space, or when the generations are exhausted.
+   * @throws {DiskError}
+   */
   async restart(cycle: Cycle): Promise<void> {
     if (this.#isEpochExhausted) return await this.begin(cycle);
     this.#logFull();
@@ -371,8 +428,9 @@ export class CheckpointManager {
   }
 
   /**
-   * Starts a journal epoch: picks a random epoch number, starts a new journal, copies all journaled records into it,
-   * and writes both checkpoints. This invalidates all unacknowledged frames of earlier epochs.
+   * Starts a journal epoch: picks a random epoch number, starts a new journal, copies all journaled
+   * records into it, and writes both checkpoints. This invalidates all unacknowledged frames of
+   * earlier epochs.
    *
    * @throws {DiskError} The on-disk state that recovery depends on is unchanged after an error.
    */
@@ -410,7 +468,8 @@ export class CheckpointManager {
       await this.#options.recorder.prepareEpoch();
       await checkpointWriter.write(() => this.#image(start));
     } catch (error) {
-      // No checkpoint references the new journal. Free it, or each rejected append would leak space on a full disk.
+      // No checkpoint references the new journal. Free it, or each rejected append would leak space
+      // on a full disk.
       if (isNoSpace(error)) this.#dropJournal();
       throw error;
     }
@@ -426,9 +485,9 @@ export class CheckpointManager {
   }
 
   /**
-   * ⛔ Makes the recovered checkpoint durable. If the previous process was killed between the rename and the directory
-   * sync, the new name is only in the page cache. A power loss would then restore the older checkpoint, which needs
-   * journal extents that this process considers free.
+   * ⛔ Makes the recovered checkpoint durable. If the previous process was killed between the rename
+   * and the directory sync, the new name is only in the page cache. A power loss would then restore
+   * the older checkpoint, which needs journal extents that this process considers free.
    */
   async #syncRecoveredCheckpoint(): Promise<void> {
     const { checkpoint } = this.#options;
@@ -446,8 +505,9 @@ export class CheckpointManager {
     const isFresh = range.start >= range.file.writtenBytes;
     range.file.writtenBytes = Math.max(range.file.writtenBytes, range.start + range.length);
     journal.startEpoch(emptyExtent(range, epoch, { first: journal.log.laidOut, isFresh }));
-    // Sync zeroes before a checkpoint references the extent. Otherwise, after a crash before the next write, recovery
-    // would mistake stale bytes for a torn journal and mark every log as uncertain.
+    // Sync zeroes before a checkpoint references the extent. Otherwise, after a crash before the
+    // next write, recovery would mistake stale bytes for a torn journal and mark every log as
+    // uncertain.
     const buffer = disk.newBuffer(DIRECT_BLOCK_BYTES);
     const { file: { disk: file }, start } = range;
     const { length } = buffer;
@@ -455,11 +515,15 @@ export class CheckpointManager {
     await disk.commit([zeroes], [file!]);
   }
 
-  /** Copies the journaled records of the old epoch's journal into the new one. @throws {DiskError} */
+  /**
+   * Copies the journaled records of the old epoch's journal into the new one.
+   * @throws {DiskError}
+   */
   async #copyRecords(): Promise<void> {
     const { layout, journal } = this.#options;
     const { disk, journaled: records } = this.#store;
-    // Drop the records of logs that are being deleted, because the checkpoint will not contain those logs.
+    // Drop the records of logs that are being deleted, because the checkpoint will not contain
+    // those logs.
     for (const log of [...records.logs]) {
       if (log.isClosed) records.drop(log);
     }
@@ -536,13 +600,17 @@ export class CheckpointManager {
     this.#store.mark.clear();
   }
 
-  /** Writes a checkpoint concurrently with later cycles. All records before its mark must be in their extents. */
+  /**
+   * Writes a checkpoint concurrently with later cycles. All records before its mark must be in
+   * their extents.
+   */
   async #write(active: ActiveCheckpoint): Promise<void> {
     const { checkpointWriter, journal } = this.#options;
     const { clock, logger, mark } = this.#store;
     this.#assertExtentsRecorded();
     mark.finishMoving();
-    // ⛔ Only the journal after the mark has the extents of moved records. Its loss must not pass for a torn write.
+    // ⛔ Only the journal after the mark has the extents of moved records. Its loss must not pass
+    // for a torn write.
     active.journal.syncedEnd = mark.writtenEndOf(journal.log);
     active.isWriting = true;
     // ⛔ Abort if a new journal epoch has started, because its checkpoints are newer than this one.
@@ -568,7 +636,8 @@ export class CheckpointManager {
     } catch (error) {
       if (this.#active !== active) return;
       this.#writeFailure = error;
-      // The journal since the older checkpoint is retained. No data is lost, but recovery takes longer.
+      // The journal since the older checkpoint is retained. No data is lost, but recovery takes
+      // longer.
       logger.log("warn", "failed to write a checkpoint", { error: String(error) });
     }
     this.#endCheckpoint();
@@ -586,7 +655,10 @@ export class CheckpointManager {
     this.#release(dropped);
   }
 
-  /** Returns the index of the first journal extent that the newest checkpoint on disk needs, or -1 for the last one. */
+  /**
+   * Returns the index of the first journal extent that the newest checkpoint on disk needs, or -1
+   * for the last one.
+   */
   #firstNeededExtent(): number {
     const { extents } = this.#options.journal.log;
     return this.#checkpointTail === null ? -1 : extents.indexOf(this.#checkpointTail);
@@ -597,7 +669,10 @@ export class CheckpointManager {
     this.#journalBytes = this.commit.journalBytes;
   }
 
-  /** Returns the journal's image. Replay starts in the last extent; the others are listed to prevent their reuse. */
+  /**
+   * Returns the journal's image. Replay starts in the last extent; the others are listed to prevent
+   * their reuse.
+   */
   #journalImage(): LogImage {
     const image = copyLogImage(this.#options.journal.log.image());
     image.extents = image.extents.slice(this.#firstNeededExtent());
@@ -624,7 +699,10 @@ export class CheckpointManager {
   }
 }
 
-/** Yields a checkpoint's logs, and asserts that the next process can tell them from each other and from new logs. */
+/**
+ * Yields a checkpoint's logs, and asserts that the next process can tell them from each other and
+ * from new logs.
+ */
 function* withUniqueIdentities(
   { logs, nextLogId }: Pick<CheckpointContent, "logs" | "nextLogId">,
 ): Generator<LogImage> {

@@ -1,16 +1,20 @@
 /**
  * The checkpoint mark: the journal position at which replay of the next checkpoint starts.
  *
- * A checkpoint requires all records before the mark to be in their logs' extents. They move there incrementally while
- * appends continue to modify the logs. Replay applies every catalog record after the mark, so the checkpoint must
- * describe the logs as of the mark, not as of the time it is written:
+ * A checkpoint requires all records before the mark to be in their logs' extents. They move there
+ * incrementally while appends continue to modify the logs. Replay applies every catalog record
+ * after the mark, so the checkpoint must describe the logs as of the mark, not as of the time it is
+ * written:
  *
  * - Extents allocated after the mark are omitted. Their generations identify them.
- * - Records written to older extents after the mark may be included, because recovery finds them in either case.
- * - If extents were removed after the mark, the checkpoint uses the log's image from before the removal.
+ * - Records written to older extents after the mark may be included, because recovery finds them in
+ *   either case.
+ * - If extents were removed after the mark, the checkpoint uses the log's image from before the
+ *   removal.
  *
- * ⛔ Such an image may end before records that have moved, and replay skips their copies in the journal. It therefore
- * also has the log's synced end. Otherwise recovery would take the corruption of those records for a torn write.
+ * ⛔ Such an image may end before records that have moved, and replay skips their copies in the
+ * journal. It therefore also has the log's synced end. Otherwise recovery would take the corruption
+ * of those records for a torn write.
  *
  * @module
  */
@@ -18,13 +22,19 @@
 import { type CommittedEnd, copyLogImage, type LogImage } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
 
-/** The current journal epoch and its extent generation counter. Every frame carries an epoch and a generation. */
+/**
+ * The current journal epoch and its extent generation counter. Every frame carries an epoch and a
+ * generation.
+ */
 export interface JournalEpoch {
   number: number;
   nextGeneration: number;
 }
 
-/** Tracks the mark, and retains the images of logs that lose extents after it. Set by the checkpoint manager. */
+/**
+ * Tracks the mark, and retains the images of logs that lose extents after it. Set by the checkpoint
+ * manager.
+ */
 export class CheckpointMark {
   readonly #epoch: JournalEpoch;
   /** The first extent generation after the mark, or `Infinity` if no mark is set. */
@@ -40,13 +50,18 @@ export class CheckpointMark {
     this.#epoch = epoch;
   }
 
-  /** Sets the mark at the journal's current end. Logs with an id of `nextLogId` or higher are created after it. */
+  /**
+   * Sets the mark at the journal's current end. Logs with an id of `nextLogId` or higher are
+   * created after it.
+   */
   set(nextLogId: number): void {
     this.#generation = this.#epoch.nextGeneration;
     this.#nextLogId = nextLogId;
   }
 
-  /** Call it when all records before the mark have moved, and the journal has recorded all extents. */
+  /**
+   * Call it when all records before the mark have moved, and the journal has recorded all extents.
+   */
   finishMoving(): void {
     this.#unrecordedGeneration = this.#epoch.nextGeneration;
   }
@@ -59,7 +74,10 @@ export class CheckpointMark {
     this.#preservedEnds.clear();
   }
 
-  /** ⛔ Saves the log's image as of the mark. Call it before removing or truncating any of the log's extents. */
+  /**
+   * ⛔ Saves the log's image as of the mark. Call it before removing or truncating any of the log's
+   * extents.
+   */
   preserve(log: LogState): void {
     if (this.#generation === Infinity || log.id >= this.#nextLogId) return;
     if (!this.#images.has(log.id)) this.#images.set(log.id, copyLogImage(this.#imageOf(log)));
@@ -68,11 +86,12 @@ export class CheckpointMark {
   }
 
   /**
-   * Yields the images of `logs` as of the mark, or their current images if no mark is set. Images are created lazily,
-   * and logs may change in between. ⛔ Encode each image before yielding to the event loop.
+   * Yields the images of `logs` as of the mark, or their current images if no mark is set. Images
+   * are created lazily, and logs may change in between. ⛔ Encode each image before yielding to the
+   * event loop.
    *
-   * Logs that were deleted after the mark are omitted, because not all of their records were moved to their extents.
-   * Replay ignores their journal records.
+   * Logs that were deleted after the mark are omitted, because not all of their records were moved
+   * to their extents. Replay ignores their journal records.
    */
   *images(logs: Iterable<LogState>): Generator<LogImage> {
     for (const log of logs) {
@@ -92,8 +111,8 @@ export class CheckpointMark {
   }
 
   /**
-   * Returns the end of the log's frames in the recorded extents of this epoch, if there are any. ⛔ It counts as synced,
-   * so call it before the checkpoint's sync.
+   * Returns the end of the log's frames in the recorded extents of this epoch, if there are any.
+   * ⛔ It counts as synced, so call it before the checkpoint's sync.
    */
   writtenEndOf(log: LogState): CommittedEnd | undefined {
     const index = log.extents.findLastIndex(({ generation, isNew, journalEpoch }) =>

@@ -1,5 +1,6 @@
 /**
- * Writes the two checkpoint files: alternately during normal operation, and both at the start of a journal epoch.
+ * Writes the two checkpoint files: alternately during normal operation, and both at the start of a
+ * journal epoch.
  *
  * @module
  */
@@ -10,13 +11,19 @@ import type { ColdStorage } from "./cold_storage.ts";
 import type { Reserve } from "./reserve.ts";
 import type { StoreDeps } from "./store_parts.ts";
 
-/** Extra capacity of a new encoding buffer, in bytes. It is added to 1.5 times the size of the last checkpoint. */
+/**
+ * Extra capacity of a new encoding buffer, in bytes. It is added to 1.5 times the size of the last
+ * checkpoint.
+ */
 const BUFFER_BYTES_MIN = 64 * 1024;
 
 /** The contents of a checkpoint, except the sequence number, which the writer assigns. */
 export type CheckpointContent = Omit<LazyStoreImage, "sequence">;
 
-/** Hooks for a checkpoint that is written concurrently with commits. If a hook rejects, the checkpoint is aborted. */
+/**
+ * Hooks for a checkpoint that is written concurrently with commits. If a hook rejects, the
+ * checkpoint is aborted.
+ */
 export interface CheckpointPauses {
   /** Called between encoding steps, to yield to the event loop. */
   pause(): Promise<void>;
@@ -34,7 +41,9 @@ export interface CheckpointWriterOptions {
   sequence: number;
 }
 
-/** Owns a store's checkpoint files, and serializes writes to them. Called by the checkpoint manager. */
+/**
+ * Owns a store's checkpoint files, and serializes writes to them. Called by the checkpoint manager.
+ */
 export class CheckpointWriter {
   /** See `LogStore.observeCheckpoints()`. */
   onWrite: ((writing: Promise<void>) => void) | null = null;
@@ -44,11 +53,17 @@ export class CheckpointWriter {
   readonly #throwIfFailed: () => void;
   #sequence: number;
   #lastBytes = 0;
-  /** The journal epoch in each checkpoint file that this process has written, and the name of the last one. */
+  /**
+   * The journal epoch in each checkpoint file that this process has written, and the name of the
+   * last one.
+   */
   readonly #journalEpochs = new Map<string, number>();
   #newestName: string | null = null;
   #writing: Promise<void> | null = null;
-  /** The last encoding buffer. It is reused because it can be several megabytes, which only a major GC frees. */
+  /**
+   * The last encoding buffer. It is reused because it can be several megabytes, which only a major
+   * GC frees.
+   */
   #buffer: WeakRef<ByteWriter> | null = null;
 
   constructor(
@@ -80,17 +95,20 @@ export class CheckpointWriter {
   }
 
   /**
-   * Replaces the older checkpoint. Without `pauses`, all data that the checkpoint references must already be synced.
+   * Replaces the older checkpoint. Without `pauses`, all data that the checkpoint references must
+   * already be synced.
    *
-   * ⛔ `describe` is called only after earlier writes finish, because logs may be created during those writes. If a
-   * checkpoint contained such a log but a stale `nextLogId`, the next process would reuse the id and lose a log.
+   * ⛔ `describe` is called only after earlier writes finish, because logs may be created during
+   * those writes. If a checkpoint contained such a log but a stale `nextLogId`, the next process
+   * would reuse the id and lose a log.
    *
    * @throws {DiskError}
    */
   write(describe: () => CheckpointContent, pauses: CheckpointPauses | null = null): Promise<void> {
     return this.#enqueue(() => {
       const replace = () => this.#replaceOlder(describe(), pauses);
-      // ⛔ Write the cold list first. A checkpoint may omit a log only if its cold record is durable.
+      // ⛔ Write the cold list first. A checkpoint may omit a log only if its cold record is
+      // durable.
       const coldListWrite = pauses === null ? undefined : this.#cold.beforeCheckpoint(pauses.pause);
       return coldListWrite === undefined ? replace() : coldListWrite.then(replace);
     });
@@ -109,8 +127,8 @@ export class CheckpointWriter {
   }
 
   /**
-   * Replaces both checkpoints, so that recovery no longer uses an earlier journal epoch. New frames may then overwrite
-   * that epoch's space.
+   * Replaces both checkpoints, so that recovery no longer uses an earlier journal epoch. New frames
+   * may then overwrite that epoch's space.
    */
   async writeBoth(describe: () => CheckpointContent): Promise<void> {
     await this.write(describe);
@@ -118,8 +136,8 @@ export class CheckpointWriter {
   }
 
   /**
-   * ⛔ A failed write must not consume a sequence number. Otherwise the next write would replace the newest checkpoint
-   * instead of the older one, whose journal extents are then freed.
+   * ⛔ A failed write must not consume a sequence number. Otherwise the next write would replace the
+   * newest checkpoint instead of the older one, whose journal extents are then freed.
    */
   async #replaceOlder(image: CheckpointContent, pauses: CheckpointPauses | null): Promise<void> {
     const sequence = this.#sequence + 1;
@@ -129,7 +147,8 @@ export class CheckpointWriter {
     this.#buffer = new WeakRef(out);
     const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
     let step = steps.next();
-    // ⛔ Without `pauses` there is no mark, so even a microtask between steps could add a log beyond `nextLogId`.
+    // ⛔ Without `pauses` there is no mark, so even a microtask between steps could add a log beyond
+    // `nextLogId`.
     for (; !step.done; step = steps.next()) if (pauses !== null) await pauses.pause();
     await pauses?.sync();
     const bytes = step.value;
@@ -137,7 +156,8 @@ export class CheckpointWriter {
     const growing = this.#reserve.growForCheckpoint(bytes.length);
     if (growing !== undefined) await growing;
     const name = CHECKPOINT_NAMES[sequence % CHECKPOINT_NAMES.length]!;
-    // ⛔ Never write after a store failure. The next start would trust the checkpoint and free the last copy of records.
+    // ⛔ Never write after a store failure. The next start would trust the checkpoint and free the
+    // last copy of records.
     this.#throwIfFailed();
     assert(name !== this.#newestName, "a checkpoint never replaces the newest one");
     await disk.writeSmall(name, bytes);

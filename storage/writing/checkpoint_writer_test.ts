@@ -31,7 +31,10 @@ function sequencesOf(drive: SimDrive): number[] {
   );
 }
 
-/** A store with one log whose entries are all in the journal, and one whose entries are all in its extents. */
+/**
+ * A store with one log whose entries are all in the journal, and one whose entries are all in its
+ * extents.
+ */
 class TestStore {
   private constructor(readonly drive: SimDrive, readonly store: LogStore) {}
 
@@ -58,8 +61,8 @@ class TestStore {
   }
 
   /**
-   * Overwrites all free space, and then corrupts the newest checkpoint. With `isFull`, a process first runs out of
-   * space while starting its journal epoch.
+   * Overwrites all free space, and then corrupts the newest checkpoint. With `isFull`, a process
+   * first runs out of space while starting its journal epoch.
    */
   async mustOpenFromOlder({ isFull = false } = {}): Promise<void> {
     const { drive, store } = this;

@@ -1,6 +1,6 @@
 /**
- * The interface through which checkpoints and the eraser use the cold list, the on-disk index of sealed logs.
- * Implemented by `../cold/cold_logs.ts`.
+ * The interface through which checkpoints and the eraser use the cold list, the on-disk index of
+ * sealed logs. Implemented by `../cold/cold_logs.ts`.
  *
  * @module
  */
@@ -14,10 +14,13 @@ export interface ColdStorage {
   /** Whether a deleted log's space is still allocated because its cold record was unreadable. */
   readonly hasLostSpace: boolean;
   /**
-   * Updates the cold list before a background checkpoint is encoded. `pause` yields to the event loop. Returns a
-   * promise only if there is work, and never rejects.
+   * Updates the cold list before a background checkpoint is encoded. `pause` yields to the event
+   * loop. Returns a promise only if there is work, and never rejects.
    */
   beforeCheckpoint(pause: () => Promise<void>): Promise<void> | undefined;
-  /** Called after each checkpoint becomes durable. Returns a promise only if there is work, and never rejects. */
+  /**
+   * Called after each checkpoint becomes durable. Returns a promise only if there is work, and
+   * never rejects.
+   */
   afterCheckpoint(): Promise<void> | undefined;
 }

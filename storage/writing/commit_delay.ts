@@ -1,10 +1,11 @@
 /**
- * Briefly delays a large commit so that it includes the next appends of just-acknowledged producers.
+ * Briefly delays a large commit so that it includes the next appends of just-acknowledged
+ * producers.
  *
- * A producer with five requests in flight sends five more as soon as it receives the responses. If the first of them
- * started a commit, the others would need a second commit of the same duration. Waiting is cheaper if they arrive
- * within one commit's latency. If they do not, the next commits are not delayed. This is an adaptive version of
- * PostgreSQL's `commit_delay`.
+ * A producer with five requests in flight sends five more as soon as it receives the responses. If
+ * the first of them started a commit, the others would need a second commit of the same duration.
+ * Waiting is cheaper if they arrive within one commit's latency. If they do not, the next commits
+ * are not delayed. This is an adaptive version of PostgreSQL's `commit_delay`.
  *
  * @module
  */
@@ -16,11 +17,14 @@ import type { StorageLimits } from "../layout/mod.ts";
 const DELAY_MS_MAX = 5;
 /** Fraction of the expected bytes that ends the delay. It is below 1 because batch sizes vary. */
 const TARGET_FRACTION = 7 / 8;
-/** Maximum number of commits that skip the delay. The number doubles after each delay that times out. */
+/**
+ * Maximum number of commits that skip the delay. The number doubles after each delay that times
+ * out.
+ */
 const SKIP_COUNT_MAX = 512;
 /**
- * Decay of the skip count per successful delay. A delay that times out is costly, because timers fire milliseconds
- * late. Delaying therefore pays off only if nine in ten delays succeed.
+ * Decay of the skip count per successful delay. A delay that times out is costly, because timers
+ * fire milliseconds late. Delaying therefore pays off only if nine in ten delays succeed.
  */
 const SKIP_COUNT_DECAY = 15 / 16;
 /** From this duration on, in milliseconds, even smaller commits of busy logs gain from a delay. */
@@ -68,7 +72,10 @@ export class CommitDelay {
     this.#deadlineMs = endMs + Math.min(DELAY_MS_MAX, endMs - startMs);
   }
 
-  /** Resolves when the next commit should start, given its current size. Returns `undefined` to start immediately. */
+  /**
+   * Resolves when the next commit should start, given its current size. Returns `undefined` to
+   * start immediately.
+   */
   wait(pendingBytes: number): Promise<void> | undefined {
     if (pendingBytes >= this.#targetBytes) return undefined;
     const leftMs = this.#deadlineMs - this.#clock.nowMs();

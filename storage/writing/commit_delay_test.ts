@@ -9,7 +9,10 @@ const COMMIT_MS = 4;
 const CLIENTS = 5;
 const APPENDS = 100;
 
-/** Runs clients that append again some time after each response. Returns the commit count and mean latency. */
+/**
+ * Runs clients that append again some time after each response. Returns the commit count and mean
+ * latency.
+ */
 async function run(
   { bytes, isBusy, thinkMs }: {
     bytes: number;

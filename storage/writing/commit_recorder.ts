@@ -1,11 +1,12 @@
 /**
  * Writes the commit record (`layout/commit_record.ts`).
  *
- * ⛔ The record is written after its commit and before the acknowledgement. It therefore never claims a torn write, and
- * after a process crash it covers every acknowledged append.
+ * ⛔ The record is written after its commit and before the acknowledgement. It therefore never
+ * claims a torn write, and after a process crash it covers every acknowledged append.
  *
- * A sync of each record would double the latency of a commit. A busy store syncs it only periodically, and first syncs
- * a record that says so (`mayLag`). After a power loss, recovery then knows whether the record is the last one.
+ * A sync of each record would double the latency of a commit. A busy store syncs it only
+ * periodically, and first syncs a record that says so (`mayLag`). After a power loss, recovery then
+ * knows whether the record is the last one.
  *
  * @module
  */
@@ -27,8 +28,8 @@ import type { StoreDeps } from "./store_parts.ts";
 export const COMMIT_RECORD_SYNC_MS = 500;
 
 /**
- * What a commit promises. `written`: nothing after a power loss. `synced`: its data is durable. `proven`: its commit
- * record is durable too.
+ * What a commit promises. `written`: nothing after a power loss. `synced`: its data is durable.
+ * `proven`: its commit record is durable too.
  */
 export type CommitDurability = "written" | "synced" | "proven";
 
@@ -78,8 +79,8 @@ export class CommitRecorder {
   }
 
   /**
-   * Writes the first record of a journal epoch. ⛔ Call it before the epoch's first checkpoint. The other file retains
-   * the previous record, so that recovery finds one for either checkpoint.
+   * Writes the first record of a journal epoch. ⛔ Call it before the epoch's first checkpoint. The
+   * other file retains the previous record, so that recovery finds one for either checkpoint.
    *
    * @throws {DiskError}
    */
@@ -101,7 +102,10 @@ export class CommitRecorder {
     await disk.commit([], [this.#files[0]!]);
   }
 
-  /** Replaces the previous epoch's record. Call it when the first checkpoint is durable. @throws {DiskError} */
+  /**
+   * Replaces the previous epoch's record. Call it when the first checkpoint is durable.
+   * @throws {DiskError}
+   */
   async startEpoch(): Promise<void> {
     this.#files.reverse();
     await this.write("proven");
@@ -185,7 +189,10 @@ export class CommitRecorder {
     await disk.writeCached({ file, fileOffset: 0, buffer: this.#blocks, bufferOffset: 0, length });
   }
 
-  /** Fills `#blocks`, and returns the length to write. For a partial block, the kernel might have to read the disk. */
+  /**
+   * Fills `#blocks`, and returns the length to write. For a partial block, the kernel might have to
+   * read the disk.
+   */
   #encode(record: CommitRecord): number {
     const bytes = encodeCommitRecord(record, { key: this.#store.key, out: this.#out });
     const length = alignBlock(bytes.length);

@@ -1,6 +1,7 @@
 /**
- * Prepares a commit cycle. {@link Cycle} collects appends and their waiters. {@link CycleLayout} allocates each frame
- * in its log's extents or in the journal, and produces a {@link WriteList} for the disk.
+ * Prepares a commit cycle. {@link Cycle} collects appends and their waiters. {@link CycleLayout}
+ * allocates each frame in its log's extents or in the journal, and produces a {@link WriteList} for
+ * the disk.
  *
  * @module
  */
@@ -39,7 +40,10 @@ import type { WriteList } from "./write_list.ts";
  */
 const BUSY_GRACE_CYCLES = 8;
 
-/** The appends, catalog records and waiters of one commit cycle. The group commit fills, commits and reuses it. */
+/**
+ * The appends, catalog records and waiters of one commit cycle. The group commit fills, commits and
+ * reuses it.
+ */
 export class Cycle {
   readonly staging: Staging;
   /** Logs that have data in this cycle. */
@@ -49,18 +53,22 @@ export class Cycle {
   readonly releases: ByteRange[] = [];
   /** Logs whose journaled records must move to their extents in this cycle. */
   readonly movingToExtents = new Set<LogState>();
-  /** Approximate bytes of journaled records to move to their extents concurrently with this cycle, oldest first. */
+  /**
+   * Approximate bytes of journaled records to move to their extents concurrently with this cycle,
+   * oldest first.
+   */
   moveBytes = 0;
   /** Whether to sync all data written so far, regardless of the logs' durability. */
   mustSync = false;
   /**
-   * Whether `records` contains the extents that the last move allocated. ⛔ No checkpoint may start or be written before
-   * this cycle commits. Otherwise replay would add the extents twice or miss them.
+   * Whether `records` contains the extents that the last move allocated. ⛔ No checkpoint may start
+   * or be written before this cycle commits. Otherwise replay would add the extents twice or miss
+   * them.
    */
   hasNewExtents = false;
   /**
-   * Whether this cycle inherited catalog records from a cycle that ran out of space. Those records do not trigger a
-   * cycle by themselves, which would be a busy loop on a full disk.
+   * Whether this cycle inherited catalog records from a cycle that ran out of space. Those records
+   * do not trigger a cycle by themselves, which would be a busy loop on a full disk.
    */
   hasRejectedRecords = false;
   pendingBytes = 0;
@@ -129,7 +137,10 @@ export class Cycle {
     this.#logs.push(log);
   }
 
-  /** Prepends the catalog records of a rejected cycle. Avoids spread arguments, which could overflow the stack. */
+  /**
+   * Prepends the catalog records of a rejected cycle. Avoids spread arguments, which could overflow
+   * the stack.
+   */
   prependRecords(records: readonly CatalogRecord[]): void {
     this.hasRejectedRecords = true;
     const newerRecords = this.records.splice(0);
@@ -234,7 +245,10 @@ export class Cycle {
   }
 }
 
-/** Rejects asynchronously, so that the log has rolled back its records before the waiter reads the log's end. */
+/**
+ * Rejects asynchronously, so that the log has rolled back its records before the waiter reads the
+ * log's end.
+ */
 export function rejectLater(waiter: AppendWaiter, error: Error): void {
   queueMicrotask(() => waiter.reject(error));
 }
@@ -244,7 +258,10 @@ export function resolveLater(waiter: AppendWaiter, position: number): void {
   queueMicrotask(() => waiter.resolve(position));
 }
 
-/** Allocates a cycle's frames in log extents or the journal. The group commit reuses one instance for all cycles. */
+/**
+ * Allocates a cycle's frames in log extents or the journal. The group commit reuses one instance
+ * for all cycles.
+ */
 export class CycleLayout {
   /** The logs of this cycle that write to the journal. */
   data: JournalData[] = [];
@@ -291,7 +308,8 @@ export class CycleLayout {
   }
 
   /**
-   * Allocates the cycle's frames. Returns `undefined` if that completes synchronously, which is the common case.
+   * Allocates the cycle's frames. Returns `undefined` if that completes synchronously, which is the
+   * common case.
    *
    * @throws {DiskError} `NoSpace` if even the journal has no free space.
    */
@@ -380,7 +398,10 @@ export class CycleLayout {
     }
   }
 
-  /** Lays out the logs in `movingToExtents`. Their new appends are already allocated in extents or in the journal. */
+  /**
+   * Lays out the logs in `movingToExtents`. Their new appends are already allocated in extents or
+   * in the journal.
+   */
   async #layOutMoving(cycle: Cycle): Promise<void> {
     for (const log of cycle.movingToExtents) {
       const isPlaced = log.laidOut.position > log.extentsWritten.position;
@@ -412,8 +433,9 @@ export class CycleLayout {
   }
 
   /**
-   * Rolls back the layout. If the rollback is complete, returns the cycle's original catalog records for the next cycle
-   * to write. Otherwise returns `null`, and the caller must start a new journal epoch.
+   * Rolls back the layout. If the rollback is complete, returns the cycle's original catalog
+   * records for the next cycle to write. Otherwise returns `null`, and the caller must start a new
+   * journal epoch.
    */
   undo(cycle: Cycle, { hasWritten }: { hasWritten: boolean }): CatalogRecord[] | null {
     const isUntouched = !hasWritten && cycle.releases.length === 0 &&
@@ -438,15 +460,17 @@ export class CycleLayout {
   }
 }
 
-/** Returns whether a log's data in a cycle fits into one journal record. A single part always fits. */
+/**
+ * Returns whether a log's data in a cycle fits into one journal record. A single part always fits.
+ */
 function fitsJournalRecord(parts: readonly BufferedRecords[]): boolean {
   return parts.length === 1 || positionsOf(parts) <= FRAME_POSITIONS_MAX;
 }
 
 /**
- * ⛔ Returns an empty data record that stores the log's end in the journal. It is needed when a log switches from the
- * journal to its extents. Without it, if the disk lost the new frames, recovery would end the log at its journaled
- * data.
+ * ⛔ Returns an empty data record that stores the log's end in the journal. It is needed when a log
+ * switches from the journal to its extents. Without it, if the disk lost the new frames, recovery
+ * would end the log at its journaled data.
  */
 function writtenRecord({ id, laidOut, extentsSyncedPosition }: LogState): CatalogRecord {
   const { offset, position } = laidOut;

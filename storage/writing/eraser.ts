@@ -1,8 +1,10 @@
 /**
- * Erases deleted data from the data files, and returns free space to the file system (docs/internals/erasure.md).
+ * Erases deleted data from the data files, and returns free space to the file system
+ * (docs/internals/erasure.md).
  *
- * Freed space is reused without erasure, so writes never wait for the eraser. Each file tracks its *stale* ranges,
- * which were freed but not yet erased. A pass erases them regardless of their current owner:
+ * Freed space is reused without erasure, so writes never wait for the eraser. Each file tracks its
+ * *stale* ranges, which were freed but not yet erased. A pass erases them regardless of their
+ * current owner:
  *
  * | stale range                             | action                                            |
  * | --------------------------------------- | ------------------------------------------------- |
@@ -12,8 +14,8 @@
  * | in an extent, under its frames          | none, because the frames have overwritten it      |
  * | in the journal, before both checkpoints | write zeroes                                      |
  *
- * ⛔ Each step selects and writes its range between two commit cycles, when no frame is allocated or in flight.
- * Otherwise the zeroes could overwrite a frame that was acknowledged in the meantime.
+ * ⛔ Each step selects and writes its range between two commit cycles, when no frame is allocated or
+ * in flight. Otherwise the zeroes could overwrite a frame that was acknowledged in the meantime.
  *
  * @module
  */
@@ -41,15 +43,26 @@ const STEP_BYTES = 256 * 1024;
 const PAUSE_MS = 4;
 /** Minimum number of bytes that the rate limit charges for a range. */
 const RANGE_COST_BYTES_MIN = 16 * 1024;
-/** Number of zeroed bytes after which the eraser syncs, so that no commit has to sync more of them. */
+/**
+ * Number of zeroed bytes after which the eraser syncs, so that no commit has to sync more of them.
+ */
 const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
-/** Number of changed files after which the eraser syncs. The disk keeps a file open until it is synced. */
+/**
+ * Number of changed files after which the eraser syncs. The disk keeps a file open until it is
+ * synced.
+ */
 const UNSYNCED_FILES_MAX = 64;
-/** Maximum size of one hole punch, in bytes. The file system blocks writes to the file during a punch. */
+/**
+ * Maximum size of one hole punch, in bytes. The file system blocks writes to the file during a
+ * punch.
+ */
 const PUNCH_BYTES_MAX = 32 * 1024 * 1024;
 /** Number of extents to check before yielding. */
 const EXTENTS_PER_YIELD = 8192;
-/** Maximum iterations per pass. An iteration misses only ranges that change owner during it, so each one is shorter. */
+/**
+ * Maximum iterations per pass. An iteration misses only ranges that change owner during it, so each
+ * one is shorter.
+ */
 const ROUNDS_MAX = 8;
 
 /** Dependencies of an {@link Eraser}. */
@@ -62,14 +75,23 @@ export interface EraserOptions {
   readonly logs: () => Iterable<LogState>;
 }
 
-/** Erases the deleted data of one store. The store reports deletions to it, and the store's owner triggers passes. */
+/**
+ * Erases the deleted data of one store. The store reports deletions to it, and the store's owner
+ * triggers passes.
+ */
 export class Eraser {
   readonly #store: StoreDeps;
   readonly #options: EraserOptions;
   readonly #stop = new AbortController();
-  /** Whether data was deleted since the last successful pass started. Initially true for a reopened store. */
+  /**
+   * Whether data was deleted since the last successful pass started. Initially true for a reopened
+   * store.
+   */
   #isNeeded: boolean;
-  /** The journal contains deleted records until both checkpoints have a higher serial number than this. */
+  /**
+   * The journal contains deleted records until both checkpoints have a higher serial number than
+   * this.
+   */
   #deletedAtSerial: number;
   /** Logs whose last truncation may not be durable yet. */
   #truncatedLogs = new WeakSet<LogState>();
@@ -88,11 +110,15 @@ export class Eraser {
     this.#store = store;
     this.#options = options;
     this.#isNeeded = !options.isNew;
-    // On a full disk, startup begins no new epoch, so the old journal may still contain records of deleted logs.
+    // On a full disk, startup begins no new epoch, so the old journal may still contain records of
+    // deleted logs.
     this.#deletedAtSerial = options.isNew ? -1 : 0;
   }
 
-  /** Free bytes that the next pass will return to the file system. 0 if the last pass could not return any. */
+  /**
+   * Free bytes that the next pass will return to the file system. 0 if the last pass could not
+   * return any.
+   */
   get returningBytes(): number {
     if (!this.#isNeeded || this.#cannotReturnSpace) return 0;
     const { files, limits } = this.#store;
@@ -109,7 +135,10 @@ export class Eraser {
     this.#deletedAtSerial = this.#options.checkpoints.serial;
   }
 
-  /** ⛔ Call before truncating a log's tail. Until the truncation is durable, a crash restores the removed frames. */
+  /**
+   * ⛔ Call before truncating a log's tail. Until the truncation is durable, a crash restores the
+   * removed frames.
+   */
   recordTruncation(log: LogState): void {
     this.#truncatedLogs.add(log);
     this.recordDeletion();
@@ -152,7 +181,8 @@ export class Eraser {
     const buffer = () => this.#store.disk.newBuffer(STEP_BYTES);
     this.#buffers = { zeroes: buffer(), read: buffer() };
     try {
-      // Erase the other ranges even if the checkpoints fail, because on a full disk that frees space for them.
+      // Erase the other ranges even if the checkpoints fail, because on a full disk that frees
+      // space for them.
       await this.#advanceCheckpoints().finally(() => this.#eraseStale());
       await checkpoints.finishRemovals();
       this.#cannotReturnSpace = !this.#canPunch;
@@ -166,8 +196,8 @@ export class Eraser {
   }
 
   /**
-   * Forces a checkpoint, because the cold list is updated only with a checkpoint and an idle store writes none. A
-   * failure is reported to the checkpoint observers, not to the caller.
+   * Forces a checkpoint, because the cold list is updated only with a checkpoint and an idle store
+   * writes none. A failure is reported to the checkpoint observers, not to the caller.
    */
   async #checkpointForColdList(): Promise<void> {
     const { checkpoints, cold } = this.#options;
@@ -175,7 +205,10 @@ export class Eraser {
     await checkpoints.writeNow().catch(() => {});
   }
 
-  /** Advances both checkpoints past the last deletion. On a busy store, this has usually happened already. */
+  /**
+   * Advances both checkpoints past the last deletion. On a busy store, this has usually happened
+   * already.
+   */
   async #advanceCheckpoints(): Promise<void> {
     const { checkpoints, commit } = this.#options;
     const serial = this.#deletedAtSerial;
@@ -183,13 +216,17 @@ export class Eraser {
       this.#stop.signal.throwIfAborted();
       await checkpoints.writeNow();
     }
-    // ⛔ A new journal epoch can write both checkpoints before the deletion's cycle has marked its space as stale.
+    // ⛔ A new journal epoch can write both checkpoints before the deletion's cycle has marked its
+    // space as stale.
     if (!commit.hasPendingReleases) return;
     await commit.sync();
     await commit.inFlightDone();
   }
 
-  /** Erases the currently stale ranges. Ranges freed later wait for the next pass, so a pass finishes under load. */
+  /**
+   * Erases the currently stale ranges. Ranges freed later wait for the next pass, so a pass
+   * finishes under load.
+   */
   async #eraseStale(): Promise<void> {
     const { checkpoints, commit, journal } = this.#options;
     const { files } = this.#store;
@@ -229,14 +266,15 @@ export class Eraser {
   }
 
   /**
-   * Punches holes in excess free space. Retains some free space in the first files for the journal, because
-   * overwriting allocated blocks is faster than writing to new blocks.
+   * Punches holes in excess free space. Retains some free space in the first files for the journal,
+   * because overwriting allocated blocks is faster than writing to new blocks.
    */
   async #punchSurplus(): Promise<void> {
     const { files, limits } = this.#store;
     let totalRetainedBytes = 0;
     for (const file of [...files.withSpace()]) {
-      // After a restart, all free space in a sparse file counts as holes, although some of it is still allocated.
+      // After a restart, all free space in a sparse file counts as holes, although some of it is
+      // still allocated.
       for (const range of [...file.holes.intersection(file.erasing)]) {
         await this.#punch({ file, ...range }, file.holes);
       }
@@ -248,14 +286,18 @@ export class Eraser {
     }
   }
 
-  /** Punches the parts of a range that are still in `source`. Parts that cannot be punched become free space. */
+  /**
+   * Punches the parts of a range that are still in `source`. Parts that cannot be punched become
+   * free space.
+   */
   async #punch({ file, start, length }: ByteRange, source: FreeSpace): Promise<void> {
     const { checkpoints, commit } = this.#options;
     const { clock, disk, files } = this.#store;
     for (let at = start; at < start + length;) {
       if (!this.#canPunch && source === file.free) return;
       const within = { from: at, to: start + length, bytesMax: PUNCH_BYTES_MAX };
-      // ⛔ Remove the range from the allocator, so that no log receives it while the punch is in flight.
+      // ⛔ Remove the range from the allocator, so that no log receives it while the punch is in
+      // flight.
       const range = await commit.runBetweenCycles(() => files.removeUnits(file, source, within));
       if (range === null) return;
       if (hasSlowAssertions()) {
@@ -272,7 +314,8 @@ export class Eraser {
       try {
         isPunched = await disk.punchHole(location);
       } finally {
-        // Record the hole even after a failure, because any part of the range may have been punched.
+        // Record the hole even after a failure, because any part of the range may have been
+        // punched.
         file.holes.add(range.start, range.start + range.length);
       }
       this.#canPunch &&= isPunched;
@@ -323,7 +366,10 @@ export class Eraser {
     return unused;
   }
 
-  /** Returns whether the log still owns the extent, and no truncation of it is waiting to become durable. */
+  /**
+   * Returns whether the log still owns the extent, and no truncation of it is waiting to become
+   * durable.
+   */
   #isSettled(log: LogState, extent: Extent): boolean {
     if (log === this.#options.journal.log) return log.extents.includes(extent);
     return !log.isClosed && !extent.isFreed && !this.#truncatedLogs.has(log);
@@ -348,7 +394,10 @@ export class Eraser {
     }
   }
 
-  /** Returns whether a range is already zero. After a restart all free space is stale, but most of it is zero. */
+  /**
+   * Returns whether a range is already zero. After a restart all free space is stale, but most of
+   * it is zero.
+   */
   async #isZero({ file, start, length }: ByteRange): Promise<boolean> {
     const { read: buffer } = this.#buffers!;
     const read = { file: file.disk!, fileOffset: start, buffer, bufferOffset: 0, length, got: 0 };
@@ -373,7 +422,8 @@ export class Eraser {
       const write = { file: file.disk!, fileOffset: start, buffer, bufferOffset: 0, length };
       await this.#store.disk.write([write]);
     } catch (error) {
-      // ⛔ Fail the store as for any other write, because the kernel may also have lost other pages of the file.
+      // ⛔ Fail the store as for any other write, because the kernel may also have lost other pages
+      // of the file.
       if (error instanceof DiskError && !isNoSpace(error)) commit.fail(error);
       throw error;
     } finally {

@@ -203,7 +203,8 @@ Deno.test("LogStore.erase() retains a tail whose truncation is not durable yet",
   }
   assert.equal(bench.store.get("kept")!.endPosition, 3, "the log is cut in memory");
   resumeCommit();
-  // The power fails before the truncation is written, but after all earlier writes have reached the disk.
+  // The power fails before the truncation is written, but after all earlier writes have reached the
+  // disk.
   await holdNext((read) => read === null);
   bench.drive.crash("kept");
   await bench.open();

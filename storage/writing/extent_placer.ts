@@ -1,5 +1,6 @@
 /**
- * Allocates frames in a log's own extents: first for its journaled records, then for its new records.
+ * Allocates frames in a log's own extents: first for its journaled records, then for its new
+ * records.
  *
  * @module
  */
@@ -26,7 +27,10 @@ import type { StoreDeps } from "./store_parts.ts";
 import type { PlacedFrame } from "./tail_cache.ts";
 import { WriteList } from "./write_list.ts";
 
-/** Frames for the tail cache are merged only below this mean size, in bytes. Larger ones don't justify the copy. */
+/**
+ * Frames for the tail cache are merged only below this mean size, in bytes. Larger ones don't
+ * justify the copy.
+ */
 const UNMERGED_BYTES_MIN = 8 * 1024;
 
 /** The destination of a placement's buffers and catalog records. */
@@ -37,7 +41,10 @@ interface PlacementOptions {
   isCached?: boolean;
 }
 
-/** A log whose frames were allocated in its own extents, and the state needed to undo the allocation. */
+/**
+ * A log whose frames were allocated in its own extents, and the state needed to undo the
+ * allocation.
+ */
 export interface ExtentPlacement {
   log: LogState;
   tail: Extent | undefined;
@@ -52,14 +59,20 @@ export interface ExtentPlacement {
   isNewSpace: boolean;
 }
 
-/** Allocates extent frames and builds their writes. The commit cycle and the record mover each own one instance. */
+/**
+ * Allocates extent frames and builds their writes. The commit cycle and the record mover each own
+ * one instance.
+ */
 export class ExtentPlacer {
   /** The writes for all allocated frames. */
   readonly list: WriteList = new WriteList();
   readonly placements: ExtentPlacement[] = [];
   readonly #store: StoreDeps;
   readonly #allocator: FrameAllocator;
-  /** The error of a failed file creation since {@link begin}, and the smallest request size that failed. */
+  /**
+   * The error of a failed file creation since {@link begin}, and the smallest request size that
+   * failed.
+   */
   #rejection: { bytes: number; error: unknown } | null = null;
 
   constructor(store: StoreDeps, allocator: FrameAllocator) {
@@ -75,8 +88,9 @@ export class ExtentPlacer {
   }
 
   /**
-   * Allocates frames for a log's journaled records and then for its new data. Adds the catalog records of new extents
-   * to `records`. Returns false if there is no space; the log's old and new records then use the journal.
+   * Allocates frames for a log's journaled records and then for its new data. Adds the catalog
+   * records of new extents to `records`. Returns false if there is no space; the log's old and new
+   * records then use the journal.
    *
    * Returns a promise only in the rare case that it must wait for a new file.
    */
@@ -98,7 +112,10 @@ export class ExtentPlacer {
     );
   }
 
-  /** Undoes all placements. `isUntouched` means that none was written and that no freed space was reused. */
+  /**
+   * Undoes all placements. `isUntouched` means that none was written and that no freed space was
+   * reused.
+   */
   undo({ isUntouched }: { isUntouched: boolean }): void {
     // Undo in reverse order, because a placement may use space that the previous one freed.
     for (const { log, tail, sizeBytes } of this.placements.splice(0).reverse()) {
@@ -119,7 +136,10 @@ export class ExtentPlacer {
     }
   }
 
-  /** Runs `layOut`, and adds a data file and retries if the existing files have no space. @throws {DiskError} */
+  /**
+   * Runs `layOut`, and adds a data file and retries if the existing files have no space.
+   * @throws {DiskError}
+   */
   async layOutOrGrow(layOut: () => void): Promise<void> {
     for (;;) {
       try {
@@ -127,7 +147,8 @@ export class ExtentPlacer {
       } catch (error) {
         if (!(error instanceof ExtentSpaceNeeded)) throw error;
         const { bytes, bytesMin } = error;
-        // Do not retry a failed creation. On a full disk, ten thousand logs would each try it and block all appends.
+        // Do not retry a failed creation. On a full disk, ten thousand logs would each try it and
+        // block all appends.
         if (this.#rejection !== null && bytes >= this.#rejection.bytes) {
           return this.#layOutSmallest(layOut, this.#rejection.error);
         }
@@ -142,7 +163,9 @@ export class ExtentPlacer {
     }
   }
 
-  /** Retries with minimum-size extents. Even on a full disk, the files may have a large enough gap. */
+  /**
+   * Retries with minimum-size extents. Even on a full disk, the files may have a large enough gap.
+   */
   #layOutSmallest(layOut: () => void, failure: unknown): void {
     this.#allocator.acceptsSmallest = true;
     try {
@@ -155,7 +178,8 @@ export class ExtentPlacer {
   }
 
   /**
-   * Allocates frames for all of a log's data, or for none. Adds the catalog records of new extents to `records`.
+   * Allocates frames for all of a log's data, or for none. Adds the catalog records of new extents
+   * to `records`.
    *
    * @throws {ExtentSpaceNeeded} if the files have no space. The log is then unchanged.
    */
@@ -234,10 +258,14 @@ export class ExtentPlacer {
     return extent;
   }
 
-  /** Appends zeroes after the last frame. They mark the end of the log, because stale bytes may follow. */
+  /**
+   * Appends zeroes after the last frame. They mark the end of the log, because stale bytes may
+   * follow.
+   */
   #terminate(extent: Extent, staged: StagedFrame): void {
     const end = staged.start + frameBytes(staged.bodyBytes);
-    // Pad to the block boundary if the buffer allows, so that the next log's frames can share the same write.
+    // Pad to the block boundary if the buffer allows, so that the next log's frames can share the
+    // same write.
     const paddingBytes = staged.ownsBlock
       ? alignExtent(end + TERMINATOR_BYTES) - end
       : TERMINATOR_BYTES;
@@ -278,7 +306,10 @@ export class ExtentPlacer {
     return owner.stagedFrames;
   }
 
-  /** Returns the offset within a disk block at which the log continues, or 0 if it needs a new extent. */
+  /**
+   * Returns the offset within a disk block at which the log continues, or 0 if it needs a new
+   * extent.
+   */
   #blockOffsetOf(log: LogState, stagedFrames: readonly StagedFrame[]): number {
     const { tail } = log;
     if (tail === undefined || tail.journalEpoch !== this.#store.epoch.number) return 0;
@@ -290,7 +321,10 @@ export class ExtentPlacer {
   }
 }
 
-/** Returns whether an operation ran out of space. Excludes syncs, because a sync that runs out of space loses data. */
+/**
+ * Returns whether an operation ran out of space. Excludes syncs, because a sync that runs out of
+ * space loses data.
+ */
 export function isNoSpace(error: unknown): boolean {
   return error instanceof DiskError && error.code === "NoSpace" && error.op !== "sync";
 }

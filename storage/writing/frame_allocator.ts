@@ -26,7 +26,10 @@ import type { LogState } from "./log_state.ts";
 import type { Chunk } from "./staging.ts";
 import type { StoreDeps } from "./store_parts.ts";
 
-/** Thrown when no data file has space. `bytes` is the preferred extent size, and `bytesMin` is the minimum. */
+/**
+ * Thrown when no data file has space. `bytes` is the preferred extent size, and `bytesMin` is the
+ * minimum.
+ */
 export class ExtentSpaceNeeded {
   constructor(readonly bytes: number, readonly bytesMin: number) {}
 }
@@ -55,7 +58,10 @@ interface FrameBody extends RecordCounts {
   isContinued: boolean;
 }
 
-/** Allocates extents and writes frame headers for one store. Called by the extent placers and the journal. */
+/**
+ * Allocates extents and writes frame headers for one store. Called by the extent placers and the
+ * journal.
+ */
 export class FrameAllocator {
   /** Whether to accept any extent of at least `bytesMin`. Set when the disk is full. */
   acceptsSmallest = false;
@@ -101,7 +107,10 @@ export class FrameAllocator {
     return { extent, record };
   }
 
-  /** Undoes {@link add} for a log whose frames will not be written. The freed space must not have been reused. */
+  /**
+   * Undoes {@link add} for a log whose frames will not be written. The freed space must not have
+   * been reused.
+   */
   undo(log: LogState, { tail, sizeBytes }: { tail: Extent | undefined; sizeBytes: number }): void {
     for (const extent of log.rollBack()) this.#store.files.release(extent.range);
     if (tail === undefined) return;
@@ -112,7 +121,10 @@ export class FrameAllocator {
     log.extents.push(tail);
   }
 
-  /** Reuses the remainder of an older epoch's extent if it is large enough, and otherwise allocates new space. */
+  /**
+   * Reuses the remainder of an older epoch's extent if it is large enough, and otherwise allocates
+   * new space.
+   */
   #findRange(
     log: LogState,
     { bytesMin, remainingBytes }: ExtentRequest,
@@ -143,8 +155,9 @@ export class FrameAllocator {
   }
 
   /**
-   * Small writes to never-written space must zero-fill it first (zero_ahead.ts). The journal therefore prefers written
-   * space, and maximum-size extents prefer unwritten space. Smaller extents use any space, to avoid wasting it.
+   * Small writes to never-written space must zero-fill it first (zero_ahead.ts). The journal
+   * therefore prefers written space, and maximum-size extents prefer unwritten space. Smaller
+   * extents use any space, to avoid wasting it.
    */
   #tryPreferred(log: LogState, target: number): ByteRange | null {
     if (log.id === CATALOG_LOG_ID) return this.#store.files.allocateOnly("written", target);
@@ -152,7 +165,10 @@ export class FrameAllocator {
     return this.#store.files.allocateOnly("unwritten", target);
   }
 
-  /** Allocates `target` bytes, or a smaller extent if only that fits, for example at the end of a file. */
+  /**
+   * Allocates `target` bytes, or a smaller extent if only that fits, for example at the end of a
+   * file.
+   */
   #allocate(target: number, minimum: number): ByteRange | null {
     const floor = this.acceptsSmallest ? minimum : this.#floorOf(target, minimum);
     for (let length = target; length > floor; length = alignExtent(length / 2)) {
@@ -169,7 +185,10 @@ export class FrameAllocator {
     return Math.max(minimum, extentBytesMin, alignExtent(target / EXTENT_SHRINK_MAX));
   }
 
-  /** Allocates the log's next frame in the extent, and writes its header. Returns its location in the extent. */
+  /**
+   * Allocates the log's next frame in the extent, and writes its header. Returns its location in
+   * the extent.
+   */
   seal(log: LogState, extent: Extent, body: FrameBody): number {
     const header = this.#header;
     const { indexes, key, limits } = this.#store;
@@ -224,7 +243,10 @@ export class FrameAllocator {
   }
 }
 
-/** Creates the epoch's next extent, starting at `first`. `isFresh` means that its space has never been written. */
+/**
+ * Creates the epoch's next extent, starting at `first`. `isFresh` means that its space has never
+ * been written.
+ */
 export function emptyExtent(
   range: ByteRange,
   epoch: JournalEpoch,

@@ -1,6 +1,7 @@
 /**
- * Group commit. One cycle is in flight at a time. It writes the frames of all logs in one disk call, syncs, writes the
- * commit record, and then acknowledges the appends. Appends that arrive in the meantime go to the next cycle.
+ * Group commit. One cycle is in flight at a time. It writes the frames of all logs in one disk
+ * call, syncs, writes the commit record, and then acknowledges the appends. Appends that arrive in
+ * the meantime go to the next cycle.
  *
  * @module
  */
@@ -29,10 +30,16 @@ import type { StoreDeps } from "./store_parts.ts";
 /** The next cycle syncs when a log has more unsynced records than this. */
 const UNSYNCED_RECORDS_MAX = 2 ** 30;
 
-/** Maximum number of waiters that are acknowledged without yielding to the event loop, which costs about 4 µs. */
+/**
+ * Maximum number of waiters that are acknowledged without yielding to the event loop, which costs
+ * about 4 µs.
+ */
 const FEW_WAITERS = 4;
 
-/** Runs the commit cycles of one store, and owns its failure state. The store submits all appends and syncs to it. */
+/**
+ * Runs the commit cycles of one store, and owns its failure state. The store submits all appends
+ * and syncs to it.
+ */
 export class GroupCommit {
   readonly latency = new LatencyBuckets();
   readonly counts = { appends: 0, records: 0, payloadBytes: 0, commits: 0, syncs: 0 };
@@ -40,12 +47,18 @@ export class GroupCommit {
   frameBytes = 0;
   /** Bytes of records written to the journal since the store was opened. */
   journalBytes = 0;
-  /** Bytes of journaled records moved to extents during the last cycle, and whether the move ran out of space. */
+  /**
+   * Bytes of journaled records moved to extents during the last cycle, and whether the move ran out
+   * of space.
+   */
   movedBytes = 0;
   wasOutOfSpace = false;
   /** The records that are in the journal but not yet in their logs' extents. */
   readonly journaled: JournaledRecords;
-  /** Whether {@link syncWritten} has made records durable that the commit record doesn't show as synced. */
+  /**
+   * Whether {@link syncWritten} has made records durable that the commit record doesn't show as
+   * synced.
+   */
   hasUnrecordedSync = false;
   failure: Error | null = null;
   readonly failed: Promise<Error>;
@@ -57,13 +70,19 @@ export class GroupCommit {
   readonly #checkpoints: CheckpointManager;
   /** The journal's own log. */
   readonly #journal: LogState;
-  /** The logs with `isUnsynced`. Not a `Set`, which would allocate megabytes to grow again after each checkpoint. */
+  /**
+   * The logs with `isUnsynced`. Not a `Set`, which would allocate megabytes to grow again after
+   * each checkpoint.
+   */
   #unsyncedLogs: LogState[] = [];
   readonly #dirtyJournalFiles: DataFile[] = [];
   /** The files that the in-flight cycle syncs, and the start time of its commit. */
   readonly #filesToSync: DataFile[] = [];
   #startMs = 0;
-  /** Approximate bytes of journaled records to move to the extents of busy logs during the next cycle. */
+  /**
+   * Approximate bytes of journaled records to move to the extents of busy logs during the next
+   * cycle.
+   */
   #busyMoveBytes = 0;
   /** Whether any data of the in-flight cycle may have reached the disk. */
   #hasWritten = false;
@@ -111,7 +130,8 @@ export class GroupCommit {
     this.#journal = journal.log;
     this.#filling = new Cycle(store.pool);
     this.failed = new Promise((resolve) => this.#onFailed = resolve);
-    // Losing the directory is as fatal as a failed sync. Later writes would succeed but be missing at the next start.
+    // Losing the directory is as fatal as a failed sync. Later writes would succeed but be missing
+    // at the next start.
     store.disk.lost.then((error) => this.fail(error));
   }
 
@@ -122,7 +142,10 @@ export class GroupCommit {
   get pendingBytes(): number {
     return this.#filling.pendingBytes + (this.#inFlight?.pendingBytes ?? 0);
   }
-  /** Whether the last cycle is complete and blocks the next one, so that no frame is allocated or in flight. */
+  /**
+   * Whether the last cycle is complete and blocks the next one, so that no frame is allocated or in
+   * flight.
+   */
   get isBetweenCycles(): boolean {
     return this.#inFlight?.isDurable === true && !this.#mover.isMoving;
   }
@@ -178,7 +201,10 @@ export class GroupCommit {
     return this.sync();
   }
 
-  /** Moves about `bytes` of journaled records to their logs' extents during the next cycle, oldest first. */
+  /**
+   * Moves about `bytes` of journaled records to their logs' extents during the next cycle, oldest
+   * first.
+   */
   moveSomeToExtents(bytes: number): void {
     this.#filling.moveBytes = Math.max(this.#filling.moveBytes, bytes);
     this.schedule();
@@ -190,11 +216,11 @@ export class GroupCommit {
   }
 
   /**
-   * Runs `work` at the end of a cycle, when no frame is allocated or in flight. The next cycle waits for it. Only one
-   * call may be pending at a time.
+   * Runs `work` at the end of a cycle, when no frame is allocated or in flight. The next cycle
+   * waits for it. Only one call may be pending at a time.
    *
-   * @throws {DiskFullError} if a new journal epoch is needed but cannot start. ⛔ `work` must not run before that epoch
-   * starts, because recovery may still need the previous epoch's data.
+   * @throws {DiskFullError} if a new journal epoch is needed but cannot start. ⛔ `work` must not
+   * run before that epoch starts, because recovery may still need the previous epoch's data.
    */
   runBetweenCycles<T>(work: () => T | Promise<T>): Promise<T> {
     if (this.failure !== null) return Promise.reject(this.failure);
@@ -258,8 +284,8 @@ export class GroupCommit {
   }
 
   /**
-   * Syncs all data written so far, concurrently with cycles. ⛔ Calls are serialized, because they share a file
-   * descriptor and the kernel would report a lost write to only one of them.
+   * Syncs all data written so far, concurrently with cycles. ⛔ Calls are serialized, because they
+   * share a file descriptor and the kernel would report a lost write to only one of them.
    *
    * @throws {DiskError} The error also fails the store.
    */
@@ -402,8 +428,9 @@ export class GroupCommit {
   }
 
   /**
-   * Resolves a cycle's appends, and gives their callers time to append to the next cycle. With many waiters, it waits
-   * one event loop turn, because some callers need I/O first, unless the next cycle is already large enough.
+   * Resolves a cycle's appends, and gives their callers time to append to the next cycle. With many
+   * waiters, it waits one event loop turn, because some callers need I/O first, unless the next
+   * cycle is already large enough.
    */
   async #acknowledge(cycle: Cycle): Promise<void> {
     if (cycle.isRejected) return;
@@ -435,7 +462,10 @@ export class GroupCommit {
     }
   }
 
-  /** Waits for the concurrent move. Afterwards, its records are in their logs' extents but not yet synced there. */
+  /**
+   * Waits for the concurrent move. Afterwards, its records are in their logs' extents but not yet
+   * synced there.
+   */
   async #finishMoving(): Promise<void> {
     try {
       const logs = (await this.#mover.finish()).map(({ log }) => log);
@@ -488,7 +518,10 @@ export class GroupCommit {
     this.counts.syncs += this.#filesToSync.length;
   }
 
-  /** A sync finds no dirty file if a checkpoint has just synced them. It still makes the unsynced logs durable. */
+  /**
+   * A sync finds no dirty file if a checkpoint has just synced them. It still makes the unsynced
+   * logs durable.
+   */
   #needsCommitRecord({ mustSync }: Cycle): boolean {
     if (this.#hasWritten || this.#recorder.isSyncDue) return true;
     return mustSync && (this.#unsyncedLogs.length > 0 || this.hasUnrecordedSync);
@@ -514,7 +547,10 @@ export class GroupCommit {
     cycle.staging.clear();
   }
 
-  /** Selects the files to sync. Syncing a log also requires syncing the journal, which records the log's extents. */
+  /**
+   * Selects the files to sync. Syncing a log also requires syncing the journal, which records the
+   * log's extents.
+   */
   #listFilesToSync(cycle: Cycle): void {
     const files = this.#filesToSync;
     emptyList(files);
@@ -528,8 +564,8 @@ export class GroupCommit {
     for (const { log } of this.#layout.placements) {
       if (log.durability !== "each") continue;
       anyLogSyncsEveryWrite = true;
-      // ⛔ Also sync the earlier extents, which may have unsynced records. If those records were lost, recovery would
-      // truncate the log before the frames of this cycle.
+      // ⛔ Also sync the earlier extents, which may have unsynced records. If those records were
+      // lost, recovery would truncate the log before the frames of this cycle.
       for (let index = log.extents.length - 1; index >= 0; index--) {
         const extent = log.extents[index]!;
         // Earlier extents may be in a missing file.
@@ -624,15 +660,17 @@ export class GroupCommit {
   }
 
   /**
-   * Starts a new journal epoch. After a write runs out of space, rejected frames may be on disk with valid checksums.
-   * The new epoch invalidates them.
+   * Starts a new journal epoch. After a write runs out of space, rejected frames may be on disk
+   * with valid checksums. The new epoch invalidates them.
    */
   async #startNewEpoch(cycle: Cycle): Promise<void> {
-    // ⛔ The new checkpoints contain these extents. Replaying their records would add them again, with the wrong epoch.
+    // ⛔ The new checkpoints contain these extents. Replaying their records would add them again,
+    // with the wrong epoch.
     for (const each of [cycle, this.#filling]) each.dropNewExtents();
     await this.#checkpoints.restart(cycle);
     this.#needsNewEpoch = false;
-    // The new journal omits the records of deleted logs, so their appends would not get the assigned positions.
+    // The new journal omits the records of deleted logs, so their appends would not get the
+    // assigned positions.
     for (const log of cycle.dirty) {
       if (log.isClosed) cycle.rejectLog(log, new LogClosedError(`Log ${log.name} was deleted.`));
     }
@@ -650,7 +688,10 @@ export class GroupCommit {
   }
 }
 
-/** Adds a file to a list without duplicates. Lists are short, and a set per cycle would create garbage. */
+/**
+ * Adds a file to a list without duplicates. Lists are short, and a set per cycle would create
+ * garbage.
+ */
 function addOnce(files: DataFile[], file: DataFile): void {
   if (!files.includes(file)) files.push(file);
 }

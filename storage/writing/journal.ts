@@ -1,9 +1,11 @@
 /**
- * The journal is the store's write-ahead log. It holds catalog records and the small writes of all logs.
+ * The journal is the store's write-ahead log. It holds catalog records and the small writes of all
+ * logs.
  *
- * Logs with little data in a cycle write to the journal, so that a cycle with ten thousand logs needs only one write.
- * These *journaled* records also stay in memory. They move to their log's extents when the log has enough data for a
- * separate write, or when a checkpoint is due. The journal retains them until that checkpoint is durable.
+ * Logs with little data in a cycle write to the journal, so that a cycle with ten thousand logs
+ * needs only one write. These *journaled* records also stay in memory. They move to their log's
+ * extents when the log has enough data for a separate write, or when a checkpoint is due. The
+ * journal retains them until that checkpoint is durable.
  *
  * @module
  */
@@ -30,12 +32,18 @@ import type { StoreDeps } from "./store_parts.ts";
 import type { WriteList } from "./write_list.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
-/** Body size of a link, in bytes. A link is a frame that contains only the record of the next journal extent. */
+/**
+ * Body size of a link, in bytes. A link is a frame that contains only the record of the next
+ * journal extent.
+ */
 export const LINK_BODY_BYTES: number = RECORD_HEADER_BYTES + EXTENT_RECORD_BYTES;
 /** Bytes that each journal extent reserves for its link. */
 export const LINK_BYTES: number = frameBytes(LINK_BODY_BYTES);
 
-/** Bytes that appends leave free for catalog records, so that logs can be deleted or trimmed on a full disk. */
+/**
+ * Bytes that appends leave free for catalog records, so that logs can be deleted or trimmed on a
+ * full disk.
+ */
 export const RECORDS_RESERVE_BYTES = 512;
 
 /** One log's encoded records for the journal, and their start position and offset in the log. */
@@ -69,7 +77,10 @@ interface PlannedFrame {
   dataCount: number;
 }
 
-/** Encodes catalog and data records into journal frames, and links the journal's extents. Called by the layout. */
+/**
+ * Encodes catalog and data records into journal frames, and links the journal's extents. Called by
+ * the layout.
+ */
 export class Journal {
   readonly log: LogState;
   readonly #store: StoreDeps;
@@ -105,7 +116,10 @@ export class Journal {
     this.#buffer.settle();
   }
 
-  /** Must be called between cycles for each erased range. Otherwise the next cycle would rewrite erased records. */
+  /**
+   * Must be called between cycles for each erased range. Otherwise the next cycle would rewrite
+   * erased records.
+   */
   markErased({ file, start, length }: ByteRange): void {
     const extent = this.#extent;
     if (extent?.file !== file) return;
@@ -113,8 +127,8 @@ export class Journal {
   }
 
   /**
-   * Returns the space to reserve for the journal's next extent. Returns 0 if the current extent can hold the records of
-   * `extents` new extents, plus {@link RECORDS_RESERVE_BYTES}.
+   * Returns the space to reserve for the journal's next extent. Returns 0 if the current extent can
+   * hold the records of `extents` new extents, plus {@link RECORDS_RESERVE_BYTES}.
    */
   bytesToReserveFor(extents: number): number {
     const { tail } = this.log;
@@ -125,10 +139,11 @@ export class Journal {
   }
 
   /**
-   * Lays out a cycle's catalog records and then its data. Returns the in-memory frame numbers (journaled_records.ts).
+   * Lays out a cycle's catalog records and then its data. Returns the in-memory frame numbers
+   * (journaled_records.ts).
    *
-   * @param options `hasAppends` includes appends to log extents. The catalog records of appends must not use the
-   * {@link RECORDS_RESERVE_BYTES} at the end of the extent.
+   * @param options `hasAppends` includes appends to log extents. The catalog records of appends
+   * must not use the {@link RECORDS_RESERVE_BYTES} at the end of the extent.
    * @throws {ExtentSpaceNeeded} Nothing is changed in that case.
    */
   layOut(
@@ -173,8 +188,8 @@ export class Journal {
   }
 
   /**
-   * Adds an extent if the last one cannot hold the frames plus `reserve` bytes. In the result, `from` is the index of
-   * the first frame in the new extent.
+   * Adds an extent if the last one cannot hold the frames plus `reserve` bytes. In the result,
+   * `from` is the index of the first frame in the new extent.
    */
   #ensureCapacity(
     frames: readonly PlannedFrame[],
@@ -223,7 +238,10 @@ export class Journal {
     this.#extent = extent;
   }
 
-  /** Encodes one frame. `journaled` has one frame number for each item of `data` that is already encoded. */
+  /**
+   * Encodes one frame. `journaled` has one frame number for each item of `data` that is already
+   * encoded.
+   */
   #write(
     frame: PlannedFrame,
     { data, journaled }: { data: readonly JournalData[]; journaled: number[] },

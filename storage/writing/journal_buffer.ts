@@ -1,6 +1,7 @@
 /**
- * Buffers the journal's tail in its on-disk form. Frames may be smaller than a block, but the journal writes whole
- * blocks so that it can use direct I/O. Each cycle therefore rewrites the last partial block with more frames.
+ * Buffers the journal's tail in its on-disk form. Frames may be smaller than a block, but the
+ * journal writes whole blocks so that it can use direct I/O. Each cycle therefore rewrites the last
+ * partial block with more frames.
  *
  * @module
  */
@@ -35,13 +36,18 @@ export class JournalBuffer {
     this.#pool = pool;
   }
 
-  /** Releases retired buffers. Must be called at the start of a cycle, when no write is in flight. */
+  /**
+   * Releases retired buffers. Must be called at the start of a cycle, when no write is in flight.
+   */
   settle(): void {
     for (const chunk of this.#retired) this.#pool.release(chunk);
     emptyList(this.#retired);
   }
 
-  /** Switches to the start of a new extent. All pending bytes must have been collected by {@link take}. */
+  /**
+   * Switches to the start of a new extent. All pending bytes must have been collected by
+   * {@link take}.
+   */
   startExtent(): void {
     this.#release();
     this.#location = 0;
@@ -75,8 +81,9 @@ export class JournalBuffer {
   }
 
   /**
-   * Zeroes the part of the extent range `[from, to)` that is in the last block, which the next cycle rewrites. Must be
-   * called between cycles. It modifies a copy, because journaled records may still reference the buffer.
+   * Zeroes the part of the extent range `[from, to)` that is in the last block, which the next
+   * cycle rewrites. Must be called between cycles. It modifies a copy, because journaled records
+   * may still reference the buffer.
    */
   erase(from: number, to: number): void {
     const lead = this.#end % DIRECT_BLOCK_BYTES;

@@ -1,24 +1,34 @@
 /**
- * Decides whether busy logs bypass the journal. That halves the bytes written, but takes one write per log instead of
- * one per commit. Which is faster depends on the disk's limits on bandwidth and IOPS, so both ways are measured.
+ * Decides whether busy logs bypass the journal. That halves the bytes written, but takes one write
+ * per log instead of one per commit. Which is faster depends on the disk's limits on bandwidth and
+ * IOPS, so both ways are measured.
  *
- * A few commits use the journal, and their mean duration is the baseline. Then commits bypass the journal until their
- * excess over the baseline adds up (a CUSUM test: Page, "Continuous inspection schemes", 1954). Each such failure
- * doubles the number of commits that use the journal next.
+ * A few commits use the journal, and their mean duration is the baseline. Then commits bypass the
+ * journal until their excess over the baseline adds up (a CUSUM test: Page, "Continuous inspection
+ * schemes", 1954). Each such failure doubles the number of commits that use the journal next.
  *
  * @module
  */
 
-/** Factor by which a bypassing commit may exceed the baseline. It leaves no work for later, unlike a journal commit. */
+/**
+ * Factor by which a bypassing commit may exceed the baseline. It leaves no work for later, unlike a
+ * journal commit.
+ */
 const TOLERANCE = 1.15;
-/** Maximum that one commit adds to the excess, as a fraction of the limit. One stall of the disk proves nothing. */
+/**
+ * Maximum that one commit adds to the excess, as a fraction of the limit. One stall of the disk
+ * proves nothing.
+ */
 const STEP_FRACTION_MAX = 1 / 4;
 /** Maximum length of a phase, in samples. The load and the disk may have changed by then. */
 const PHASE_SAMPLES_MAX = 128;
 /** A bypass that lasts this many samples has succeeded, even if it fails afterwards. */
 const SUCCESS_SAMPLES = 8;
 
-/** Alternates between phases with and without the journal. The cycle layout reports each commit with busy logs. */
+/**
+ * Alternates between phases with and without the journal. The cycle layout reports each commit with
+ * busy logs.
+ */
 export class JournalBypass {
   isActive = false;
   readonly #sampleCommits: number;

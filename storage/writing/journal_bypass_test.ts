@@ -3,7 +3,10 @@ import { JournalBypass } from "./journal_bypass.ts";
 
 const COMMITS = 20_000;
 
-/** Runs commits that take 1 ms with the journal. Returns their mean duration, and the fraction that bypassed it. */
+/**
+ * Runs commits that take 1 ms with the journal. Returns their mean duration, and the fraction that
+ * bypassed it.
+ */
 function run(bypass: JournalBypass, bypassMs: (commit: number) => number) {
   let totalMs = 0;
   let bypassed = 0;

@@ -1,9 +1,10 @@
 /**
  * Holds in memory the records that are in the journal but not yet in their logs' extents.
  *
- * Here, a *frame* is the data that one cycle writes for one log. With thousands of logs, there are hundreds of
- * thousands of frames of about 100 bytes, so each is a row in a typed array instead of an object. A log's frames form a
- * backward-linked list, so adding one touches only the log's pointer to its last frame.
+ * Here, a *frame* is the data that one cycle writes for one log. With thousands of logs, there are
+ * hundreds of thousands of frames of about 100 bytes, so each is a row in a typed array instead of
+ * an object. A log's frames form a backward-linked list, so adding one touches only the log's
+ * pointer to its last frame.
  *
  * @module
  */
@@ -23,7 +24,10 @@ const PAYLOAD = 5;
 const FIELDS = 6;
 /** Number of low bits in a frame number that select the row. The high bits select the block. */
 const ROW_BITS = 10;
-/** Rows per block. Not `2 ** ROW_BITS`, which V8 treats as a double, so that each log would box its frame number. */
+/**
+ * Rows per block. Not `2 ** ROW_BITS`, which V8 treats as a double, so that each log would box its
+ * frame number.
+ */
 const BLOCK_ROWS = 1 << ROW_BITS;
 const ROW_MASK = BLOCK_ROWS - 1;
 const NO_CHUNK: Readonly<Chunk> = new Chunk(new Uint8Array(0));
@@ -35,7 +39,10 @@ class RowBlock {
   freedRows = 0;
 }
 
-/** Iterates over a log's frames, oldest first. ⚠ Valid only until the next call to {@link JournaledRecords}. */
+/**
+ * Iterates over a log's frames, oldest first. ⚠ Valid only until the next call to
+ * {@link JournaledRecords}.
+ */
 export class JournaledFrames implements BufferedRecords {
   chunk: Chunk = NO_CHUNK;
   bodyStart = 0;
@@ -54,7 +61,10 @@ export class JournaledFrames implements BufferedRecords {
     this.#blocks = blocks;
   }
 
-  /** Positions the iterator before the frame that contains `at`, by walking backward from the log's end. */
+  /**
+   * Positions the iterator before the frame that contains `at`, by walking backward from the log's
+   * end.
+   */
   seek(log: LogState, measure: "position" | "offset", at: number): void {
     let { writtenPosition: position, writtenOffset: offset, lastJournaled: frame } = log;
     let remaining = 0;
@@ -95,13 +105,19 @@ export class JournaledFrames implements BufferedRecords {
   }
 }
 
-/** Owns the journaled records of one store. Commits add them, reads use them, and moves to extents drop them. */
+/**
+ * Owns the journaled records of one store. Commits add them, reads use them, and moves to extents
+ * drop them.
+ */
 export class JournaledRecords {
   /** Total size of the records, in bytes. */
   bytes = 0;
   readonly #pool: ChunkPool;
   readonly #limits: StorageLimits;
-  /** The row blocks. The array stays at its peak size, which is bounded because a checkpoint frees all earlier rows. */
+  /**
+   * The row blocks. The array stays at its peak size, which is bounded because a checkpoint frees
+   * all earlier rows.
+   */
   readonly #blocks: RowBlock[] = [];
   readonly #freeBlocks: number[] = [];
   /** The next frame number. At a block boundary, a new block must be allocated. */
@@ -117,7 +133,10 @@ export class JournaledRecords {
     this.#pool = pool;
   }
 
-  /** Retains the records' buffer, and returns a frame number. Pass it to {@link add} or {@link release}. */
+  /**
+   * Retains the records' buffer, and returns a frame number. Pass it to {@link add} or
+   * {@link release}.
+   */
   newFrame(records: BufferedRecords): number {
     if ((this.#nextFrame & ROW_MASK) === 0) {
       const block = this.#freeBlocks.pop() ?? this.#blocks.push(new RowBlock()) - 1;
@@ -146,17 +165,26 @@ export class JournaledRecords {
     return this.#busyLogs;
   }
 
-  /** Returns a log's frames, starting with the one that contains the position or offset `at`. Default: all frames. */
+  /**
+   * Returns a log's frames, starting with the one that contains the position or offset `at`.
+   * Default: all frames.
+   */
   framesOf(log: LogState, measure: "position" | "offset" = "position", at = 0): JournaledFrames {
     this.#frames.seek(log, measure, at);
     return this.#frames;
   }
 
-  /** Marks all current records as old; see {@link hasOld}. Called when a checkpoint starts or is skipped. */
+  /**
+   * Marks all current records as old; see {@link hasOld}. Called when a checkpoint starts or is
+   * skipped.
+   */
   markOld(): void {
     this.#marks++;
   }
-  /** Whether any old records remain. ⛔ Only the first log is checked, so logs must be ordered by oldest record. */
+  /**
+   * Whether any old records remain. ⛔ Only the first log is checked, so logs must be ordered by
+   * oldest record.
+   */
   get hasOld(): boolean {
     if (hasSlowAssertions()) {
       const marks = Array.from(this.#logs, (log) => log.journaledSince);
@@ -200,7 +228,10 @@ export class JournaledRecords {
     this.dropBefore(log, Infinity);
   }
 
-  /** Drops a log's frames before `position`. ⛔ The remaining frames must be from the last cycle ({@link hasOld}). */
+  /**
+   * Drops a log's frames before `position`. ⛔ The remaining frames must be from the last cycle
+   * ({@link hasOld}).
+   */
   dropBefore(log: LogState, position: number): void {
     let frame = log.lastJournaled;
     if (frame === NO_FRAME) return;
@@ -221,7 +252,10 @@ export class JournaledRecords {
     while (retainedFrames.length > 0) this.#link(log, retainedFrames.pop()!);
   }
 
-  /** Appends a frame and returns its size. ⛔ A log's first frame must be from the last cycle ({@link hasOld}). */
+  /**
+   * Appends a frame and returns its size. ⛔ A log's first frame must be from the last cycle
+   * ({@link hasOld}).
+   */
   #link(log: LogState, frame: number): number {
     const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
     const row = (frame & ROW_MASK) * FIELDS;

@@ -1,6 +1,6 @@
 /**
- * The in-memory state of one log. Appends advance its end, and the commit cycle advances its allocated, written and
- * durable positions. Truncations and trims modify the remaining fields.
+ * The in-memory state of one log. Appends advance its end, and the commit cycle advances its
+ * allocated, written and durable positions. Truncations and trims modify the remaining fields.
  *
  * @module
  */
@@ -34,8 +34,8 @@ const FEW_EXTENTS = 8;
 export const NO_FRAME = 2 ** 30 - 1;
 
 /**
- * The state of one log. With thousands of logs, it is rarely in the CPU cache. The fields that every append uses
- * therefore come first and are stored inline.
+ * The state of one log. With thousands of logs, it is rarely in the CPU cache. The fields that
+ * every append uses therefore come first and are stored inline.
  */
 export class LogState {
   /** End of the accepted records. */
@@ -71,21 +71,33 @@ export class LogState {
   start: Readonly<LogPoint>;
   readonly name: string;
   readonly ownDurability: FsyncPolicy | null;
-  /** End of the allocated frames. `null` if equal to `extentsWritten`, which saves memory for 100,000 idle logs. */
+  /**
+   * End of the allocated frames. `null` if equal to `extentsWritten`, which saves memory for
+   * 100,000 idle logs.
+   */
   #laidOut: Readonly<LogPoint> | null = null;
   /** End of the records written to the log's extents. */
   readonly extentsWritten: LogPoint;
-  /** Number of `JournaledRecords.markOld` calls at the time the log's first journaled frame was written. */
+  /**
+   * Number of `JournaledRecords.markOld` calls at the time the log's first journaled frame was
+   * written.
+   */
   journaledSince = 0;
   extents: Extent[];
   damaged: readonly CorruptRangeImage[];
-  /** Number of upcoming writes that use the page cache because of a recent read (`single_log_writes.ts`). */
+  /**
+   * Number of upcoming writes that use the page cache because of a recent read
+   * (`single_log_writes.ts`).
+   */
   cachedWrites = 0;
   /** Whether the log is in `GroupCommit`'s list of logs that wait for a sync. */
   isUnsynced = false;
   /** Number of truncations and trims. Used to detect concurrent changes. */
   changes = 0;
-  /** Location of the log's record in the cold list. ⛔ Must be `null` unless that record matches the log's image. */
+  /**
+   * Location of the log's record in the cold list. ⛔ Must be `null` unless that record matches the
+   * log's image.
+   */
   cold: ColdLocation | null;
   /** Set if the last read of the cold record found it corrupt in both copies. */
   coldError: CorruptionError | null = null;
@@ -129,7 +141,10 @@ export class LogState {
     }
   }
 
-  /** End of the frames that are allocated in the log's extents, including those of the in-flight cycle. */
+  /**
+   * End of the frames that are allocated in the log's extents, including those of the in-flight
+   * cycle.
+   */
   get laidOut(): Readonly<LogPoint> {
     return this.#laidOut ?? this.extentsWritten;
   }
@@ -189,19 +204,24 @@ export class LogState {
   }
 
   /**
-   * Returns the index of the extent that contains a position or an offset, or -1 if there is none. If several extents
-   * start at the same offset, only the last one contains messages.
+   * Returns the index of the extent that contains a position or an offset, or -1 if there is none.
+   * If several extents start at the same offset, only the last one contains messages.
    */
   extentAt(at: number, measure: LogTarget["measure"] = "position"): number {
     return bisect(this.extents.length, (index) => this.extents[index]!.first[measure] <= at) - 1;
   }
 
-  /** Returns the end of an extent: the start of the next one, or `extentsWritten` for the last one. */
+  /**
+   * Returns the end of an extent: the start of the next one, or `extentsWritten` for the last one.
+   */
   extentEnd(index: number): Readonly<LogPoint> {
     return this.extents[index + 1]?.first ?? this.extentsWritten;
   }
 
-  /** Drops the frames that were allocated but not written. Returns the extents that the caller must free. */
+  /**
+   * Drops the frames that were allocated but not written. Returns the extents that the caller must
+   * free.
+   */
   rollBack(): Extent[] {
     const lost: Extent[] = [];
     while (this.tail?.isNew) lost.push(this.extents.pop()!);
@@ -217,8 +237,8 @@ export class LogState {
   }
 
   /**
-   * Marks all allocated frames as written to the extents. The caller drops their journaled copies. Records that were
-   * appended during the move remain journaled.
+   * Marks all allocated frames as written to the extents. The caller drops their journaled copies.
+   * Records that were appended during the move remain journaled.
    */
   moveToExtents(isSynced: boolean): void {
     for (let index = this.extents.length - 1; index >= 0; index--) {
@@ -233,12 +253,16 @@ export class LogState {
     this.#laidOut = null;
     if (this.writtenPosition < this.laidOut.position) setWritten(this, this.laidOut);
     if (!isSynced) return;
-    // Later frames will mark these records as synced. If they were not, recovery would report a loss as corruption.
+    // Later frames will mark these records as synced. If they were not, recovery would report a
+    // loss as corruption.
     assert(this.tail?.file.isDirty !== true, "records count as synced only after their file is");
     this.markSynced();
   }
 
-  /** Marks all written records as durable after a journal sync. Does not advance `extentsSyncedPosition`. */
+  /**
+   * Marks all written records as durable after a journal sync. Does not advance
+   * `extentsSyncedPosition`.
+   */
   markJournalSynced(): void {
     this.durablePosition = this.writtenPosition;
     this.durableOffset = this.writtenOffset;
@@ -250,7 +274,9 @@ export class LogState {
     this.extentsSyncedPosition = this.extentsWritten.position;
   }
 
-  /** Records a corrupt range, unless it is already known or was trimmed. Returns whether it is new. */
+  /**
+   * Records a corrupt range, unless it is already known or was trimmed. Returns whether it is new.
+   */
   addCorruptRange(damage: CorruptRangeImage): boolean {
     if (damage.next.position <= this.start.position) return false;
     const isKnown = this.damaged.some(({ first }) => first.position === damage.first.position);
@@ -260,7 +286,10 @@ export class LogState {
     return true;
   }
 
-  /** Returns the log's image, limited to its first `count` extents. ⚠ It is valid only until the log changes. */
+  /**
+   * Returns the log's image, limited to its first `count` extents. ⚠ It is valid only until the log
+   * changes.
+   */
   image(count: number = this.extents.length): LogImage {
     const { extents, extentsWritten } = this;
     // The next extent may be allocated but not yet written.

@@ -1,7 +1,8 @@
 /**
- * The write path. Appends are buffered (`staging.ts`). A commit cycle (`group_commit.ts`) allocates their frames in log
- * extents or in the journal (`cycle.ts`, `journal.ts`), and then writes and syncs them. `checkpoint_manager.ts` bounds
- * the journal, and `eraser.ts` erases deleted data from the files. Uses `common/` and `layout/`.
+ * The write path. Appends are buffered (`staging.ts`). A commit cycle (`group_commit.ts`) allocates
+ * their frames in log extents or in the journal (`cycle.ts`, `journal.ts`), and then writes and
+ * syncs them. `checkpoint_manager.ts` bounds the journal, and `eraser.ts` erases deleted data from
+ * the files. Uses `common/` and `layout/`.
  *
  * @module
  */

@@ -24,7 +24,8 @@ async function moveOthers(store: LogStore): Promise<void> {
 }
 
 Deno.test("LogStore retains large batches after moved records that were never synced", async () => {
-  // The file count determines which files the large batch syncs. A sync may still belong to earlier records.
+  // The file count determines which files the large batch syncs. A sync may still belong to earlier
+  // records.
   for (let round = 0; round < 40; round++) {
     const files = round >> 2;
     let syncsLeft = Infinity;

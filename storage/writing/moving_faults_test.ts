@@ -8,7 +8,10 @@ import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 /** Small files, so that the journal and most extents are in different files. */
 const LIMITS = { ...TINY_LIMITS, fileBytesMin: 16 * 1024, fileBytesMax: 16 * 1024 };
 
-/** Limits with which each cycle moves `moveBytes` of records, once the journal reaches the given size. */
+/**
+ * Limits with which each cycle moves `moveBytes` of records, once the journal reaches the given
+ * size.
+ */
 function limitsWith({ moveBytes, everyBytes }: { moveBytes: number; everyBytes: number }) {
   return {
     ...LIMITS,
@@ -163,7 +166,10 @@ Deno.test("LogStore.delete() frees space on a disk that became full during a mov
   }
 });
 
-/** While a move waits for a new file, the commit adds other logs whose extent records have no reserved space. */
+/**
+ * While a move waits for a new file, the commit adds other logs whose extent records have no
+ * reserved space.
+ */
 Deno.test("LogStore.delete() frees space on a full disk if more logs were appended to during a move", async () => {
   for (let count = 45; count < 60; count++) {
     const drive = newDrive();
@@ -209,9 +215,12 @@ Deno.test("LogStore releases the buffers of moved records", async () => {
 });
 
 /**
- * 1. A truncation's first sync is in the cycle during which the log's records move, so it does not cover them.
- * 2. Enough appends are waiting that the next cycle starts first. The truncation resumes after the move.
- * 3. The truncation is synced in the journal, and the power fails before the moved records are synced.
+ * 1. A truncation's first sync is in the cycle during which the log's records move, so it does not
+ *    cover them.
+ * 2. Enough appends are waiting that the next cycle starts first. The truncation resumes after the
+ *    move.
+ * 3. The truncation is synced in the journal, and the power fails before the moved records are
+ *    synced.
  */
 Deno.test("Log.truncateTail() retains earlier records that have just moved", async () => {
   // One of the logs moves during the first sync.

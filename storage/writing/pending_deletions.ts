@@ -1,11 +1,13 @@
 /**
  * Tracks log deletions that are not durable yet.
  *
- * On a full disk, writing the deletion record may fail. The log's name is available immediately, but the log reappears
- * after a crash until a later cycle writes the record. A retried `delete` must therefore not succeed before then.
+ * On a full disk, writing the deletion record may fail. The log's name is available immediately,
+ * but the log reappears after a crash until a later cycle writes the record. A retried `delete`
+ * must therefore not succeed before then.
  *
- * A new log may also reuse the name while the deletion is in progress. The deletion record must precede the creation
- * record. Otherwise a crash between the two would leave two logs with the same name.
+ * A new log may also reuse the name while the deletion is in progress. The deletion record must
+ * precede the creation record. Otherwise a crash between the two would leave two logs with the same
+ * name.
  *
  * @module
  */
@@ -27,7 +29,10 @@ export class PendingDeletions {
     if (this.#unlogged.get(name) === logId) this.#unlogged.delete(name);
   }
 
-  /** Returns the id of a deleted log whose deletion record must be written before this name is reused. */
+  /**
+   * Returns the id of a deleted log whose deletion record must be written before this name is
+   * reused.
+   */
   unlogged(name: string): number | undefined {
     return this.#unlogged.get(name);
   }
@@ -38,8 +43,9 @@ export class PendingDeletions {
   }
 
   /**
-   * Resolves when the deletion of the named log is durable. `begun` is the deletion that the caller has just started,
-   * or `null` if it started none. `sync` runs another cycle, which retries a record that failed to be written.
+   * Resolves when the deletion of the named log is durable. `begun` is the deletion that the caller
+   * has just started, or `null` if it started none. `sync` runs another cycle, which retries a
+   * record that failed to be written.
    */
   async finish(
     name: string,

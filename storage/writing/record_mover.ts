@@ -1,12 +1,15 @@
 /**
- * Moves journaled records to their logs' extents, a limited amount (a *slice*) per commit cycle. The move overlaps with
- * the cycle, because the CPU is idle during the journal sync, and the disk is idle while appends are acknowledged.
+ * Moves journaled records to their logs' extents, a limited amount (a *slice*) per commit cycle.
+ * The move overlaps with the cycle, because the CPU is idle during the journal sync, and the disk
+ * is idle while appends are acknowledged.
  *
- * The records stay in the journal and in memory until their frames are written. The next cycle writes the catalog
- * records of new extents. If a crash loses those, the extents count as free, and the journal still has all the data.
+ * The records stay in the journal and in memory until their frames are written. The next cycle
+ * writes the catalog records of new extents. If a crash loses those, the extents count as free, and
+ * the journal still has all the data.
  *
- * ⛔ The next cycle is laid out only after {@link RecordMover.finish}. This ensures that nothing else allocates frames
- * in these logs' extents during the move, and that freed space has no write in flight.
+ * ⛔ The next cycle is laid out only after {@link RecordMover.finish}. This ensures that nothing
+ * else allocates frames in these logs' extents during the move, and that freed space has no write
+ * in flight.
  *
  * @module
  */
@@ -44,7 +47,10 @@ export class RecordMover {
     return this.#moving !== null;
   }
 
-  /** Starts moving the records of `logs` in order, up to about `bytesMax`. Extent records go to the cycle `next`. */
+  /**
+   * Starts moving the records of `logs` in order, up to about `bytesMax`. Extent records go to the
+   * cycle `next`.
+   */
   start(logs: ReadonlySet<LogState>, { bytesMax, next }: { bytesMax: number; next: Cycle }): void {
     this.movedBytes = 0;
     this.wasOutOfSpace = false;
@@ -52,10 +58,11 @@ export class RecordMover {
   }
 
   /**
-   * Resolves with the logs whose records were moved. They are not synced. Call it exactly once per {@link start}. The
-   * result is valid until the next start.
+   * Resolves with the logs whose records were moved. They are not synced. Call it exactly once per
+   * {@link start}. The result is valid until the next start.
    *
-   * @throws {DiskError} No records were moved. Frames may be on disk, so the caller must start a new journal epoch.
+   * @throws {DiskError} No records were moved. Frames may be on disk, so the caller must start a
+   * new journal epoch.
    */
   async finish(): Promise<readonly ExtentPlacement[]> {
     const failure = await this.#moving;
@@ -76,8 +83,8 @@ export class RecordMover {
     { bytesMax, next }: { bytesMax: number; next: Cycle },
   ): Promise<void> {
     this.#placer.begin();
-    // Reserve journal space for the records of the new extents. On a full disk, they would otherwise block the
-    // deletion records behind them, which are the only way to free space.
+    // Reserve journal space for the records of the new extents. On a full disk, they would
+    // otherwise block the deletion records behind them, which are the only way to free space.
     const logsMax = logs.size;
     const length = this.#journal.bytesToReserveFor(logsMax);
     let reservedRange: ByteRange | null = null;
@@ -98,7 +105,10 @@ export class RecordMover {
     if (writes.length > 0) await this.#store.disk.write(writes);
   }
 
-  /** `logsMax` bounds the loop, because the commit may add logs for which no journal space was reserved. */
+  /**
+   * `logsMax` bounds the loop, because the commit may add logs for which no journal space was
+   * reserved.
+   */
   async #place(
     logs: ReadonlySet<LogState>,
     { bytesMax, logsMax, next }: { bytesMax: number; logsMax: number; next: Cycle },

@@ -30,7 +30,9 @@ const CALLS_BEFORE = 8;
 /** Number of event loop turns within which all work that is not blocked completes. */
 const TURNS = 60;
 
-/** Appends to all logs round-robin, then closes the store. `acknowledged` counts each log's records. */
+/**
+ * Appends to all logs round-robin, then closes the store. `acknowledged` counts each log's records.
+ */
 async function appendAndClose(store: LogStore, acknowledged: Map<string, number>): Promise<void> {
   for (const name of NAMES) store.create(name);
   for (let round = 0; round < ROUNDS; round++) {

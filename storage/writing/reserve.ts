@@ -1,19 +1,23 @@
 /**
- * Reserves disk space in a placeholder file. When the disk is full, the file is deleted, so that the node can still
- * delete and trim logs and write its internal state.
+ * Reserves disk space in a placeholder file. When the disk is full, the file is deleted, so that
+ * the node can still delete and trim logs and write its internal state.
  *
- * The file also covers the journaled records, because a new journal epoch copies all of them (journal.ts).
+ * The file also covers the journaled records, because a new journal epoch copies all of them
+ * (journal.ts).
  *
- * Startup writes a third checkpoint file, and Raft may write a snapshot before it accepts a deletion. Both grow with
- * the cluster. The file therefore grows with the checkpoint and the critical logs, before the disk is full.
+ * Startup writes a third checkpoint file, and Raft may write a snapshot before it accepts a
+ * deletion. Both grow with the cluster. The file therefore grows with the checkpoint and the
+ * critical logs, before the disk is full.
  *
- * *Critical* logs, such as the Raft log, may use all of the reserved space. Part of the file is for *urgent* logs,
- * which have temporary priority, for example during a segment recovery. When an urgent log runs out of space, the file
- * shrinks once by that part. The remainder is always retained for critical logs.
+ * *Critical* logs, such as the Raft log, may use all of the reserved space. Part of the file is for
+ * *urgent* logs, which have temporary priority, for example during a segment recovery. When an
+ * urgent log runs out of space, the file shrinks once by that part. The remainder is always
+ * retained for critical logs.
  *
- * While the file is missing or undersized, appends to all other logs are rejected, unless the data files have the same
- * amount of free space. This also applies if only the urgent part is missing, because a later segment recovery might
- * need it. A rejected append triggers another attempt to reserve the space.
+ * While the file is missing or undersized, appends to all other logs are rejected, unless the data
+ * files have the same amount of free space. This also applies if only the urgent part is missing,
+ * because a later segment recovery might need it. A rejected append triggers another attempt to
+ * reserve the space.
  *
  * @module
  */
@@ -37,13 +41,19 @@ const STARTUP_BYTES_FACTOR = 1.25;
 
 /** The amount of reserved space, and the logs that may use it. */
 export interface ReserveOptions {
-  /** Base size of the file, in bytes. Must be a multiple of 4 KiB. Half of it is for a checkpoint and a snapshot. */
+  /**
+   * Base size of the file, in bytes. Must be a multiple of 4 KiB. Half of it is for a checkpoint
+   * and a snapshot.
+   */
   bytes: number;
   /** Bounds of the space for journaled records. Default: {@link AHEAD_BYTES}. */
   aheadBytes?: { min: number; max: number };
   /** Scales `bytes` and `aheadBytes.min` down while their sum exceeds half of the data files. */
   growsWithStore?: boolean;
-  /** Returns whether a log, or only its control records, is critical and may use all of the reserved space. */
+  /**
+   * Returns whether a log, or only its control records, is critical and may use all of the reserved
+   * space.
+   */
   mayUseReserve: (logName: string, isControl: boolean) => boolean;
   /** Additional reserved `bytes`, and the names of the logs that may currently use them. */
   urgent?: { bytes: number; logs: ReadonlySet<string> };
@@ -52,7 +62,9 @@ export interface ReserveOptions {
 /** The part of the reserved space that an append may use: all of it, or only the urgent part. */
 type ReserveAccess = "critical" | "urgent";
 
-/** Owns the reserve file. The store consults it before appends, and reports disk-full errors to it. */
+/**
+ * Owns the reserve file. The store consults it before appends, and reports disk-full errors to it.
+ */
 export class Reserve {
   readonly #world: Pick<StoreDeps, "clock" | "disk" | "files" | "logger">;
   readonly #options: ReserveOptions | null;
@@ -60,7 +72,10 @@ export class Reserve {
   #reservedBytes = 0;
   #journaledOnlyBytes = 0;
   #checkpointBytes = 0;
-  /** The critical logs. The size of Raft's log (the last snapshot plus later changes) bounds the next snapshot. */
+  /**
+   * The critical logs. The size of Raft's log (the last snapshot plus later changes) bounds the
+   * next snapshot.
+   */
   readonly criticalLogs: Set<{ readonly payloadBytes: number }> = new Set();
   /** Whether the file is below its target size for lack of disk space. */
   #isUndersized = false;
@@ -79,7 +94,10 @@ export class Reserve {
     this.#options = options;
   }
 
-  /** Finds the file, or creates it if there is space. `checkpointBytes` is the size of the recovered checkpoint. */
+  /**
+   * Finds the file, or creates it if there is space. `checkpointBytes` is the size of the recovered
+   * checkpoint.
+   */
   async begin(checkpointBytes: number): Promise<void> {
     if (this.#options === null) return;
     this.#checkpointBytes ||= checkpointBytes;
@@ -88,8 +106,8 @@ export class Reserve {
   }
 
   /**
-   * Grows the file before a checkpoint of the given size is written. If that fails, later appends are rejected.
-   * Returns a promise only if there is work, and never rejects.
+   * Grows the file before a checkpoint of the given size is written. If that fails, later appends
+   * are rejected. Returns a promise only if there is work, and never rejects.
    */
   growForCheckpoint(lengthBytes: number): Promise<void> | undefined {
     this.#checkpointBytes = lengthBytes;
@@ -100,7 +118,8 @@ export class Reserve {
   }
 
   /**
-   * Call before deferrable work that uses disk space, which could otherwise consume the space needed for checkpoints.
+   * Call before deferrable work that uses disk space, which could otherwise consume the space
+   * needed for checkpoints.
    *
    * @throws {DiskFullError} if the file is missing or undersized, and cannot be restored now.
    */
@@ -116,7 +135,9 @@ export class Reserve {
     return this.#options === null || (this.#reservedBytes > 0 && !this.#isUndersized);
   }
 
-  /** Updates the size of the records that are only in the journal, and grows the file if necessary. */
+  /**
+   * Updates the size of the records that are only in the journal, and grows the file if necessary.
+   */
   setJournaledBytes(journaledOnlyBytes: number): void {
     this.#journaledOnlyBytes = journaledOnlyBytes;
     if (this.#reservedBytes === 0 || this.#targetBytes() <= this.#reservedBytes) return;
@@ -134,7 +155,10 @@ export class Reserve {
     return this.#criticalBytes() + (this.#options?.urgent?.bytes ?? 0);
   }
 
-  /** Returns the size of the critical part. It grows in advance, because it cannot grow once the disk is full. */
+  /**
+   * Returns the size of the critical part. It grows in advance, because it cannot grow once the
+   * disk is full.
+   */
   #criticalBytes(): number {
     if (this.#options === null) return 0;
     const { min, max } = this.#options.aheadBytes ?? AHEAD_BYTES;
@@ -154,7 +178,10 @@ export class Reserve {
     return scale;
   }
 
-  /** Returns the space for a checkpoint and a snapshot beyond the base size, rounded up to a whole step. */
+  /**
+   * Returns the space for a checkpoint and a snapshot beyond the base size, rounded up to a whole
+   * step.
+   */
   #startupBytes(): number {
     const { aheadBytes: { min: stepBytes } = AHEAD_BYTES, bytes } = this.#options!;
     let stateBytes = this.#checkpointBytes;
@@ -163,11 +190,13 @@ export class Reserve {
     return excessBytes <= 0 ? 0 : Math.ceil(excessBytes / stepBytes) * stepBytes;
   }
 
-  /** Returns an error if the batch may not use the remaining space, or `null` if it may be appended. */
+  /**
+   * Returns an error if the batch may not use the remaining space, or `null` if it may be appended.
+   */
   rejection(logName: string, batch: RecordBatch): Error | null {
     if (this.#options === null || this.#isReserved) return null;
-    // Allow control records, which are small and which consumers depend on: a read advances the shared cursor, and
-    // `read_committed` consumers wait for transaction markers.
+    // Allow control records, which are small and which consumers depend on: a read advances the
+    // shared cursor, and `read_committed` consumers wait for transaction markers.
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
     if (this.#hasSpaceInFiles()) return null;
     this.#maybeReserve();
@@ -199,7 +228,10 @@ export class Reserve {
     return files.hasCapacityFor(neededBytes);
   }
 
-  /** Awaits `work`. On a disk-full error, releases the given part of the reserve so that a retry can succeed. */
+  /**
+   * Awaits `work`. On a disk-full error, releases the given part of the reserve so that a retry can
+   * succeed.
+   */
   async watch<T>(access: ReserveAccess, work: Promise<T>): Promise<T> {
     try {
       return await work;

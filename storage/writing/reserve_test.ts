@@ -14,7 +14,9 @@ const MIB = 1024 * KIB;
 const RESERVE = { bytes: 64 * KIB, mayUseReserve: (name: string) => name === "critical" };
 const record = new Uint8Array(3 * KIB);
 
-/** Creates a drive with the given free space in addition to the reserve. `open` opens a store on it. */
+/**
+ * Creates a drive with the given free space in addition to the reserve. `open` opens a store on it.
+ */
 function setUp(headroomBytes: number) {
   const clock = new SimClock();
   const random = new SeededRandom("reserve");

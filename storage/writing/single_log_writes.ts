@@ -1,10 +1,12 @@
 /**
- * A fast path for a store with only one busy log: each commit is one write to that log's extents and one sync. Using
- * the journal would write the data twice, and moves and checkpoints would delay one commit in fifty by milliseconds.
+ * A fast path for a store with only one busy log: each commit is one write to that log's extents
+ * and one sync. Using the journal would write the data twice, and moves and checkpoints would delay
+ * one commit in fifty by milliseconds.
  *
- * Whole-block writes bypass the page cache, which reduces commit latency by a third. The log's last block is therefore
- * rewritten with more frames, like the journal's (`journal_buffer.ts`). A recently read log is written through the page
- * cache instead, so that its consumers do not have to read new data from disk.
+ * Whole-block writes bypass the page cache, which reduces commit latency by a third. The log's last
+ * block is therefore rewritten with more frames, like the journal's (`journal_buffer.ts`). A
+ * recently read log is written through the page cache instead, so that its consumers do not have to
+ * read new data from disk.
  *
  * @module
  */
@@ -15,25 +17,37 @@ import type { LogState } from "./log_state.ts";
 import { alignBlock } from "./staging.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
-/** Hysteresis: a log returns to the journal below this fraction of the threshold. Each switch costs an extra write. */
+/**
+ * Hysteresis: a log returns to the journal below this fraction of the threshold. Each switch costs
+ * an extra write.
+ */
 const EXIT_FRACTION = 1 / 2;
 /**
- * Cap on the counted bytes, as a multiple of the threshold. With this cap, the fast path ends after at most five cycles
- * that include other logs.
+ * Cap on the counted bytes, as a multiple of the threshold. With this cap, the fast path ends after
+ * at most five cycles that include other logs.
  */
 const CAP_FACTOR = 16;
-/** Zero-fill size relative to the journal's. It is smaller, because a log always writes to new space. */
+/**
+ * Zero-fill size relative to the journal's. It is smaller, because a log always writes to new
+ * space.
+ */
 const ZERO_FILL_FRACTION = 1 / 8;
 
 /** Detects single-log workloads, and block-aligns their writes. Owned by the cycle layout. */
 export class SingleLogWrites {
   readonly #limits: StorageLimits;
-  /** The log of the recent single-log cycles, and their total bytes. A cycle with another log halves the total. */
+  /**
+   * The log of the recent single-log cycles, and their total bytes. A cycle with another log halves
+   * the total.
+   */
   #log: LogState | null = null;
   #singleLogBytes = 0;
   /** A copy of the partial block at the end of the last write. */
   readonly #block = new Uint8Array(DIRECT_BLOCK_BYTES);
-  /** Location of that write's end, and the log's `changes` at the time. `null` if {@link #block} is invalid. */
+  /**
+   * Location of that write's end, and the log's `changes` at the time. `null` if {@link #block} is
+   * invalid.
+   */
   #extent: Extent | null = null;
   #endBytes = 0;
   #changes = 0;
@@ -42,7 +56,10 @@ export class SingleLogWrites {
     this.#limits = limits;
   }
 
-  /** Returns whether a cycle uses the fast path. Call it once per cycle, with `null` if the cycle has several logs. */
+  /**
+   * Returns whether a cycle uses the fast path. Call it once per cycle, with `null` if the cycle
+   * has several logs.
+   */
   accepts(log: LogState | null, bytes: number): boolean {
     const { singleLogBytesMin } = this.#limits;
     const exitBytes = EXIT_FRACTION * singleLogBytesMin;
@@ -58,8 +75,8 @@ export class SingleLogWrites {
   }
 
   /**
-   * Extends a cycle's only write to whole blocks, if possible. The writes must end with the log's newest frame and its
-   * terminating zeroes. ⛔ Their buffers must contain no other live data.
+   * Extends a cycle's only write to whole blocks, if possible. The writes must end with the log's
+   * newest frame and its terminating zeroes. ⛔ Their buffers must contain no other live data.
    */
   widen(log: LogState, writes: readonly DiskWrite[]): void {
     const extent = log.tail!;
@@ -86,7 +103,8 @@ export class SingleLogWrites {
       buffer.set(this.#block.subarray(0, prefix), write.bufferOffset);
       buffer.fill(0, bufferOffset + length, end);
     }
-    // ⛔ With several writes, the buffer after the last write may contain the frames of another write.
+    // ⛔ With several writes, the buffer after the last write may contain the frames of another
+    // write.
     if (writes.length === 1 && log.durability === "each") {
       zeroAhead(extent, write, ZERO_FILL_FRACTION * this.#limits.zeroAheadBytes);
     }
@@ -100,8 +118,8 @@ export class SingleLogWrites {
   }
 
   /**
-   * ⛔ Invalidates the cached block. Call it after an aborted write, because a later write with different frames may
-   * end at the same offset.
+   * ⛔ Invalidates the cached block. Call it after an aborted write, because a later write with
+   * different frames may end at the same offset.
    */
   invalidate(): void {
     this.#extent = null;

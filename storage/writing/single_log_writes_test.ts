@@ -145,7 +145,8 @@ Deno.test("LogStore writes no zeroes beyond the extent of a single log", async (
   const { store, append, mustSurvivePowerLoss } = await newScene(small);
   const other = store.create("other");
   for (let round = 0; round < 3; round++) {
-    // These are not zero-filled. Each starts an extent, and the other log's extent follows the first one.
+    // These are not zero-filled. Each starts an extent, and the other log's extent follows the
+    // first one.
     await append(40 * KIB);
     await append(40 * KIB, other);
     for (let index = 0; index < 4; index++) await append(500);

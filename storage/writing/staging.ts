@@ -1,6 +1,6 @@
 /**
- * Buffers appended data until its cycle is written. A log's batches are stored contiguously, with headroom for a frame
- * header, so most data is copied only once on its way to disk.
+ * Buffers appended data until its cycle is written. A log's batches are stored contiguously, with
+ * headroom for a frame header, so most data is copied only once on its way to disk.
  *
  * @module
  */
@@ -22,7 +22,10 @@ import {
   RecordReader,
 } from "../common/mod.ts";
 
-/** Ranges up to this many bytes are copied word by word, which is cheaper than creating a view of the source. */
+/**
+ * Ranges up to this many bytes are copied word by word, which is cheaper than creating a view of
+ * the source.
+ */
 const SHORT_BYTES = 256;
 
 /** A reference-counted staging buffer. */
@@ -121,7 +124,10 @@ export function positionsOf(parts: readonly BufferedRecords[]): number {
   return positions;
 }
 
-/** Contiguous batches of one log in a staging buffer, which will form one frame. Instances are pooled. */
+/**
+ * Contiguous batches of one log in a staging buffer, which will form one frame. Instances are
+ * pooled.
+ */
 export class StagedFrame {
   chunk: Chunk;
   /** Buffer offset of the headroom for the frame header. The body follows it. */
@@ -162,11 +168,15 @@ export class StagedFrame {
 
 /** An owner of staged frames, usually a log. */
 export interface FrameOwner {
-  /** Its frames in the cycle that is being filled, in order. {@link NO_STAGED_FRAMES} if there are none. */
+  /**
+   * Its frames in the cycle that is being filled, in order. {@link NO_STAGED_FRAMES} if there are
+   * none.
+   */
   stagedFrames: readonly StagedFrame[];
   /**
-   * Offset within a file block at which the owner's next frame will start, or -1 if its data goes to the journal.
-   * Staged frames get the same block alignment as the file, so that the disk can write them without a copy.
+   * Offset within a file block at which the owner's next frame will start, or -1 if its data goes
+   * to the journal. Staged frames get the same block alignment as the file, so that the disk can
+   * write them without a copy.
    */
   readonly blockOffset: number;
 }
@@ -303,7 +313,10 @@ export class Staging {
     this.#lead = -1;
   }
 
-  /** Splits a large batch into several frames, so that reading one record doesn't checksum the entire batch. */
+  /**
+   * Splits a large batch into several frames, so that reading one record doesn't checksum the
+   * entire batch.
+   */
   #addLarge(owner: FrameOwner, { bytes }: RecordBatch): void {
     const reader = new RecordReader(bytes);
     let start = 0;
@@ -358,7 +371,8 @@ export class Staging {
       // Preserve the log's block alignment when it continues in a new buffer.
       lead: lead < 0 && isSameOwner ? this.#chunk!.used % DIRECT_BLOCK_BYTES : Math.max(0, lead),
     });
-    // Frames of one log are contiguous, as on disk. Between logs, leave space for the terminating zeroes.
+    // Frames of one log are contiguous, as on disk. Between logs, leave space for the terminating
+    // zeroes.
     if (!isSameOwner && chunk.used > 0 && lead < 0) chunk.used += TERMINATOR_BYTES;
     const staged = this.#spareFrames.pop() ?? new StagedFrame(chunk);
     staged.reset(chunk, chunk.used);
@@ -382,7 +396,10 @@ export class Staging {
     if (staged !== null) staged.chunk.used = staged.start + frameBytes(staged.bodyBytes);
   }
 
-  /** Makes the next frame start at offset `lead` of a block, after space for the previous terminating zeroes. */
+  /**
+   * Makes the next frame start at offset `lead` of a block, after space for the previous
+   * terminating zeroes.
+   */
   #skipTo(lead: number): void {
     this.#lead = lead;
     const chunk = this.#chunk;

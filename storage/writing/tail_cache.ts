@@ -1,6 +1,7 @@
 /**
- * Holds the newest frames of busy logs in their on-disk form. Commits write whole blocks from here with direct I/O, and
- * readers that keep up copy from here. docs/internals/storage.md defines rules W1 to W4.
+ * Holds the newest frames of busy logs in their on-disk form. Commits write whole blocks from here
+ * with direct I/O, and readers that keep up copy from here. docs/internals/storage.md defines rules
+ * W1 to W4.
  *
  * All logs share a ring of buffers. Each commit adds one *run* of frames per log:
  *
@@ -42,7 +43,10 @@ export interface PlacedFrame {
 /** Consecutive frames of one extent, in `chunk.bytes[start, end)`. */
 export interface CachedRun {
   readonly chunk: Chunk;
-  /** Start of the bytes that equal those on disk. It precedes `start` if the previous run was still cached. */
+  /**
+   * Start of the bytes that equal those on disk. It precedes `start` if the previous run was still
+   * cached.
+   */
   readonly knownStart: number;
   readonly start: number;
   end: number;
@@ -103,12 +107,17 @@ export class TailCache {
     this.#runs.clear();
   }
 
-  /** Whether this cycle can add `bytes` more. It may fill half of the cache, so that readers find the previous cycle. */
+  /**
+   * Whether this cycle can add `bytes` more. It may fill half of the cache, so that readers find
+   * the previous cycle.
+   */
   hasCapacityFor(bytes: number): boolean {
     return this.#cycleBytes + bytes <= this.#deps.limits.tailCacheBytes / 2;
   }
 
-  /** Copies a log's new frames, and adds their writes to the list. Returns false if they don't fit. */
+  /**
+   * Copies a log's new frames, and adds their writes to the list. Returns false if they don't fit.
+   */
   maybeAdd(
     log: LogState,
     { frames, list }: { frames: readonly PlacedFrame[]; list: WriteList },
@@ -134,7 +143,10 @@ export class TailCache {
     return true;
   }
 
-  /** Returns a log's runs, from the last one that starts at or before the target. They may end with unwritten frames. */
+  /**
+   * Returns a log's runs, from the last one that starts at or before the target. They may end with
+   * unwritten frames.
+   */
   runsFrom(log: LogState, { at, measure }: LogTarget): readonly CachedRun[] | null {
     const runs = this.#runs.get(log);
     if (runs === undefined) return null;
@@ -181,7 +193,10 @@ export class TailCache {
     return run;
   }
 
-  /** Lists the write of a complete run. If it `isContinued` in another buffer, the next run writes their shared block. */
+  /**
+   * Lists the write of a complete run. If it `isContinued` in another buffer, the next run writes
+   * their shared block.
+   */
   #write(run: CachedRun, { isContinued, list }: { isContinued: boolean; list: WriteList }): void {
     const { chunk, end, extent, knownStart, origin } = run;
     const paddedEnd = alignBlock(end + TERMINATOR_BYTES);
@@ -235,7 +250,10 @@ export class TailCache {
     return count;
   }
 
-  /** Returns the newest buffer if it has space for `bytes`. Otherwise evicts the runs of the oldest one. */
+  /**
+   * Returns the newest buffer if it has space for `bytes`. Otherwise evicts the runs of the oldest
+   * one.
+   */
   #bufferFor(bytes: number): RingBuffer {
     const newest = this.#ring.at(-1)!;
     if (newest.chunk.used + bytes <= newest.chunk.bytes.length) return newest;

@@ -101,7 +101,10 @@ class Scene {
   }
 }
 
-/** Runs `steps` once the logs bypass the journal. Then checks the logs, before and after a power cut. */
+/**
+ * Runs `steps` once the logs bypass the journal. Then checks the logs, before and after a power
+ * cut.
+ */
 async function run(
   steps: (scene: Scene) => Promise<void>,
   { seed = 1, ...limits }: Partial<StorageLimits> & { seed?: number | string } = {},

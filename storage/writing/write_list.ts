@@ -8,15 +8,21 @@ import type { DiskWrite } from "../../world/mod.ts";
 import { emptyList } from "../common/mod.ts";
 import type { DataFile } from "../layout/mod.ts";
 
-/** Collects and coalesces the disk writes of a cycle. One instance is reused for successive cycles. */
+/**
+ * Collects and coalesces the disk writes of a cycle. One instance is reused for successive cycles.
+ */
 export class WriteList {
   readonly writes: DiskWrite[] = [];
   /**
-   * The written files, without duplicates. This is an array because V8 links a cleared set's old table to its new one.
-   * Once one table reaches the old generation, it keeps all later tables alive.
+   * The written files, without duplicates. This is an array because V8 links a cleared set's old
+   * table to its new one. Once one table reaches the old generation, it keeps all later tables
+   * alive.
    */
   readonly touched: DataFile[] = [];
-  /** A unique token for the current cycle. A counter would be ambiguous, because a store has several lists. */
+  /**
+   * A unique token for the current cycle. A counter would be ambiguous, because a store has several
+   * lists.
+   */
   #cycle: object = {};
 
   /** Resets the list for a new cycle. */
@@ -26,7 +32,9 @@ export class WriteList {
     this.#cycle = {};
   }
 
-  /** Adds a write, or merges it into the last one if they are contiguous both in memory and on disk. */
+  /**
+   * Adds a write, or merges it into the last one if they are contiguous both in memory and on disk.
+   */
   add(file: DataFile, location: Omit<DiskWrite, "file">): DiskWrite {
     const disk = file.disk!;
     if (file.listedIn !== this.#cycle) {

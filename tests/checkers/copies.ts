@@ -1,7 +1,8 @@
 /**
- * Checks the output of exactly-once copiers, as a `read_committed` consumer reads it. A copier writes each input
- * message to two topics in one transaction. The value of a copy is `SOURCE ATTEMPT INTENT`: the partition and offset of
- * the original, the transaction that copied it, and whether the copier intended to `commit` or to `abort`.
+ * Checks the output of exactly-once copiers, as a `read_committed` consumer reads it. A copier
+ * writes each input message to two topics in one transaction. The value of a copy is
+ * `SOURCE ATTEMPT INTENT`: the partition and offset of the original, the transaction that copied
+ * it, and whether the copier intended to `commit` or to `abort`.
  *
  * @module
  */

@@ -4,7 +4,10 @@
  * @module
  */
 
-/** One `GET` and its outcome. `unknown`: it may have consumed a message that the client never received. */
+/**
+ * One `GET` and its outcome. `unknown`: it may have consumed a message that the client never
+ * received.
+ */
 export interface Take {
   readonly topic: string;
   readonly reader: string;
@@ -28,13 +31,14 @@ export interface CursorProblem {
 }
 
 /**
- * Checks the `GET` requests of one topic. `content` lists the topic's messages in order. The violations are:
+ * Checks the `GET` requests of one topic. `content` lists the topic's messages in order. The
+ * violations are:
  *
  * - delivered twice: two requests returned the same message;
  * - read before commit: a request returned a message that is not in the topic;
  * - cursor backwards: a request returned a lower offset than one that completed before it started;
- * - skipped (only with `isDrained`): no request returned a message, and no request with an unknown outcome can have
- *   consumed it. Messages below `firstOffset` were deleted and may be skipped.
+ * - skipped (only with `isDrained`): no request returned a message, and no request with an unknown
+ *   outcome can have consumed it. Messages below `firstOffset` were deleted and may be skipped.
  */
 export function checkCursor(
   takes: readonly Take[],
@@ -67,7 +71,10 @@ export function checkCursor(
   return problems;
 }
 
-/** Checks real-time order: a request that completed before another one started must have the lower offset. */
+/**
+ * Checks real-time order: a request that completed before another one started must have the lower
+ * offset.
+ */
 function checkOrder(
   delivered: ReadonlyMap<number, Take>,
   content: readonly string[],
@@ -90,8 +97,8 @@ function checkOrder(
 }
 
 /**
- * Checks that each undelivered message matches a request with an unknown outcome that may have consumed it. That
- * request must have started before any later message was delivered.
+ * Checks that each undelivered message matches a request with an unknown outcome that may have
+ * consumed it. That request must have started before any later message was delivered.
  */
 function checkSkips(
   takes: readonly Take[],
@@ -100,7 +107,8 @@ function checkSkips(
 ): CursorProblem[] {
   const unknown = takes.filter((take) => take.outcome === "unknown")
     .sort((a, b) => a.startMs - b.startMs);
-  // Scan backwards, because the request for a message must start before the first delivery of any later message.
+  // Scan backwards, because the request for a message must start before the first delivery of any
+  // later message.
   let boundMs = Infinity;
   const missing: { offset: number; beforeMs: number }[] = [];
   for (let offset = content.length - 1; offset >= from; offset--) {
@@ -108,7 +116,8 @@ function checkSkips(
     if (take) boundMs = Math.min(boundMs, take.endMs);
     else missing.push({ offset, beforeMs: boundMs });
   }
-  // Greedy matching: assigning the earliest unused request to each missing message matches as many as possible.
+  // Greedy matching: assigning the earliest unused request to each missing message matches as many
+  // as possible.
   const problems: CursorProblem[] = [];
   let next = 0;
   for (const { offset, beforeMs } of missing.reverse()) {

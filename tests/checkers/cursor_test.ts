@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import { checkCursor, type Take } from "./cursor.ts";
 
-/** A `GET` from `startMs` to `endMs`. `value` is the message; null means an unknown outcome, and "" means EMPTY. */
+/**
+ * A `GET` from `startMs` to `endMs`. `value` is the message; null means an unknown outcome, and ""
+ * means EMPTY.
+ */
 function take(value: string | null, startMs: number, endMs: number): Take {
   const outcome = value === null ? "unknown" : value === "" ? "empty" : "ok";
   return { topic: "t", reader: "c", startMs, endMs, outcome, value: value || null };

@@ -1,16 +1,17 @@
 /**
- * Records the responses to the members of one consumer group, and checks them for consistency. It uses only the times
- * at which clients sent requests and received responses, so the order in which a node handles concurrent requests
- * doesn't matter.
+ * Records the responses to the members of one consumer group, and checks them for consistency. It
+ * uses only the times at which clients sent requests and received responses, so the order in which
+ * a node handles concurrent requests doesn't matter.
  *
- * - A commit from an old generation is never accepted after the partition was assigned in a newer generation.
+ * - A commit from an old generation is never accepted after the partition was assigned in a newer
+ *   generation.
  * - A partition has one owner in each generation.
- * - An offset fetch returns the last commit, or one whose outcome was unknown at the time. Commits are therefore never
- *   lost or rolled back.
+ * - An offset fetch returns the last commit, or one whose outcome was unknown at the time. Commits
+ *   are therefore never lost or rolled back.
  * - A member that resumes from the committed offset skips no message.
  *
- * With the KIP-848 protocol, members keep their partitions across epochs. The generation of a commit is then the epoch
- * in which the partition was assigned to the member.
+ * With the KIP-848 protocol, members keep their partitions across epochs. The generation of a
+ * commit is then the epoch in which the partition was assigned to the member.
  *
  * @module
  */
@@ -43,7 +44,10 @@ export interface FoundCommit {
   readonly id: string;
 }
 
-/** Records the assignments, commits and offset fetches of one group, and reports violations to `onFailure`. */
+/**
+ * Records the assignments, commits and offset fetches of one group, and reports violations to
+ * `onFailure`.
+ */
 export class GroupHistory {
   readonly #onFailure: (message: string) => void;
   readonly #commits: Map<string, GroupCommit> = new Map();
@@ -143,11 +147,14 @@ export class GroupHistory {
   }
 }
 
-/** Whether an acknowledged commit definitely follows `other`. `null` stands for the initial state. */
+/**
+ * Whether an acknowledged commit definitely follows `other`. `null` stands for the initial state.
+ */
 function isAfter(commit: GroupCommit, other: GroupCommit | null): boolean {
   if (other === null || commit.generation > other.generation) return true;
   if (commit.generation < other.generation || commit.startMs <= other.endMs) return false;
-  // As in Kafka, a timed-out commit may still be applied later by the same coordinator. A new coordinator fences it.
+  // As in Kafka, a timed-out commit may still be applied later by the same coordinator. A new
+  // coordinator fences it.
   return other.outcome === "ok" || commit.coordinator !== other.coordinator;
 }
 

@@ -16,7 +16,8 @@ Deno.test("GroupHistory detects lost and rolled-back commits", () => {
   const lost = commit(7, { at: 2 });
   const second = commit(9, { at: 3 });
   group.end(second, "ok", 4);
-  // The outcome of the middle commit is unknown, and a concurrent fetch may return the previous commit.
+  // The outcome of the middle commit is unknown, and a concurrent fetch may return the previous
+  // commit.
   group.read(0, lost, 5);
   group.read(0, first, 3.5);
   assert.deepEqual(failures, []);
@@ -24,7 +25,8 @@ Deno.test("GroupHistory detects lost and rolled-back commits", () => {
   group.read(0, { id: "", offset: -1 }, 5);
   assert.match(failures[0]!, /^commit 3 of 9 .* later fetch returned commit 1 of 5/);
   assert.match(failures[1]!, /returned nothing$/);
-  // A commit that timed out at one coordinator can't be applied after a commit at the next coordinator.
+  // A commit that timed out at one coordinator can't be applied after a commit at the next
+  // coordinator.
   group.end(lost, "unknown", 5);
   group.end(commit(8, { at: 5.1, coordinator: "n2" }), "ok", 5.2);
   group.read(0, second, 5.15);

@@ -1,6 +1,7 @@
 /**
- * Kafka consumer group members for simulated clusters. They share the partitions of a topic, and randomly join, leave,
- * crash and pause. A paused member resumes with its stale state. {@link GroupHistory} checks the responses.
+ * Kafka consumer group members for simulated clusters. They share the partitions of a topic, and
+ * randomly join, leave, crash and pause. A paused member resumes with its stale state.
+ * {@link GroupHistory} checks the responses.
  *
  * The members only track offsets. Other clients check the content of the messages.
  *
@@ -25,13 +26,19 @@ const RECONNECT_MS = 40;
 /** The minimum session timeout that a node accepts. */
 const SESSION_MS = 6000;
 const REBALANCE_MS = 1000;
-/** Maximum delay between requests after the faults have ended, in milliseconds. More requests would only cost time. */
+/**
+ * Maximum delay between requests after the faults have ended, in milliseconds. More requests would
+ * only cost time.
+ */
 const CALM_MS_MAX = 300;
 const MESSAGES_MAX = 5;
 /** Range of the commit timeout. After a timeout the member rediscovers the coordinator. */
 const COMMIT_TIMEOUT_MS = { min: 300, max: 2000 };
 const PAUSE_MS_MAX = 9000;
-/** Probability that a member of a mixed group is classic. It is high, so that the group is often downgraded. */
+/**
+ * Probability that a member of a mixed group is classic. It is high, so that the group is often
+ * downgraded.
+ */
 const CLASSIC_CHANCE = 0.7;
 
 /** A connection to a node. */
@@ -43,7 +50,9 @@ export interface GroupMembersDeps {
   /** The subscribed topic, and its number of partitions. */
   readonly topic: string;
   readonly partitions: number;
-  /** If true, no member leaves, crashes or pauses, so the group never waits for a session timeout. */
+  /**
+   * If true, no member leaves, crashes or pauses, so the group never waits for a session timeout.
+   */
   readonly isSteady: boolean;
   /** The group protocol. `consumer` is KIP-848. With `mixed`, each new member draws one. */
   readonly protocol: "classic" | "consumer" | "mixed";
@@ -66,8 +75,9 @@ class ResponseError extends Error {
 }
 
 /**
- * Errors after which a commit definitely had no effect. NOT_COORDINATOR isn't one of them. A coordinator that loses
- * its segment also returns it for writes in flight, so that clients retry (protocols/kafka/apis/error_table.ts).
+ * Errors after which a commit definitely had no effect. NOT_COORDINATOR isn't one of them. A
+ * coordinator that loses its segment also returns it for writes in flight, so that clients retry
+ * (protocols/kafka/apis/error_table.ts).
  */
 const DEFINITE_REJECTIONS: ReadonlySet<number> = new Set(
   ([
@@ -102,7 +112,10 @@ export class GroupMembers {
     if (this.#deps.members > 0) this.#watch();
   }
 
-  /** Fetches committed offsets continuously, because the next commit may soon overwrite an incorrect one. */
+  /**
+   * Fetches committed offsets continuously, because the next commit may soon overwrite an incorrect
+   * one.
+   */
   async #watch(): Promise<void> {
     const { clock, thinkMsMax } = this.#deps;
     const random = this.#deps.random.fork("watcher");
@@ -182,7 +195,10 @@ class Member {
   #generation = -1;
   #isOver = false;
   #positions: Positions = new Map();
-  /** The member's identity at its last assignment. A join may fail after the id or the generation has changed. */
+  /**
+   * The member's identity at its last assignment. A join may fail after the id or the generation
+   * has changed.
+   */
   #former = { memberId: "", generationId: -1 };
   #topicId = "";
 
@@ -282,7 +298,10 @@ class Member {
     for (const partition of assigned) await this.#take(partition);
   }
 
-  /** Simulates an application that processes messages in another thread, and commits after losing its partitions. */
+  /**
+   * Simulates an application that processes messages in another thread, and commits after losing
+   * its partitions.
+   */
   async #commitLate(before: { generationId: number; memberId: string; positions: Positions }) {
     for (const [partition, { next, since }] of before.positions) {
       if (!this.#deps.random.chance(0.3)) continue;
@@ -297,7 +316,8 @@ class Member {
   }
 
   async #beginEpochs(): Promise<void> {
-    // If the response with a coordinator-assigned id is lost, that member stays until its session expires.
+    // If the response with a coordinator-assigned id is lost, that member stays until its session
+    // expires.
     if (this.#deps.isSteady) this.#id ||= this.#name;
     this.#generation = 0;
     this.#positions = new Map();

@@ -1,12 +1,14 @@
 /**
- * Checks the messages that the members of one consumer group processed, as their client libraries report them.
+ * Checks the messages that the members of one consumer group processed, as their client libraries
+ * report them.
  *
  * - No message is skipped.
  * - A message that was committed before the partition was assigned is not redelivered.
- * - A message is redelivered only if its previous consumer crashed, or lost the partition before it could commit.
+ * - A message is redelivered only if its previous consumer crashed, or lost the partition before it
+ *   could commit.
  *
- * Reports from different members may arrive out of order. {@link GroupHistory} checks more, but needs the generation of
- * each commit, which client libraries don't expose.
+ * Reports from different members may arrive out of order. {@link GroupHistory} checks more, but
+ * needs the generation of each commit, which client libraries don't expose.
  *
  * @module
  */
@@ -41,7 +43,10 @@ export class GroupWork {
   readonly #failures: string[] = [];
   readonly #progress: Map<number, Progress> = new Map();
   readonly #readings: Map<string, Reading> = new Map();
-  /** Redeliveries, by the member that should have committed them. It may report a failed commit later. */
+  /**
+   * Redeliveries, by the member that should have committed them. It may report a failed commit
+   * later.
+   */
   readonly #unexplained: Map<string, string> = new Map();
 
   /** All violations so far. A later report may still resolve some of them. */
@@ -100,7 +105,10 @@ export class GroupWork {
     progress.committed = Math.max(progress.committed, offset);
   }
 
-  /** Records that a member can't commit its progress, because it crashed or was removed from the group. */
+  /**
+   * Records that a member can't commit its progress, because it crashed or was removed from the
+   * group.
+   */
   excuse(member: string): void {
     this.#unexplained.delete(member);
     for (const progress of this.#progress.values()) {

@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import { GroupWork } from "./group_work.ts";
 
-/** Returns a group in which `a` has processed offsets 0 to 4 of partition 0, and has committed offset 3. */
+/**
+ * Returns a group in which `a` has processed offsets 0 to 4 of partition 0, and has committed
+ * offset 3.
+ */
 function groupWith(next: string): GroupWork {
   const work = new GroupWork();
   work.assigned("a", 0);

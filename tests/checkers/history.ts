@@ -5,8 +5,8 @@
  */
 
 /**
- * `ok`: acknowledged. `failed`: definitely not appended. `unknown`: the connection closed, or the error leaves open
- * whether the value was appended.
+ * `ok`: acknowledged. `failed`: definitely not appended. `unknown`: the connection closed, or the
+ * error leaves open whether the value was appended.
  */
 export type Outcome = "ok" | "failed" | "unknown";
 
@@ -31,7 +31,9 @@ export class History {
     this.#nowMs = nowMs;
   }
 
-  /** Records an attempt. Call it before sending the value. The outcome is unknown until `settle()`. */
+  /**
+   * Records an attempt. Call it before sending the value. The outcome is unknown until `settle()`.
+   */
   begin(attempt: Pick<Attempt, "topic" | "value" | "writer">): Attempt {
     const begun: Attempt = {
       ...attempt,

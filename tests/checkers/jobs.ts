@@ -1,11 +1,14 @@
 /**
- * Checks the responses to a queue's workers against the queue's guarantees. All times except `dateMs` come from one
- * monotonic clock.
+ * Checks the responses to a queue's workers against the queue's guarantees. All times except
+ * `dateMs` come from one monotonic clock.
  *
  * @module
  */
 
-/** One delivery of a job to a worker. The worker's lease is definitely valid from `receivedMs` to `untilMs`. */
+/**
+ * One delivery of a job to a worker. The worker's lease is definitely valid from `receivedMs` to
+ * `untilMs`.
+ */
 export interface Delivery {
   readonly job: string;
   readonly partition: number;
@@ -47,7 +50,10 @@ interface JobRecord {
   mayBeAccepted: boolean;
 }
 
-/** Records the deliveries and acknowledgements of all jobs in a queue. Workers add to it, and the test checks it. */
+/**
+ * Records the deliveries and acknowledgements of all jobs in a queue. Workers add to it, and the
+ * test checks it.
+ */
 export class JobHistory {
   readonly #jobs: Map<string, JobRecord> = new Map();
   readonly #deaths: LeaderFailure[] = [];
@@ -98,7 +104,8 @@ export class JobHistory {
     if (action === "reject" && code === "done") record.rejectedMs = respondedMs;
     if (action !== "accept") return;
     if (code !== "done") record.mayBeAccepted = true;
-    // A second `done` is allowed: a new leader has the job's acknowledged state, but not the worker that caused it.
+    // A second `done` is allowed: a new leader has the job's acknowledged state, but not the worker
+    // that caused it.
     else record.acceptedMs = Math.min(record.acceptedMs, respondedMs);
   }
 
@@ -111,7 +118,9 @@ export class JobHistory {
     this.#redriveMs = nowMs;
   }
 
-  /** Returns the lost jobs. `letters` lists the dead-lettered jobs, and is `null` after a redrive. */
+  /**
+   * Returns the lost jobs. `letters` lists the dead-lettered jobs, and is `null` after a redrive.
+   */
   unfinished(letters: ReadonlySet<string> | null): string[] {
     return [...this.#jobs].filter(([job, record]) => {
       if (letters?.has(job) || record.acceptedMs < Infinity) return false;

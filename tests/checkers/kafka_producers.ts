@@ -1,11 +1,13 @@
 /**
- * Kafka producers with up to five batches in flight, for simulated and real clusters. They check each response, and
- * finally the stored log.
+ * Kafka producers with up to five batches in flight, for simulated and real clusters. They check
+ * each response, and finally the stored log.
  *
- * Idempotent producers retry all batches in flight after an error, in order. Each batch must end up in the log exactly
- * once, in order, and at its acknowledged offset. Like librdkafka, they take an acknowledgement as proof that all earlier
- * batches are stored. They often see a response late, and often start again with a new producer id. Non-idempotent producers send bursts of five and never retry. The
- * batches of one connection must be stored in send order, and none may be stored after a failed one.
+ * Idempotent producers retry all batches in flight after an error, in order. Each batch must end up
+ * in the log exactly once, in order, and at its acknowledged offset. Like librdkafka, they take an
+ * acknowledgement as proof that all earlier batches are stored. They often see a response late, and
+ * often start again with a new producer id. Non-idempotent producers send bursts of five and never
+ * retry. The batches of one connection must be stored in send order, and none may be stored after a
+ * failed one.
  *
  * @module
  */
@@ -125,7 +127,9 @@ export class KafkaProducers {
     }
   }
 
-  /** Stops sending new batches. Idempotent producers exit once all their batches are acknowledged. */
+  /**
+   * Stops sending new batches. Idempotent producers exit once all their batches are acknowledged.
+   */
   stop(): void {
     this.#isProducing = false;
   }
@@ -209,7 +213,10 @@ export class KafkaProducers {
     this.#running--;
   }
 
-  /** Resends unacknowledged batches and then sends new ones, until an error occurs or the connection closes. */
+  /**
+   * Resends unacknowledged batches and then sends new ones, until an error occurs or the connection
+   * closes.
+   */
   async #produce(producer: Producer, connection: Connection, random: SeededRandom): Promise<void> {
     const { clock, thinkMsMax } = this.#deps;
     const { client } = connection;
@@ -249,7 +256,10 @@ export class KafkaProducers {
     if (!abandonsResponses) await Promise.all(inFlight);
   }
 
-  /** Sends a new batch through any node while earlier ones are in flight, as Java does after a metadata refresh. */
+  /**
+   * Sends a new batch through any node while earlier ones are in flight, as Java does after a
+   * metadata refresh.
+   */
   async #sendElsewhere(
     producer: Producer,
     { lateMs }: Connection,

@@ -14,14 +14,15 @@ export interface Problem {
 }
 
 /**
- * Checks one topic. `read` lists all its messages in order, as read after the last write. The violations are:
+ * Checks one topic. `read` lists all its messages in order, as read after the last write. The
+ * violations are:
  *
  * - lost: acknowledged, but missing;
  * - duplicated: found more than once;
  * - phantom: found, but never sent;
  * - resurrected: found, although the producer received a definite failure;
- * - reordered: stored after a message that was sent only after this one was acknowledged; or two requests of one
- *   connection are stored out of order.
+ * - reordered: stored after a message that was sent only after this one was acknowledged; or two
+ *   requests of one connection are stored out of order.
  */
 export function checkTopic(attempts: readonly Attempt[], read: readonly string[]): Problem[] {
   const byValue = new Map(attempts.map((attempt) => [attempt.value, attempt]));
@@ -52,7 +53,10 @@ export function checkTopic(attempts: readonly Attempt[], read: readonly string[]
   return [...problems, ...checkRealTimeOrder(known), ...checkWriterOrder(attempts, known)];
 }
 
-/** Checks real-time order: a message that was acknowledged before another one was sent must precede it. */
+/**
+ * Checks real-time order: a message that was acknowledged before another one was sent must precede
+ * it.
+ */
 function checkRealTimeOrder(read: readonly Attempt[]): Problem[] {
   const problems: Problem[] = [];
   let latest: Attempt | undefined;

@@ -19,7 +19,10 @@ const LONG_BYTES = 2 * 1024 * 1024;
 /** Longer than a successful segment recovery takes. */
 const STUCK_MS = 3000;
 
-/** Flips a bit in the last occurrence of `text` on disk, so that the node can't determine its log end offset. */
+/**
+ * Flips a bit in the last occurrence of `text` on disk, so that the node can't determine its log
+ * end offset.
+ */
 async function corruptLast(dataDir: string, text: string): Promise<void> {
   let isFound = false;
   for await (const { name } of Deno.readDir(dataDir)) {

@@ -1,5 +1,6 @@
 /**
- * Tests the operator errors from the backup runbook on real nodes: how the nodes react, and what `check` reports.
+ * Tests the operator errors from the backup runbook on real nodes: how the nodes react, and what
+ * `check` reports.
  *
  * @module
  */

@@ -31,8 +31,8 @@ function lengthOnly(lengthBytes: number): Uint8Array {
 }
 
 /**
- * Sends a message of the maximum size. On a slow host, allocating its memory can block a node until its peers consider
- * it down. The outcome is then unknown, and the request is retried.
+ * Sends a message of the maximum size. On a slow host, allocating its memory can block a node until
+ * its peers consider it down. The outcome is then unknown, and the request is retried.
  */
 async function putLargest(port: number, request: Uint8Array): Promise<void> {
   const PUTS_MAX = 5;
@@ -52,7 +52,10 @@ async function assertStillServing(running: RunningCluster): Promise<void> {
   }
 }
 
-/** Measures the first node's memory growth during `abuse`: resident or allocated memory, whichever grows more. */
+/**
+ * Measures the first node's memory growth during `abuse`: resident or allocated memory, whichever
+ * grows more.
+ */
 async function growthOf(running: RunningCluster, abuse: () => Promise<void>): Promise<number> {
   const node = running.nodes[0]!;
   const measure = () => Promise.all([memoryMiB(node, "VmRSS"), memoryMiB(node, "VmData")]);
@@ -210,8 +213,9 @@ const REQUESTS = [
 /** A node immediately closes an HTTP connection with more pipelined requests than this. */
 const REQUESTS_EACH = PIPELINED_MAX;
 /**
- * Maximum growth of a node's memory. These clients need about 100 MiB. The remainder allows for late garbage collection
- * on a busy host. Without backpressure, each fetching client would cost 100 MiB.
+ * Maximum growth of a node's memory. These clients need about 100 MiB. The remainder allows for
+ * late garbage collection on a busy host. Without backpressure, each fetching client would cost 100
+ * MiB.
  */
 const UNREAD_GROWTH_MIB_MAX = 1024;
 

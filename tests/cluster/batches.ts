@@ -1,5 +1,6 @@
 /**
- * Produces and fetches record batches over HTTP, through one node and without retries. Shares no code with `client/`.
+ * Produces and fetches record batches over HTTP, through one node and without retries. Shares no
+ * code with `client/`.
  *
  * @module
  */
@@ -27,7 +28,10 @@ export function produceValues(
     .catch(() => null);
 }
 
-/** Sends one fetch. `query` adds parameters, such as `waitMs=100`. After an error the result has no values. */
+/**
+ * Sends one fetch. `query` adds parameters, such as `waitMs=100`. After an error the result has no
+ * values.
+ */
 export async function fetchValues(
   port: number,
   name: string,

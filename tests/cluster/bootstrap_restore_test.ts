@@ -43,7 +43,8 @@ Deno.test("--bootstrap restore creates no second cluster if a volume returns dur
         ],
       );
       empty.stderr.pipeTo(new WritableStream());
-      // The peer is empty until the restore has written its first file. Then it has its old volume again.
+      // The peer is empty until the restore has written its first file. Then it has its old volume
+      // again.
       await using _peer = createServer((socket) => {
         const port = existsSync(`${folder}/new/node.json`) ? old!.options.raftPort : emptyPort;
         pipeline(socket, connect(port, "127.0.0.1"), socket, () => {});

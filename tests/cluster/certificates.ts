@@ -41,7 +41,10 @@ export async function renewCertificate(folder: string, days = 2): Promise<Certif
   return { authority, certificate, key };
 }
 
-/** Creates a self-signed certificate for 127.0.0.1 with `CA:TRUE`, as `openssl req -x509` does by default. */
+/**
+ * Creates a self-signed certificate for 127.0.0.1 with `CA:TRUE`, as `openssl req -x509` does by
+ * default.
+ */
 export async function makeSelfSigned(path: string): Promise<Omit<Certificates, "authority">> {
   const certificate = `${path}.crt`;
   const key = `${path}.key`;
@@ -59,7 +62,10 @@ export async function makeSelfSigned(path: string): Promise<Omit<Certificates, "
   return { certificate, key };
 }
 
-/** Creates a client's certificate, signed by `ISSUER.crt` and `ISSUER.key`. `subject` is like `/O=Shop/CN=billing`. */
+/**
+ * Creates a client's certificate, signed by `ISSUER.crt` and `ISSUER.key`. `subject` is like
+ * `/O=Shop/CN=billing`.
+ */
 export async function makeClientCertificate(
   issuer: string,
   { days = 2, extension = "", subject }: { subject: string; days?: number; extension?: string },

@@ -1,4 +1,5 @@
-// `walrus check-bucket` as a process. On a directory it makes thousands of fsync calls, so it is not a unit test.
+// `walrus check-bucket` as a process. On a directory it makes thousands of fsync calls, so it is
+// not a unit test.
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { FakeS3, s3ErrorResponse } from "../helpers/world/fake_s3.ts";

@@ -234,7 +234,9 @@ test("An unsupported certificate is refused with its reason, and the advice work
   const uri = "subjectAltName=URI:spiffe://a.shop.test/billing";
   await http(await issue("/CN=billing", { extension: policies }));
   await until("the reason is logged", () => /critical extension/.test(warnings.join()));
-  /** Replaces the CA in `twin` with an intermediate one. Returns a function that logs its client in. */
+  /**
+   * Replaces the CA in `twin` with an intermediate one. Returns a function that logs its client in.
+   */
   const below = async (ofAuthority: string, extension: string) => {
     const ca = await issue("/CN=Intermediate", {
       extension: `basicConstraints=CA:TRUE\n${ofAuthority}`,

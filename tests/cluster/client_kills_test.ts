@@ -1,7 +1,7 @@
 /**
- * Runs consumer groups of both protocols and an idempotent producer, while nodes and members are killed alternately.
- * The clients use librdkafka, which `tests/conformance/kafka/install.sh python` installs. With `WALRUS_TEST_EFFORT=10`
- * the test runs for ten minutes.
+ * Runs consumer groups of both protocols and an idempotent producer, while nodes and members are
+ * killed alternately. The clients use librdkafka, which `tests/conformance/kafka/install.sh python`
+ * installs. With `WALRUS_TEST_EFFORT=10` the test runs for ten minutes.
  *
  * @module
  */
@@ -105,7 +105,10 @@ class Clients {
     for (const [group, goal] of goals) await this.#until(group, goal, what);
   }
 
-  /** Waits until each group has processed all messages acknowledged so far, which proves that no partition is stuck. */
+  /**
+   * Waits until each group has processed all messages acknowledged so far, which proves that no
+   * partition is stuck.
+   */
   async untilCaughtUp(): Promise<void> {
     const size = this.acknowledged.size + this.#unplaced.length;
     for (const group of GROUPS) await this.#until(group, size, "up to the end");
@@ -124,8 +127,9 @@ class Clients {
   }
 
   /**
-   * Looks up the offsets of messages that were acknowledged without one. librdkafka treats a failed batch as stored if
-   * a later batch succeeds, because the later sequence numbers couldn't have been accepted otherwise.
+   * Looks up the offsets of messages that were acknowledged without one. librdkafka treats a failed
+   * batch as stored if a later batch succeeds, because the later sequence numbers couldn't have
+   * been accepted otherwise.
    */
   placeAll(): void {
     for (const { partition, value } of this.#unplaced) {
@@ -142,7 +146,10 @@ class Clients {
   }
 }
 
-/** Polls the committed offsets of all groups, to check that committed messages are never redelivered. */
+/**
+ * Polls the committed offsets of all groups, to check that committed messages are never
+ * redelivered.
+ */
 async function followCommits(
   client: WalrusClient,
   clients: Clients,
@@ -161,7 +168,10 @@ async function followCommits(
   }
 }
 
-/** Selects the node to kill: alternately the coordinator of all groups and the leader of a partition. */
+/**
+ * Selects the node to kill: alternately the coordinator of all groups and the leader of a
+ * partition.
+ */
 async function nextVictim(round: number, { clientPorts, nodes }: RunningCluster) {
   if (round % 2 === 0) {
     const kafka = await connectKafka(clientPorts[0]!);

@@ -1,4 +1,7 @@
-/** Three Node.js processes behind one load balancer share a group with Kafka's console consumer, under ACLs. */
+/**
+ * Three Node.js processes behind one load balancer share a group with Kafka's console consumer,
+ * under ACLs.
+ */
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";

@@ -1,5 +1,6 @@
 /**
- * Kills real processes under load, and validates their trace events (`WALRUS_TRACE`) against the specification.
+ * Kills real processes under load, and validates their trace events (`WALRUS_TRACE`) against the
+ * specification.
  */
 
 import assert from "node:assert/strict";
@@ -111,7 +112,10 @@ Deno.test("The specification allows every step of three processes that are kille
   }
 });
 
-/** Proves that the check can fail: the same traces must be rejected if the events of one kind are removed. */
+/**
+ * Proves that the check can fail: the same traces must be rejected if the events of one kind are
+ * removed.
+ */
 function assertRejectedWithout(traces: readonly TraceEvent[][], kind: TraceEvent["kind"]): void {
   const maimed = traces.map((trace) => trace.filter((event) => event.kind !== kind));
   assert.notEqual(

@@ -36,7 +36,10 @@ import { inFolder } from "../helpers/world/mod.ts";
 const ACKNOWLEDGED = 300;
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "300", WALRUS_MONITOR_CHECK_MS: "500" };
 
-/** Flips a bit in every occurrence of the strings in the node's data files. Returns the number of occurrences. */
+/**
+ * Flips a bit in every occurrence of the strings in the node's data files. Returns the number of
+ * occurrences.
+ */
 async function flipBits(dataDir: string, texts: readonly string[]): Promise<number> {
   let flipped = 0;
   for await (const { name, isFile } of Deno.readDir(dataDir)) {
@@ -57,7 +60,10 @@ async function flipBits(dataDir: string, texts: readonly string[]): Promise<numb
   return flipped;
 }
 
-/** Returns one value from each of the first segments of `bits`. Segments end on batch boundaries, so sizes vary. */
+/**
+ * Returns one value from each of the first segments of `bits`. Segments end on batch boundaries, so
+ * sizes vary.
+ */
 async function valuesInSegments(port: number, segments: number): Promise<string[]> {
   const counts = Object.values((await stateOf(port, "bits")).sealed_segments);
   assert.ok(counts.length >= segments - 1, `sealed segments have ${counts} entries`);
@@ -98,7 +104,8 @@ Deno.test("With bit flips on one node's disk, all nodes return correct messages,
     assert.equal(damaged.size, 3, [...damaged].join(", "));
 
     await running.restart();
-    // The leader serves reads for all nodes and prefers its local replicas, so node 3 should become the leader.
+    // The leader serves reads for all nodes and prefers its local replicas, so node 3 should become
+    // the leader.
     const filler = await RawClient.connect(ports[0]!);
     await until("node 3 leads", async () => {
       for (let i = 0; i < 50; i++) {
@@ -154,7 +161,10 @@ Deno.test("The scrub detects and repairs bit flips in segments that no client re
   });
 });
 
-/** Minimum number of frames after the corrupt one. It exceeds the number that a crash can leave unsynced. */
+/**
+ * Minimum number of frames after the corrupt one. It exceeds the number that a crash can leave
+ * unsynced.
+ */
 const FRAMES_BEHIND_MIN = 3;
 
 async function newestCheckpoint(dataDir: string): Promise<StoreImage> {

@@ -1,6 +1,6 @@
 /**
- * Tests many delayed messages on real nodes. Prints the leader's memory usage and the delivery latency. With
- * `WALRUS_TEST_EFFORT=50` it delays a million messages.
+ * Tests many delayed messages on real nodes. Prints the leader's memory usage and the delivery
+ * latency. With `WALRUS_TEST_EFFORT=50` it delays a million messages.
  *
  * @module
  */
@@ -15,7 +15,10 @@ import { memoryMiB, pause, until, withCluster } from "./mod.ts";
 const PATH = "/v1/topics/mails/queues/senders";
 const BATCH = 100;
 const DAY_MS = 86_400_000;
-/** Number of jobs that become due during the test, and their time span in ms. The leader is killed halfway. */
+/**
+ * Number of jobs that become due during the test, and their time span in ms. The leader is killed
+ * halfway.
+ */
 const SOON = 1000;
 const SOON_MS = 10_000;
 
@@ -75,7 +78,8 @@ Deno.test("Delayed messages don't block others, are never delivered early, and s
       ),
     );
     later += SOON;
-    // On a busy host some jobs are due before they are written. That delay doesn't count against the queue.
+    // On a busy host some jobs are due before they are written. That delay doesn't count against
+    // the queue.
     const writtenMs = Date.now();
     const got = new Map<number, { dueMs: number; lateMs: number }>();
     const work = async () => {

@@ -1,5 +1,6 @@
 /**
- * Tests the dry run of a topic update on a real cluster, where other nodes lead some of the partitions.
+ * Tests the dry run of a topic update on a real cluster, where other nodes lead some of the
+ * partitions.
  */
 
 import assert from "node:assert/strict";

@@ -28,7 +28,10 @@ export async function walrus(
   return { code, out: decoder.decode(stdout), error: decoder.decode(stderr) };
 }
 
-/** Kills all nodes simultaneously, and deletes their data. Returns the time of the kill, in epoch milliseconds. */
+/**
+ * Kills all nodes simultaneously, and deletes their data. Returns the time of the kill, in epoch
+ * milliseconds.
+ */
 export async function loseAllDisks({ nodes }: RunningCluster): Promise<number> {
   const lostMs = Date.now();
   await killAll(nodes);
@@ -36,7 +39,10 @@ export async function loseAllDisks({ nodes }: RunningCluster): Promise<number> {
   return lostMs;
 }
 
-/** Restores the first node with one command. Returns the time of the restore point, in epoch milliseconds. */
+/**
+ * Restores the first node with one command. Returns the time of the restore point, in epoch
+ * milliseconds.
+ */
 export async function restoreFirstNode({ nodes }: RunningCluster): Promise<number> {
   const { dataDir, environment = {} } = nodes[0]!.options;
   const from = environment["WALRUS_BUCKET"]!;

@@ -1,6 +1,6 @@
 /**
- * Searches the files of three real nodes and their bucket for deleted values. `tests/sim/operations/erasure_test.ts` covers more
- * scenarios.
+ * Searches the files of three real nodes and their bucket for deleted values.
+ * `tests/sim/operations/erasure_test.ts` covers more scenarios.
  *
  * @module
  */
@@ -17,9 +17,15 @@ const QUICK = {
   WALRUS_MAX_SEGMENT_ENTRIES: "4",
   WALRUS_MONITOR_CHECK_MS: "300",
 };
-/** The values of these topics are deleted. They share files and objects with the values of the topic `kept`. */
+/**
+ * The values of these topics are deleted. They share files and objects with the values of the topic
+ * `kept`.
+ */
 const ERASED = ["deleted", "expired", "table"];
-/** Value sizes that fill one sealed segment and part of the open one. The large value bypasses the journal. */
+/**
+ * Value sizes that fill one sealed segment and part of the open one. The large value bypasses the
+ * journal.
+ */
 const LENGTHS = [100, 600_000, 100, 100, 100, 100];
 /** Interval between searches. A search reads all files, and competes with the nodes for CPU. */
 const SEARCH_PAUSE_MS = 500;

@@ -1,4 +1,5 @@
-// UP5 on real nodes. The last release restores a frozen backup, whose metadata version this build only reads.
+// UP5 on real nodes. The last release restores a frozen backup, whose metadata version this build
+// only reads.
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { METADATA_FORMAT_MIN } from "../../server/common/metadata_version.ts";

@@ -1,4 +1,5 @@
-// Upgrades from the working tree to a build with a newer format (`tests/compatibility/next_build.ts`).
+// Upgrades from the working tree to a build with a newer format
+// (`tests/compatibility/next_build.ts`).
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { LocalNode } from "../../tools/local/mod.ts";

@@ -13,8 +13,8 @@ import { connectKafka, pause, stepsOf, until, withCluster } from "./mod.ts";
 
 const IS_KAFKA = Deno.args.includes("kafka");
 /**
- * The instance that leads the classic group at its conversion. Instance 4 is librdkafka, which adds user data to
- * cooperative assignments. Kafka refuses to convert such a group.
+ * The instance that leads the classic group at its conversion. Instance 4 is librdkafka, which adds
+ * user data to cooperative assignments. Kafka refuses to convert such a group.
  */
 const LEADER_INDEX = IS_KAFKA ? 5 : 4;
 const PARTITIONS = { input: 12, copiers: 2 } as const;
@@ -27,7 +27,10 @@ const CONSUMER_MEMBER = 1;
 const INSTANCES = [false, true].flatMap((isStatic) =>
   (["java", "librdkafka", "franz-go"] as const).map((client) => ({ client, isStatic }))
 );
-/** The first instance converts a group, and the last one converts it back. Each is static in one order. */
+/**
+ * The first instance converts a group, and the last one converts it back. Each is static in one
+ * order.
+ */
 const REVERSED = INSTANCES.toReversed();
 const APPLICATIONS: readonly Application[] = [
   { group: "eager", rebalance: "eager", isCopier: false, instances: INSTANCES },

@@ -155,7 +155,8 @@ Deno.test("After kill -9 of coordinators, a group member resumes with all its co
     await t.step(`The slowest commit took ${Math.round(pauseMs)} ms`, () => {});
     assert.equal(member.generation, generation, "it never had to join again");
 
-    // The TypeScript client reads the same offset, but only members may commit while the group is not empty.
+    // The TypeScript client reads the same offset, but only members may commit while the group is
+    // not empty.
     const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[1]}`, LONG_TIMEOUT);
     assert.equal((await client.offsets(TOPIC, { group: GROUP }))[0]!.committedOffset, committed);
     await assert.rejects(client.commit(TOPIC, 0, { group: GROUP }), /is not empty/);

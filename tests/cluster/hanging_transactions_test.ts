@@ -31,7 +31,8 @@ Deno.test("An operator can find and abort hanging transactions", async (t) => {
     return producerId;
   };
   await begin("known");
-  // Simulates a seal that lost the coordinator's last records: the partition has a transaction that it doesn't track.
+  // Simulates a seal that lost the coordinator's last records: the partition has a transaction that
+  // it doesn't track.
   Object.assign(node.broker.transactionAdmin, { join: () => Promise.resolve(1n) });
   const [first, second] = [await begin("first"), await begin("second")];
 

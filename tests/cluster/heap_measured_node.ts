@@ -1,6 +1,7 @@
 /**
- * `walrus serve` with heap measurement. On SIGUSR2 it collects garbage and writes its heap size to stderr. The size
- * excludes compiled code, because JIT compilation is nondeterministic. Requires `--expose-gc` in `DENO_V8_FLAGS`.
+ * `walrus serve` with heap measurement. On SIGUSR2 it collects garbage and writes its heap size to
+ * stderr. The size excludes compiled code, because JIT compilation is nondeterministic. Requires
+ * `--expose-gc` in `DENO_V8_FLAGS`.
  *
  * @module
  */
@@ -9,7 +10,10 @@ import { getHeapSpaceStatistics } from "node:v8";
 import { start } from "../../cli/mod.ts";
 import { HEAP_LINE } from "./heap_bytes.ts";
 
-/** Number of collections needed to free all garbage. One collection can make more objects unreachable. */
+/**
+ * Number of collections needed to free all garbage. One collection can make more objects
+ * unreachable.
+ */
 const COLLECTIONS = 3;
 /** Matches the names of the heap spaces that contain compiled code. */
 const CODE_SPACE = /code|trusted/;

@@ -1,6 +1,6 @@
 /**
- * Fuzzes the HTTP API with schemathesis. It generates valid and invalid requests from the OpenAPI document, and checks
- * that the responses conform to the document.
+ * Fuzzes the HTTP API with schemathesis. It generates valid and invalid requests from the OpenAPI
+ * document, and checks that the responses conform to the document.
  *
  * @module
  */
@@ -17,9 +17,10 @@ const EXAMPLES = 15;
 /** The fuzzer starts no new test after this time. A slow host covers fewer cases. */
 const SECONDS_MAX = 60;
 /**
- * Every run sends the same requests in the same order. Statuses 503 and 504 are allowed, so that a slow host doesn't
- * fail the test. Constraints that the schema can't express result in 400, such as offsets of other partitions or
- * invalid dates. The fuzzer therefore must not expect every schema-valid request to succeed.
+ * Every run sends the same requests in the same order. Statuses 503 and 504 are allowed, so that a
+ * slow host doesn't fail the test. Constraints that the schema can't express result in 400, such as
+ * offsets of other partitions or invalid dates. The fuzzer therefore must not expect every
+ * schema-valid request to succeed.
  */
 const CONFIG = `
 request-timeout = 300
@@ -84,7 +85,8 @@ Deno.test({
           `${EXAMPLES}`,
           "--header",
           `Authorization: Basic ${btoa(":secret")}`,
-          // Excluded: live streams never end, take requests block, and removing the node would end the test.
+          // Excluded: live streams never end, take requests block, and removing the node would end
+          // the test.
           "--exclude-path-regex",
           "/live$|/nodes/",
           `http://127.0.0.1:${port}/openapi.json`,

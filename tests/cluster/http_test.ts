@@ -40,7 +40,10 @@ async function ask<T>(
   };
 }
 
-/** Reads server-sent events until `count` of them have data. Returns those events and the last event id. */
+/**
+ * Reads server-sent events until `count` of them have data. Returns those events and the last event
+ * id.
+ */
 async function follow(
   port: number,
   path: string,
@@ -220,7 +223,8 @@ Deno.test("HTTP clients authenticate with Basic credentials or a session cookie"
       assert.match(set, /; HttpOnly; SameSite=Strict$/);
       const headers = { cookie: set.replace(/;.*/, "") };
       assert.equal((await ask(port, topics, { headers })).status, 200);
-      // Behind a load balancer, the browser uses one address, but the next request may reach another node.
+      // Behind a load balancer, the browser uses one address, but the next request may reach
+      // another node.
       for (const other of others) {
         const same = { cookie: headers.cookie.replace(`-${port}=`, `-${other}=`) };
         assert.equal((await ask(other, topics, { headers: same })).status, 200);

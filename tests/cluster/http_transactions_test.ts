@@ -45,7 +45,10 @@ async function valuesOf(client: WalrusClient, partition: string): Promise<string
   }
 }
 
-/** Waits until a partition has exactly these committed values. The response may precede the transaction markers. */
+/**
+ * Waits until a partition has exactly these committed values. The response may precede the
+ * transaction markers.
+ */
 function untilValues(client: WalrusClient, partition: string, values: string[]): Promise<void> {
   return until(`${partition} has ${values}`, async () => {
     assert.deepEqual(await valuesOf(client, partition), values);

@@ -55,7 +55,8 @@ async function call(port: number, method: number, { as, keys, purpose }: NonMemb
         nodeEpoch: crypto.randomUUID(),
         raftAddress: here,
         clientAddress: here,
-        // Regression: this value once made a single node conclude that its data directory was rolled back.
+        // Regression: this value once made a single node conclude that its data directory was
+        // rolled back.
         pastNodeEpochs: { confirmed: null, pending: [] },
         rollbackCounter: 2 ** 40,
       }),
@@ -116,7 +117,8 @@ Deno.test("Once users exist, RPCs from non-members are rejected, members keep wo
     assert.equal(JSON.stringify(await usersBy(owner).list()), before);
     assert.ok(running.nodes.slice(0, 2).every(({ isRunning }) => isRunning));
 
-    // The member that was down has no users in its metadata yet. It must serve no non-member while it is alone.
+    // The member that was down has no users in its metadata yet. It must serve no non-member while
+    // it is alone.
     for (const node of running.nodes) await node.kill();
     third!.start();
     const isServing = /no contact with the quorum.*only authenticated clients/;
@@ -125,7 +127,8 @@ Deno.test("Once users exist, RPCs from non-members are rejected, members keep wo
       WalrusClient.connect(third!.clientAddress, LONG_TIMEOUT).then((client) =>
         client.http("GET /v1/topics").finally(() => client.close())
       ),
-      // The error must be retriable: Kafka clients of an open cluster would drop their messages on an auth error.
+      // The error must be retriable: Kafka clients of an open cluster would drop their messages on
+      // an auth error.
       /unavailable: user metadata is not loaded yet/,
     );
 

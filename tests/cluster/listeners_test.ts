@@ -6,7 +6,9 @@ import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import { connectKafka, nodesOf, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "./mod.ts";
 
-/** Returns the advertised address and zone of each node, as a Kafka client on `port` receives them. */
+/**
+ * Returns the advertised address and zone of each node, as a Kafka client on `port` receives them.
+ */
 async function nodesSeenFrom(port: number): Promise<[string, number, string | null][]> {
   const kafka = await connectKafka(port);
   const { brokers } = await kafka.ask("Metadata", 1, { topics: [] });
@@ -45,7 +47,8 @@ Deno.test("Clients receive each node's address for the listener that they connec
         node.start();
         await node.ready({ timeoutMs: READY_TIMEOUT_MS });
       }
-      // Metadata includes zones and additional listeners only after all nodes support the newest metadata version.
+      // Metadata includes zones and additional listeners only after all nodes support the newest
+      // metadata version.
       const inside = [["in-1", ports[1], "zone-1"], ["in-2", ports[4], "zone-2"]];
       const outside = [["out-1.example", 9001, "zone-1"], ["out-2.example", 9002, "zone-2"]];
       for (const at of [0, 3]) {

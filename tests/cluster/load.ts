@@ -35,13 +35,15 @@ export interface Load {
   readonly errors: readonly string[];
   /** Number of connections that closed before `stop()`. */
   readonly reconnects: number;
-  /** Stops the producers. Resolves when every request has a response or its connection has closed. */
+  /**
+   * Stops the producers. Resolves when every request has a response or its connection has closed.
+   */
   stop(): Promise<void>;
 }
 
 /**
- * Registers topics, and starts producers on different ports. If a producer's connection closes, it reconnects to the
- * next port under a new name.
+ * Registers topics, and starts producers on different ports. If a producer's connection closes, it
+ * reconnects to the next port under a new name.
  */
 export async function loadTopics(
   ports: readonly number[],
@@ -93,7 +95,8 @@ export async function loadTopics(
       Array.from({ length: writersPerTopic }, (_, w) => live(topic, t + w))
     ),
   );
-  // `stop()` rethrows the error. Until then it must not terminate the process as an unhandled rejection.
+  // `stop()` rethrows the error. Until then it must not terminate the process as an unhandled
+  // rejection.
   lives.catch(() => {});
   const load = {
     errors,
@@ -125,7 +128,9 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Waits until `condition` is true. An error counts as false. Fails after {@link WAIT_TIMEOUT_MS}. */
+/**
+ * Waits until `condition` is true. An error counts as false. Fails after {@link WAIT_TIMEOUT_MS}.
+ */
 export async function until(
   what: string,
   condition: () => boolean | Promise<boolean>,

@@ -53,8 +53,8 @@ export interface ExtraNode {
 }
 
 /**
- * Runs a test with an additional node, which the test must start. The node joins through node 1, and `changes`
- * overrides its options. It is killed after the test.
+ * Runs a test with an additional node, which the test must start. The node joins through node 1,
+ * and `changes` overrides its options. It is killed after the test.
  */
 export async function withExtraNode(
   running: RunningCluster,

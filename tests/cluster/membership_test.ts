@@ -27,7 +27,10 @@ const ACKNOWLEDGED = 300;
 /** Small segments, but large enough that a removal doesn't have to move hundreds of them. */
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "400", WALRUS_MONITOR_CHECK_MS: "500" };
 
-/** Checks that node `id` has no replicas left, and that each segment has three replicas on other nodes. */
+/**
+ * Checks that node `id` has no replicas left, and that each segment has three replicas on other
+ * nodes.
+ */
 async function assertReplicasMoved(
   port: number,
   topics: readonly string[],
@@ -59,7 +62,8 @@ Deno.test("Under load, a fourth node joins, and then a segment leader and the Ra
         return Object.values((await stateOf(port, "load")).segment_leaders).includes(4);
       });
 
-      // Removes the leader of an idle segment. If that is also the Raft leader, removes any other node.
+      // Removes the leader of an idle segment. If that is also the Raft leader, removes any other
+      // node.
       const { current_leader: raftLeader } = await metricsOf(port);
       const { leader_node: atRest } = await stateOf(port, "quiet");
       const follower = atRest !== raftLeader ? atRest : raftLeader! % 4 + 1;
@@ -109,7 +113,8 @@ Deno.test("A node from another cluster is rejected, and both sides log the reaso
         lines.push(line);
       },
     };
-    // Bootstraps the other cluster on different ports. On node 3's ports it would discover node 3's cluster.
+    // Bootstraps the other cluster on different ports. On node 3's ports it would discover node 3's
+    // cluster.
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     const founder = new LocalNode({ ...theirs, raftPort, clientPort });
     founder.start();

@@ -1,5 +1,6 @@
 /**
- * Mirrors a real Kafka cluster. After each step, Java, librdkafka and franz-go must read the same from both sides.
+ * Mirrors a real Kafka cluster. After each step, Java, librdkafka and franz-go must read the same
+ * from both sides.
  */
 
 import assert from "node:assert/strict";
@@ -59,7 +60,10 @@ function fill({ onKafka }: MirrorSite): Promise<void> {
   );
 }
 
-/** Leaves gaps between batches, within them and at their ends. No key repeats, so Walrus removes nothing more. */
+/**
+ * Leaves gaps between batches, within them and at their ends. No key repeats, so Walrus removes
+ * nothing more.
+ */
 async function compact({ clients, kafka, onKafka }: MirrorSite): Promise<void> {
   for (const keys of ["d", "dudud", "d"]) {
     await onKafka(

@@ -1,6 +1,6 @@
 /**
- * Moves a distant Kafka 2.8 by docs/guides/migrate-from-kafka.md. It has all three message formats, 2,000 groups, and
- * retention that overtakes the first copy.
+ * Moves a distant Kafka 2.8 by docs/guides/migrate-from-kafka.md. It has all three message formats,
+ * 2,000 groups, and retention that overtakes the first copy.
  */
 
 import assert from "node:assert/strict";
@@ -13,7 +13,9 @@ import { clientSource, PYTHON, startProgram, stepsOf, until, withCluster } from 
 const APPLICATIONS = clientSource("old_kafka.py");
 const TOPICS = ["orders", "stamped", "_schemas", "logs"];
 
-/** Returns the records as Java reads them. Format v0 has no timestamp type, and v2 always has one. */
+/**
+ * Returns the records as Java reads them. Format v0 has no timestamp type, and v2 always has one.
+ */
 async function recordsOf(clients: Clients, side: Side): Promise<string[]> {
   const lines = await clients.run(side, `read ${TOPICS}`);
   return lines.map((line) => line.replace(" -1 -1 ", " 0 -1 "));

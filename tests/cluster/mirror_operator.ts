@@ -17,7 +17,10 @@ export class MirrorOperator {
     this.#addresses = addresses;
   }
 
-  /** Runs `walrus cli` with these words, and returns its output. @throws with the output if it fails. */
+  /**
+   * Runs `walrus cli` with these words, and returns its output.
+   * @throws with the output if it fails.
+   */
   async run(line: string): Promise<string> {
     const { code, error, out } = await walrus([
       "cli",
@@ -33,7 +36,10 @@ export class MirrorOperator {
     return (JSON.parse(await this.run("mirror status --json")) as MirrorList).mirrors[0]!;
   }
 
-  /** Waits until all partitions of a topic have stopped. Returns the command that the status advises. */
+  /**
+   * Waits until all partitions of a topic have stopped. Returns the command that the status
+   * advises.
+   */
   async awaitAdvice(topic: string): Promise<string> {
     let advice = "";
     await until(`${topic} has stopped`, async () => {

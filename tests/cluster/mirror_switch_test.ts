@@ -1,6 +1,7 @@
 /**
- * Moves real applications from Kafka to Walrus, with the commands of `docs/guides/migrate-from-kafka.md`.
- * For the schema registry, set `KARAPACE_PYTHON` to a Python with Karapace.
+ * Moves real applications from Kafka to Walrus, with the commands of
+ * `docs/guides/migrate-from-kafka.md`. For the schema registry, set `KARAPACE_PYTHON` to a Python
+ * with Karapace.
  */
 
 import assert from "node:assert/strict";
@@ -81,7 +82,8 @@ Deno.test("A Flink job continues from its savepoint", () =>
     await writeInput(site, kafka);
     await promote(site);
     await writeInput(site, cluster);
-    // With its old uid, the sink would commit its last transaction again, and fail with INVALID_PRODUCER_ID_MAPPING.
+    // With its old uid, the sink would commit its last transaction again, and fail with
+    // INVALID_PRODUCER_ID_MAPPING.
     await run(cluster, { args: ["moved-sink", savepoint], records: 80 });
   }));
 
@@ -216,7 +218,9 @@ function startProducer({ addresses }: Side, options: string): Application {
   );
 }
 
-/** Runs a member of the group `billing` until it is done. Returns the values that it has received. */
+/**
+ * Runs a member of the group `billing` until it is done. Returns the values that it has received.
+ */
 async function consume(
   { addresses }: Side,
   isDone: (values: string[]) => boolean,

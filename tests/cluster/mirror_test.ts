@@ -1,5 +1,6 @@
 /**
- * Mirrors one Walrus node to another with `walrus cli`. `mirror_kafka_test.ts` has Kafka as the source.
+ * Mirrors one Walrus node to another with `walrus cli`. `mirror_kafka_test.ts` has Kafka as the
+ * source.
  */
 
 import assert from "node:assert/strict";

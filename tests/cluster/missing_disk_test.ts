@@ -11,7 +11,10 @@ import {
 
 const MESSAGES = 200;
 
-/** An in-memory file system, so that a symlink to it crosses a device boundary. Not every host has it. */
+/**
+ * An in-memory file system, so that a symlink to it crosses a device boundary. Not every host has
+ * it.
+ */
 const OTHER_DISK = "/dev/shm";
 
 async function append(port: number): Promise<void> {
@@ -28,7 +31,10 @@ async function mustHaveAll(port: number): Promise<void> {
   client.close();
 }
 
-/** Returns the content of all files in a directory, except for the token and the socket, which each start recreates. */
+/**
+ * Returns the content of all files in a directory, except for the token and the socket, which each
+ * start recreates.
+ */
 async function contentOf(folder: string): Promise<Map<string, string>> {
   const content = new Map<string, string>();
   for await (const { name, isSymlink } of Deno.readDir(folder)) {

@@ -1,6 +1,6 @@
 /**
- * Tools for testing real clusters: nodes as child processes, an independent text protocol client, producers that record
- * their responses, and checkers for the final content of topics.
+ * Tools for testing real clusters: nodes as child processes, an independent text protocol client,
+ * producers that record their responses, and checkers for the final content of topics.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Runs three nodes in separate network namespaces, connected by a bridge. Packets between any two nodes can be dropped
- * in either direction. Clients connect through a relay in the test process, so they are not affected.
+ * Runs three nodes in separate network namespaces, connected by a bridge. Packets between any two
+ * nodes can be dropped in either direction. Clients connect through a relay in the test process, so
+ * they are not affected.
  *
  * @module
  */
@@ -9,7 +10,9 @@ import { findFreePorts, LOCAL_NODES, type NodeNamespace } from "../../tools/loca
 import type { Address, Connection, Listener } from "../../world/mod.ts";
 import { TcpNetwork } from "../../world/real/mod.ts";
 
-/** Priority of the routing rules that drop packets. They must precede the rule for local delivery. */
+/**
+ * Priority of the routing rules that drop packets. They must precede the rule for local delivery.
+ */
 const DROP_PRIORITY = 10;
 const LOCAL_PRIORITY = 100;
 /** Timeout for a relay's connection to its node, in milliseconds. */
@@ -19,7 +22,10 @@ const tcp: Readonly<TcpNetwork> = new TcpNetwork();
 
 /** Owns the namespaces, the bridge and the relays of a three-node network. */
 export class Namespaces {
-  /** Random, because another test on this host may have its own network, or may have left one behind. */
+  /**
+   * Random, because another test on this host may have its own network, or may have left one
+   * behind.
+   */
   readonly #name = `w${crypto.randomUUID().slice(0, 8)}`;
   readonly #subnet = freeSubnet(Deno.networkInterfaces().map(({ address }) => address));
   readonly #cuts: Set<string> = new Set();
@@ -120,7 +126,8 @@ export class Namespaces {
       await mustRun("ip", "-n", name, "addr", "add", `${this.#addressOf(id)}/24`, "dev", "eth0");
       await mustRun("ip", "-n", name, "link", "set", "lo", "up");
       await mustRun("ip", "-n", name, "link", "set", "eth0", "up");
-      // The rule for local addresses has priority 0, so no rule can precede it. Move it to a later priority.
+      // The rule for local addresses has priority 0, so no rule can precede it. Move it to a later
+      // priority.
       await mustRun(
         "ip",
         "-n",
@@ -147,7 +154,10 @@ export class Namespaces {
   }
 }
 
-/** Returns an address prefix that this host doesn't use, so that clients can't reach the nodes of another network. */
+/**
+ * Returns an address prefix that this host doesn't use, so that clients can't reach the nodes of
+ * another network.
+ */
 export function freeSubnet(used: readonly string[]): string {
   const free = Array.from({ length: 256 }, (_, i) => `10.213.${i}`)
     .filter((subnet) => !used.some((address) => address.startsWith(`${subnet}.`)));
@@ -191,7 +201,8 @@ class Relay {
       const node = await tcp.connect(this.#to, { timeoutMs: CONNECT_TIMEOUT_MS });
       both.push(node);
       this.#connections.add(node);
-      // When one side closes, close the other one, too. No program in these tests half-closes a connection.
+      // When one side closes, close the other one, too. No program in these tests half-closes a
+      // connection.
       await Promise.race([copy(client, node), copy(node, client)]);
     } catch {
       // The node refused the connection, or one side failed.

@@ -45,7 +45,10 @@ Deno.test("A test network avoids the addresses that the host already uses", () =
   assert.equal(freeSubnet(["127.0.0.1", ...all.toSpliced(21, 1)]), "10.213.21");
 });
 
-/** Checks the cluster after a network partition has healed: every node accepts writes, and nothing is lost. */
+/**
+ * Checks the cluster after a network partition has healed: every node accepts writes, and nothing
+ * is lost.
+ */
 async function assertHealed(running: RunningCluster, history: History): Promise<void> {
   await running.restart();
   for (const [i, port] of running.clientPorts.entries()) {
@@ -69,7 +72,8 @@ testPartition(
       await untilAcknowledged(history, ACKNOWLEDGED);
       await network.isolate(nodeId);
       await untilAcknowledged(history, ACKNOWLEDGED);
-      // Waits until the other nodes lead all partitions, and so have sealed the isolated node's segments.
+      // Waits until the other nodes lead all partitions, and so have sealed the isolated node's
+      // segments.
       await until("the others lead", () => leadsNothing(running.clientPorts[nodeId % 3]!, nodeId));
       await untilAcknowledged(history, ACKNOWLEDGED);
       await network.heal();

@@ -10,7 +10,10 @@ import { fetchValues } from "./batches.ts";
 import { pause } from "./load.ts";
 import { frame, RawClient } from "./raw_client.ts";
 
-/** Each connection writes bursts to its own partitions, so group commits range from one write to thousands. */
+/**
+ * Each connection writes bursts to its own partitions, so group commits range from one write to
+ * thousands.
+ */
 const CONNECTIONS = 8;
 /** Maximum number of messages in one burst on one connection. */
 const BURST_MAX = 1000;
@@ -39,7 +42,10 @@ export class NumberedLoad {
   readonly #onAcknowledged: (id: string) => void;
   #acknowledged = 0;
 
-  /** `onAcknowledged` is called with the id of each acknowledged message. A value has the form `ID …ID;`. */
+  /**
+   * `onAcknowledged` is called with the id of each acknowledged message. A value has the form
+   * `ID …ID;`.
+   */
   constructor(
     port: number,
     topic: string,
@@ -67,7 +73,10 @@ export class NumberedLoad {
     });
   }
 
-  /** Reads the messages since the last check. Every acknowledged message must be present, once and in order. */
+  /**
+   * Reads the messages since the last check. Every acknowledged message must be present, once and
+   * in order.
+   */
   async check(): Promise<void> {
     await this.#share(async (own) => {
       for (const partition of own) {
@@ -108,7 +117,10 @@ export class NumberedLoad {
     }));
   }
 
-  /** Sends a burst of messages, and waits for the responses. Returns false if the connection has closed. */
+  /**
+   * Sends a burst of messages, and waits for the responses. Returns false if the connection has
+   * closed.
+   */
   async #burst(own: readonly Partition[], client: RawClient): Promise<boolean> {
     const count = Math.ceil(Math.min(BURST_MAX, own.length) ** Math.random());
     const first = Math.floor(Math.random() * own.length);

@@ -14,7 +14,10 @@ const SILENT = 200;
 const NEW_CONNECTIONS = 1500;
 const BUSY_CLIENTS = 50;
 
-/** Sends bytes. Returns the first `countMin` bytes of the response, or all of it if the node closes the connection. */
+/**
+ * Sends bytes. Returns the first `countMin` bytes of the response, or all of it if the node closes
+ * the connection.
+ */
 async function responseTo(
   port: number,
   request: Uint8Array,
@@ -45,8 +48,8 @@ function assertKafkaResponse(answer: Uint8Array): void {
 }
 
 /**
- * Runs clients that produce continuously until `stop` is called. Some requests may fail, because this load causes
- * failovers on a slow host.
+ * Runs clients that produce continuously until `stop` is called. Some requests may fail, because
+ * this load causes failovers on a slow host.
  */
 async function keepBusy(port: number): Promise<{ stop: () => Promise<void> }> {
   let isStopping = false;

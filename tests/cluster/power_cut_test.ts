@@ -1,6 +1,7 @@
 /**
- * Simulates power failures on a real file system under load. Half of the time the disk is also full or fails writes. No
- * acknowledged write may be lost. With `WALRUS_TEST_EFFORT=20` the test runs a hundred power failures.
+ * Simulates power failures on a real file system under load. Half of the time the disk is also full
+ * or fails writes. No acknowledged write may be lost. With `WALRUS_TEST_EFFORT=20` the test runs a
+ * hundred power failures.
  */
 
 // deno-lint-ignore-file no-console -- the numbers are a result of the test
@@ -45,7 +46,8 @@ class Machine {
       await delay(somewhat(LOAD_MS_MAX));
       if (fault === "refuses") await this.#refuse();
       if (fault === "full") await this.#fill();
-      // While ext4 shuts down, an in-flight sync may succeed without writing. A real outage acknowledges nothing.
+      // While ext4 shuts down, an in-flight sync may succeed without writing. A real outage
+      // acknowledges nothing.
       await this.#writer.freeze();
       this.#volume.cutPower();
       this.counts.cuts++;
@@ -80,7 +82,8 @@ class Machine {
     if (!isFailed) this.#events.push("unnoticed");
     else this.counts.failedStores++;
     if (isTails()) return;
-    // The disk recovers. The process runs briefly and then restarts, with all its writes still in the page cache.
+    // The disk recovers. The process runs briefly and then restarts, with all its writes still in
+    // the page cache.
     await this.#volume.acceptNewBlocks();
     await delay(somewhat(LOAD_MS_MAX));
     if (!isFailed) return;

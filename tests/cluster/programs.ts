@@ -1,5 +1,6 @@
 /**
- * Runs Kafka clients as child processes. `tests/conformance/kafka/install.sh python java` installs them.
+ * Runs Kafka clients as child processes. `tests/conformance/kafka/install.sh python java` installs
+ * them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Checks the metrics, the alerts and the dashboard with a real Prometheus that scrapes a real cluster.
+ * Checks the metrics, the alerts and the dashboard with a real Prometheus that scrapes a real
+ * cluster.
  *
  * @module
  */

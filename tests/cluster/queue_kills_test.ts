@@ -1,6 +1,6 @@
 /**
- * Fifty workers acquire jobs over HTTP. They fail, crash, hang and acknowledge late, while nodes are killed or
- * gracefully restarted. With `WALRUS_TEST_EFFORT=30` the test runs for ten minutes.
+ * Fifty workers acquire jobs over HTTP. They fail, crash, hang and acknowledge late, while nodes
+ * are killed or gracefully restarted. With `WALRUS_TEST_EFFORT=30` the test runs for ten minutes.
  *
  * @module
  */
@@ -18,9 +18,14 @@ const PARTITIONS = ["mails", "mails/1", "mails/2"];
 const WORKERS = 50;
 const LEASE_MS = 3000;
 const TAKE = `POST ${PATH}/acquire?limit=8&waitMs=1000` as const;
-/** Margin by which a late acknowledgement misses its lease, so that small clock skew doesn't matter. */
+/**
+ * Margin by which a late acknowledgement misses its lease, so that small clock skew doesn't matter.
+ */
 const LATE_MS = 500;
-/** Jobs per partition before each fault. One partition also gets enough delayed jobs to require delay lists. */
+/**
+ * Jobs per partition before each fault. One partition also gets enough delayed jobs to require
+ * delay lists.
+ */
 const FEED = { jobs: 80, delayed: 400, delayMsMax: 8000 };
 /** One in this many jobs fails on every delivery attempt until it is redriven. */
 const POISON_EVERY = 40;
@@ -29,7 +34,10 @@ const BETWEEN_FAULTS = 30;
 /** One in this many faults is a graceful restart, which must not lease a job to a second worker. */
 const GRACEFUL_EVERY = 4;
 const DOWN_MS_MAX = 3000;
-/** A leader that stalls on a busy host also counts as failed. It logs this line when it resumes, within `msMax`. */
+/**
+ * A leader that stalls on a busy host also counts as failed. It logs this line when it resumes,
+ * within `msMax`.
+ */
 const STALLED = { line: "other nodes considered this node down", msMax: 10_000 };
 /** Causes constant rollovers: segments are small, and a restarted node soon regains leadership. */
 const ENVIRONMENT = {

@@ -1,5 +1,6 @@
 /**
- * `walrus serve` with bucket garbage collection every few seconds instead of daily. The interval has no setting.
+ * `walrus serve` with bucket garbage collection every few seconds instead of daily. The interval
+ * has no setting.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * A text protocol client that is written only from the protocol reference. It shares no code with `client/` or
- * `server/`, so that tests detect bugs that both have in common.
+ * A text protocol client that is written only from the protocol reference. It shares no code with
+ * `client/` or `server/`, so that tests detect bugs that both have in common.
  *
  * @module
  */
@@ -38,7 +38,10 @@ export class RawClient {
     return this.sendBytes(frame(request));
   }
 
-  /** Returns the next response as bytes, or `null` if the connection has closed. @throws {Error} on a timeout. */
+  /**
+   * Returns the next response as bytes, or `null` if the connection has closed.
+   * @throws {Error} on a timeout.
+   */
   async receiveBytes(timeoutMs: number = RESPONSE_TIMEOUT_MS): Promise<Uint8Array | null> {
     const head = await this.#take(LENGTH_BYTES, timeoutMs);
     if (head === null) return null;
@@ -78,7 +81,10 @@ export class RawClient {
     return this.#buffer.slice(this.#start - count, this.#start);
   }
 
-  /** Ensures capacity for the next read. The buffer grows by doubling, because a response can have 16 MiB. */
+  /**
+   * Ensures capacity for the next read. The buffer grows by doubling, because a response can have
+   * 16 MiB.
+   */
   #freeCapacity(): void {
     if (this.#buffer.length - this.#end >= READ_BYTES) return;
     const held = this.#buffer.subarray(this.#start, this.#end);
@@ -135,10 +141,11 @@ const ERRORS_TIMEOUT_MS = 30_000;
 const RETRY_PAUSE_MS = 100;
 
 /**
- * Consumes a topic from its shared cursor to the end, round-robin across the nodes. Errors are retried for a limited
- * time, because a node may not have a leader yet.
+ * Consumes a topic from its shared cursor to the end, round-robin across the nodes. Errors are
+ * retried for a limited time, because a node may not have a leader yet.
  *
- * @param onLostResponse Called if a response was lost. The messages that it consumed are missing from the result.
+ * @param onLostResponse Called if a response was lost. The messages that it consumed are missing
+ * from the result.
  */
 export async function drainTopic(
   topic: string,

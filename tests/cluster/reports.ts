@@ -39,7 +39,10 @@ export async function stateOf(port: number, topic: string): Promise<StateRespons
   return JSON.parse(await requestOnce(port, `STATE ${topic}`));
 }
 
-/** Sends an HTTP API request, such as `DELETE /v1/nodes/3`. @throws {Error} with the node's error message. */
+/**
+ * Sends an HTTP API request, such as `DELETE /v1/nodes/3`.
+ * @throws {Error} with the node's error message.
+ */
 export async function requestHttp<T>(port: number, request: string): Promise<T> {
   const [method, path] = request.split(" ") as [string, string];
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method });

@@ -1,7 +1,7 @@
 /**
- * Three nodes under load lose all their disks, and one command restores them. The backup runs every second. If
- * `WALRUS_TEST_EFFORT` is 10 or more, it runs at the default interval of one minute, and the test asserts a recovery
- * point objective of two minutes.
+ * Three nodes under load lose all their disks, and one command restores them. The backup runs every
+ * second. If `WALRUS_TEST_EFFORT` is 10 or more, it runs at the default interval of one minute, and
+ * the test asserts a recovery point objective of two minutes.
  *
  * @module
  */
@@ -49,7 +49,9 @@ const ENVIRONMENT = {
 
 const textOf = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(bytes);
 
-/** Derives a message from its partition and offset. Some are large enough to need their own object. */
+/**
+ * Derives a message from its partition and offset. Some are large enough to need their own object.
+ */
 function messageAt(partition: string, offset: number): NewMessage {
   const value = `${partition} ${offset} `.repeat(offset % 500 === 7 ? 100_000 : 1 + offset % 9);
   const headers = [{ name: "trace", value: `${offset}` }];
@@ -175,7 +177,8 @@ async function loseAndRestore(
       await step("--topic --as restores a deleted topic into the running cluster", async () => {
         await old.commit("mistake", 2, { group: "billing" });
         beforeMistake = ["--at", new Date(await nextRestorePoint()).toISOString()];
-        // S3 timestamps have a resolution of one second, so a restore point's time may be slightly in the future.
+        // S3 timestamps have a resolution of one second, so a restore point's time may be slightly
+        // in the future.
         await pause(1000);
         await old.http("DELETE /v1/topics/mistake");
         await nextRestorePoint();

@@ -45,13 +45,19 @@ async function putBack(copy: string, dataDir: string): Promise<void> {
   await copyDirectory(copy, dataDir);
 }
 
-/** Returns a Raft follower. Stopping it leaves the leader in place, along with its record of the follower's state. */
+/**
+ * Returns a Raft follower. Stopping it leaves the leader in place, along with its record of the
+ * follower's state.
+ */
 async function followerOf({ nodes, clientPorts }: RunningCluster): Promise<LocalNode> {
   const { current_leader: leader } = await metricsOf(clientPorts[0]!);
   return nodes.find(({ options }) => options.nodeId !== leader && options.nodeId !== 1)!;
 }
 
-/** Checks that the node exits with a clear error at every start, and that the other nodes stay available. */
+/**
+ * Checks that the node exits with a clear error at every start, and that the other nodes stay
+ * available.
+ */
 async function assertRejected(
   running: RunningCluster,
   { node, why, history }: { node: LocalNode; why: RegExp; history: History },

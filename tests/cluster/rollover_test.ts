@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import { drainTopic, RawClient, requestOnce, withCluster } from "./mod.ts";
 
-/** Requests in flight per client. With many more, the last request would wait for all rollovers and time out. */
+/**
+ * Requests in flight per client. With many more, the last request would wait for all rollovers and
+ * time out.
+ */
 const IN_FLIGHT = 10;
 
 Deno.test("Every node accepts writes during constant rollovers", async () => {

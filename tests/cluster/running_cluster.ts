@@ -20,16 +20,24 @@ import { skippable } from "../helpers/world/mod.ts";
 export const READY_TIMEOUT_MS = 120_000;
 /** Timeout of a graceful shutdown. After it, the node is killed. */
 export const STOP_TIMEOUT_MS = 60_000;
-/** If this variable is 1, the data directory of a failed test is retained, and its path is printed. */
+/**
+ * If this variable is 1, the data directory of a failed test is retained, and its path is printed.
+ */
 const KEEP_VARIABLE = "WALRUS_TEST_KEEP";
-/** Maximum number of log lines per node to print on failure. They must suffice for failures that don't reproduce. */
+/**
+ * Maximum number of log lines per node to print on failure. They must suffice for failures that
+ * don't reproduce.
+ */
 const LOG_LINES_SHOWN_MAX = 150;
 
-/** Nodes in tests have this by default, so that a stall of a busy host causes no failover. A killed node still does. */
+/**
+ * Nodes in tests have this by default, so that a stall of a busy host causes no failover. A killed
+ * node still does.
+ */
 export const LONG_FAILURE_TIMEOUT = { WALRUS_FAILURE_TIMEOUT_MS: `${FAILURE_TIMEOUT_MS_MAX}` };
 /**
- * The product's default, for tests with faults that only a timeout detects. Any stall may then cause a failover, so such
- * a test asserts only safety: nothing is lost, duplicated or reordered.
+ * The product's default, for tests with faults that only a timeout detects. Any stall may then
+ * cause a failover, so such a test asserts only safety: nothing is lost, duplicated or reordered.
  */
 export const SHORT_FAILURE_TIMEOUT = { WALRUS_FAILURE_TIMEOUT_MS: `${FAILURE_TIMEOUT_MS_DEFAULT}` };
 
@@ -60,7 +68,10 @@ interface ClusterOptions {
   access?: Access;
 }
 
-/** Starts nodes (three by default, on the loopback interface), runs a test, and always stops the nodes. */
+/**
+ * Starts nodes (three by default, on the loopback interface), runs a test, and always stops the
+ * nodes.
+ */
 export async function withCluster(
   environment: Record<string, string>,
   test: (running: RunningCluster) => Promise<void>,
@@ -139,7 +150,9 @@ function show(nodeId: number, lines: readonly string[]): void {
   Deno.stderr.writeSync(new TextEncoder().encode(text));
 }
 
-/** Returns the state and kernel wait channel of each thread of a process, to diagnose a hung node. */
+/**
+ * Returns the state and kernel wait channel of each thread of a process, to diagnose a hung node.
+ */
 function threadsOf(pid: number | null): string[] {
   if (pid === null) return ["its process has ended"];
   try {
@@ -160,7 +173,10 @@ async function restartAll(cluster: LocalCluster): Promise<void> {
   }
 }
 
-/** Returns a function that runs test steps on one cluster. The first failure ends the test and prints the logs. */
+/**
+ * Returns a function that runs test steps on one cluster. The first failure ends the test and
+ * prints the logs.
+ */
 export function stepsOf(
   t: Deno.TestContext,
 ): (name: string, run: () => Promise<void>) => Promise<void> {
@@ -176,8 +192,8 @@ export async function killAll(nodes: readonly LocalNode[]): Promise<void> {
 }
 
 /**
- * Returns the memory usage of a node's process in MiB: resident (`VmRSS`), or allocated (`VmData`), which includes
- * untouched buffers.
+ * Returns the memory usage of a node's process in MiB: resident (`VmRSS`), or allocated (`VmData`),
+ * which includes untouched buffers.
  */
 export async function memoryMiB(node: LocalNode, kind: "VmRSS" | "VmData"): Promise<number> {
   const status = await Deno.readTextFile(`/proc/${node.pid}/status`);
@@ -187,8 +203,9 @@ export async function memoryMiB(node: LocalNode, kind: "VmRSS" | "VmData"): Prom
 }
 
 /**
- * Registers a test for each storage backend. If io_uring is unavailable, its test is skipped with the reason in the
- * name, and CI decides whether that reason is acceptable. `whyNot` is a reason to skip all backends, or `null`.
+ * Registers a test for each storage backend. If io_uring is unavailable, its test is skipped with
+ * the reason in the name, and CI decides whether that reason is acceptable. `whyNot` is a reason to
+ * skip all backends, or `null`.
  */
 export async function testOnBackends(
   name: string,

@@ -21,11 +21,14 @@ import {
 /** Enough topics for the cost of their segments to exceed the noise in the heap size. */
 const TOPICS = ["storm", "gale", "squall"];
 const ENTRIES = 10;
-/** Segments per topic before the first measurement. The total exceeds 1,024, so that the metadata has a snapshot. */
+/**
+ * Segments per topic before the first measurement. The total exceeds 1,024, so that the metadata
+ * has a snapshot.
+ */
 const FIRST = 350;
 /**
- * Additional segments per topic. Heaps with the same content differ by half a megabyte because of JIT compilation.
- * Spread over this many segments, that noise is negligible.
+ * Additional segments per topic. Heaps with the same content differ by half a megabyte because of
+ * JIT compilation. Spread over this many segments, that noise is negligible.
  */
 const ROLLOVERS = 1050;
 const STEP = 50;
@@ -38,7 +41,10 @@ const IS_EXECUTABLE = Boolean(Deno.env.get("WALRUS_EXECUTABLE"));
 
 const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0);
 
-/** Returns the segment count of each topic. `STATE` responses would be large enough to slow down the load. */
+/**
+ * Returns the segment count of each topic. `STATE` responses would be large enough to slow down the
+ * load.
+ */
 async function segmentsOf({ clientPorts }: RunningCluster): Promise<number[]> {
   const { topics } = await requestHttp<TopicPage>(clientPorts[0]!, "GET /v1/topics");
   return topics.map(({ segmentCount }) => segmentCount);
@@ -56,7 +62,10 @@ async function fill(running: RunningCluster, history: History, segments: number)
   await load.stop();
 }
 
-/** Waits for the steady state. Otherwise the number of replicas that are still warm depends on the machine's speed. */
+/**
+ * Waits for the steady state. Otherwise the number of replicas that are still warm depends on the
+ * machine's speed.
+ */
 async function untilCold({ clientPorts }: RunningCluster): Promise<void> {
   for (const port of clientPorts) {
     await until("sealed replicas are cold", async () => {

@@ -1,4 +1,7 @@
-/** Runs one table of certificate chains against every outgoing path. An impostor must not receive a single byte. */
+/**
+ * Runs one table of certificate chains against every outgoing path. An impostor must not receive a
+ * single byte.
+ */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

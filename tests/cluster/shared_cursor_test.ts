@@ -80,7 +80,10 @@ const WRITER_DEPTH = 8;
 const CONSUMER_DEPTH = 8;
 const ACKNOWLEDGED = 8000;
 
-/** Consumes a topic until `isDone()` returns true and the topic is drained. Returns the messages in order. */
+/**
+ * Consumes a topic until `isDone()` returns true and the topic is drained. Returns the messages in
+ * order.
+ */
 async function consume(
   options: { port: number; topic: string; isDone: () => boolean },
 ): Promise<string[]> {

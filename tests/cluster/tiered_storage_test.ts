@@ -1,6 +1,6 @@
 /**
- * Tests tiered storage with real processes and a real client. Segments are offloaded, read from the bucket before and
- * after a restore, and rehydrated.
+ * Tests tiered storage with real processes and a real client. Segments are offloaded, read from the
+ * bucket before and after a restore, and rehydrated.
  *
  * @module
  */

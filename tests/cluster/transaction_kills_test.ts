@@ -1,8 +1,9 @@
 /**
- * Copiers run consume-transform-produce transactions and abort some of them, while nodes and copiers are killed, the
- * network is partitioned, and disks hang. librdkafka uses the old transaction protocol, Java the new one, and the
- * TypeScript client HTTP. After one of the faults all disks are lost, and the cluster is restored from its backup while
- * the copiers keep running. With `WALRUS_TEST_EFFORT=20` the test runs for ten minutes.
+ * Copiers run consume-transform-produce transactions and abort some of them, while nodes and
+ * copiers are killed, the network is partitioned, and disks hang. librdkafka uses the old
+ * transaction protocol, Java the new one, and the TypeScript client HTTP. After one of the faults
+ * all disks are lost, and the cluster is restored from its backup while the copiers keep running.
+ * With `WALRUS_TEST_EFFORT=20` the test runs for ten minutes.
  *
  * @module
  */
@@ -45,13 +46,18 @@ const INPUT_PARTITIONS = 4;
 const OUTPUTS = { kafka: ["left", "right"], http: ["up", "down"] } as const;
 const OUTPUT_PARTITIONS = 2;
 const TIMEOUT_MS = 10_000;
-/** After the last fault, the last stable offset must advance within the transaction timeout plus this time. */
+/**
+ * After the last fault, the last stable offset must advance within the transaction timeout plus
+ * this time.
+ */
 const GRACE_MS = 20_000;
 /** The produce rate of each input partition. */
 const FEED = { messages: 5, everyMs: 100 };
 /** Number of messages to copy between two faults. */
 const BETWEEN_FAULTS = 200;
-/** Maximum duration of every other fault, so that it ends while the cluster is still reacting to it. */
+/**
+ * Maximum duration of every other fault, so that it ends while the cluster is still reacting to it.
+ */
 const SHORT_FAULT_MS = 3000;
 /** Maximum duration of the backup's offset survey, even on a slow host with faults. */
 const ROUND_MS_MAX = 30_000;
@@ -126,7 +132,10 @@ class Clients {
     );
   }
 
-  /** Handles the loss of the cluster. The last commits are lost, including some copies that consumers have read. */
+  /**
+   * Handles the loss of the cluster. The last commits are lost, including some copies that
+   * consumers have read.
+   */
   async onLoss(): Promise<void> {
     this.#reading.abort();
     await this.#reader.kill("SIGKILL");
@@ -160,7 +169,10 @@ class Clients {
     await client.close();
   }
 
-  /** Produces input. Messages are identified by partition and offset, so failed appends don't matter. */
+  /**
+   * Produces input. Messages are identified by partition and offset, so failed appends don't
+   * matter.
+   */
   async #feed(client: WalrusClient): Promise<void> {
     const messages = Array.from({ length: FEED.messages }, () => "original");
     await Promise.all(Array.from({ length: INPUT_PARTITIONS }, async (_, partition) => {
@@ -226,7 +238,10 @@ class Clients {
     await [...this.#copiers.values()][round % this.#copiers.size]!.kill("SIGKILL");
   }
 
-  /** Leaves a transaction open in all output partitions of the Kafka clients. Only its timeout aborts it. */
+  /**
+   * Leaves a transaction open in all output partitions of the Kafka clients. Only its timeout
+   * aborts it.
+   */
   async abandon(): Promise<void> {
     await until("a transaction is abandoned", async () => {
       let isDone = false;
@@ -236,7 +251,9 @@ class Clients {
     });
   }
 
-  /** Waits until each consumer has read `goalOf(count)` copies, where `count` is its current number. */
+  /**
+   * Waits until each consumer has read `goalOf(count)` copies, where `count` is its current number.
+   */
   async untilSeen(goalOf: (count: number) => number, when: string): Promise<void> {
     const readers = Object.entries(this.seen);
     const goals = readers.map(([, { count }]) => goalOf(count));
@@ -334,7 +351,10 @@ async function restoreAll(running: RunningCluster, clients: Clients): Promise<vo
   await clients.untilCommitted("after the restore");
 }
 
-/** Abandons a transaction and kills a majority. Returns how long the consumers were blocked afterwards. */
+/**
+ * Abandons a transaction and kills a majority. Returns how long the consumers were blocked
+ * afterwards.
+ */
 async function lastFault(running: RunningCluster, clients: Clients): Promise<number> {
   await clients.abandon();
   const coordinator = await victimOf(0, running);

@@ -26,7 +26,10 @@ function numbered(from: number, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `entry-${from + i}`);
 }
 
-/** Waits until no node has more than `segments` replicas. Only the leader has a replica of an empty open segment. */
+/**
+ * Waits until no node has more than `segments` replicas. Only the leader has a replica of an empty
+ * open segment.
+ */
 async function untilHeld(ports: readonly number[], segments: number): Promise<void> {
   await until(`no node holds more than ${segments} segments`, async () => {
     const held = await Promise.all(

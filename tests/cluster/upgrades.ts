@@ -48,7 +48,10 @@ export interface UpgradedCluster extends RunningCluster {
   readonly bucket: DirectoryStore;
 }
 
-/** Runs a test on a cluster of the source tree `root`. Segments are small, and the backup runs every second. */
+/**
+ * Runs a test on a cluster of the source tree `root`. Segments are small, and the backup runs every
+ * second.
+ */
 export function withClusterOf(
   root: string,
   test: (running: UpgradedCluster) => Promise<void>,
@@ -72,7 +75,10 @@ export async function install(node: LocalNode, root: string): Promise<void> {
   node.options.script = `${root}/main.ts`;
 }
 
-/** UP4, UP5. Asserts that the working tree refuses the node's directory, and changes none of its files. */
+/**
+ * UP4, UP5. Asserts that the working tree refuses the node's directory, and changes none of its
+ * files.
+ */
 export async function assertRefused(
   { logOf }: RunningCluster,
   node: LocalNode,
@@ -91,7 +97,9 @@ export async function assertRefused(
   assert.deepEqual(digests(), before);
 }
 
-/** Waits for a complete restore point that started after this call, and returns its time for `--at`. */
+/**
+ * Waits for a complete restore point that started after this call, and returns its time for `--at`.
+ */
 export async function nextRestorePoint({ bucket: store }: UpgradedCluster): Promise<string> {
   const afterMs = Date.now();
   let timeMs = 0;
@@ -109,13 +117,17 @@ export async function nextRestorePoint({ bucket: store }: UpgradedCluster): Prom
 export interface UpgradeLoad {
   /** The acknowledged messages of the topic `input`, in order. */
   readonly inputs: readonly string[];
-  /** Restarts nodes one by one with a source tree. Each kind of client must make progress after each node. */
+  /**
+   * Restarts nodes one by one with a source tree. Each kind of client must make progress after each
+   * node.
+   */
   roll(root: string, nodes?: readonly LocalNode[]): Promise<void>;
 }
 
 /**
- * Runs `work` while clients use the cluster. librdkafka copies the topic `input` in transactions, and a queue worker
- * accepts its messages. Asserts that no client sees an error, and that each message is processed exactly once.
+ * Runs `work` while clients use the cluster. librdkafka copies the topic `input` in transactions,
+ * and a queue worker accepts its messages. Asserts that no client sees an error, and that each
+ * message is processed exactly once.
  *
  * `clientRoot` is the source tree of the TypeScript client. Applications are upgraded last.
  */
@@ -173,7 +185,9 @@ export async function underLoad(
   await assertNothingLost(clientPorts, history, ["text"]);
 }
 
-/** The value of each message is its partition and offset, which is how `copier.py` identifies it. */
+/**
+ * The value of each message is its partition and offset, which is how `copier.py` identifies it.
+ */
 async function feed(
   client: WalrusClient,
   { inputs, signal }: { inputs: string[]; signal: AbortSignal },

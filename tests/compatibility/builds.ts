@@ -23,7 +23,10 @@ const EXPORTED = `${BUILDS}/${LAST_RELEASE.commit}`;
 /** In a CI container, another user owns the checkout. */
 const GIT = ["git", "-c", `safe.directory=${WORKING_TREE}`];
 
-/** Returns a skip reason if the last release is unavailable, or else `null`. The gate fails a test that skips with it. */
+/**
+ * Returns a skip reason if the last release is unavailable, or else `null`. The gate fails a test
+ * that skips with it.
+ */
 export function whyNoLastRelease(): string | null {
   if (Deno.env.get(PATH_VARIABLE) || existsSync(EXPORTED)) return null;
   try {

@@ -16,7 +16,10 @@ const advice =
   'Every build must read the data of every release. Keep the old decoder: see "Change a format" in ' +
   "docs/internals/upgrades.md.";
 
-/** Returns the checks of a cluster by name. `expired_test.ts` covers the start of a version that no longer runs. */
+/**
+ * Returns the checks of a cluster by name. `expired_test.ts` covers the start of a version that no
+ * longer runs.
+ */
 function checksOf(
   frozen: FrozenCluster,
   { isRunnable }: { isRunnable: boolean },

@@ -5,8 +5,8 @@
  */
 
 /**
- * The current names of codecs and of fields of binary formats, by their names in a release. These names are not
- * encoded, so they may change.
+ * The current names of codecs and of fields of binary formats, by their names in a release. These
+ * names are not encoded, so they may change.
  */
 export const RENAMED: Readonly<Record<string, string>> = {
   "server/metadata/snapshot.ts PROMOTED_ACLS": "server/metadata/snapshot.ts TRACKED_ACLS",
@@ -21,7 +21,10 @@ export function plainOf(value: unknown): unknown {
   }));
 }
 
-/** Lists the differences between JSON values. A current object may have more fields, but an array no more items. */
+/**
+ * Lists the differences between JSON values. A current object may have more fields, but an array no
+ * more items.
+ */
 export function differences(
   path: string,
   { current, frozen }: { frozen: unknown; current: unknown },

@@ -1,6 +1,6 @@
 /**
- * `deno task release:freeze [--overwrite]` writes the test data of the version in `deno.json`. A prerelease uses the
- * folder of its final version.
+ * `deno task release:freeze [--overwrite]` writes the test data of the version in `deno.json`. A
+ * prerelease uses the folder of its final version.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * The next build: edits that turn the working tree into a release with a newer format. It lets tests run the working
- * tree as the _older_ side of an upgrade, which can't be fixed once it is released.
+ * The next build: edits that turn the working tree into a release with a newer format. It lets
+ * tests run the working tree as the _older_ side of an upgrade, which can't be fixed once it is
+ * released.
  *
- * Its feature is a cluster label. `PUT /v1/cluster/label` commits a new command, and snapshots store the label.
- * `tests/sim/planted/edits_test.ts` fails if an edit no longer applies.
+ * Its feature is a cluster label. `PUT /v1/cluster/label` commits a new command, and snapshots
+ * store the label. `tests/sim/planted/edits_test.ts` fails if an edit no longer applies.
  *
  * @module
  */
@@ -19,7 +20,10 @@ export const NEXT_SETTING = "next.build.enable";
 /** The calls that the next build adds to the broker. */
 export interface NextBroker {
   labelCluster(label: string): Promise<void>;
-  /** Reads the label of a node, with a new RPC method if it is another one. `GET /v1/nodes/{id}/label` calls it. */
+  /**
+   * Reads the label of a node, with a new RPC method if it is another one.
+   * `GET /v1/nodes/{id}/label` calls it.
+   */
   labelAt(node: number): Promise<string>;
 }
 

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { publicNames } from "./public_names.ts";
 import { frozenVersions, readFrozen, requireCompatible } from "./releases.ts";
 
-/** Names of the last release that this one removes, after the notice that `docs/reference/compatibility.md` requires. */
+/**
+ * Names of the last release that this one removes, after the notice that
+ * `docs/reference/compatibility.md` requires.
+ */
 const REMOVED: readonly string[] = ["messages", "messages/live"].flatMap((path) =>
   ["filter", "filter: string"].map((name) => `http GET /v1/topics/{topic}/${path} query ${name}`)
 );

@@ -44,7 +44,10 @@ export function readFrozen<Part extends keyof FrozenRelease>(
   return readFile(version, `${part}.json.gz`);
 }
 
-/** Returns the clusters of a release. A file `cluster_<name>` adds what the release's first freeze lacked. */
+/**
+ * Returns the clusters of a release. A file `cluster_<name>` adds what the release's first freeze
+ * lacked.
+ */
 export function frozenClusters(version: string): { part: string; frozen: FrozenCluster }[] {
   const files = [...Deno.readDirSync(folderOf(version))].map(({ name }) => name).sort();
   return files.filter((file) => file.startsWith("cluster")).map((file) => ({

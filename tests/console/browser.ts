@@ -12,7 +12,10 @@ import { type Browser, chromium, type Page } from "../tools/playwright.ts";
 
 /** Executable names of Chromium on different systems. */
 const NAMES = ["chromium", "chromium-browser", "google-chrome"] as const;
-/** Timeout for any action in the console. Some test hosts are busy and eight times slower than others. */
+/**
+ * Timeout for any action in the console. Some test hosts are busy and eight times slower than
+ * others.
+ */
 const WAIT_TIMEOUT_MS = 120_000;
 
 /** A running browser. */
@@ -88,8 +91,9 @@ export async function faultsOf(page: Page): Promise<string[]> {
 }
 
 /**
- * Asserts that the view is accessible and fits the window, on a dark phone and on a light desktop. With a directory as
- * the test's argument, it saves both screenshots there: `deno test -A FILE -- DIRECTORY`.
+ * Asserts that the view is accessible and fits the window, on a dark phone and on a light desktop.
+ * With a directory as the test's argument, it saves both screenshots there:
+ * `deno test -A FILE -- DIRECTORY`.
  */
 export async function assertUsable(page: Page, name: string): Promise<void> {
   for (const [width, colorScheme] of [[390, "dark"], [1280, "light"]] as const) {

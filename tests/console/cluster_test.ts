@@ -1,5 +1,6 @@
 /**
- * Diagnoses incidents from the web console alone, on three nodes in three zones. Node 3 has a small disk.
+ * Diagnoses incidents from the web console alone, on three nodes in three zones. Node 3 has a small
+ * disk.
  */
 
 import assert from "node:assert/strict";
@@ -135,7 +136,10 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   },
 };
 
-/** Visits the pages that can change something, and returns the labels of each page's buttons that do. */
+/**
+ * Visits the pages that can change something, and returns the labels of each page's buttons that
+ * do.
+ */
 async function actionsOf(page: Page): Promise<string[][]> {
   const name =
     /^(New (topic|queue)|Send|Resend|Trim|Delete|Save|Use default|Reset|Purge|Seek|Redrive|Release|Settings)/;

@@ -207,7 +207,8 @@ async function useConsole(
     await connected;
     await row("last").waitFor();
     await page.getByText(/20[1-9] messages shown/).waitFor();
-    // After the tab was hidden for a long time, the stream restarts, even if the network is still down.
+    // After the tab was hidden for a long time, the stream restarts, even if the network is still
+    // down.
     await hide(true);
     await page.evaluate(() => {
       const { now } = Date;

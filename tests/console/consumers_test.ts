@@ -1,5 +1,6 @@
 /**
- * Tests how the web console explains lag and manages queues, on three nodes with librdkafka consumers.
+ * Tests how the web console explains lag and manages queues, on three nodes with librdkafka
+ * consumers.
  */
 
 import assert from "node:assert/strict";

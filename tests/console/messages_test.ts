@@ -1,7 +1,8 @@
 /// <reference lib="dom" />
 
 /**
- * Finds, shares, downloads and sends messages in the web console, with a real browser and a real cluster.
+ * Finds, shares, downloads and sends messages in the web console, with a real browser and a real
+ * cluster.
  */
 
 import assert from "node:assert/strict";

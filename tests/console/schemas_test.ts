@@ -1,6 +1,6 @@
 /**
- * Tests schemas with a real Karapace, Confluent's Python serializers, curl and a browser. Set `KARAPACE_PYTHON` to a
- * Python with Karapace.
+ * Tests schemas with a real Karapace, Confluent's Python serializers, curl and a browser. Set
+ * `KARAPACE_PYTHON` to a Python with Karapace.
  */
 
 import assert from "node:assert/strict";

@@ -1,6 +1,6 @@
 /**
- * Tests single sign-on with a real provider and browser. nginx serves the console below a path, and sends the start of
- * the sign-on, its callback, and all other requests to three different nodes.
+ * Tests single sign-on with a real provider and browser. nginx serves the console below a path, and
+ * sends the start of the sign-on, its callback, and all other requests to three different nodes.
  */
 
 import assert from "node:assert/strict";

@@ -1,5 +1,6 @@
 /**
- * The requests that the workload and the probes share. Each makes one attempt, and throws if that fails.
+ * The requests that the workload and the probes share. Each makes one attempt, and throws if that
+ * fails.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * One case of the sweep on three nodes. One node is down while the others acknowledge messages. Those two then stop,
- * one of them is damaged, and all three start one by one. Nothing may be lost, except as docs/concepts/guarantees.md
- * allows. The intact node must then have kept it.
+ * One case of the sweep on three nodes. One node is down while the others acknowledge messages.
+ * Those two then stop, one of them is damaged, and all three start one by one. Nothing may be lost,
+ * except as docs/concepts/guarantees.md allows. The intact node must then have kept it.
  *
  * @module
  */
@@ -27,7 +27,10 @@ import type { SeededRandom } from "../sim/world/mod.ts";
 import { writeDamage } from "./corruptions.ts";
 
 const TOPIC = "orders";
-/** Time in which two nodes start and recover a segment without the third, including the wait for it, in milliseconds. */
+/**
+ * Time in which two nodes start and recover a segment without the third, including the wait for it,
+ * in milliseconds.
+ */
 const RECOVERY_MS = 15_000;
 
 /** Runs a case, and describes its faults in `notes`. Returns what happened to the damaged node. */

@@ -1,7 +1,8 @@
 /**
- * The damage sweep: single corruptions of a one-node cluster that uses every feature. A case must end unharmed, or work
- * again after the commands that Walrus printed. It fails on wrong data, an unannounced loss or a stuck client.
- * With `--cluster`, each case damages one of three nodes instead (`cluster_trial.ts`).
+ * The damage sweep: single corruptions of a one-node cluster that uses every feature. A case must
+ * end unharmed, or work again after the commands that Walrus printed. It fails on wrong data, an
+ * unannounced loss or a stuck client. With `--cluster`, each case damages one of three nodes
+ * instead (`cluster_trial.ts`).
  *
  * | flag | default | meaning |
  * | ---- | ------- | ------- |
@@ -11,7 +12,8 @@
  * | `--jobs` | 3 | the number of concurrent cases |
  * | `--folder` | temporary | keeps the templates, and the files and transcripts of failed cases |
  *
- * Real nodes never write the same bytes twice, so an exact replay needs the same `--folder`, within a day.
+ * Real nodes never write the same bytes twice, so an exact replay needs the same `--folder`, within
+ * a day.
  *
  * @module
  */

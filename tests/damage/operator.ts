@@ -1,5 +1,6 @@
 /**
- * An operator who runs only the commands that Walrus prints, and remembers the losses that it announces.
+ * An operator who runs only the commands that Walrus prints, and remembers the losses that it
+ * announces.
  *
  * @module
  */
@@ -21,7 +22,10 @@ interface AnnouncedLoss {
   hidden: (OffsetRange & { producerId: string })[];
 }
 
-/** The commands in the advice of `check` that change something, and need no argument from the operator. */
+/**
+ * The commands in the advice of `check` that change something, and need no argument from the
+ * operator.
+ */
 const REMEDIES = /walrus cli (damage accept|transactions abort \d+|backup new-prefix)/g;
 
 /** Operates one site. */
@@ -85,7 +89,10 @@ export class Operator {
     return /^UNKNOWN some metadata changes/m.test(this.#report);
   }
 
-  /** Runs `check` and its remedies, if it fails. Polls over HTTP to save processes. Returns whether it passed. */
+  /**
+   * Runs `check` and its remedies, if it fails. Polls over HTTP to save processes. Returns whether
+   * it passed.
+   */
   async attend(): Promise<boolean> {
     const { problems } = await this.#site.http<Cluster>("GET /cluster");
     const failures = problems.filter(({ severity }) => severity !== "note");
@@ -102,7 +109,9 @@ export class Operator {
     this.commands.push(command);
   }
 
-  /** Whether a loss in this topic was announced. The state that its log stores may then be older. */
+  /**
+   * Whether a loss in this topic was announced. The state that its log stores may then be older.
+   */
   isDamaged(topic: string): boolean {
     return this.isMetadataUnknown || this.#losses.some((loss) => loss.topic === topic);
   }
@@ -119,7 +128,10 @@ export class Operator {
   }
 }
 
-/** Parses the output of the command itself, because it also accepts damage that is found while it runs. */
+/**
+ * Parses the output of the command itself, because it also accepts damage that is found while it
+ * runs.
+ */
 function parseLosses(text: string): AnnouncedLoss[] {
   const rangeOf = (match: RegExpMatchArray) => ({
     firstOffset: Number(match.groups!.first),

@@ -1,6 +1,6 @@
 /**
- * Uses every feature of a damaged node. Like real clients, the probes retry until they succeed. Each returns a verdict,
- * which runs when all announced losses are known.
+ * Uses every feature of a damaged node. Like real clients, the probes retry until they succeed.
+ * Each returns a verdict, which runs when all announced losses are known.
  *
  * @module
  */
@@ -27,9 +27,15 @@ import { type Contents, DEAD_LETTERS, USER, type Written } from "./template.ts";
 export type Verdict = () => void;
 
 const RETRY_MS = 100;
-/** The value of the message that the probes append to each topic. A reader is finished when it arrives. */
+/**
+ * The value of the message that the probes append to each topic. A reader is finished when it
+ * arrives.
+ */
 const LAST = "last";
-/** INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, TRANSACTION_ABORTABLE. */
+/**
+ * INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED,
+ * TRANSACTION_ABORTABLE.
+ */
 const FENCED_CODES = [47, 48, 49, 90, 120];
 /** OUT_OF_ORDER_SEQUENCE_NUMBER and UNKNOWN_PRODUCER_ID. Clients then start a new sequence. */
 const SEQUENCE_CODES = [45, 59];
@@ -202,7 +208,8 @@ export class Probes {
     const values: string[] = [];
     while (!values.includes(LAST)) values.push(...await this.#retry(`consume ${topic}`, next));
     return () => {
-      // A recovery takes the last readable cursor, even if the backup repairs the segment afterwards.
+      // A recovery takes the last readable cursor, even if the backup repairs the segment
+      // afterwards.
       const hasCorruptCursor = topic === "cursor" &&
         this.#site.transcript.some((line) => /found a corrupt frame.*[=/]cursor\b/.test(line));
       const mayRedeliver = hasCorruptCursor || this.#operator.isDamaged(topic);

@@ -1,5 +1,6 @@
 /**
- * One real node with its data directory, an optional directory bucket, and a shell in which `walrus` is defined.
+ * One real node with its data directory, an optional directory bucket, and a shell in which
+ * `walrus` is defined.
  *
  * @module
  */
@@ -83,7 +84,10 @@ export class Site {
     return await use(kafka).finally(() => kafka.close());
   }
 
-  /** Runs a shell script until a command fails. `text` has the standard output, and then the standard error. */
+  /**
+   * Runs a shell script until a command fails. `text` has the standard output, and then the
+   * standard error.
+   */
   async shell(script: string): Promise<{ success: boolean; text: string }> {
     const { args, program } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"));
     const define = `program=("$@"); walrus() { timeout ${

@@ -1,5 +1,6 @@
 /**
- * Builds a template: the files of a stopped node that has used every feature, and a record of what it acknowledged.
+ * Builds a template: the files of a stopped node that has used every feature, and a record of what
+ * it acknowledged.
  *
  * @module
  */
@@ -45,7 +46,10 @@ export const VARIANTS: readonly Variant[] = [
 /** An acknowledged message. */
 export interface Written extends Message {
   producerId?: string;
-  /** Without a state, the message is committed and not consumed yet. The probes commit the `open` messages. */
+  /**
+   * Without a state, the message is committed and not consumed yet. The probes commit the `open`
+   * messages.
+   */
   state?: "aborted" | "open" | "delayed" | "consumed" | "overwritten";
 }
 
@@ -158,7 +162,10 @@ async function createContents(site: Site, { hasBucket }: Variant): Promise<Conte
   };
 }
 
-/** Adds what a node writes only in a segment recovery, or while it has peers: fences and rollback counters. */
+/**
+ * Adds what a node writes only in a segment recovery, or while it has peers: fences and rollback
+ * counters.
+ */
 async function addClusterRecords(folder: string): Promise<void> {
   const disk = await openDisk({ directory: `${folder}/data` });
   const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
@@ -237,7 +244,9 @@ class Workload {
     }
   }
 
-  /** One producer alternates between commits and aborts. Two others start halfway, and stay open. */
+  /**
+   * One producer alternates between commits and aborts. Two others start halfway, and stay open.
+   */
   async #runTransactions(): Promise<void> {
     const { abandoned, alternating, open } = this.contents.producers;
     const topic = "transactional";

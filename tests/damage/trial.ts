@@ -18,7 +18,10 @@ export const OUTCOMES = ["unharmed", "commands", "restore", "directory"] as cons
 const STUCK_MS = 60_000;
 const POLL_MS = 150;
 
-/** Runs a case, and kills the node. @throws if data is wrong, a client is stuck, or a remedy fails. */
+/**
+ * Runs a case, and kills the node.
+ * @throws if data is wrong, a client is stuck, or a remedy fails.
+ */
 export async function runTrial(
   site: Site,
   { contents, prefersDirectory }: { contents: Contents; prefersDirectory: boolean },

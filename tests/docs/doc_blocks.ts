@@ -55,7 +55,10 @@ const NEEDS_DETAIL: ReadonlySet<BlockKind> = new Set([
   "file",
 ]);
 
-/** All blocks, in order. @throws {Error} for an unknown info string, since that block would be ignored. */
+/**
+ * All blocks, in order.
+ * @throws {Error} for an unknown info string, since that block would be ignored.
+ */
 export function blocksOf(markdown: string): DocBlock[] {
   return [...markdown.matchAll(FENCE)].map((match) => {
     const [, indent, info = "", body = ""] = match;

@@ -1,6 +1,6 @@
 /**
- * Runs a document's script in a copy of the repository, with its own loopback interface and processes. So the default
- * ports are free, and all started processes end with the script.
+ * Runs a document's script in a copy of the repository, with its own loopback interface and
+ * processes. So the default ports are free, and all started processes end with the script.
  *
  * @module
  */
@@ -36,7 +36,10 @@ export async function whyNoDocs(): Promise<string | null> {
   return "network namespaces can't be made here";
 }
 
-/** Reads the blocks of these pages, in order. @throws {Error} with the page's path for an unknown info string. */
+/**
+ * Reads the blocks of these pages, in order.
+ * @throws {Error} with the page's path for an unknown info string.
+ */
 export async function blocksOfPages(pages: readonly string[]): Promise<DocBlock[]> {
   const blocks: DocBlock[] = [];
   for (const page of pages) {

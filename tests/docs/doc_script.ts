@@ -1,5 +1,6 @@
 /**
- * Turns a document's blocks into one shell script that does what a reader does who types everything.
+ * Turns a document's blocks into one shell script that does what a reader does who types
+ * everything.
  *
  * @module
  */
@@ -40,7 +41,10 @@ close_terminals() {
 }
 `;
 
-/** Returns the script. It stops at the first command that fails or has another output than the document says. */
+/**
+ * Returns the script. It stops at the first command that fails or has another output than the
+ * document says.
+ */
 export function scriptOf(blocks: readonly DocBlock[]): string {
   let lastRun = -1;
   const parts = blocks.map((block, i) => {
@@ -50,7 +54,10 @@ export function scriptOf(blocks: readonly DocBlock[]): string {
   return [HEAD, ...parts, "block 0 none", ""].join("\n");
 }
 
-/** `--wait` and `--within` end as soon as their condition holds. A document's limits suit people, not a busy test machine. */
+/**
+ * `--wait` and `--within` end as soon as their condition holds. A document's limits suit people,
+ * not a busy test machine.
+ */
 function withLongerWaits(block: DocBlock): DocBlock {
   const text = block.text.replaceAll(/(--wait|--within) \d+s/g, `$1 ${TERMINAL_WAIT_TENTHS / 10}s`);
   return { ...block, text };

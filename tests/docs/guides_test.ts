@@ -14,7 +14,8 @@ async function outputOf(program: string, ...args: string[]): Promise<string | nu
 const found: Record<string, string | null> = {
   curl: await outputOf("curl", "--version"),
   python3: await outputOf("python3", "--version"),
-  // The script has its own home directory. Without this cache, Go would recompile its standard library.
+  // The script has its own home directory. Without this cache, Go would recompile its standard
+  // library.
   go: await outputOf("go", "env", "GOCACHE"),
 };
 const noDocs = await whyNoDocs();

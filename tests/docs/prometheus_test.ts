@@ -1,6 +1,6 @@
 /**
- * Compares what nodes report to Prometheus with what names it: the alert rules, the Grafana dashboard, and
- * the pages in docs/operating/.
+ * Compares what nodes report to Prometheus with what names it: the alert rules, the Grafana
+ * dashboard, and the pages in docs/operating/.
  *
  * @module
  */
@@ -71,7 +71,9 @@ Deno.test("Names of metrics follow Prometheus' conventions", () => {
   }
 });
 
-/** Returns what an expression names but no node reports. `shown`: labels that texts beside it show. */
+/**
+ * Returns what an expression names but no node reports. `shown`: labels that texts beside it show.
+ */
 function unknownIn(expr: string, shown: readonly string[]): string[] {
   const names = expr.match(METRIC) ?? [];
   const unknown = names.filter((name) => !known.has(name));

@@ -1,5 +1,6 @@
 /**
- * Parses the byte examples in docs/reference/text-protocol.md: requests and responses in hexadecimal.
+ * Parses the byte examples in docs/reference/text-protocol.md: requests and responses in
+ * hexadecimal.
  *
  * @module
  */
@@ -25,7 +26,8 @@ const HEX_LINE = /^((?:(?:[0-9a-f]{2}|\.\.)(?: |$))+)(?: |$)/;
 const HEAD_BYTES = 4;
 
 /**
- * All examples of a document, in order. @throws {Error} for incomplete frames, and for a request without a response.
+ * All examples of a document, in order. @throws {Error} for incomplete frames, and for a request
+ * without a response.
  */
 export function byteExamplesOf(markdown: string): ByteExample[] {
   const frames = framesOf(markdown);
@@ -48,7 +50,10 @@ export function byteExamplesOf(markdown: string): ByteExample[] {
 
 function framesOf(markdown: string): Frame[] {
   const frames: Frame[] = [];
-  /** How many bytes the last frame still lacks. Infinity: it ends before the next line without bytes. */
+  /**
+   * How many bytes the last frame still lacks. Infinity: it ends before the next line without
+   * bytes.
+   */
   let missing = 0;
   for (const [i, text] of markdown.split("\n").entries()) {
     const bytes = bytesOf(text, { min: missing > 0 ? 1 : HEAD_BYTES });

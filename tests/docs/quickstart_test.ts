@@ -1,10 +1,11 @@
 /**
- * Runs the examples in `KAFKA_PAGES`, each with a new node. An example is a section that `CLIENTS` lists. The text
- * before a page's first example is the setup, which runs before each one.
+ * Runs the examples in `KAFKA_PAGES`, each with a new node. An example is a section that `CLIENTS`
+ * lists. The text before a page's first example is the setup, which runs before each one.
  *
- * There is no network, so `pip`, `npm` and `go get` use the packages that tests/conformance/kafka/install.sh installed.
- * That script can't install a schema registry. For that guide, set `KARAPACE_PYTHON` to a Python with Karapace and
- * Confluent's Avro client, and `CONFLUENT_LIBS` to a directory with the Java serializers.
+ * There is no network, so `pip`, `npm` and `go get` use the packages that
+ * tests/conformance/kafka/install.sh installed. That script can't install a schema registry. For
+ * that guide, set `KARAPACE_PYTHON` to a Python with Karapace and Confluent's Avro client, and
+ * `CONFLUENT_LIBS` to a directory with the Java serializers.
  *
  * @module
  */
@@ -98,7 +99,9 @@ const CLIENTS: Readonly<Record<string, Client>> = {
   },
 };
 
-/** Returns the variables for Go's caches. The module cache also serves as an offline module proxy. */
+/**
+ * Returns the variables for Go's caches. The module cache also serves as an offline module proxy.
+ */
 async function goEnvironment(): Promise<Record<string, string>> {
   if (whyNotInstalled("go") !== null) return {};
   const names = ["GOMODCACHE", "GOCACHE"];

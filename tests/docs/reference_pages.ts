@@ -1,5 +1,6 @@
 /**
- * Regenerates the pages in `docs/reference/`: `deno task reference`. `tools/reference/` renders the sections.
+ * Regenerates the pages in `docs/reference/`: `deno task reference`. `tools/reference/` renders the
+ * sections.
  *
  * @module
  */
@@ -15,7 +16,10 @@ import { callWithTools } from "../tools/mod.ts";
 const ROOT = new URL("../../", import.meta.url);
 const DIRECTORY = "docs/reference/";
 
-/** Returns the up-to-date text of each stale page, by path. @throws {Error} if no page includes a section. */
+/**
+ * Returns the up-to-date text of each stale page, by path.
+ * @throws {Error} if no page includes a section.
+ */
 export async function stalePages(): Promise<Map<string, string>> {
   const commands = withSubcommands(await programForDocuments())
     .filter((command) => command.name() !== "help")

@@ -1,6 +1,6 @@
 /**
- * Lists the pages whose commands are run by tests. The pages of one session run in one shell, in order. A session
- * starts with the pages that its last page names as prerequisites.
+ * Lists the pages whose commands are run by tests. The pages of one session run in one shell, in
+ * order. A session starts with the pages that its last page names as prerequisites.
  *
  * @module
  */

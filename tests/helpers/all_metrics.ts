@@ -9,7 +9,10 @@ import type { LimitReport, MetricDescription } from "../../server/metrics/mod.ts
 import { DirectoryStore } from "../../world/real/directory_store.ts";
 import { startTestNode } from "./test_node.ts";
 
-/** Starts a node and returns all its metrics and limits, including those that exist only with a bucket or TLS. */
+/**
+ * Starts a node and returns all its metrics and limits, including those that exist only with a
+ * bucket or TLS.
+ */
 export async function allMetrics(): Promise<
   { metrics: MetricDescription[]; limits: readonly LimitReport[] }
 > {

@@ -1,13 +1,16 @@
 /**
- * Type-checked fakes. A test supplies only the members that the code under test uses. If one of them
- * changes its type, the test no longer compiles.
+ * Type-checked fakes. A test supplies only the members that the code under test uses. If one of
+ * them changes its type, the test no longer compiles.
  *
  * Prefer the real object if it is cheap to build.
  *
  * @module
  */
 
-/** `T` with all members optional, including those of nested objects, collections and function results. */
+/**
+ * `T` with all members optional, including those of nested objects, collections and function
+ * results.
+ */
 export type Fake<T> = T extends string | number | bigint | boolean | symbol | null | undefined ? T
   : T extends Uint8Array | Error ? T
   : T extends (...args: infer Args) => infer Result ? (...args: Args) => Fake<Result>

@@ -1,6 +1,6 @@
 /**
- * fast-check with a fixed seed (`world/test_effort.ts`). `deno.json` maps `fast-check` to this file, so no property test
- * can draw a seed of its own.
+ * fast-check with a fixed seed (`world/test_effort.ts`). `deno.json` maps `fast-check` to this
+ * file, so no property test can draw a seed of its own.
  *
  * @module
  */

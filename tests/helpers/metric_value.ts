@@ -7,7 +7,10 @@
 import assert from "node:assert/strict";
 import { MetricRegistry, type Metrics } from "../../server/metrics/mod.ts";
 
-/** Returns the sum of the metric's samples that have these labels. Fails if the metric doesn't exist. */
+/**
+ * Returns the sum of the metric's samples that have these labels. Fails if the metric doesn't
+ * exist.
+ */
 export async function metricValue(
   broker: { metrics: MetricRegistry["collect"] },
   name: string,

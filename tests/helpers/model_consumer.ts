@@ -1,5 +1,6 @@
 /**
- * A model of Kafka's consumer, for tests of the group coordinator. It subscribes to topic `t` in group `g`.
+ * A model of Kafka's consumer, for tests of the group coordinator. It subscribes to topic `t` in
+ * group `g`.
  *
  * @module
  */

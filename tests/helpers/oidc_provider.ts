@@ -20,7 +20,10 @@ export interface OidcProviderOptions {
   /** The `aud` claim of access tokens. */
   readonly audience: string;
   readonly tokenLifetimeSeconds: number;
-  /** Client metadata (RFC 7591). The default grant is `client_credentials`, whose tokens have the id as `sub`. */
+  /**
+   * Client metadata (RFC 7591). The default grant is `client_credentials`, whose tokens have the id
+   * as `sub`.
+   */
   readonly clients: readonly { client_id: string; [name: string]: unknown }[];
   /** Serves https with this certificate, in PEM format. */
   readonly tls?: { cert: string; key: string };
@@ -76,7 +79,10 @@ export class OidcProvider implements AsyncDisposable {
     this.#handle = this.#newHandler();
   }
 
-  /** Requests an access token with the client credentials grant. @throws if the provider is stopped. */
+  /**
+   * Requests an access token with the client credentials grant.
+   * @throws if the provider is stopped.
+   */
   async requestToken(clientId: string): Promise<string> {
     const response = await fetch(this.tokenUrl, {
       method: "POST",

@@ -1,12 +1,15 @@
 /**
- * Optional real log files for tests, such as those of Loghub. `WALRUS_TEST_LOGS` names their directory.
+ * Optional real log files for tests, such as those of Loghub. `WALRUS_TEST_LOGS` names their
+ * directory.
  *
  * @module
  */
 
 import { resolve } from "node:path";
 
-/** Returns the paths of the `.log` files, sorted. Without any, tests use files of the repository. */
+/**
+ * Returns the paths of the `.log` files, sorted. Without any, tests use files of the repository.
+ */
 export function realLogFiles(): string[] {
   const folder = Deno.env.get("WALRUS_TEST_LOGS");
   return folder ? filesIn(folder, ".log") : [];

@@ -31,7 +31,8 @@ export interface CopyOptions {
 }
 
 /**
- * Creates or updates a copy. Only changed files are written, each atomically, so several processes may update one copy.
+ * Creates or updates a copy. Only changed files are written, each atomically, so several processes
+ * may update one copy.
  *
  * @throws {Error} if an edit no longer applies.
  */

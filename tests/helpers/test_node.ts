@@ -20,8 +20,8 @@ import {
 import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
 
 /**
- * Starts a node on ephemeral ports. It stops when the result is disposed. The node creates its owner token and its
- * socket in `dataDir`, for `walrus cli --data-dir`.
+ * Starts a node on ephemeral ports. It stops when the result is disposed. The node creates its
+ * owner token and its socket in `dataDir`, for `walrus cli --data-dir`.
  */
 export async function startTestNode(
   changes: Partial<NodeConfig> = {},

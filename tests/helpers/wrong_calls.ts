@@ -6,7 +6,10 @@
 
 import assert from "node:assert/strict";
 
-/** Asserts that each call, a method name and its arguments, fails with a `TypeError` that shows the method's usage. */
+/**
+ * Asserts that each call, a method name and its arguments, fails with a `TypeError` that shows the
+ * method's usage.
+ */
 export async function assertWrongCalls(
   target: object,
   calls: [string, ...unknown[]][],

@@ -19,7 +19,10 @@ import {
 /** Maximum number of lines in a source file. */
 export const FILE_LINES_MAX = 1000;
 
-/** Runs every rule on every file. It works only under `deno test`, because Deno's parser is unavailable elsewhere. */
+/**
+ * Runs every rule on every file. It works only under `deno test`, because Deno's parser is
+ * unavailable elsewhere.
+ */
 export function checkTree(files: readonly SourceFile[]): Violation[] {
   const sources = files.filter(({ path }) => isSource(path));
   return [
@@ -76,7 +79,10 @@ function checkModFiles(sources: readonly SourceFile[]): Violation[] {
     }));
 }
 
-/** Checks that every file is reachable from main.ts, mod.ts, a test, a deno.json task, or a documented command. */
+/**
+ * Checks that every file is reachable from main.ts, mod.ts, a test, a deno.json task, or a
+ * documented command.
+ */
 function checkUnusedFiles(files: readonly SourceFile[]): Violation[] {
   const byPath = new Map(files.map((file) => [file.path, file]));
   const reached = new Set<string>();
@@ -109,7 +115,10 @@ function documentedPrograms(files: readonly SourceFile[]): string[] {
   ) => [...text.matchAll(/\bdeno run -A ([\w/.-]+\.ts)\b/g)].map((match) => match[1]!));
 }
 
-/** Returns the relative specifiers in imports, exports, `import()` and `new URL(…, import.meta.url)`. */
+/**
+ * Returns the relative specifiers in imports, exports, `import()` and
+ * `new URL(…, import.meta.url)`.
+ */
 function localSpecifiers(text: string): string[] {
   const imports = /(?:\bfrom|\bimport|\bimport\()\s*["'](\.{1,2}\/[^"']+\.tsx?)["']/g;
   const urls = /\bnew URL\(\s*["']([^"':]+\.tsx?)["'],\s*import\.meta\.url/g;
@@ -140,7 +149,10 @@ function checkTasks(files: readonly SourceFile[]): Violation[] {
 /** Placeholder names, and files that the reader of a document creates. */
 const EXAMPLE_FILES: readonly string[] = ["snake_case.ts", "x_test.ts", "example.ts"];
 
-/** Checks that the files cited in comments and documents exist. A citation is a path or a path suffix. */
+/**
+ * Checks that the files cited in comments and documents exist. A citation is a path or a path
+ * suffix.
+ */
 function checkCitations(files: readonly SourceFile[]): Violation[] {
   const known = new Set(EXAMPLE_FILES);
   for (const { path } of files) {

@@ -1,5 +1,6 @@
 /**
- * The per-file rules, as a lint plugin. Deno parses each file, and the rules inspect its syntax tree.
+ * The per-file rules, as a lint plugin. Deno parses each file, and the rules inspect its syntax
+ * tree.
  *
  * @module
  */
@@ -13,7 +14,10 @@ import { folderOf, isTestCode, normalizePath } from "./source_tree.ts";
 
 type Node = Deno.lint.Node;
 
-/** The top-level components, lowest layer first. A file may import only from its own layer and lower ones. */
+/**
+ * The top-level components, lowest layer first. A file may import only from its own layer and lower
+ * ones.
+ */
 const PARTS: readonly string[] = [
   "world",
   "ffi",
@@ -26,7 +30,9 @@ const PARTS: readonly string[] = [
   "tools",
 ];
 
-/** The plugin for `Deno.lint.runPlugin()`. The file name must be relative to the repository root. */
+/**
+ * The plugin for `Deno.lint.runPlugin()`. The file name must be relative to the repository root.
+ */
 export const fileRules: Readonly<Deno.lint.Plugin> = {
   name: "walrus",
   rules: {
@@ -141,7 +147,10 @@ function oneBackoff(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   return { AssignmentExpression: check, 'BinaryExpression[operator="*"]': check };
 }
 
-/** A cast to `never` or through `unknown` disables type checking. It needs a reason in the line above. */
+/**
+ * A cast to `never` or through `unknown` disables type checking. It needs a reason in the line
+ * above.
+ */
 function noUncheckedCast(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   const castsTo = (node: Node, keyword: string) =>
     node.type === "TSAsExpression" && node.typeAnnotation.type === keyword;

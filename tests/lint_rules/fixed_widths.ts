@@ -1,7 +1,8 @@
 /**
  * A lint rule against silent integer truncation (see world/fixed_width.ts). It reports:
  *
- * - `DataView` writes whose value is neither a literal nor the result of an `as…` or `wrap…` function.
+ * - `DataView` writes whose value is neither a literal nor the result of an `as…` or `wrap…`
+ *   function.
  * - `x >>> 0`, `x | 0` and `~~x`, which hide whether the truncation is intended.
  * - `bytes[at] = x >>> 8`, which serializes an integer by hand.
  * - 16-bit and 32-bit typed arrays, and FFI functions with integer parameters, in unreviewed files.
@@ -22,7 +23,10 @@ const HELPERS: readonly string[] = [
   "world/fixed_width.ts",
 ];
 
-/** Files with narrow typed arrays or FFI parameters, and why their values fit. Add a file only after reviewing it. */
+/**
+ * Files with narrow typed arrays or FFI parameters, and why their values fit. Add a file only after
+ * reviewing it.
+ */
 const REVIEWED: Readonly<Record<string, string>> = {
   "cli/bench/load.ts": "the number of requests in flight",
   "cli/common/terminal.ts": "the array is only used for waiting",

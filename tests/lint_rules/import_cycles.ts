@@ -1,9 +1,10 @@
 /**
- * Finds import cycles. To understand one file in a cycle, a reader must read all of them, and their evaluation order
- * depends on which one is imported first.
+ * Finds import cycles. To understand one file in a cycle, a reader must read all of them, and their
+ * evaluation order depends on which one is imported first.
  *
- * Type-only imports count, too. To break a cycle, move the shared type to the lower file or to a third one. The only
- * exceptions between files are {@link BACK_REFERENCES}. There are no exceptions between directories.
+ * Type-only imports count, too. To break a cycle, move the shared type to the lower file or to a
+ * third one. The only exceptions between files are {@link BACK_REFERENCES}. There are no exceptions
+ * between directories.
  *
  * @module
  */
@@ -26,17 +27,21 @@ interface Import {
 }
 
 /**
- * By file: the types that its own dependencies may import, each with the reason. These objects call each other, so
- * moving a type can't break the cycle. Only an interface that duplicates the class could.
+ * By file: the types that its own dependencies may import, each with the reason. These objects call
+ * each other, so moving a type can't break the cycle. Only an interface that duplicates the class
+ * could.
  */
 const BACK_REFERENCES: Readonly<Record<string, readonly string[]>> = {
-  // The state delegates each family of commands to a function in another file, which reads and modifies that state.
+  // The state delegates each family of commands to a function in another file, which reads and
+  // modifies that state.
   "server/metadata/state.ts": ["MetadataState"],
   // Each commit cycle may start a checkpoint, and a checkpoint waits for commit cycles.
   "storage/writing/group_commit.ts": ["GroupCommit"],
-  // The writer sends batches through its replica streams, which report each acknowledgement to the writer.
+  // The writer sends batches through its replica streams, which report each acknowledgement to the
+  // writer.
   "server/replication/leader/segment_writer.ts": ["SegmentWriter"],
-  // It owns a partition's queues. The queues and their background jobs commit their changes through it.
+  // It owns a partition's queues. The queues and their background jobs commit their changes through
+  // it.
   "server/features/queues/partition_queues.ts": ["PartitionQueues"],
   // It creates each connection's access object, which calls back to look up users and tokens.
   "server/auth/access_control.ts": ["AccessControl", "AccessControlDeps"],

@@ -1,6 +1,7 @@
 /**
- * The project's lint rules: which APIs deterministic code may use, which component may import which, and how files are
- * organized. `lint_rules_test.ts` runs them on the repository, and on fixtures that violate them.
+ * The project's lint rules: which APIs deterministic code may use, which component may import
+ * which, and how files are organized. `lint_rules_test.ts` runs them on the repository, and on
+ * fixtures that violate them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Lists the files that may access the clock, randomness, network and disk directly. All other code is deterministic.
+ * Lists the files that may access the clock, randomness, network and disk directly. All other code
+ * is deterministic.
  *
  * @module
  */

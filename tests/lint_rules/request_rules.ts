@@ -15,9 +15,14 @@ const REQUEST_CODE =
   /^server\/(protocols|broker|auth|features\/(compaction\/key_lookup|queues|groups|transactions)|records|reports|quotas)\//;
 /** Codecs and helpers that requests call with client-supplied values. */
 const HELPERS = /^(world|client)\//;
-/** Code that belongs to one connection. The Kafka client is excluded, because it serves no client. */
+/**
+ * Code that belongs to one connection. The Kafka client is excluded, because it serves no client.
+ */
 const SESSION_CODE = /^server\/protocols\/(?!kafka\/client\/)/;
-/** The files that may convert an error into a response message. They log or rethrow unexpected errors. */
+/**
+ * The files that may convert an error into a response message. They log or rethrow unexpected
+ * errors.
+ */
 const ERROR_TRANSLATORS: readonly string[] = [
   "server/protocols/client_listener.ts",
   "server/protocols/detected_session.ts",
@@ -28,7 +33,10 @@ const ERROR_TRANSLATORS: readonly string[] = [
 ];
 const GUARD = "server/protocols/connection_guard.ts";
 
-/** Reports code whose exception would crash the process, or would reach a client without being logged. */
+/**
+ * Reports code whose exception would crash the process, or would reach a client without being
+ * logged.
+ */
 export function containedRequests(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   const path = context.filename;
   if (isTestCode(path) || path === GUARD) return {};
@@ -91,7 +99,10 @@ function lastNameOf(node: Node): string {
   return node.type === "Identifier" || node.type === "PrivateIdentifier" ? node.name : "";
 }
 
-/** Whether a node is inside a function. Module-level assertions are allowed: they check constants at startup. */
+/**
+ * Whether a node is inside a function. Module-level assertions are allowed: they check constants at
+ * startup.
+ */
 function isInFunction(node: Node): boolean {
   const { parent } = node as { parent?: Node };
   return !!parent && (parent.type.includes("Function") || isInFunction(parent));

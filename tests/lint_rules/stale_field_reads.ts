@@ -1,10 +1,13 @@
 /**
- * A lint rule against stale field reads: a field must not be reassigned between its evaluation and its use.
+ * A lint rule against stale field reads: a field must not be reassigned between its evaluation and
+ * its use.
  *
- * In `this.#words[this.#reserve(1)] = word`, JavaScript evaluates `this.#words` first. If `#reserve` replaces the array
- * with a larger one, the write goes to the old array and is lost. This bug once left data files unsynced.
+ * In `this.#words[this.#reserve(1)] = word`, JavaScript evaluates `this.#words` first. If
+ * `#reserve` replaces the array with a larger one, the write goes to the old array and is lost.
+ * This bug once left data files unsynced.
  *
- * The rule is a `deno lint` plugin, which only tests can run on a single file. Parsing all files takes ten seconds.
+ * The rule is a `deno lint` plugin, which only tests can run on a single file. Parsing all files
+ * takes ten seconds.
  *
  * @module
  */
@@ -13,7 +16,9 @@
 const CANDIDATE =
   /this\.#?\w+!?(\[|\.\w+\()[^;{}]*(this\.#?\w+\(|await )|[-+*|&^]= [^;{}]*(this\.#?\w+\(|await )/;
 
-/** A loosely typed syntax tree node. Its other members are nodes, arrays of nodes, names and so on. */
+/**
+ * A loosely typed syntax tree node. Its other members are nodes, arrays of nodes, names and so on.
+ */
 interface Node {
   type: string;
   // deno-lint-ignore no-explicit-any -- the rule traverses all node types generically
@@ -28,7 +33,10 @@ const INNER = [
   "value",
 ] as const;
 const CALLED_LATER = /Function/;
-/** These operators either short-circuit on the old value, or assign a value that doesn't depend on it. */
+/**
+ * These operators either short-circuit on the old value, or assign a value that doesn't depend on
+ * it.
+ */
 const SHORT_CIRCUITS = ["??=", "||=", "&&="];
 
 function* nodesIn(node: Node, isWithin: (node: Node) => boolean = () => true): Generator<Node> {

@@ -1,6 +1,7 @@
 /**
- * Plays 30 days of ordinary applications on a simulated node with 512 MiB and the default retention. Each uses a new
- * name for every run. No request may fail, and all sizes must be flat after the first expiry.
+ * Plays 30 days of ordinary applications on a simulated node with 512 MiB and the default
+ * retention. Each uses a new name for every run. No request may fail, and all sizes must be flat
+ * after the first expiry.
  *
  * `deno task nightly month` runs it.
  *
@@ -22,7 +23,10 @@ const MIB = 1024 * 1024;
 const DAYS = 30;
 const PARTITIONS = 3;
 const FLINK_PARALLELISM = 16;
-/** Tests per run, each with a topic. Metadata remembers the last 10,000 deleted names, which takes them a week. */
+/**
+ * Tests per run, each with a topic. Metadata remembers the last 10,000 deleted names, which takes
+ * them a week.
+ */
 const TESTS = 10;
 /** Interval between the runs of each application. */
 const RUN_MS = 10 * MINUTE_MS;

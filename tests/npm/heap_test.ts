@@ -1,4 +1,6 @@
-/** The packed client's heap stays flat. For another version of Node.js, put it first on the PATH. */
+/**
+ * The packed client's heap stays flat. For another version of Node.js, put it first on the PATH.
+ */
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";

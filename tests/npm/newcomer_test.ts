@@ -1,4 +1,6 @@
-/** Follows README and the application guide as typed, without Deno, Git or a compiler on the PATH. */
+/**
+ * Follows README and the application guide as typed, without Deno, Git or a compiler on the PATH.
+ */
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../packaging/tools.ts";

@@ -36,7 +36,10 @@ async function build(folder: string): Promise<void> {
   await buildNpmPackages({ outputDir: `${project.folder}/${folder}`, shims });
 }
 
-/** Returns a page's first program, with imports from the package, and the output that the page shows for it. */
+/**
+ * Returns a page's first program, with imports from the package, and the output that the page shows
+ * for it.
+ */
 function exampleIn(page: string): { source: string; output: string | undefined } {
   const blocks = blocksIn(page);
   const index = blocks.findIndex(({ language }) => language === "ts");

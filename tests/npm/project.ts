@@ -69,7 +69,10 @@ export class Started implements AsyncDisposable {
     return pattern.exec(this.output)![1] ?? "";
   }
 
-  /** Returns the exit code or signal. It waits until the pipes are closed, so an orphan makes it fail. */
+  /**
+   * Returns the exit code or signal. It waits until the pipes are closed, so an orphan makes it
+   * fail.
+   */
   async ended(): Promise<number | string> {
     await until("the command and its children have exited", () => this.#status !== null);
     return this.#status!;

@@ -8,7 +8,10 @@ import { until } from "../cluster/load.ts";
 import { shell } from "./artifacts.ts";
 import { tool } from "./helm.ts";
 
-/** Starts etcd and kube-apiserver, writes the kubeconfig `config`, and returns a function that runs kubectl. */
+/**
+ * Starts etcd and kube-apiserver, writes the kubeconfig `config`, and returns a function that runs
+ * kubectl.
+ */
 export async function startApiServer(
   folder: string,
   processes: AsyncDisposableStack,

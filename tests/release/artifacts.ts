@@ -1,5 +1,6 @@
 /**
- * The files that `deno task release` has built, and a shell to examine them. The tests in this directory require root.
+ * The files that `deno task release` has built, and a shell to examine them. The tests in this
+ * directory require root.
  *
  * @module
  */
@@ -45,8 +46,8 @@ export async function unpackImage(architecture: string, folder: string): Promise
 }
 
 /**
- * Like {@link shell}, but the script can execute arm64 programs. The emulator is registered in a user namespace, which
- * requires Linux 6.7. All processes end with the script.
+ * Like {@link shell}, but the script can execute arm64 programs. The emulator is registered in a
+ * user namespace, which requires Linux 6.7. All processes end with the script.
  */
 export async function emulatingShell(cwd: string, script: string): Promise<string> {
   const namespaces = ["--map-root-user", "--mount-proc", "--net", "--pid", "--kill-child"];

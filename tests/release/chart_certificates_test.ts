@@ -32,7 +32,10 @@ const VALUES = {
   },
 };
 
-/** Copies a pod's Secrets and ConfigMaps from `folder` to its own root. Returns its variables for logins. */
+/**
+ * Copies a pod's Secrets and ConfigMaps from `folder` to its own root. Returns its variables for
+ * logins.
+ */
 function mount(
   folder: string,
   { containers: [container], volumes }: Manifest,

@@ -22,7 +22,10 @@ export interface RuntimeConfig {
   linux: { namespaces: { type: string; path?: string }[]; resources?: unknown; seccomp?: unknown };
 }
 
-/** Applies a read-only root, drops all capabilities, and forbids io_uring. Only `volumes` are mounted. */
+/**
+ * Applies a read-only root, drops all capabilities, and forbids io_uring. Only `volumes` are
+ * mounted.
+ */
 export function restrict(
   config: RuntimeConfig,
   ...volumes: { source: string; destination: string }[]
@@ -40,7 +43,10 @@ export function restrict(
   };
 }
 
-/** crun rejects hosts that mount both cgroup versions, so it gets a mount namespace with only version 2. */
+/**
+ * crun rejects hosts that mount both cgroup versions, so it gets a mount namespace with only
+ * version 2.
+ */
 const CRUN = [
   ...["unshare", "--mount", "sh", "-ec"],
   'umount -l /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; exec crun --root "$PWD/state" "$@"',
@@ -97,7 +103,10 @@ export class Container implements AsyncDisposable {
     return JSON.parse(await this.#crun("state", this.#id)).pid;
   }
 
-  /** Gives the container `address`, and runs a script on another host of its /24 network. Call it only once. */
+  /**
+   * Gives the container `address`, and runs a script on another host of its /24 network. Call it
+   * only once.
+   */
   async fromOutside(address: string, script: string): Promise<string> {
     const pid = await this.pid();
     await Deno.writeTextFile(

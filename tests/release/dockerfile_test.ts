@@ -9,7 +9,10 @@ const SERVICE = parse(await Deno.readTextFile(`${ROOT}compose.yaml`)).services.w
 const HEALTH_CHECK: string = SERVICE.healthcheck.test.slice(1).join(" ");
 const BUILDAH = "buildah --root $PWD/storage --runroot $PWD/run --storage-driver vfs";
 
-/** Creates stand-ins for the base images, so that the test needs no registry. They trust the host's CAs. */
+/**
+ * Creates stand-ins for the base images, so that the test needs no registry. They trust the host's
+ * CAs.
+ */
 const CREATE_BASE_IMAGES = `
   chmod 755 .
   apt-config dump | grep -i '^Acquire::http' >apt.conf || true

@@ -1,5 +1,6 @@
 /**
- * The hosts `db1` to `db3` of docs/operating/systemd.md: Debian containers on one network, with loop devices as disks.
+ * The hosts `db1` to `db3` of docs/operating/systemd.md: Debian containers on one network, with
+ * loop devices as disks.
  *
  * @module
  */
@@ -28,14 +29,19 @@ export class Hosts implements AsyncDisposable {
   readonly #folder: string;
   readonly #containers: Container[] = [];
   readonly #resources = new AsyncDisposableStack();
-  /** The `export` lines that have run. Later scripts repeat them, as if they ran in the same shell. */
+  /**
+   * The `export` lines that have run. Later scripts repeat them, as if they ran in the same shell.
+   */
   readonly #exports: Set<string> = new Set();
 
   constructor(folder: string) {
     this.#folder = folder;
   }
 
-  /** Boots the hosts. `prepare` first runs outside, in the home directory that they all get a copy of. */
+  /**
+   * Boots the hosts. `prepare` first runs outside, in the home directory that they all get a copy
+   * of.
+   */
   async boot(prepare: string): Promise<void> {
     const folder = this.#folder;
     await shell(folder, "chmod 755 .; mkdir 1 nas");

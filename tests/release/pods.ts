@@ -1,5 +1,6 @@
 /**
- * Plays the kubelet: runs the chart's rendered pods from the release's image, each with its own network address.
+ * Plays the kubelet: runs the chart's rendered pods from the release's image, each with its own
+ * network address.
  *
  * @module
  */
@@ -19,7 +20,10 @@ export const GATEWAY: string = `${NETWORK}.254`;
 /** The id of the Job's pod. The other ids are node ids. */
 export const JOB = 4;
 
-/** Owns the containers and their network. A Secret is the directory `secrets/<name>`, with a file for each key. */
+/**
+ * Owns the containers and their network. A Secret is the directory `secrets/<name>`, with a file
+ * for each key.
+ */
 export class Pods implements AsyncDisposable {
   /** The rendered chart. A change applies to the containers that start afterwards. */
   objects: Manifest[] = [];
@@ -111,7 +115,10 @@ export class Pods implements AsyncDisposable {
     return await result;
   }
 
-  /** Returns whether a probe succeeds. Like the kubelet, it uses the pod's address and accepts any certificate. */
+  /**
+   * Returns whether a probe succeeds. Like the kubelet, it uses the pod's address and accepts any
+   * certificate.
+   */
   probe(id: number, kind: "startup" | "liveness" | "readiness"): Promise<boolean> {
     const [container] = this.#specOf(id).containers;
     const { httpGet: { path, port, scheme }, timeoutSeconds } = container[`${kind}Probe`];

@@ -1,6 +1,6 @@
 /**
- * Installs the .deb on three hosts, causes the emergencies of the runbooks, and recovers with the documents' own
- * commands. After each one, the cluster must be healthy and have all its messages.
+ * Installs the .deb on three hosts, causes the emergencies of the runbooks, and recovers with the
+ * documents' own commands. After each one, the cluster must be healthy and have all its messages.
  *
  * @module
  */

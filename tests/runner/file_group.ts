@@ -1,8 +1,9 @@
 /**
  * Runs several test files in one isolate: `deno test -A tests/runner/file_group.ts -- FILE…`.
  *
- * By default, Deno starts an isolate for each file, and loads and compiles all of its imports again. That costs more
- * than most unit tests do. Sharing is safe, because a lint rule forbids mutable module state.
+ * By default, Deno starts an isolate for each file, and loads and compiles all of its imports
+ * again. That costs more than most unit tests do. Sharing is safe, because a lint rule forbids
+ * mutable module state.
  *
  * Each test is registered as `FILE: NAME`. `junit.ts` splits that name again.
  *
@@ -11,7 +12,10 @@
 
 import { pathToFileURL } from "node:url";
 
-/** The timers that the running file's tests have started. Many tests leave a log store open, with its timers. */
+/**
+ * The timers that the running file's tests have started. Many tests leave a log store open, with
+ * its timers.
+ */
 class FileTimers {
   #file: string | undefined;
   readonly #timers: ReturnType<typeof setTimeout>[] = [];
@@ -27,7 +31,10 @@ class FileTimers {
     });
   }
 
-  /** Called before each test. Cancels the previous file's timers, as the end of its own isolate would. */
+  /**
+   * Called before each test. Cancels the previous file's timers, as the end of its own isolate
+   * would.
+   */
   onTestStart(file: string): void {
     if (file === this.#file) return;
     this.#file = file;
@@ -35,7 +42,10 @@ class FileTimers {
   }
 }
 
-/** Converts the arguments of `Deno.test()`, which are an optional name, options and function, to one definition. */
+/**
+ * Converts the arguments of `Deno.test()`, which are an optional name, options and function, to one
+ * definition.
+ */
 function definitionOf(args: readonly unknown[]): Deno.TestDefinition {
   const parts = args.map((arg) => {
     if (typeof arg === "string") return { name: arg };

@@ -1,9 +1,10 @@
 /**
- * The suites of the everyday tasks, and the CI gate that `.ci/run` runs. `nightly.ts` has all other tests.
+ * The suites of the everyday tasks, and the CI gate that `.ci/run` runs. `nightly.ts` has all other
+ * tests.
  *
- * The gate may take 25 minutes on two cores, and coverage goes before time: `gate_test.ts` lists what never leaves it.
- * It must give the same result twice. A test belongs here only if its seeds and counts are fixed, and a stall of the
- * host can't fail it.
+ * The gate may take 25 minutes on two cores, and coverage goes before time: `gate_test.ts` lists
+ * what never leaves it. It must give the same result twice. A test belongs here only if its seeds
+ * and counts are fixed, and a stall of the host can't fail it.
  *
  * @module
  */
@@ -22,11 +23,16 @@ import { TOOLS_LOCK } from "../tools/mod.ts";
 import type { Step } from "./step.ts";
 import { clusterFiles, simulationFiles, unitFiles } from "./test_files.ts";
 
-/** Type-checks the code, including examples in comments and documents. All other steps run with `--no-check`. */
+/**
+ * Type-checks the code, including examples in comments and documents. All other steps run with
+ * `--no-check`.
+ */
 const TYPES: Step = { name: "types", args: ["check", "--doc", TOOLS_LOCK], report: "exit code" };
 const FORMAT: Step = { name: "format", args: ["fmt", "--check"], report: "exit code" };
 const LINT: Step = { name: "lint", args: ["lint"], report: "exit code" };
-/** Runs the examples in comments and documents. The path overrides `test.include` of `deno.json`. */
+/**
+ * Runs the examples in comments and documents. The path overrides `test.include` of `deno.json`.
+ */
 const EXAMPLES: Step = {
   name: "examples",
   args: [
@@ -52,13 +58,19 @@ const SHORT_SIMULATIONS = [
 /** The gate runs each test of the other simulations, but only this share of their seeds. */
 const SIMULATION_EFFORT = 0.25;
 const CRASH_FILE = "tests/cluster/crash_test.ts";
-/** The multi-process tests of `deno task test`. The gate runs the other crash tests, and a nightly part the console's. */
+/**
+ * The multi-process tests of `deno task test`. The gate runs the other crash tests, and a nightly
+ * part the console's.
+ */
 const SHORT_STEPS = [
   ...clusterFiles("protocol", "rollover").map(fileStep),
   filteredStep(CRASH_FILE, /After kill -9 of all three nodes/),
   filteredStep("tests/console/console_test.ts", /The console (reports|asks)/),
 ];
-/** `deno task test:cluster`: the scenarios of the original Walrus, and then the main ones of this implementation. */
+/**
+ * `deno task test:cluster`: the scenarios of the original Walrus, and then the main ones of this
+ * implementation.
+ */
 const CLUSTER_FILES = [
   ...clusterFiles("protocol", "real_logs", "rollover", "crash", "shared_cursor", "multi_topic"),
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),

@@ -3,7 +3,10 @@ import { SUITES } from "./gate.ts";
 import { ROOT, type Step } from "./step.ts";
 import { clusterFiles } from "./test_files.ts";
 
-/** These never leave the gate, however long it takes. Neither does any other file of `deno task test:cluster`. */
+/**
+ * These never leave the gate, however long it takes. Neither does any other file of
+ * `deno task test:cluster`.
+ */
 const REQUIRED_FILES = [
   ...clusterFiles("protocol", "real_logs", "rollover", "crash", "shared_cursor", "multi_topic"),
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),

@@ -6,7 +6,10 @@
 
 import type { TestResult } from "./results.ts";
 
-/** Deno escapes `<`, `>` and `"` in all attributes and text, so regular expressions suffice to parse the report. */
+/**
+ * Deno escapes `<`, `>` and `"` in all attributes and text, so regular expressions suffice to parse
+ * the report.
+ */
 const TEST_CASE = /<testcase name="([^"]*)" classname="([^"]*)"[^>]*?(?:\/>|>(.*?)<\/testcase>)/gs;
 const PROBLEM = /<(?:failure|error)(?: message="([^"]*)")?[^>]*?(?:\/>|>([^<]*)<)/;
 const TOTAL = /<testsuites [^>]*?tests="(\d+)"/;

@@ -1,5 +1,6 @@
 /**
- * The parts of `deno task nightly`: all tests that the gate omits. Each part takes at most 15 minutes on two cores.
+ * The parts of `deno task nightly`: all tests that the gate omits. Each part takes at most 15
+ * minutes on two cores.
  *
  * @module
  */
@@ -356,12 +357,17 @@ function bugPart(part: number): Part {
   };
 }
 
-/** Uses the real log files, if they are available. Without arguments the demo uses the source files. */
+/**
+ * Uses the real log files, if they are available. Without arguments the demo uses the source files.
+ */
 function demoStep(name: string, environment: Record<string, string>): Step {
   return { name, args: ["task", "demo", ...realLogFiles()], report: "exit code", environment };
 }
 
-/** Creates {@link ONLY_DENO}, and deletes the shim. The next process with a C compiler builds it again. */
+/**
+ * Creates {@link ONLY_DENO}, and deletes the shim. The next process with a C compiler builds it
+ * again.
+ */
 function hideOtherPrograms(): void {
   for (const folder of [ONLY_DENO, `${ROOT}ffi/build`]) {
     if (existsSync(folder)) Deno.removeSync(folder, { recursive: true });

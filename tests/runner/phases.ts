@@ -1,5 +1,6 @@
 /**
- * Turns test files and tasks into steps, and steps into phases. The phases of a suite never overlap.
+ * Turns test files and tasks into steps, and steps into phases. The phases of a suite never
+ * overlap.
  *
  * @module
  */
@@ -8,7 +9,10 @@ import { fileURLToPath } from "node:url";
 import { ROOT, type Step } from "./step.ts";
 
 const FILE_GROUP = fileURLToPath(new URL("file_group.ts", import.meta.url));
-/** The groups that take longest, in the order in which they start. Other files are grouped by top-level directory. */
+/**
+ * The groups that take longest, in the order in which they start. Other files are grouped by
+ * top-level directory.
+ */
 const LONG_GROUPS = [
   "storage/disk",
   "cli",
@@ -21,8 +25,8 @@ const LONG_GROUPS = [
   "ffi",
 ];
 /**
- * Matches the source of a file that needs its own isolate: it measures memory, has hooks, catches uncaught errors, or
- * replaces `Deno.test`.
+ * Matches the source of a file that needs its own isolate: it measures memory, has hooks, catches
+ * uncaught errors, or replaces `Deno.test`.
  */
 const NEEDS_OWN_ISOLATE = /\bmemoryUsage\(|\bDeno\.test\.\w|"unhandledrejection"|assign\(Deno, /;
 const CPUS = navigator.hardwareConcurrency;
@@ -46,13 +50,17 @@ export function onAllCpus(...steps: Step[]): Phase {
   return { steps, workers: CPUS };
 }
 
-/** Returns a phase with these unit test files. The files of one directory share an isolate. `checks` start first. */
+/**
+ * Returns a phase with these unit test files. The files of one directory share an isolate. `checks`
+ * start first.
+ */
 export function unitPhase(files: readonly string[], checks: readonly Step[] = []): Phase {
   const alone = files.filter(needsOwnIsolate);
   const groups = Map.groupBy(files.filter((file) => !alone.includes(file)), groupOf);
   const names = [...new Set([...LONG_GROUPS, ...groups.keys()])].filter((name) => groups.has(name));
   const grouped = names.map((name) => groupStep(`unit tests in ${name}`, groups.get(name)!));
-  // Unit tests spend about half of their time waiting for disks and timers. The additional workers use that time.
+  // Unit tests spend about half of their time waiting for disks and timers. The additional workers
+  // use that time.
   return { steps: [...checks, ...grouped, ...alone.map(fileStep)], workers: CPUS + 2 };
 }
 

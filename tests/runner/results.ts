@@ -5,8 +5,8 @@
  */
 
 /**
- * `skipped`: the host can't run the test. `not run`: an earlier failure kept the test from starting. Neither counts
- * as passed.
+ * `skipped`: the host can't run the test. `not run`: an earlier failure kept the test from
+ * starting. Neither counts as passed.
  */
 export type Status = "passed" | "failed" | "skipped" | "not run";
 
@@ -20,14 +20,19 @@ export interface TestResult {
   readonly detail: string;
 }
 
-/** Maximum total number of lines to print for failures. They are divided evenly among the failures. */
+/**
+ * Maximum total number of lines to print for failures. They are divided evenly among the failures.
+ */
 const FAILURE_LINES_MAX = 120;
 const LINES_PER_FAILURE_MAX = 20;
 const COLUMNS_MAX = 400;
 /** Maximum number of tests to list per skip reason. The logs list all of them. */
 const NAMES_PER_REASON_MAX = 10;
 
-/** Debian packages, by the program name in a skip reason. Other packages have the same name as their program. */
+/**
+ * Debian packages, by the program name in a skip reason. Other packages have the same name as their
+ * program.
+ */
 const PACKAGES: Readonly<Record<string, string>> = {
   "c compiler": "gcc libc6-dev",
   cc: "gcc libc6-dev",
@@ -46,7 +51,9 @@ const PACKAGES: Readonly<Record<string, string>> = {
   versitygw: "", // not packaged in Debian
   zstd: "libzstd-dev",
 };
-/** Matches skip reasons about a missing program. Installing a package doesn't resolve other reasons. */
+/**
+ * Matches skip reasons about a missing program. Installing a package doesn't resolve other reasons.
+ */
 const MISSING_PROGRAM = /^(?:there is )?no (C compiler|cc)|^(\S+) is not installed/;
 
 /** Returns the results with this status. */
@@ -64,7 +71,10 @@ export function describeResults(results: readonly TestResult[]): string[] {
   ];
 }
 
-/** Returns the totals, such as `12 passed, 0 failed, 3 skipped`, and the packages that the skipped tests need. */
+/**
+ * Returns the totals, such as `12 passed, 0 failed, 3 skipped`, and the packages that the skipped
+ * tests need.
+ */
 export function totalOf(results: readonly TestResult[]): string {
   const statuses: Status[] = ["passed", "failed", "skipped"];
   if (withStatus(results, "not run").length > 0) statuses.push("not run");
@@ -105,7 +115,10 @@ function describeFailures(failed: readonly TestResult[]): string[] {
   return [...lines.map(shorten), ...omitted > 0 ? [`* and ${omitted} more`] : []];
 }
 
-/** Elides the middle of a long line. The end is preserved, because it often has the last observed value. */
+/**
+ * Elides the middle of a long line. The end is preserved, because it often has the last observed
+ * value.
+ */
 export function shorten(line: string): string {
   if (line.length <= COLUMNS_MAX) return line;
   return `${line.slice(0, COLUMNS_MAX / 2)} … ${line.slice(-COLUMNS_MAX / 2)}`;

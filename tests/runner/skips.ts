@@ -20,7 +20,9 @@ const ACCEPTED_SKIPS: readonly RegExp[] = [
   /^expected: /, // `EXPECTED` in tests/conformance/kafka/results.ts
 ];
 
-/** Returns the results, in which each test that was skipped without an accepted reason has failed. */
+/**
+ * Returns the results, in which each test that was skipped without an accepted reason has failed.
+ */
 export function failUnexpectedSkips(results: readonly TestResult[]): TestResult[] {
   return results.map((result) => {
     const { detail, status } = result;

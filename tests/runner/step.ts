@@ -1,7 +1,8 @@
 /**
  * Runs one step of a test run in a child process, and reads its results.
  *
- * A step passes only if its process exits with 0 and its report has no failed test. Nothing is retried.
+ * A step passes only if its process exits with 0 and its report has no failed test. Nothing is
+ * retried.
  *
  * @module
  */
@@ -16,7 +17,9 @@ import { TOOLS_LOCK } from "../tools/mod.ts";
 /** The repository root, with a trailing slash. It is the working directory of all steps. */
 export const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
 
-/** Grace period between SIGINT and SIGKILL, in which Deno lists the tests that are still running. */
+/**
+ * Grace period between SIGINT and SIGKILL, in which Deno lists the tests that are still running.
+ */
 const INTERRUPT_MS = 10_000;
 /** Number of output lines to report if a step fails without a failed test. */
 const TAIL_LINES = 18;
@@ -26,13 +29,19 @@ export interface Step {
   readonly name: string;
   readonly args: readonly string[];
   /**
-   * How the step reports its tests. `junit`: the step is `deno test`. `json`: the step is a task that accepts
-   * `--results FILE`. `exit code`: the step counts as one test.
+   * How the step reports its tests. `junit`: the step is `deno test`. `json`: the step is a task
+   * that accepts `--results FILE`. `exit code`: the step counts as one test.
    */
   readonly report: "junit" | "json" | "exit code";
-  /** The step's only test file. Deno's report has the file that calls `Deno.test()`, which may be a helper. */
+  /**
+   * The step's only test file. Deno's report has the file that calls `Deno.test()`, which may be a
+   * helper.
+   */
   readonly file?: string;
-  /** Selects the tests of a `junit` step. The results omit all others, which Deno reports as skipped. */
+  /**
+   * Selects the tests of a `junit` step. The results omit all others, which Deno reports as
+   * skipped.
+   */
   readonly names?: RegExp;
   /** Variables to add to the inherited environment. */
   readonly environment?: Readonly<Record<string, string>>;
@@ -73,8 +82,9 @@ export async function runStep(step: Step, { log, signal }: StepOptions): Promise
 }
 
 /**
- * After an uncaught error, Deno cancels the running test and all later ones, and prints the error only in its output.
- * Returns a failure with that `cause` for the running test, and one result for each file whose tests did not start.
+ * After an uncaught error, Deno cancels the running test and all later ones, and prints the error
+ * only in its output. Returns a failure with that `cause` for the running test, and one result for
+ * each file whose tests did not start.
  */
 function resultsOfCancelled(
   [running, ...later]: readonly TestResult[],
@@ -136,7 +146,10 @@ function runProcess(
   });
 }
 
-/** Returns the output lines that most likely show the cause: Deno's list of errors, or else the last lines. */
+/**
+ * Returns the output lines that most likely show the cause: Deno's list of errors, or else the last
+ * lines.
+ */
 function causeIn(output: string): string[] {
   const lines = output.split("\n").filter((line) => line.trim() !== "");
   const start = lines.indexOf(" ERRORS ") + 1;

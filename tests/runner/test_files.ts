@@ -6,7 +6,10 @@
 
 import { ROOT } from "./step.ts";
 
-/** Files and directories with multi-process tests. `gate.ts` or `nightly.ts` must name each of their files. */
+/**
+ * Files and directories with multi-process tests. `gate.ts` or `nightly.ts` must name each of their
+ * files.
+ */
 const MULTI_PROCESS = [
   "tests/cluster",
   "tests/conformance/certificates",
@@ -20,7 +23,10 @@ const MULTI_PROCESS = [
   "tests/docs/quickstart_test.ts",
   "packaging/executable_test.ts",
 ];
-/** Long simulations that live next to the code. They count as simulations, so that the unit tests stay fast. */
+/**
+ * Long simulations that live next to the code. They count as simulations, so that the unit tests
+ * stay fast.
+ */
 const LONG_SIMULATIONS = [
   "raft/node_power_test.ts",
   "storage/log_store_faults_test.ts",

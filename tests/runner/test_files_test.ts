@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import CONFIG from "../../deno.json" with { type: "json" };
 import { isWithin, testFiles, unitFiles } from "./test_files.ts";
 
-// `deno.json` uses negated entries of `include`, because `exclude` also hides a file that the command line names.
+// `deno.json` uses negated entries of `include`, because `exclude` also hides a file that the
+// command line names.
 Deno.test("deno test without a path collects only the unit tests outside tests/sim", () => {
   const omitted = CONFIG.test.include.filter((path) => path.startsWith("!"))
     .map((path) => path.slice(1));

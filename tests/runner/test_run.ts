@@ -23,11 +23,17 @@ export interface TestRunOptions {
   readonly logs: string;
   /** Aborts and fails the steps in progress. The remaining steps are reported as not run. */
   readonly signal: AbortSignal;
-  /** Whether to print the output of failed steps. CI needs it, because its log files are not accessible. */
+  /**
+   * Whether to print the output of failed steps. CI needs it, because its log files are not
+   * accessible.
+   */
   readonly showsOutput: boolean;
 }
 
-/** Runs steps, prints their progress, and collects their results. `tests/run.ts` creates one for each suite. */
+/**
+ * Runs steps, prints their progress, and collects their results. `tests/run.ts` creates one for
+ * each suite.
+ */
 export class TestRun {
   readonly #options: TestRunOptions;
   readonly #startMs = performance.now();

@@ -1,6 +1,6 @@
 /**
- * The code that a simulated machine runs. Other builds are loaded from their own source trees, and share no module with
- * the working tree.
+ * The code that a simulated machine runs. Other builds are loaded from their own source trees, and
+ * share no module with the working tree.
  *
  * @module
  */
@@ -58,8 +58,8 @@ async function loadBuild(name: string, root: string): Promise<Build> {
     storage: await load("storage"),
     world: await load("world"),
   };
-  // The simulated world throws the working tree's classes. The build must recognize them, or it would not handle a
-  // full disk or a refused connection.
+  // The simulated world throws the working tree's classes. The build must recognize them, or it
+  // would not handle a full disk or a refused connection.
   for (const error of WORLD_ERRORS) {
     const own = build.world[error];
     Object.defineProperty(own, Symbol.hasInstance, {

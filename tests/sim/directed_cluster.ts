@@ -40,7 +40,10 @@ export interface DirectedCluster {
   readonly failures: readonly string[];
   /** Starts all machines, and waits until all of them are voters. */
   start(): Promise<void>;
-  /** Connects a text client to a machine. Returns a function that sends one request and returns the response. */
+  /**
+   * Connects a text client to a machine. Returns a function that sends one request and returns the
+   * response.
+   */
   connect(host: string): Promise<(text: string) => Promise<string>>;
   /** Connects a Kafka client to a machine, by default the first one. */
   connectKafka(host?: string): Promise<DirectedKafkaClient>;
@@ -66,8 +69,8 @@ export interface DirectedClusterOptions {
 }
 
 /**
- * Creates the machines, by default three, without starting them. See {@link MachineEnvironment} for `onBytes`.
- * `diskLatencyMs` is the latency of each disk call; by default the seed determines it.
+ * Creates the machines, by default three, without starting them. See {@link MachineEnvironment} for
+ * `onBytes`. `diskLatencyMs` is the latency of each disk call; by default the seed determines it.
  */
 export function directedCluster(
   seed: string,
@@ -153,7 +156,10 @@ export function directedCluster(
   };
 }
 
-/** Returns a running {@link directedCluster} and a client of its first node. `shape` overrides the settings. */
+/**
+ * Returns a running {@link directedCluster} and a client of its first node. `shape` overrides the
+ * settings.
+ */
 export async function startedCluster(
   seed: string,
   { shape = {}, ...options }: DirectedClusterOptions & { shape?: Partial<Shape> } = {},

@@ -127,7 +127,8 @@ export function drawShape(
   };
   // Several clients, so that their batches are coalesced.
   if (shape.isPipelined) shape.kafkaProducers *= 3;
-  // Deleting a topic causes client errors, and deleted messages can't be distinguished from lost ones.
+  // Deleting a topic causes client errors, and deleted messages can't be distinguished from lost
+  // ones.
   if (shape.mustNotFail || shape.exceedsFaultTolerance) shape.recreated = null;
   if (shape.exceedsFaultTolerance) {
     const nothing = { trimEveryMs: 0, settings: [], isEmptied: false, kafkaProducers: 0 };

@@ -1,5 +1,6 @@
 /**
- * A simulated machine: a drive, a network address, and a node that can be started, killed and paused.
+ * A simulated machine: a drive, a network address, and a node that can be started, killed and
+ * paused.
  *
  * @module
  */
@@ -29,7 +30,8 @@ import { type Transcript, TranscriptLogger } from "./transcript.ts";
 /** The message of an assertion that a test fails on purpose. */
 export const PLANTED_INVARIANT = "planted by a test";
 
-// Any other failed assertion fails the process at exit, even if a node caught it and no test looked.
+// Any other failed assertion fails the process at exit, even if a node caught it and no test
+// looked.
 onBrokenInvariant((error) => {
   // The unit tests of the simulated world misuse it on purpose, and may share this process.
   const isWorldTest = /tests\/sim\/world\/\w+_test\.ts/.test(error.stack ?? "");
@@ -77,7 +79,10 @@ export interface MachineEnvironment {
 /** `off`: no process runs. `refused`: the node can't start with this disk. */
 export type MachineState = "off" | "starting" | "up" | "stopping" | "refused";
 
-/** Owns a drive and the node process on it. The node id and host name are fixed; the drive can be replaced. */
+/**
+ * Owns a drive and the node process on it. The node id and host name are fixed; the drive can be
+ * replaced.
+ */
 export class Machine {
   readonly nodeId: number;
   readonly host: string;
@@ -95,11 +100,16 @@ export class Machine {
   dateErrorMs = 0;
   /** Upper bound on the free space that the file system reports. */
   freeBytes = Infinity;
-  /** The size that the file system reports; the drive's files count as used space. `Infinity` if it is unknown. */
+  /**
+   * The size that the file system reports; the drive's files count as used space. `Infinity` if it
+   * is unknown.
+   */
   volumeBytes = Infinity;
   /** The node's `--zone` and `--machine`, effective at the next start. */
   location: Pick<NodeConfig, "zone" | "machine"> = {};
-  /** The host that the node advertises to clients instead of its own, effective at the next start. */
+  /**
+   * The host that the node advertises to clients instead of its own, effective at the next start.
+   */
   advertisedHost: string | undefined;
   /** The code that the node runs, effective at the next start. */
   build: Build = CURRENT_BUILD;
@@ -109,7 +119,10 @@ export class Machine {
   settings: Partial<NodeConfig> = {};
   /** Additions to the environment of the node, effective at the next start. */
   extensions: Pick<NodeWorld, "http" | "openSchemas" | "readConfigFile"> = {};
-  /** Number of power losses while a process was running, and the total number of cold logs at those times. */
+  /**
+   * Number of power losses while a process was running, and the total number of cold logs at those
+   * times.
+   */
   powerCuts = 0;
   coldLogsAtPowerCuts = 0;
   readonly #in: MachineEnvironment;
@@ -227,7 +240,10 @@ export class Machine {
     this.drive.kill();
   }
 
-  /** Cuts the power, which loses an arbitrary subset of the unsynced writes. Mode `lost` loses all of them. */
+  /**
+   * Cuts the power, which loses an arbitrary subset of the unsynced writes. Mode `lost` loses all
+   * of them.
+   */
   crash(mode?: "lost"): void {
     if (this.state !== "off") this.powerCuts++;
     this.coldLogsAtPowerCuts += this.node?.inspect().store.stats.coldLogs ?? 0;
@@ -237,8 +253,8 @@ export class Machine {
   }
 
   /**
-   * Hides the data files from the next start, as if their disk were not mounted. The node must refuse to start, and
-   * then the files reappear. Call it while the node is down.
+   * Hides the data files from the next start, as if their disk were not mounted. The node must
+   * refuse to start, and then the files reappear. Call it while the node is down.
    */
   hideDataFiles(): void {
     for (const name of this.drive.names()) {
@@ -276,8 +292,8 @@ export class Machine {
   }
 
   /**
-   * Replaces the drive with an empty one. The node then joins through `joinHost`, or starts without `--join` if that is
-   * `null`.
+   * Replaces the drive with an empty one. The node then joins through `joinHost`, or starts without
+   * `--join` if that is `null`.
    */
   wipe(joinHost: string | null): void {
     this.#end("gets another disk");

@@ -1,6 +1,7 @@
 /**
  * Simulates clusters from the command line:
- * `deno task sim --seeds 1..1000 --workers 2` · `--seed 7 --trace` · `--scenario isolatedWriter` · `--bug all`
+ * `deno task sim --seeds 1..1000 --workers 2` · `--seed 7 --trace` · `--scenario isolatedWriter` ·
+ * `--bug all`
  *
  * @module
  */

@@ -1,9 +1,9 @@
 /**
- * The `World` of one simulated process. The process can be killed (none of its code runs again) or paused (its events
- * are delayed, as with SIGSTOP), and its clock can drift.
+ * The `World` of one simulated process. The process can be killed (none of its code runs again) or
+ * paused (its events are delayed, as with SIGSTOP), and its clock can drift.
  *
- * A node's code can't be stopped from outside, so every event that could wake it passes through a gate: timers, and
- * network and disk completions.
+ * A node's code can't be stopped from outside, so every event that could wake it passes through a
+ * gate: timers, and network and disk completions.
  *
  * @module
  */
@@ -77,7 +77,10 @@ export class Gate {
     else event();
   }
 
-  /** Delivers an event in one batch with others, before any microtask runs, as a busy event loop does. */
+  /**
+   * Delivers an event in one batch with others, before any microtask runs, as a busy event loop
+   * does.
+   */
   passInTurn(event: () => void): void {
     if (this.#arrived.push(event) > 1) return;
     const handleAll = () => {
@@ -109,9 +112,9 @@ interface OwnTimer {
 const POLL_MS = 1e-4;
 
 /**
- * A gated clock that runs `rate` times as fast as simulated time. Simulated time doesn't advance while an event runs,
- * but this clock advances slightly, so that two reads return different times, as on a real host. A timer can fire early
- * by the same amount.
+ * A gated clock that runs `rate` times as fast as simulated time. Simulated time doesn't advance
+ * while an event runs, but this clock advances slightly, so that two reads return different times,
+ * as on a real host. A timer can fire early by the same amount.
  */
 export class ProcessClock implements Clock {
   /** A machine replaces it with the scheduler of its build. */
@@ -195,8 +198,8 @@ export class ProcessNetwork implements Network {
   readonly #busyPort: number | null;
 
   /**
-   * @param options.busyPort Connections to this port behave as on a real node: one event loop turn handles the input of
-   * all of them, and some use the promise-free API.
+   * @param options.busyPort Connections to this port behave as on a real node: one event loop turn
+   * handles the input of all of them, and some use the promise-free API.
    */
   constructor(
     base: Network,
@@ -229,7 +232,9 @@ export class ProcessNetwork implements Network {
     );
   }
 
-  /** Closes a new connection if its process has died meanwhile, as the operating system would do. */
+  /**
+   * Closes a new connection if its process has died meanwhile, as the operating system would do.
+   */
   #wrap(connection: Connection, isBusy: boolean): Connection {
     const gate = this.#gate;
     if (gate.isDead) connection.close();

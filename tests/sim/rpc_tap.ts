@@ -45,7 +45,10 @@ export interface TappedFrame {
   bytes: Uint8Array;
 }
 
-/** Decodes an inter-node write, which consists of complete frames. Returns `null` for any other write. */
+/**
+ * Decodes an inter-node write, which consists of complete frames. Returns `null` for any other
+ * write.
+ */
 export function framesIn(bytes: Uint8Array): TappedFrame[] | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const frames: TappedFrame[] = [];

@@ -11,7 +11,10 @@ const FNV_PRIME = 0x01000193;
 /** Number of lines that are retained for a failure report. */
 const LINES_KEPT = 400;
 
-/** The event log of one simulation. Two runs of a seed must produce the same {@link Transcript.digest}. */
+/**
+ * The event log of one simulation. Two runs of a seed must produce the same
+ * {@link Transcript.digest}.
+ */
 export class Transcript {
   readonly #nowMs: () => number;
   readonly #onLine: ((line: string) => void) | undefined;

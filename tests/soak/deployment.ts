@@ -1,5 +1,6 @@
 /**
- * The configuration that the soak tests share: a small memory budget, TLS, a cluster password and a bucket.
+ * The configuration that the soak tests share: a small memory budget, TLS, a cluster password and a
+ * bucket.
  *
  * @module
  */

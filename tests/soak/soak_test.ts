@@ -1,6 +1,7 @@
 /**
- * The soak: three nodes with TLS, users and a bucket serve transactions, groups, queues, compaction, tiered storage and
- * retention, while nodes are killed. Node 1 is never restarted, so a leak accumulates there.
+ * The soak: three nodes with TLS, users and a bucket serve transactions, groups, queues,
+ * compaction, tiered storage and retention, while nodes are killed. Node 1 is never restarted, so a
+ * leak accumulates there.
  *
  * `deno task nightly soak` runs it with the executable. For another duration, give the minutes:
  * `WALRUS_EXECUTABLE=dist/walrus deno test -A tests/soak/soak_test.ts -- 45`.

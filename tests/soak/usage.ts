@@ -8,8 +8,8 @@ import type { LocalNode } from "../../tools/local/mod.ts";
 import { memoryMiB } from "../cluster/mod.ts";
 
 /**
- * Growth of the last quarter of the run over the highest earlier one that counts as flat. Values vary with leadership,
- * and resident memory falls and rises in cycles of minutes.
+ * Growth of the last quarter of the run over the highest earlier one that counts as flat. Values
+ * vary with leadership, and resident memory falls and rises in cycles of minutes.
  */
 const GROWTH_MAX = 1.1;
 /** Absolute growth that counts as flat, in the unit of any series. */
@@ -21,8 +21,8 @@ export class Usage {
   readonly #series: Map<string, number[]> = new Map();
 
   /**
-   * Adds one sample to each series. Only the first node's process counts, because the others restart. The bucket
-   * doesn't count, because its garbage collection runs once a day.
+   * Adds one sample to each series. Only the first node's process counts, because the others
+   * restart. The bucket doesn't count, because its garbage collection runs once a day.
    */
   async sample(nodes: readonly LocalNode[]): Promise<void> {
     await this.#sampleProcess("node 1", nodes[0]!);

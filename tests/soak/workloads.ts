@@ -1,6 +1,7 @@
 /**
- * The soak's workloads for the HTTP API and the text protocol. Each runs until the signal aborts, checks that nothing
- * acknowledged is lost, and returns a summary. A request may fail while a node is killed.
+ * The soak's workloads for the HTTP API and the text protocol. Each runs until the signal aborts,
+ * checks that nothing acknowledged is lost, and returns a summary. A request may fail while a node
+ * is killed.
  *
  * @module
  */

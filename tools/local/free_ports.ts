@@ -7,15 +7,15 @@
 import { FailureError } from "../../cli/common/mod.ts";
 
 /**
- * This range is below the ephemeral port range. Otherwise an outgoing connection could occupy a node's port while the
- * node is down.
+ * This range is below the ephemeral port range. Otherwise an outgoing connection could occupy a
+ * node's port while the node is down.
  */
 const PORT_MIN = 10_000;
 const PORT_MAX = 32_000;
 
 /**
- * Returns `count` distinct free loopback ports. If another process binds one before its node starts, the node reports
- * the error.
+ * Returns `count` distinct free loopback ports. If another process binds one before its node
+ * starts, the node reports the error.
  */
 export function findFreePorts(count: number): number[] {
   const ports = new Set<number>();
@@ -26,7 +26,10 @@ export function findFreePorts(count: number): number[] {
   return [...ports];
 }
 
-/** Ensures that no other program on these ports is mistaken for a node. @throws {FailureError} if a port is in use. */
+/**
+ * Ensures that no other program on these ports is mistaken for a node.
+ * @throws {FailureError} if a port is in use.
+ */
 export function mustBeFree(ports: readonly number[]): void {
   const used = ports.filter((port) => !isFree(port));
   if (used.length === 0) return;

@@ -35,7 +35,10 @@ export interface LocalClusterOptions {
   onLine?: (nodeId: number, line: string) => void;
 }
 
-/** Starts and stops the node processes for tools and tests. Node 1 bootstraps the cluster, and the others join it. */
+/**
+ * Starts and stops the node processes for tools and tests. Node 1 bootstraps the cluster, and the
+ * others join it.
+ */
 export class LocalCluster {
   readonly nodes: readonly LocalNode[];
   readonly #isNew: boolean;
@@ -65,11 +68,15 @@ export class LocalCluster {
     return this.nodes.map((node) => node.clientAddress).join(",");
   }
 
-  /** Starts all nodes, and waits until each one has the full membership. @throws {FailureError} on timeout. */
+  /**
+   * Starts all nodes, and waits until each one has the full membership.
+   * @throws {FailureError} on timeout.
+   */
   async start(): Promise<void> {
     const [first, ...others] = this.nodes;
     first!.start();
-    // A new cluster bootstraps with one node. An existing one needs a majority before any node is ready.
+    // A new cluster bootstraps with one node. An existing one needs a majority before any node is
+    // ready.
     if (this.#isNew) await first!.ready({ timeoutMs: START_TIMEOUT_MS, isReady: hasLeader });
     for (const node of others) node.start();
     // Wait concurrently, so that the exit of any node is detected while the others wait for it.

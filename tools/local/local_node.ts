@@ -38,7 +38,10 @@ export interface LocalNodeOptions {
   onLine?: (line: string) => void;
 }
 
-/** A network namespace for a node. The same port on the host's loopback interface forwards to its client port. */
+/**
+ * A network namespace for a node. The same port on the host's loopback interface forwards to its
+ * client port.
+ */
 export interface NodeNamespace {
   /** The address that the node listens on. */
   host: string;
@@ -65,7 +68,10 @@ interface LaunchOptions {
   env: Record<string, string>;
 }
 
-/** Returns the command that runs from source, or the executable at `path`. An empty `PATH` proves it is standalone. */
+/**
+ * Returns the command that runs from source, or the executable at `path`. An empty `PATH` proves it
+ * is standalone.
+ */
 export function launchOptions(path: string | undefined, script?: string): LaunchOptions {
   if (path) return { program: resolve(path), args: [], env: { PATH: "" } };
   const root = new URL("../../", import.meta.url);
@@ -132,7 +138,10 @@ export class LocalNode {
     this.#exit = this.#watch(child);
   }
 
-  /** Waits until the node responds and `isReady` returns true. @throws {FailureError} on exit or timeout. */
+  /**
+   * Waits until the node responds and `isReady` returns true.
+   * @throws {FailureError} on exit or timeout.
+   */
   async ready(options: {
     timeoutMs: number;
     isReady?: (metrics: NodeMetrics) => boolean;
@@ -211,7 +220,10 @@ export class LocalNode {
   }
 }
 
-/** Returns owner credentials, which work even if users exist. A node with a full disk starts without a token. */
+/**
+ * Returns owner credentials, which work even if users exist. A node with a full disk starts without
+ * a token.
+ */
 function ownerOf(dataDir: string): Access | null {
   // Benchmarks also start older versions, which have no socket.
   if (!existsSync(resolve(dataDir, OWNER_SOCKET_NAME))) return null;

@@ -1,9 +1,10 @@
 /**
  * Renders the generated sections of `docs/reference/` from the tables in the code.
  *
- * A page is Markdown with hand-written prose. A generated section starts with a comment that names it and ends with
- * `<!-- End of generated section -->`. Only the text between the two is replaced. `deno task reference` runs
- * `tests/docs/reference_pages.ts`, which supplies the inputs from higher layers and writes the pages.
+ * A page is Markdown with hand-written prose. A generated section starts with a comment that names
+ * it and ends with `<!-- End of generated section -->`. Only the text between the two is replaced.
+ * `deno task reference` runs `tests/docs/reference_pages.ts`, which supplies the inputs from higher
+ * layers and writes the pages.
  *
  * @module
  */
@@ -40,7 +41,10 @@ export function renderSections(inputs: ReferenceInputs): Record<string, string> 
   };
 }
 
-/** Replaces the generated sections of a page. The result is not formatted. @throws {Error} for an unknown section. */
+/**
+ * Replaces the generated sections of a page. The result is not formatted.
+ * @throws {Error} for an unknown section.
+ */
 export function fillSections(page: string, sections: Readonly<Record<string, string>>): string {
   return page.replace(SECTION, (_, start: string, name: string, end: string) => {
     if (sections[name] === undefined) throw new Error(`Unknown generated section "${name}".`);

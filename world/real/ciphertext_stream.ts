@@ -8,22 +8,33 @@ import { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import type { Connection } from "../network.ts";
 
-/** Size of the buffer in which a connection waits for data. It is small because most connections are idle. */
+/**
+ * Size of the buffer in which a connection waits for data. It is small because most connections are
+ * idle.
+ */
 export const READ_BYTES_MIN: number = 2 * 1024;
 /** Size of the reads that follow a full one. */
 export const READ_BYTES_MAX: number = 64 * 1024;
 /** Maximum number of bytes that a connection decrypts before other connections get a turn. */
 const BURST_READ_BYTES_MAX = 1024 * 1024;
-/** Maximum number of writes that bypass the connection's limit per turn. TLS writes up to 48 KiB at a time. */
+/**
+ * Maximum number of writes that bypass the connection's limit per turn. TLS writes up to 48 KiB at
+ * a time.
+ */
 const BURST_WRITES_MAX = 32;
-/** Minimum size of a chunk that is part of a bulk transfer, in bytes. It is the size of a full TLS record. */
+/**
+ * Minimum size of a chunk that is part of a bulk transfer, in bytes. It is the size of a full TLS
+ * record.
+ */
 const LARGE_CHUNK_BYTES_MIN = 16 * 1024;
 /** The version of Deno whose internals {@link avoidOutputCopy} was checked against. */
 const DENO_CHECKED = "2.9.6";
 
 /** The TLS socket above a {@link CiphertextStream}. */
 export interface TlsLayer {
-  /** Resolves to true when TLS may receive more, or to false if the peer has ended the TLS stream. */
+  /**
+   * Resolves to true when TLS may receive more, or to false if the peer has ended the TLS stream.
+   */
   awaitDemand(): Promise<boolean>;
   /** Returns the free space in the buffer of the pending plaintext read, in bytes. */
   wantedBytes(): number;
@@ -36,7 +47,9 @@ export interface TlsLayer {
 export class CiphertextStream extends Duplex {
   readonly #connection: Connection;
   readonly #tls: TlsLayer;
-  /** ⛔ Other connections use this buffer too, so its content is valid only until the next `await`. */
+  /**
+   * ⛔ Other connections use this buffer too, so its content is valid only until the next `await`.
+   */
   readonly #sharedBuffer: Uint8Array;
   #hello: Uint8Array | null;
   #burstWritesLeft = 0;
@@ -76,7 +89,10 @@ export class CiphertextStream extends Duplex {
     }
   }
 
-  /** Decrypts what has already arrived. It counts ciphertext, because records may contain almost no plaintext. */
+  /**
+   * Decrypts what has already arrived. It counts ciphertext, because records may contain almost no
+   * plaintext.
+   */
   #receiveBurst(): void {
     let leftBytes = Math.min(this.#tls.wantedBytes(), BURST_READ_BYTES_MAX);
     for (; leftBytes > 0; leftBytes -= this.#sharedBuffer.length) {
@@ -87,8 +103,8 @@ export class CiphertextStream extends Duplex {
   }
 
   /**
-   * ⛔ TLS copies the bytes during the event, even while it is paused. `push()` could queue them instead, and the next
-   * read would overwrite them.
+   * ⛔ TLS copies the bytes during the event, even while it is paused. `push()` could queue them
+   * instead, and the next read would overwrite them.
    */
   #decrypt(bytes: Uint8Array): void {
     if (!this.destroyed) this.emit("data", bytes);
@@ -106,8 +122,8 @@ export class CiphertextStream extends Duplex {
   }
 
   /**
-   * Returns the number of bytes sent, which is 0 outside a burst. A large chunk starts a burst, because
-   * `Connection.write` would spread a large response over many turns of the event loop.
+   * Returns the number of bytes sent, which is 0 outside a burst. A large chunk starts a burst,
+   * because `Connection.write` would spread a large response over many turns of the event loop.
    */
   #sendInBurst(bytes: Uint8Array): number {
     if (this.#burstWritesLeft > 0) {
@@ -125,8 +141,8 @@ export class CiphertextStream extends Duplex {
 }
 
 /**
- * Frees a large chunk that has a buffer of its own. TLS allocates one for every chunk. Left to the garbage collector,
- * they cause full collections, and each new one misses the CPU cache.
+ * Frees a large chunk that has a buffer of its own. TLS allocates one for every chunk. Left to the
+ * garbage collector, they cause full collections, and each new one misses the CPU cache.
  */
 export function freeChunk(chunk: Uint8Array): void {
   if (chunk.length < LARGE_CHUNK_BYTES_MIN || chunk.length !== chunk.buffer.byteLength) return;
@@ -135,8 +151,8 @@ export function freeChunk(chunk: Uint8Array): void {
 
 /**
  * Makes TLS write its own output buffers, so that {@link freeChunk} can free them. Deno writes
- * `new Uint8Array(handle.drainEncOut())`, which copies an array but only wraps an `ArrayBuffer`. This is not a public
- * API, so other versions of Deno keep the copy.
+ * `new Uint8Array(handle.drainEncOut())`, which copies an array but only wraps an `ArrayBuffer`.
+ * This is not a public API, so other versions of Deno keep the copy.
  */
 export function avoidOutputCopy(socket: TLSSocket): void {
   if (Deno.version.deno !== DENO_CHECKED) return;

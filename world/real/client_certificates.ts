@@ -1,10 +1,12 @@
 /**
- * Reads the TLS library's verdict on a client's certificate. ⛔ Deno 2.9 completes the handshake for any certificate:
+ * Reads the TLS library's verdict on a client's certificate. ⛔ Deno 2.9 completes the handshake for
+ * any certificate:
  *
  * - Only the handle's `verifyError()` tells whether the chain is valid. It is no public API.
- * - A resumed session has the certificate of its first handshake, but no error, even if that certificate is forged.
- *   Resumption can't be disabled.
- * - A certificate that equals a trusted CA's is not validated. If it has X.509 version 1, not even its key is needed.
+ * - A resumed session has the certificate of its first handshake, but no error, even if that
+ *   certificate is forged. Resumption can't be disabled.
+ * - A certificate that equals a trusted CA's is not validated. If it has X.509 version 1, not even
+ *   its key is needed.
  *
  * @module
  */
@@ -19,14 +21,20 @@ const VERIFIED_MAX = 50_000;
 const CRITICAL_POLICIES = "0603551d200101ff";
 const NAME_CONSTRAINTS = "0603551d1e";
 
-/** Owns the trusted CAs for clients, and the certificates that were verified with them. `RealNetwork` replaces it. */
+/**
+ * Owns the trusted CAs for clients, and the certificates that were verified with them.
+ * `RealNetwork` replaces it.
+ */
 export class ClientAuthorities {
   readonly #authorities: readonly X509Certificate[];
   readonly #fingerprints: ReadonlySet<string>;
   /** Shared with the previous instance, unless a CA was removed. */
   readonly #verified: { readonly expiriesMs: Map<string, number>; isWithdrawn: boolean };
 
-  /** Whether a socket had a certificate before the node could ask for one. It is a second sign of resumption. */
+  /**
+   * Whether a socket had a certificate before the node could ask for one. It is a second sign of
+   * resumption.
+   */
   readonly #hadCertificate = new WeakMap<TLSSocket, boolean>();
 
   /** @param certificates One PEM block each. */
@@ -39,8 +47,8 @@ export class ClientAuthorities {
   }
 
   /**
-   * Whether the node may answer the ClientHello. A refused resumption must fail this early. Otherwise the client would
-   * get a new ticket, and never attempt a full handshake.
+   * Whether the node may answer the ClientHello. A refused resumption must fail this early.
+   * Otherwise the client would get a new ticket, and never attempt a full handshake.
    */
   mayAnswer(socket: TLSSocket): boolean {
     try {
@@ -57,7 +65,10 @@ export class ClientAuthorities {
     return this.#hadCertificate.get(socket) !== false || socket.isSessionReused() !== false;
   }
 
-  /** Returns the certificate of a completed or resumed handshake, or `null` if the client has sent none. */
+  /**
+   * Returns the certificate of a completed or resumed handshake, or `null` if the client has sent
+   * none.
+   */
   verdictOn(socket: TLSSocket): PeerCertificate | null {
     try {
       const leaf = socket.getPeerX509Certificate();
@@ -131,7 +142,10 @@ function hasUriConstraints({ raw }: X509Certificate): boolean {
     );
 }
 
-/** Returns the problem if a handshake has failed because of the client's certificate. The library doesn't reveal it. */
+/**
+ * Returns the problem if a handshake has failed because of the client's certificate. The library
+ * doesn't reveal it.
+ */
 export function refusalIn({ message }: Error): PeerCertificate | null {
   if (!message.startsWith("unable to verify")) return null;
   return {

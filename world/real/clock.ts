@@ -14,8 +14,8 @@ import { readTextOrNull } from "./system_files.ts";
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /**
- * {@link Clock} based on the runtime's monotonic clock and timers. Timers are accurate to 1 or 2 ms. Delays are capped
- * at about 24 days.
+ * {@link Clock} based on the runtime's monotonic clock and timers. Timers are accurate to 1 or 2
+ * ms. Delays are capped at about 24 days.
  */
 export class RealClock implements Clock {
   readonly scheduler: Scheduler = new Scheduler(this);
@@ -40,7 +40,10 @@ export class RealClock implements Clock {
   }
 }
 
-/** Returns the Linux boot id. Other systems return `""`, so every unclean shutdown counts as a power loss. */
+/**
+ * Returns the Linux boot id. Other systems return `""`, so every unclean shutdown counts as a power
+ * loss.
+ */
 export function bootId(): string {
   return readTextOrNull("/proc/sys/kernel/random/boot_id")?.trim() ?? "";
 }

@@ -14,7 +14,9 @@ const REASONS: Readonly<Record<string, string>> = {
   EACCES: "permission denied",
 };
 
-/** Returns the text of a small regular file. ⛔ Its errors contain neither the path nor the content. */
+/**
+ * Returns the text of a small regular file. ⛔ Its errors contain neither the path nor the content.
+ */
 export async function readConfigFile(path: string): Promise<string> {
   if (!isAbsolute(path)) throw new Error("the path is not absolute");
   // Check before opening, because opening a device can have effects.
@@ -24,7 +26,10 @@ export async function readConfigFile(path: string): Promise<string> {
   return new TextDecoder().decode(await readPrefix(path, info.size).catch(throwReason));
 }
 
-/** It reads nothing from the files in `/proc`, whose size is 0. It doesn't block if a FIFO has replaced the file. */
+/**
+ * It reads nothing from the files in `/proc`, whose size is 0. It doesn't block if a FIFO has
+ * replaced the file.
+ */
 async function readPrefix(path: string, lengthBytes: number): Promise<Uint8Array> {
   // Node.js 20 lacks `await using`.
   const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);

@@ -1,5 +1,6 @@
 /**
- * Outgoing TLS connections over Deno's own sockets, whose library validates the server's chain and name.
+ * Outgoing TLS connections over Deno's own sockets, whose library validates the server's chain and
+ * name.
  *
  * @module
  */
@@ -22,7 +23,10 @@ import {
 import { CLOSED_EARLY, NO_TLS, type TlsOptions } from "./socket_connection.ts";
 import { networkErrorFrom } from "./tcp_network.ts";
 
-/** Resolves when the server is verified. `timeoutMs` includes the handshake. @throws {NetworkError} */
+/**
+ * Resolves when the server is verified. `timeoutMs` includes the handshake.
+ * @throws {NetworkError}
+ */
 export function connectDenoTls(
   address: Address,
   { timeoutMs, tls }: { timeoutMs: number; tls: TlsOptions },
@@ -78,8 +82,8 @@ async function openSocket(
 }
 
 /**
- * A parsed certificate holds native memory until a full collection, and a node redials a lost peer constantly.
- * Nodes may share this cache, because it only remembers a pure function.
+ * A parsed certificate holds native memory until a full collection, and a node redials a lost peer
+ * constantly. Nodes may share this cache, because it only remembers a pure function.
  */
 const usableAuthorities: Readonly<WeakMap<readonly string[], string[]>> = new WeakMap();
 
@@ -134,7 +138,10 @@ export class DenoTlsConnection implements Connection {
     this.remote = remote;
   }
 
-  /** The server's certificate in PEM format, or `null` if the runtime doesn't reveal it. That is no public API. */
+  /**
+   * The server's certificate in PEM format, or `null` if the runtime doesn't reveal it. That is no
+   * public API.
+   */
   get serverCertificate(): string | null {
     try {
       const { getPeerCertificate } = Reflect.get(Deno, Reflect.get(Deno, "internal"));

@@ -1,11 +1,13 @@
 /**
- * An object store backed by a directory, with one file per object. Several hosts may share the directory.
+ * An object store backed by a directory, with one file per object. Several hosts may share the
+ * directory.
  *
  * A file is written in `.unfinished/`, synced and then renamed, so an object appears atomically.
  *
- * ⛔ U2: no access escapes the directory. Every call resolves its path through `pinned_path.ts`, which follows no
- * symbolic links and opens only regular files. Existing files are never modified, so a hard link cannot affect outside
- * files. Hard-linked files are readable, because snapshots made by `cp -al` or `rsync --link-dest` consist of them.
+ * ⛔ U2: no access escapes the directory. Every call resolves its path through `pinned_path.ts`,
+ * which follows no symbolic links and opens only regular files. Existing files are never modified,
+ * so a hard link cannot affect outside files. Hard-linked files are readable, because snapshots
+ * made by `cp -al` or `rsync --link-dest` consist of them.
  *
  * Rule U2 is defined in docs/internals/bucket-layout.md.
  *
@@ -37,28 +39,36 @@ export const UNFINISHED = ".unfinished";
 const TEMPORARY_NAME = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 /** Maximum number of entries in a directory. A listing holds all their names in memory. */
 const DIRECTORY_ENTRIES_MAX = 1_000_000;
-/** Age at which an unmodified temporary file is considered left over from a crash, in milliseconds. */
+/**
+ * Age at which an unmodified temporary file is considered left over from a crash, in milliseconds.
+ */
 const ABANDONED_MS = 3_600_000;
-/** Sync interval for large files, in bytes. Syncing a gigabyte in one call would stall other users of the disk. */
+/**
+ * Sync interval for large files, in bytes. Syncing a gigabyte in one call would stall other users
+ * of the disk.
+ */
 const SYNC_EVERY_BYTES = 8 * 1024 * 1024;
 const COPY_CHUNK_BYTES = 1024 * 1024;
 /** Not world-readable, because objects contain all messages and the users' password hashes. */
 const FILE_MODE = 0o660;
 const OWNER_MODE = 0o600;
 const DIRECTORY_MODE = 0o770;
-/** Maximum number of rename attempts. A concurrent `delete` may remove the empty target directory. */
+/**
+ * Maximum number of rename attempts. A concurrent `delete` may remove the empty target directory.
+ */
 const RENAME_ATTEMPTS_MAX = 5;
 
 /**
- * An object store in a directory. It never creates the root directory. If it did, a missing mount would send the backup
- * to the underlying disk.
+ * An object store in a directory. It never creates the root directory. If it did, a missing mount
+ * would send the backup to the underlying disk.
  */
 export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #root: string;
   /**
-   * The top-level directories that are known to have had an object. ⛔ If such a directory disappears, it is neither
-   * treated as empty nor re-created. Its disk may be unmounted, and the next mount would hide anything written now.
+   * The top-level directories that are known to have had an object. ⛔ If such a directory
+   * disappears, it is neither treated as empty nor re-created. Its disk may be unmounted, and the
+   * next mount would hide anything written now.
    */
   readonly #topDirs = new Set<string>();
   #cleanedUpMs = -Infinity;
@@ -152,12 +162,15 @@ export class DirectoryStore implements ObjectStore {
         yield memory.subarray(0, count);
       }
     }
-    // ⛔ A hard link may point to a private file of this node. The link's creator must not be able to read the copy.
+    // ⛔ A hard link may point to a private file of this node. The link's creator must not be able
+    // to read the copy.
     const mode = (nlink ?? 1) > 1 ? OWNER_MODE : FILE_MODE;
     await this.#write(to, chunks(), { isCreateOnly: false, mode });
   }
 
-  /** Returns the mtime that the file server assigns to a new file. The directory must be writable. */
+  /**
+   * Returns the mtime that the file server assigns to a new file. The directory must be writable.
+   */
   nowMs(): Promise<number> {
     return this.#withNewFile({ name: UNFINISHED, mode: FILE_MODE }, async (file) => {
       return (await this.#withStoreErrors("stat", UNFINISHED, () => file.stat())).mtime!.getTime();
@@ -188,7 +201,10 @@ export class DirectoryStore implements ObjectStore {
     });
   }
 
-  /** Opens a directory for listing, or returns `null` if it is missing. `directory` is empty or ends with a slash. */
+  /**
+   * Opens a directory for listing, or returns `null` if it is missing. `directory` is empty or ends
+   * with a slash.
+   */
   #openForList(directory: string): Promise<DirectoryChain | null> {
     if (directory !== "") checkObjectName(directory.slice(0, -1));
     const parts = directory.split("/").slice(0, -1);
@@ -287,7 +303,8 @@ export class DirectoryStore implements ObjectStore {
     const { after, prefix } = wanted;
     await using chain = await this.#openForList(directory);
     if (chain === null) return;
-    // Close the parents. Otherwise the number of open descriptors would be quadratic in the directory depth.
+    // Close the parents. Otherwise the number of open descriptors would be quadratic in the
+    // directory depth.
     await chain.closeParents();
     for (const name of await this.#namesIn(directory, chain.last)) {
       if (!name.startsWith(prefix)) continue;
@@ -320,7 +337,10 @@ export class DirectoryStore implements ObjectStore {
     return names.sort();
   }
 
-  /** Stops tracking `top` if it was deleted. An unmount would have removed the other top-level directories too. */
+  /**
+   * Stops tracking `top` if it was deleted. An unmount would have removed the other top-level
+   * directories too.
+   */
   async #untrackIfDeleted(top: string): Promise<void> {
     const exists = (directory: string) => isDirectory(resolve(this.#root, directory));
     const others = [...this.#topDirs].filter((other) => other !== top && other !== "");
@@ -343,7 +363,8 @@ export class DirectoryStore implements ObjectStore {
     } catch (error) {
       if (error instanceof ObjectStoreError) throw error;
       const { code, message } = error as Error & { code?: string };
-      // Strip the path from the system's message. It points into /proc, and would not help the operator.
+      // Strip the path from the system's message. It points into /proc, and would not help the
+      // operator.
       const reason = message.replace(/^E[A-Z]+: /, "").split(/ \(os error|, \w+ '/)[0];
       const text = `failed to ${verb} ${this.url}/${name}: ${reason}`;
       if (error instanceof LinkedDirectoryError) throw new ObjectStoreError("denied", text);
@@ -390,7 +411,10 @@ class DirectoryChain implements AsyncDisposable {
   }
 }
 
-/** Splits an object name into its directories and its file name. @throws {ObjectStoreError} `invalid` */
+/**
+ * Splits an object name into its directories and its file name.
+ * @throws {ObjectStoreError} `invalid`
+ */
 function splitName(name: string): { parts: string[]; entry: string } {
   checkObjectName(name);
   const parts = name.split("/");
@@ -419,7 +443,10 @@ async function makeDirectory(path: string): Promise<void> {
   });
 }
 
-/** Links a file to a name that must not exist. This is not atomic on file systems without hard links (SMB, FAT). */
+/**
+ * Links a file to a name that must not exist. This is not atomic on file systems without hard links
+ * (SMB, FAT).
+ */
 async function link(from: string, to: string): Promise<void> {
   try {
     await Deno.link(from, to);

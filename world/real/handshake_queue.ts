@@ -1,6 +1,7 @@
 /**
- * Schedules TLS handshakes. Each one costs at least a millisecond of CPU time, even if the client never completes it.
- * Without this queue, a flood of handshakes would starve established connections.
+ * Schedules TLS handshakes. Each one costs at least a millisecond of CPU time, even if the client
+ * never completes it. Without this queue, a flood of handshakes would starve established
+ * connections.
  *
  * @module
  */
@@ -11,18 +12,20 @@ import type { Connection } from "../network.ts";
 import { RealClock } from "./clock.ts";
 
 /**
- * Maximum delay between rounds, in milliseconds. The delay equals the duration of the last handshake, to leave time
- * for established connections. The cap matters if the process was paused during the handshake.
+ * Maximum delay between rounds, in milliseconds. The delay equals the duration of the last
+ * handshake, to leave time for established connections. The cap matters if the process was paused
+ * during the handshake.
  */
 const PAUSE_MS_MAX = 20;
 /**
- * Time after which the next handshake may start even if the current one is incomplete, in milliseconds. The current
- * one is then waiting for its client, and uses no CPU.
+ * Time after which the next handshake may start even if the current one is incomplete, in
+ * milliseconds. The current one is then waiting for its client, and uses no CPU.
  */
 const EXCLUSIVE_MS_MAX = 50;
 /**
- * A round gets another handshake for each of these periods by which it starts late. On a busy node, a round takes whole
- * turns of the event loop. With one handshake each, the clients of a stopped peer would time out.
+ * A round gets another handshake for each of these periods by which it starts late. On a busy node,
+ * a round takes whole turns of the event loop. With one handshake each, the clients of a stopped
+ * peer would time out.
  */
 const LATE_MS_PER_HANDSHAKE = 2;
 /** Maximum number of handshakes in a round. */
@@ -34,7 +37,10 @@ interface Waiter {
   resolve: (isNext: boolean) => void;
 }
 
-/** Runs the TLS handshakes of all of a process's listeners, in rounds. An idle node runs one at a time. */
+/**
+ * Runs the TLS handshakes of all of a process's listeners, in rounds. An idle node runs one at a
+ * time.
+ */
 export class HandshakeQueue {
   /** Waiting connections by host, oldest first. */
   readonly #waiting: Map<string, Waiter[]> = new Map();
@@ -47,7 +53,10 @@ export class HandshakeQueue {
     this.#clock = clock;
   }
 
-  /** Calls `perform` when the connection is selected. Returns false if the connection was closed before that. */
+  /**
+   * Calls `perform` when the connection is selected. Returns false if the connection was closed
+   * before that.
+   */
   async run(connection: Connection, perform: () => Promise<void>): Promise<boolean> {
     if (this.#isBusy && !await this.#waitForTurn(connection)) return false;
     this.#isBusy = true;
@@ -97,8 +106,9 @@ export class HandshakeQueue {
   }
 
   /**
-   * Starts the newest handshake of the host with the fewest waiting, so a flood from one host does not delay others.
-   * The order is LIFO because, under overload, the oldest clients have probably timed out.
+   * Starts the newest handshake of the host with the fewest waiting, so a flood from one host does
+   * not delay others. The order is LIFO because, under overload, the oldest clients have probably
+   * timed out.
    */
   #startNext(): void {
     let shortest: [host: string, waiters: Waiter[]] | null = null;

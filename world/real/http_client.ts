@@ -9,7 +9,10 @@ import { isLoopback, NetworkError } from "../network.ts";
 
 const PROXY_VARIABLES = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
 
-/** Uses a new connection for each request, because requests are rare and the authorities may change between them. */
+/**
+ * Uses a new connection for each request, because requests are rare and the authorities may change
+ * between them.
+ */
 export async function sendHttpRequest(url: string, options: HttpOptions): ReturnType<HttpClient> {
   const { readUntil, reasonOf, Transport } = await import("./http_transport.ts");
   const { withCertificateAdvice } = await import("./server_certificates.ts");
@@ -17,7 +20,8 @@ export async function sendHttpRequest(url: string, options: HttpOptions): Return
   const signal = AbortSignal.timeout(timeoutMs);
   let transport;
   try {
-    // ⛔ Plaintext is trusted on loopback only because it stays on this host, so it must bypass `HTTP_PROXY`.
+    // ⛔ Plaintext is trusted on loopback only because it stays on this host, so it must bypass
+    // `HTTP_PROXY`.
     const { hostname, port, protocol } = new URL(url);
     const isLocal = protocol === "http:" && (isLoopback(hostname) || hostname === "[::1]");
     const isDirect = isLocal && PROXY_VARIABLES.some((name) => Deno.env.get(name));

@@ -1,10 +1,11 @@
 /**
- * HTTP connections to other systems, such as the object store. They can trust a private CA, and honor `HTTP_PROXY`,
- * `HTTPS_PROXY` and `NO_PROXY`.
+ * HTTP connections to other systems, such as the object store. They can trust a private CA, and
+ * honor `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`.
  *
- * Requests use `fetch`. Its TLS library rejects a self-signed server certificate with `CA:TRUE`, even a trusted one,
- * and `openssl req -x509` creates such certificates by default. Those hosts use `node:https` instead. ⛔ A server
- * can select that path, so it accepts only a certificate that is identical to a configured one.
+ * Requests use `fetch`. Its TLS library rejects a self-signed server certificate with `CA:TRUE`,
+ * even a trusted one, and `openssl req -x509` creates such certificates by default. Those hosts use
+ * `node:https` instead. ⛔ A server can select that path, so it accepts only a certificate that is
+ * identical to a configured one.
  *
  * @module
  */
@@ -63,7 +64,8 @@ export class Transport {
   async send(address: URL, request: HttpRequest): Promise<Response> {
     const { body, headers, method, onProgress = () => {}, signal } = request;
     const url = new URL(address);
-    // Subdomains of `localhost` are loopback names (RFC 6761, section 6.3), but many resolvers do not implement that.
+    // Subdomains of `localhost` are loopback names (RFC 6761, section 6.3), but many resolvers do
+    // not implement that.
     if (url.hostname.endsWith(".localhost")) {
       headers.set("host", url.host);
       url.hostname = "localhost";
@@ -146,7 +148,10 @@ export class Transport {
   }
 }
 
-/** Extracts the cause of a failed request. The runtime's messages repeat the URL and end with the cause. */
+/**
+ * Extracts the cause of a failed request. The runtime's messages repeat the URL and end with the
+ * cause.
+ */
 export function reasonOf(error: unknown): string {
   const { cause, message } = error as Error;
   if (cause instanceof Error) return reasonOf(cause);
@@ -167,7 +172,8 @@ async function responseOf(incoming: IncomingMessage, method: string): Promise<Re
     type: "bytes",
     async pull(stream) {
       const { done, value } = await chunks.next();
-      // Copy the chunk, because the stream detaches its entire buffer, which other chunks may share.
+      // Copy the chunk, because the stream detaches its entire buffer, which other chunks may
+      // share.
       if (!done) return stream.enqueue(new Uint8Array(value));
       stream.close();
       stream.byobRequest?.respond(0);
@@ -180,9 +186,9 @@ async function responseOf(incoming: IncomingMessage, method: string): Promise<Re
 }
 
 /**
- * A zero-copy request body. `fetch` copies an array twice, which doubles its CPU time and uses 160 MB more for two
- * concurrent parts. It sends a stream without `Content-Length`, which S3 rejects. From a `Blob`, it reads only the size
- * and the stream.
+ * A zero-copy request body. `fetch` copies an array twice, which doubles its CPU time and uses 160
+ * MB more for two concurrent parts. It sends a stream without `Content-Length`, which S3 rejects.
+ * From a `Blob`, it reads only the size and the stream.
  */
 class UncopiedBody extends Blob {
   readonly #bytes: Uint8Array<ArrayBuffer>;
@@ -216,7 +222,8 @@ export async function readUntil(
   body: ReadableStream<Uint8Array>,
   { bytesMax, onProgress }: { bytesMax: number; onProgress?: () => void },
 ): Promise<Uint8Array> {
-  // Do not collect chunks in an array. The server controls their size, and a 1-byte chunk costs hundreds of bytes.
+  // Do not collect chunks in an array. The server controls their size, and a 1-byte chunk costs
+  // hundreds of bytes.
   const writer = new ByteWriter();
   for await (const chunk of body) {
     onProgress?.();

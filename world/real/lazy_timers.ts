@@ -1,6 +1,7 @@
 /**
- * Cheap timers for timeouts. Most timeouts are cancelled within milliseconds, and setting and clearing a runtime timer
- * takes 5 µs. A long timeout therefore gets a runtime timer only if it is still active after a short delay.
+ * Cheap timers for timeouts. Most timeouts are cancelled within milliseconds, and setting and
+ * clearing a runtime timer takes 5 µs. A long timeout therefore gets a runtime timer only if it is
+ * still active after a short delay.
  *
  * @module
  */

@@ -69,14 +69,16 @@ export class LineLogger implements Logger {
   }
 }
 
-/** Writes lines to stderr. Drops them if the reader has exited, and blocks if the reader is slow. */
+/**
+ * Writes lines to stderr. Drops them if the reader has exited, and blocks if the reader is slow.
+ */
 export function stderrSink(): LogSink {
   return sinkTo({ writeSync: (bytes) => writeSync(STDERR, bytes) });
 }
 
 /**
- * Like {@link stderrSink}, but drops lines instead of blocking. A container's log driver can stall, and a pipe
- * buffers only 64 KiB. Blocking writes could then freeze every node of a cluster.
+ * Like {@link stderrSink}, but drops lines instead of blocking. A container's log driver can stall,
+ * and a pipe buffers only 64 KiB. Blocking writes could then freeze every node of a cluster.
  *
  * A hung terminal can still block the process, because it may have space for only part of a line.
  */
@@ -114,7 +116,10 @@ export class LogFile {
   }
 }
 
-/** A new file is not world-readable, because logs contain user names and addresses. An existing one keeps its mode. */
+/**
+ * A new file is not world-readable, because logs contain user names and addresses. An existing one
+ * keeps its mode.
+ */
 function openToAppend(path: string): Deno.FsFile {
   return Deno.openSync(path, { append: true, create: true, mode: 0o640 });
 }

@@ -1,7 +1,7 @@
 /**
- * The real implementations of the `World` interfaces: the system clock, randomness, TCP, and logging to stderr or a
- * file. The real disks are in `storage/disk/`. Only tests and process entry points (`cli/` and that of `server/`) may
- * import this module.
+ * The real implementations of the `World` interfaces: the system clock, randomness, TCP, and
+ * logging to stderr or a file. The real disks are in `storage/disk/`. Only tests and process entry
+ * points (`cli/` and that of `server/`) may import this module.
  *
  * @module
  */

@@ -76,7 +76,10 @@ export class RealNetwork implements Network {
     return this.#tls !== null;
   }
 
-  /** Sets the TLS settings for new connections. @throws if the identity is invalid. The old settings then remain. */
+  /**
+   * Sets the TLS settings for new connections.
+   * @throws if the identity is invalid. The old settings then remain.
+   */
   replaceTls(tls: TlsSettings): void {
     assertLocal(this.#tls !== null, "TLS cannot be enabled at run time");
     const { clientAuthorities, identity } = tls;
@@ -102,7 +105,8 @@ export class RealNetwork implements Network {
   }
 
   /**
-   * ⛔ Proves that this runtime reports a forged client certificate, because the verdict comes from its internals.
+   * ⛔ Proves that this runtime reports a forged client certificate, because the verdict comes from
+   * its internals.
    */
   async #mustRefuseForgery(context: () => Context): Promise<void> {
     const { certificate, key } = this.#tls!.identity!;
@@ -129,7 +133,10 @@ export class RealNetwork implements Network {
     );
   }
 
-  /** Listens without TLS. The PROXY protocol header precedes the TLS handshake, so it is handled here. */
+  /**
+   * Listens without TLS. The PROXY protocol header precedes the TLS handshake, so it is handled
+   * here.
+   */
   async #listen(address: Address): Promise<Listener> {
     const listener = await this.#tcp.listen(address);
     return this.#proxies === null ? listener : new ProxiedListener(listener, this.#proxies);

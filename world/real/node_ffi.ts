@@ -1,6 +1,7 @@
 /**
- * Calls C functions on Node, where the embedded log needs `flock`, `fallocate` and `posix_fadvise`. It uses `koffi`, an
- * optional dependency of the npm package. Deno has its own FFI, and never loads it.
+ * Calls C functions on Node, where the embedded log needs `flock`, `fallocate` and `posix_fadvise`.
+ * It uses `koffi`, an optional dependency of the npm package. Deno has its own FFI, and never loads
+ * it.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Outgoing TLS connections: to nodes, and to other systems with their own authorities and client certificate.
+ * Outgoing TLS connections: to nodes, and to other systems with their own authorities and client
+ * certificate.
  *
  * @module
  */
@@ -22,8 +23,8 @@ const NO_TLS = /does not use TLS|during the TLS handshake|ECONNRESET/;
 /** Opens all TLS connections of a network. */
 export class TlsDialer {
   /**
-   * Addresses whose last attempt has timed out. Deno's own socket stays open until the peer answers its handshake, so each
-   * attempt at a paused server would leak one.
+   * Addresses whose last attempt has timed out. Deno's own socket stays open until the peer answers
+   * its handshake, so each attempt at a paused server would leak one.
    */
   readonly #silentAddresses = new Set<string>();
 
@@ -76,8 +77,9 @@ export class TlsDialer {
 }
 
 /**
- * With a client certificate, Deno's socket can't disable Nagle's algorithm, which delays a large request by 40 ms. This
- * replaces it by a `node:tls` socket, if that gets the very certificate that the library has just validated.
+ * With a client certificate, Deno's socket can't disable Nagle's algorithm, which delays a large
+ * request by 40 ms. This replaces it by a `node:tls` socket, if that gets the very certificate that
+ * the library has just validated.
  */
 async function withoutNagle(
   verified: DenoTlsConnection,
@@ -96,7 +98,10 @@ async function withoutNagle(
   }
 }
 
-/** Resolves when the peer reacts to a handshake in any way. It sends no data. @throws {NetworkError} `Timeout` */
+/**
+ * Resolves when the peer reacts to a handshake in any way. It sends no data.
+ * @throws {NetworkError} `Timeout`
+ */
 async function probe(address: Address, options: SocketOptions): Promise<void> {
   try {
     (await connectSocket(address, options)).close();
@@ -105,7 +110,10 @@ async function probe(address: Address, options: SocketOptions): Promise<void> {
   }
 }
 
-/** Returns the socket options for a client certificate. ⛔ It drops the runtime's error, which may quote the key. */
+/**
+ * Returns the socket options for a client certificate. ⛔ It drops the runtime's error, which may
+ * quote the key.
+ */
 export function decryptIdentity(
   { certificate, key, passphrase }: NonNullable<OutboundTls["identity"]>,
 ): NonNullable<TlsOptions["identity"]> {

@@ -17,12 +17,15 @@ const SYMBOLS = {
 
 /** Maximum time to block for a slow reader, in milliseconds. */
 const BLOCKING_BUDGET_MS_MAX = 100;
-/** Refill rate of that budget per millisecond. A reader that is always slow costs 1% of the time. */
+/**
+ * Refill rate of that budget per millisecond. A reader that is always slow costs 1% of the time.
+ */
 const BLOCKING_BUDGET_REFILL = 0.01;
 
 /**
- * Returns a function that checks whether {@link NON_BLOCKING_WRITE_BYTES} can be written now. It calls poll(2), because
- * Deno has no non-blocking write to stderr. Without glibc, the function always returns true.
+ * Returns a function that checks whether {@link NON_BLOCKING_WRITE_BYTES} can be written now. It
+ * calls poll(2), because Deno has no non-blocking write to stderr. Without glibc, the function
+ * always returns true.
  */
 export function openOutputCapacity(descriptor: number): () => boolean {
   const library = openLibc(SYMBOLS);
@@ -35,10 +38,11 @@ export function openOutputCapacity(descriptor: number): () => boolean {
 }
 
 /**
- * Returns a function that blocks briefly until the pipe is writable. Without the wait, any burst would lose lines
- * even with a healthy reader, because the reader needs time to wake up.
+ * Returns a function that blocks briefly until the pipe is writable. Without the wait, any burst
+ * would lose lines even with a healthy reader, because the reader needs time to wake up.
  *
- * @param awaitCapacity Waits up to `waitMs` for the pipe to become writable, and returns whether it is.
+ * @param awaitCapacity Waits up to `waitMs` for the pipe to become writable, and returns whether it
+ * is.
  */
 export function withBlockingBudget(
   awaitCapacity: (waitMs: number) => boolean,

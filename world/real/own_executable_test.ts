@@ -9,7 +9,8 @@ Deno.test({
   fn: () =>
     inFolder(async (folder) => {
       const copy = `${folder}/deno`;
-      // If this process wrote the file, a concurrent fork could keep it open, and the start would fail with ETXTBSY.
+      // If this process wrote the file, a concurrent fork could keep it open, and the start would
+      // fail with ETXTBSY.
       await new Deno.Command("cp", { args: [Deno.execPath(), copy] }).output();
       const program = `
       import { ownExecutable } from "${import.meta.resolve("./own_executable.ts")}";

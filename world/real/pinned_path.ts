@@ -7,9 +7,10 @@
  * 2. An attacker replaces `a` with a link to the data directory.
  * 3. The node deletes `a/b`.
  *
- * Each component is therefore opened with `O_PATH | O_NOFOLLOW`, and the next call refers to it as `/proc/self/fd/N`.
- * The kernel resolves that to the opened inode, like `openat(2)`. `O_PATH` does not open the file itself, so a FIFO
- * cannot block and no device driver runs. Without `/proc` (macOS), links are still rejected, but the race remains.
+ * Each component is therefore opened with `O_PATH | O_NOFOLLOW`, and the next call refers to it as
+ * `/proc/self/fd/N`. The kernel resolves that to the opened inode, like `openat(2)`. `O_PATH` does
+ * not open the file itself, so a FIFO cannot block and no device driver runs. Without `/proc`
+ * (macOS), links are still rejected, but the race remains.
  *
  * @module
  */
@@ -25,12 +26,17 @@ const HAS_DESCRIPTORS = Deno.build.os === "linux" && existsSync(DESCRIPTORS);
 /** An entry that should be a directory is a symbolic link. */
 export class LinkedDirectoryError extends Error {}
 
-/** An entry that should be a regular file is a symbolic link, a directory, a FIFO, a socket or a device. */
+/**
+ * An entry that should be a regular file is a symbolic link, a directory, a FIFO, a socket or a
+ * device.
+ */
 export class IrregularFileError extends Error {}
 
 /** An open directory. Its methods throw system errors that have a `code`. */
 export class PinnedDirectory implements AsyncDisposable {
-  /** Refers to this directory until it is closed, even if the original path is renamed or replaced. */
+  /**
+   * Refers to this directory until it is closed, even if the original path is renamed or replaced.
+   */
   readonly path: string;
   readonly #handle: FileHandle | null;
 
@@ -48,7 +54,10 @@ export class PinnedDirectory implements AsyncDisposable {
     return new PinnedDirectory(path, null);
   }
 
-  /** Returns an entry's path. ⛔ Use it only in calls that follow no link: lstat, mkdir, rename, unlink, `O_EXCL`. */
+  /**
+   * Returns an entry's path. ⛔ Use it only in calls that follow no link: lstat, mkdir, rename,
+   * unlink, `O_EXCL`.
+   */
   pathOf(entry: string): string {
     return `${this.path}/${entry}`;
   }

@@ -1,16 +1,17 @@
 /**
- * Support for trusted proxies and load balancers. Only those that the operator has configured may report a client's
- * address.
+ * Support for trusted proxies and load balancers. Only those that the operator has configured may
+ * report a client's address.
  *
- * A proxy reports it in a PROXY protocol header at the start of the connection, or in HTTP's `X-Forwarded-For`
- * (server/protocols/http/common/logins.ts).
+ * A proxy reports it in a PROXY protocol header at the start of the connection, or in HTTP's
+ * `X-Forwarded-For` (server/protocols/http/common/logins.ts).
  *
  * | version | header |
  * | --- | --- |
  * | 1 | `PROXY TCP4 CLIENT PROXY CLIENTPORT PORT` and CR LF, or `PROXY UNKNOWN …` and CR LF |
  * | 2 | {@link SIGNATURE} (12 bytes), u8 version and command, u8 family, u16 length, then the addresses and TLVs |
  *
- * Numbers are big-endian. Source: https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt, sections 2.1 and 2.2.
+ * Numbers are big-endian. Source: https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt,
+ * sections 2.1 and 2.2.
  *
  * @module
  */
@@ -34,7 +35,10 @@ const TEXT_BYTES_MAX = 107;
 /** Maximum size of a version 2 header. Some proxies add TLVs, such as a certificate name. */
 const BINARY_BYTES_MAX = 4096;
 const FIXED_HEADER_BYTES = 16;
-/** The byte after the signature for version 2 with the PROXY command. A proxy's own connections use LOCAL instead. */
+/**
+ * The byte after the signature for version 2 with the PROXY command. A proxy's own connections use
+ * LOCAL instead.
+ */
 const PROXY_COMMAND = 0x21;
 /** Length of an address by family: TCP over IPv4 and IPv6. */
 const ADDRESS_BYTES: ReadonlyMap<number, number> = new Map([[0x11, 4], [0x21, 16]]);
@@ -50,7 +54,10 @@ const PENDING_MAX = 1024;
 export class TrustedProxies {
   readonly #list = new BlockList();
 
-  /** @param ranges IP addresses or CIDR ranges such as `10.0.0.0/8`. @throws {RangeError} if one is invalid. */
+  /**
+   * @param ranges IP addresses or CIDR ranges such as `10.0.0.0/8`.
+   * @throws {RangeError} if one is invalid.
+   */
   constructor(ranges: readonly string[]) {
     for (const range of ranges) {
       const [, address, bits] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(range) ?? [];
@@ -63,7 +70,9 @@ export class TrustedProxies {
     }
   }
 
-  /** Whether `host` is a trusted proxy. It has the format of `Connection.remote`, without the port. */
+  /**
+   * Whether `host` is a trusted proxy. It has the format of `Connection.remote`, without the port.
+   */
   has(host: string): boolean {
     const address = host.replace(/^\[|\]$/g, "");
     const version = isIP(address);
@@ -71,7 +80,10 @@ export class TrustedProxies {
   }
 }
 
-/** Replaces the remote address of a proxy's connection with the client's. Other connections pass through. */
+/**
+ * Replaces the remote address of a proxy's connection with the client's. Other connections pass
+ * through.
+ */
 export class ProxiedListener implements Listener {
   readonly #tcp: Listener;
   readonly #proxies: TrustedProxies;
@@ -115,7 +127,10 @@ export class ProxiedListener implements Listener {
     else this.#add(connection);
   }
 
-  /** Always resolves `#wake`. Each `accept` races on that promise, which retains every result until it resolves. */
+  /**
+   * Always resolves `#wake`. Each `accept` races on that promise, which retains every result until
+   * it resolves.
+   */
   #add(connection: Connection): void {
     this.#ready.push(connection);
     this.#wakeUp();
@@ -141,8 +156,9 @@ export class ProxiedListener implements Listener {
 }
 
 /**
- * Reads the PROXY header and returns the client's connection. Without a complete header, all bytes are passed through,
- * because HTTP can identify the client with `X-Forwarded-For`, and the protocol layer logs anything unrecognized.
+ * Reads the PROXY header and returns the client's connection. Without a complete header, all bytes
+ * are passed through, because HTTP can identify the client with `X-Forwarded-For`, and the protocol
+ * layer logs anything unrecognized.
  */
 async function readProxyHeader(connection: Connection): Promise<Connection> {
   let header: Uint8Array = new Uint8Array(0);
@@ -162,7 +178,10 @@ async function readProxyHeader(connection: Connection): Promise<Connection> {
   });
 }
 
-/** Returns the minimum number of missing header bytes, or 0 if the header is complete or this is not a header. */
+/**
+ * Returns the minimum number of missing header bytes, or 0 if the header is complete or this is not
+ * a header.
+ */
 function missingBytes(header: Uint8Array): number {
   if (isPrefix(header, TEXT_PREFIX)) {
     const isComplete = header.at(-1) === LF || header.length >= TEXT_BYTES_MAX;
@@ -179,7 +198,10 @@ function isPrefix(header: Uint8Array, begin: Uint8Array): boolean {
   return begin.subarray(0, header.length).every((byte, i) => byte === header[i]);
 }
 
-/** Parses a version 1 header. Returns the client's address, "" if it is unknown, or `null` for an invalid header. */
+/**
+ * Parses a version 1 header. Returns the client's address, "" if it is unknown, or `null` for an
+ * invalid header.
+ */
 function parseTextHeader(header: Uint8Array): string | null {
   const text = new TextDecoder().decode(header);
   if (/^PROXY UNKNOWN( .*)?\r\n$/.test(text)) return "";

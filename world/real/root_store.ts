@@ -1,6 +1,7 @@
 /**
- * Deno adds its root store to the CAs of every connection, so a public CA could vouch for a node of a private one. The
- * `walrus` program therefore empties that store, and passes the default CAs explicitly where it wants them.
+ * Deno adds its root store to the CAs of every connection, so a public CA could vouch for a node of
+ * a private one. The `walrus` program therefore empties that store, and passes the default CAs
+ * explicitly where it wants them.
  *
  * @module
  */
@@ -9,7 +10,10 @@ const STORE_VARIABLE = "DENO_TLS_CA_STORE";
 const FILE_VARIABLES = ["DENO_CERT", "NODE_EXTRA_CA_CERTS"];
 const INVALID_STORE = "walrus-probe";
 
-/** `untouched` in a library or a worker. `loaded` if Deno has used the store first, to download dependencies. */
+/**
+ * `untouched` in a library or a worker. `loaded` if Deno has used the store first, to download
+ * dependencies.
+ */
 type RootStoreState = "untouched" | "empty" | "loaded";
 
 let state: RootStoreState = "untouched";
@@ -20,7 +24,10 @@ export function rootStoreState(): RootStoreState {
   return state;
 }
 
-/** Empties the root store of the process. Deno reads it from the environment once, so call this before any use of TLS. */
+/**
+ * Empties the root store of the process. Deno reads it from the environment once, so call this
+ * before any use of TLS.
+ */
 export function emptyRootStore(): void {
   if (state !== "untouched") return;
   const saved = [STORE_VARIABLE, ...FILE_VARIABLES].map((name) => ({
@@ -46,7 +53,10 @@ function tryLoad(store: string): boolean {
   }
 }
 
-/** Returns the CAs that Deno trusts by default, in PEM format. Throws if the file in `DENO_CERT` is unreadable. */
+/**
+ * Returns the CAs that Deno trusts by default, in PEM format. Throws if the file in `DENO_CERT` is
+ * unreadable.
+ */
 export function defaultAuthorities(): readonly string[] {
   return defaults ??= loadDefaults();
 }

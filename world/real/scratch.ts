@@ -1,5 +1,6 @@
 /**
- * Temporary files without a name. The file system frees them when the process ends, however it ends.
+ * Temporary files without a name. The file system frees them when the process ends, however it
+ * ends.
  *
  * @module
  */
@@ -8,7 +9,10 @@ import { closeSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 
 import type { Scratch, ScratchFile } from "../scratch.ts";
 import { RealRandom } from "./random.ts";
 
-/** Provides temporary files in a directory that this process has locked. Each is created by its first write. */
+/**
+ * Provides temporary files in a directory that this process has locked. Each is created by its
+ * first write.
+ */
 export function scratchIn(directory: string): Scratch {
   return {
     hashSeed: new RealRandom().nextU32(),

@@ -1,9 +1,10 @@
 /**
  * Server-side TLS connections, based on `node:tls`.
  *
- * `Deno.listenTls` is unsuitable: its connections stay open after `close()` until the peer has completed the handshake
- * and read everything, and they cannot disable Nagle's algorithm. A `node:net` server is also unsuitable: it silently
- * stops accepting once the process has run out of file descriptors (Deno 2.9).
+ * `Deno.listenTls` is unsuitable: its connections stay open after `close()` until the peer has
+ * completed the handshake and read everything, and they cannot disable Nagle's algorithm. A
+ * `node:net` server is also unsuitable: it silently stops accepting once the process has run out of
+ * file descriptors (Deno 2.9).
  *
  * @module
  */
@@ -37,7 +38,10 @@ const UNREAD_BYTES_MAX = 16 * 1024;
 const HELLO_BYTES_MIN = 6;
 /** Size of a TLS record header: type, version, and the length in the last two bytes. */
 const RECORD_HEADER_BYTES = 5;
-/** A fatal `unexpected_message` alert. It signals to a plaintext peer that this port requires TLS (`isTlsAlert`). */
+/**
+ * A fatal `unexpected_message` alert. It signals to a plaintext peer that this port requires TLS
+ * (`isTlsAlert`).
+ */
 const ALERT = Uint8Array.of(21, 3, 3, 0, 2, 2, 10);
 /** The human-readable equivalent for browsers, which try http:// first. */
 const USE_HTTPS = "This port requires TLS: use https://\n";
@@ -63,7 +67,8 @@ export function secureContextOf(
   { certificate: cert, key }: TlsIdentity,
   clientAuthorities?: readonly string[],
 ): SecureContext {
-  // Validate the certificate and key here. createSecureContext() accepts anything, and only clients would get errors.
+  // Validate the certificate and key here. createSecureContext() accepts anything, and only clients
+  // would get errors.
   Deno.listenTls({ hostname: "127.0.0.1", port: 0, cert, key }).close();
   return createSecureContext({ cert, key, ca: clientAuthorities && [...clientAuthorities] });
 }
@@ -81,7 +86,9 @@ export interface SecuredOptions {
   handshakeTimeoutMs?: number;
 }
 
-/** An accepted TLS connection. The handshake starts automatically, and reads and writes wait for it. */
+/**
+ * An accepted TLS connection. The handshake starts automatically, and reads and writes wait for it.
+ */
 export class SecuredConnection implements Connection {
   readonly remote: string;
   certificate: PeerCertificate | null = null;
@@ -118,7 +125,10 @@ export class SecuredConnection implements Connection {
     else this.#transport.close();
   }
 
-  /** Resolves once TLS has processed the ClientHello, or with `null` if the connection was closed before that. */
+  /**
+   * Resolves once TLS has processed the ClientHello, or with `null` if the connection was closed
+   * before that.
+   */
   async #performHandshake(options: SecuredOptions): Promise<SocketConnection | null> {
     const { onSettled, handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS } = options;
     const timer = setTimeout(() => this.close(), handshakeTimeoutMs);
@@ -148,7 +158,10 @@ export class SecuredConnection implements Connection {
     }
   }
 
-  /** Resolves after the expensive part of the handshake: when the server's response is written, or on failure. */
+  /**
+   * Resolves after the expensive part of the handshake: when the server's response is written, or
+   * on failure.
+   */
   #begin(
     hello: Uint8Array,
     { clients, secureContext, sharedBuffer }: SecuredOptions,
@@ -173,7 +186,8 @@ export class SecuredConnection implements Connection {
         requestCert: clients !== undefined,
         rejectUnauthorized: false,
       });
-      // Without a `tls.Server`, only this event reports an invalid record. TLS would buffer all later input.
+      // Without a `tls.Server`, only this event reports an invalid record. TLS would buffer all
+      // later input.
       tls.once("_tlsError", (error: Error) => tls.destroy(error));
       tls.once("error", (error: Error) => {
         if (clients !== undefined && !this.#isSecure) this.certificate = refusalIn(error);
@@ -188,8 +202,8 @@ export class SecuredConnection implements Connection {
 }
 
 /**
- * Waits while the socket is paused, and returns whether it still reads. TLS buffers its input without limit during a
- * pause, and after the peer's `close_notify`.
+ * Waits while the socket is paused, and returns whether it still reads. TLS buffers its input
+ * without limit during a pause, and after the peer's `close_notify`.
  */
 async function awaitDemand(socket: Socket): Promise<boolean> {
   if (socket.isPaused()) await new Promise((resolve) => socket.once("resume", resolve));
@@ -197,8 +211,9 @@ async function awaitDemand(socket: Socket): Promise<boolean> {
 }
 
 /**
- * Reads the ClientHello, or returns `null` if the client disconnects. It waits for the complete record. Otherwise a
- * client that sends a partial one would occupy the handshake queue and delay all other handshakes.
+ * Reads the ClientHello, or returns `null` if the client disconnects. It waits for the complete
+ * record. Otherwise a client that sends a partial one would occupy the handshake queue and delay
+ * all other handshakes.
  *
  * @throws {NetworkError} if it is not TLS.
  */
@@ -218,7 +233,10 @@ async function readHello(connection: Connection): Promise<Uint8Array | null> {
   return buffer.subarray(0, filled);
 }
 
-/** Responds directly, because TLS would interpret the frame as a large record and wait for the remainder. */
+/**
+ * Responds directly, because TLS would interpret the frame as a large record and wait for the
+ * remainder.
+ */
 async function rejectPlaintext(connection: Connection, first: Uint8Array): Promise<never> {
   await connection.write(isHttpRequest(first) ? HTTP_REJECTION : ALERT);
   const reason = "the peer does not use TLS";

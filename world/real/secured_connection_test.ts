@@ -40,7 +40,10 @@ async function readAll(connection: Pick<Connection, "read">): Promise<Uint8Array
   return all.subarray(0, filled);
 }
 
-/** Captures what a client sends to an unresponsive server before it times out. A busy host needs a longer timeout. */
+/**
+ * Captures what a client sends to an unresponsive server before it times out. A busy host needs a
+ * longer timeout.
+ */
 async function helloOf(network: RealNetwork): Promise<Uint8Array> {
   const silent = await new RealNetwork().listen(LOCAL);
   let hello = new Uint8Array(0);
@@ -285,7 +288,8 @@ test("SecuredConnection reads a fragmented ClientHello that exceeds its initial 
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const client = await Deno.connect({ port: listener.address.port });
-    // An invalid ClientHello in a complete record. TLS responds with an alert, or closes the connection.
+    // An invalid ClientHello in a complete record. TLS responds with an alert, or closes the
+    // connection.
     const record = new Uint8Array(5 + 5000);
     record.set([22, 3, 1, 5000 >> 8, 5000 & 255, 1]);
     for (const [start, end] of [[0, 3], [3, 100], [100, 3000], [3000, record.length]] as const) {

@@ -1,8 +1,10 @@
 /**
- * Tells the TLS library which servers to trust, and explains its refusals. It validates no chain itself.
+ * Tells the TLS library which servers to trust, and explains its refusals. It validates no chain
+ * itself.
  *
- * ⛔ On Deno, only `fetch`, `Deno.startTls` and `Deno.connectTls` may validate a server. If the `node:tls` of Deno 2.9
- * can't parse a certificate, it compares only the names of the issuers. It also misreads lists of host names.
+ * ⛔ On Deno, only `fetch`, `Deno.startTls` and `Deno.connectTls` may validate a server. If the
+ * `node:tls` of Deno 2.9 can't parse a certificate, it compares only the names of the issuers. It
+ * also misreads lists of host names.
  *
  * @module
  */
@@ -47,14 +49,17 @@ export function withCertificateAdvice(reason: string): string {
 }
 
 /**
- * Whether the library has refused a server only for `CA:TRUE`, which `openssl req -x509` sets by default. The caller may
- * then use `node:tls`, with {@link pinErrorOf}.
+ * Whether the library has refused a server only for `CA:TRUE`, which `openssl req -x509` sets by
+ * default. The caller may then use `node:tls`, with {@link pinErrorOf}.
  */
 export function mayBePinned(reason: string): boolean {
   return reason.includes("CaUsedAsEndEntity");
 }
 
-/** Returns an error unless the server's certificate is identical to one of `authorities`, which are in PEM format. */
+/**
+ * Returns an error unless the server's certificate is identical to one of `authorities`, which are
+ * in PEM format.
+ */
 export function pinErrorOf(
   { raw }: Partial<PeerCertificate>,
   authorities: readonly string[],
@@ -65,7 +70,10 @@ export function pinErrorOf(
   return Object.assign(error, { code: "CERT_REJECTED" });
 }
 
-/** Whether `node:tls` has refused the certificate itself, and not its name. The library's first error explains that better. */
+/**
+ * Whether `node:tls` has refused the certificate itself, and not its name. The library's first
+ * error explains that better.
+ */
 export function isUnpinned(error: unknown): boolean {
   return /^(?!ERR_).*CERT|^UNABLE_TO_VERIFY/.test((error as { code?: string })?.code ?? "");
 }
@@ -81,7 +89,10 @@ export function certificatesIn(texts: readonly string[]): X509Certificate[] {
   });
 }
 
-/** Deno's `node:tls` parses the peer's chain in an event handler, so a malformed certificate would end the process. */
+/**
+ * Deno's `node:tls` parses the peer's chain in an event handler, so a malformed certificate would
+ * end the process.
+ */
 export function tolerateMalformedChains(socket: Pick<TLSSocket, "getPeerCertificate">): void {
   const original: (isDetailed?: boolean) => object = socket.getPeerCertificate;
   function getOrEmpty(this: TLSSocket, isDetailed?: boolean): object {

@@ -1,9 +1,10 @@
 /**
  * A clock that keeps I/O latency low in a process that is busy for long periods.
  *
- * While a task is always ready, Deno polls for I/O only once per 61 event loop iterations (tokio's `event_interval`).
- * On a busy node, that is about 100 ms. Deno polls immediately when no task is ready, so this clock periodically defers
- * its tasks and waits on a loopback socket. A node with a reactor does not need this (`ffi/reactor.ts`).
+ * While a task is always ready, Deno polls for I/O only once per 61 event loop iterations (tokio's
+ * `event_interval`). On a busy node, that is about 100 ms. Deno polls immediately when no task is
+ * ready, so this clock periodically defers its tasks and waits on a loopback socket. A node with a
+ * reactor does not need this (`ffi/reactor.ts`).
  *
  * @module
  */
@@ -35,7 +36,10 @@ export class ServerClock extends RealClock {
   #deferredTasks: (() => void)[] | null = null;
   /** Time spent working since the last poll, excluding the current event loop iteration. */
   #workedMs = 0;
-  /** Start of the current iteration, or `null` while the process may be idle and no time is measured. */
+  /**
+   * Start of the current iteration, or `null` while the process may be idle and no time is
+   * measured.
+   */
   #roundStartMs: number | null = null;
   /** Whether `soon` was called in this iteration. */
   #isBusy = false;
@@ -62,7 +66,10 @@ export class ServerClock extends RealClock {
     this.#poll();
   }
 
-  /** Adds the iteration's duration to the work time. While this task is scheduled, the process is never idle. */
+  /**
+   * Adds the iteration's duration to the work time. While this task is scheduled, the process is
+   * never idle.
+   */
   readonly #endRound = (): void => {
     const nowMs = this.nowMs();
     this.#workedMs += nowMs - this.#roundStartMs!;
@@ -82,17 +89,19 @@ export class ServerClock extends RealClock {
   }
 
   /**
-   * Sends a byte over the loopback connection and waits for it. Returns false on failure, for example if no file
-   * descriptors are left.
+   * Sends a byte over the loopback connection and waits for it. Returns false on failure, for
+   * example if no file descriptors are left.
    */
   async #pollSocket(): Promise<boolean> {
     const pair = this.#pair ??= this.#connect();
     const roundTrip = pair.then(({ near, far }) =>
       Promise.all([far.read(this.#byte), near.write(this.#byte)])
     ).then(() => true, () => false);
-    // A timeout is essential, because all tasks wait for this and a firewall may silently drop loopback traffic.
+    // A timeout is essential, because all tasks wait for this and a firewall may silently drop
+    // loopback traffic.
     const { promise: timeout, resolve } = Promise.withResolvers<null>();
-    // The second timer lets a process that was itself busy or paused read the byte before the timeout fires.
+    // The second timer lets a process that was itself busy or paused read the byte before the
+    // timeout fires.
     const timer = this.after(POLL_TIMEOUT_MS, () => this.after(1, () => resolve(null)));
     const hasPolled = await Promise.race([roundTrip, timeout]);
     timer.cancel();

@@ -16,14 +16,18 @@ import {
 import { pinErrorOf, tolerateMalformedChains } from "./server_certificates.ts";
 
 /**
- * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop connections that are
- * idle for a few minutes, and a host that loses power never closes its connections.
+ * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop
+ * connections that are idle for a few minutes, and a host that loses power never closes its
+ * connections.
  */
 export const KEEP_ALIVE_MS = 60_000;
 /** Maximum time for a closed connection to flush its remaining bytes, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
-/** Possible causes are a node without TLS, a node at its connection limit, or a proxy without a backend. */
+/**
+ * Possible causes are a node without TLS, a node at its connection limit, or a proxy without a
+ * backend.
+ */
 export const CLOSED_EARLY =
   "the peer closed the connection during the TLS handshake. Is a node with TLS running there?";
 
@@ -63,7 +67,8 @@ export interface SocketOptions {
 /**
  * ⛔ On Deno, it accepts only a certificate that is among the pins. See `TlsDialer`.
  *
- * @throws {NetworkError} on any failure, including an untrusted certificate or a host name mismatch.
+ * @throws {NetworkError} on any failure, including an untrusted certificate or a host name
+ * mismatch.
  */
 export function connectSocket(address: Address, options: SocketOptions): Promise<Connection> {
   const { timeoutMs, unreadBytesMax, tls } = options;
@@ -121,7 +126,10 @@ export class SocketConnection implements Connection {
   #chunks: Uint8Array[] = [];
   /** Index of the first unread byte in the first chunk. */
   #chunkAt = 0;
-  /** The buffer of the pending read. Chunks are copied to it as they arrive, so they don't count as unread. */
+  /**
+   * The buffer of the pending read. Chunks are copied to it as they arrive, so they don't count as
+   * unread.
+   */
   #into: Uint8Array | null = null;
   #filledBytes = 0;
   #unreadBytes = 0;
@@ -129,7 +137,10 @@ export class SocketConnection implements Connection {
   #isEnded = false;
   #wakeReader: (() => void) | null = null;
 
-  /** @param options `tcp` is the underlying TCP socket of a TLS socket. `freeChunk` gets each chunk once it is read. */
+  /**
+   * @param options `tcp` is the underlying TCP socket of a TLS socket. `freeChunk` gets each chunk
+   * once it is read.
+   */
   constructor(
     socket: Socket,
     options: {
@@ -205,7 +216,8 @@ export class SocketConnection implements Connection {
   }
 
   write(bytes: Uint8Array): Promise<void> {
-    // Deno's TLS socket never calls back after an empty write (2.9), and `node:http` ends each response with one.
+    // Deno's TLS socket never calls back after an empty write (2.9), and `node:http` ends each
+    // response with one.
     if (bytes.length === 0) return Promise.resolve();
     return new Promise((resolve, reject) => {
       this.#socket.write(bytes, (error) => {
@@ -224,7 +236,10 @@ export class SocketConnection implements Connection {
     this.#socket.destroySoon();
   }
 
-  /** Deno's TLS socket keeps buffering input while it is paused, so the underlying TCP socket must stop too. */
+  /**
+   * Deno's TLS socket keeps buffering input while it is paused, so the underlying TCP socket must
+   * stop too.
+   */
   #pause(): void {
     this.#socket.pause();
     if (this.#tcp !== null) handleOf(this.#tcp)?.readStop();
@@ -242,7 +257,8 @@ export class SocketConnection implements Connection {
 }
 
 /**
- * Returns the low-level handle. TLS reads through it directly, so `pause()` on the underlying TCP socket has no effect.
+ * Returns the low-level handle. TLS reads through it directly, so `pause()` on the underlying TCP
+ * socket has no effect.
  */
 function handleOf(socket: Socket): { readStop(): void; readStart(): void } | null {
   return (socket as Socket & { _handle: ReturnType<typeof handleOf> })._handle;

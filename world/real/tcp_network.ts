@@ -36,7 +36,8 @@ export class TcpNetwork implements Network {
     try {
       return new RuntimeConnection(
         await connect().catch((error) => {
-          // A listener that is closing resets the connection. Retry once to find out whether the port is closed.
+          // A listener that is closing resets the connection. Retry once to find out whether the
+          // port is closed.
           if (error instanceof Deno.errors.ConnectionReset) return connect();
           throw error;
         }),
@@ -89,7 +90,9 @@ export class RuntimeListener implements Listener {
   }
 }
 
-/** Adapts a Deno connection to {@link Connection}. The remote address of a Unix socket is `unix:0`. */
+/**
+ * Adapts a Deno connection to {@link Connection}. The remote address of a Unix socket is `unix:0`.
+ */
 export class RuntimeConnection implements Connection {
   readonly remote: string;
   #conn: Deno.Conn;

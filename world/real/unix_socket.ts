@@ -9,7 +9,10 @@ import type { Connection, Listener } from "../network.ts";
 import { PinnedDirectory } from "./pinned_path.ts";
 import { RuntimeConnection, RuntimeListener } from "./tcp_network.ts";
 
-/** Maximum length of a socket path, in bytes. `sun_path` has 104 on macOS and 108 on Linux, including the NUL. */
+/**
+ * Maximum length of a socket path, in bytes. `sun_path` has 104 on macOS and 108 on Linux,
+ * including the NUL.
+ */
 const PATH_BYTES_MAX = 103;
 
 /** A listener that deletes its socket file when it is disposed. */
@@ -26,7 +29,8 @@ export async function listenOnUnixSocket(path: string): Promise<UnixListener> {
   await remove(path);
   const socket = Deno.listen({ transport: "unix", path: short.path });
   const listener = new RuntimeListener(socket, { host: "unix", port: 0 });
-  // On close, the runtime deletes the socket by its short path, so that path must still be valid then.
+  // On close, the runtime deletes the socket by its short path, so that path must still be valid
+  // then.
   cleanup.defer(async () => {
     listener.close();
     await remove(path).catch(() => {});
@@ -42,7 +46,10 @@ export async function connectToUnixSocket(path: string): Promise<Connection> {
   return new RuntimeConnection(await Deno.connect({ transport: "unix", path: short.path }));
 }
 
-/** Shortens a long path by referring to its directory through a file descriptor. This works only on Linux. */
+/**
+ * Shortens a long path by referring to its directory through a file descriptor. This works only on
+ * Linux.
+ */
 async function shortPathOf(path: string): Promise<{ path: string } & AsyncDisposable> {
   const isShort = new TextEncoder().encode(path).length <= PATH_BYTES_MAX;
   const directory = isShort ? null : await PinnedDirectory.openRoot(dirname(path));

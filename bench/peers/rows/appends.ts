@@ -37,7 +37,10 @@ export const put: Row = {
   },
 };
 
-/** Reads single appends back. It uses `walrus bench`, because the load generator treats `EMPTY` as an error. */
+/**
+ * Reads single appends back. It uses `walrus bench`, because the load generator treats `EMPTY` as
+ * an error.
+ */
 export const get: Row = {
   title: "GET of 726 B on 64 connections, with 16 in flight on each",
   async load(turn) {
@@ -84,7 +87,10 @@ export const latency: Row = {
   },
 };
 
-/** Each message goes to a different partition. Connections are spread over the nodes, regardless of leadership. */
+/**
+ * Each message goes to a different partition. Connections are spread over the nodes, regardless of
+ * leadership.
+ */
 export function partitionsOn({ nodes, partitions }: { nodes: 1 | 3; partitions: number }): Row {
   const [one, many] = ["one: messages/s", "many: messages/s"];
   const where = nodes === 1 ? "one node" : "three nodes";
@@ -111,7 +117,8 @@ export function partitionsOn({ nodes, partitions }: { nodes: 1 | 3; partitions: 
         const protocol = name === "one"
           ? new KafkaPartitionsProtocol(TOPIC, { batches: SPREAD.group, partitions: 1 })
           : new KafkaPartitionsProtocol(name, { batches: SPREAD.group, partitions });
-        // Messages are flushed from the journal to their partitions in bursts, which a short load could miss.
+        // Messages are flushed from the journal to their partitions in bursts, which a short load
+        // could miss.
         const seconds = name === "one" ? turn.seconds : 2 * turn.seconds;
         const { mib } = await generate(turn, { ...SPREAD, group: 1, protocol, name, seconds });
         if (name === "many") turn.keep(MEMORY, mib);

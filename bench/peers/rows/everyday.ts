@@ -1,6 +1,7 @@
 /**
- * The main rows: Java producers send keyed messages to many partitions, while a consumer group reads the tail, or
- * before a new consumer replays the topic. The clients have their default settings.
+ * The main rows: Java producers send keyed messages to many partitions, while a consumer group
+ * reads the tail, or before a new consumer replays the topic. The clients have their default
+ * settings.
  *
  * @module
  */
@@ -25,7 +26,10 @@ export const VALUES = {
   compiler: "JVM compiler, % of CPU",
 } as const;
 
-/** Matches a shape: `PARTITIONS:RATE:PRODUCERS:CONSUMERS`. The rate is `full`, or in messages per second. */
+/**
+ * Matches a shape: `PARTITIONS:RATE:PRODUCERS:CONSUMERS`. The rate is `full`, or in messages per
+ * second.
+ */
 export const SHAPE = /^([1-9]\d*):(full|[1-9]\d*):([1-9]\d*):([1-9]\d*)$/;
 
 const PROGRAM = new URL("./Everyday.java", import.meta.url);
@@ -73,7 +77,10 @@ export function everyday(
   };
 }
 
-/** Adds a light producer and consumer, on a topic of their own. The latency is theirs, and the rate is that of `heavy`. */
+/**
+ * Adds a light producer and consumer, on a topic of their own. The latency is theirs, and the rate
+ * is that of `heavy`.
+ */
 export function withLightClient(heavy: Row): Row {
   return {
     ...heavy,
@@ -118,7 +125,10 @@ async function keepOverallLatency({ java, keep, round, server }: Turn): Promise<
   keep(VALUES.overallP99, p99Ms!);
 }
 
-/** Returns a row in which new consumers read a topic from its start. Two producers fill the topic once. */
+/**
+ * Returns a row in which new consumers read a topic from its start. Two producers fill the topic
+ * once.
+ */
 export function replay(partitions: number, options: Omit<Options, "hasTls">): Row {
   return {
     title: `${partitions} partitions, a new consumer reads from the start`,
@@ -170,7 +180,10 @@ async function warmUp(turn: Turn, run: () => Promise<unknown>): Promise<void> {
   prioritizeCompilers(turn, getPriority());
 }
 
-/** Records the rate and the resource usage. Returns the response of `run`, which starts with messages and seconds. */
+/**
+ * Records the rate and the resource usage. Returns the response of `run`, which starts with
+ * messages and seconds.
+ */
 async function measure(turn: Turn, run: () => Promise<number[]>): Promise<number[]> {
   const { keep, server } = turn;
   const nodes = server.ports.length;
@@ -189,13 +202,17 @@ async function measure(turn: Turn, run: () => Promise<number[]>): Promise<number
   return result;
 }
 
-/** Sets the nice value of the JVMs' compiler threads. On a saturated host, they otherwise get little CPU time. */
+/**
+ * Sets the nice value of the JVMs' compiler threads. On a saturated host, they otherwise get little
+ * CPU time.
+ */
 function prioritizeCompilers({ java, server }: Turn, nice: number): void {
   for (const { id } of [java.pid, ...server.pids].flatMap(jvmCompilersOf)) {
     try {
       setPriority(id, nice);
     } catch {
-      // Only root may raise a priority. The compiler's reported share shows if the warm-up was too short.
+      // Only root may raise a priority. The compiler's reported share shows if the warm-up was too
+      // short.
     }
   }
 }

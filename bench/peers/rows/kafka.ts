@@ -1,5 +1,6 @@
 /**
- * Rows that use the Kafka protocol and one partition. The peer is Kafka, which acknowledges before it syncs.
+ * Rows that use the Kafka protocol and one partition. The peer is Kafka, which acknowledges before
+ * it syncs.
  *
  * @module
  */
@@ -13,9 +14,15 @@ import { KafkaProtocol } from "../wire/kafka_protocol.ts";
 const TOPIC = "batches";
 /** Number of messages in a 64 KiB batch of the Kafka producer. */
 const BATCH_MESSAGES = 89;
-/** Messages that a consumer reads per second of a turn. It is equal for all servers, because the join time is fixed. */
+/**
+ * Messages that a consumer reads per second of a turn. It is equal for all servers, because the
+ * join time is fixed.
+ */
 const READ_MESSAGES_PER_SECOND = 600_000;
-/** Number of consecutive consumers per turn. With only one, a single JVM pause would dominate the round. */
+/**
+ * Number of consecutive consumers per turn. With only one, a single JVM pause would dominate the
+ * round.
+ */
 const CONSUMERS = 3;
 const TOOLS = new URL("./Tools.java", import.meta.url);
 
@@ -42,7 +49,10 @@ export const producer: Row = {
   },
 };
 
-/** `kafka-consumer-perf-test.sh`. The messages are in the page cache, unless the server has evicted them. */
+/**
+ * `kafka-consumer-perf-test.sh`. The messages are in the page cache, unless the server has evicted
+ * them.
+ */
 export const consumer: Row = {
   title: "Java consumer, from the earliest offset, in a new group without a rebalance delay",
   peers: ["kafka"],

@@ -1,6 +1,6 @@
 /**
- * Rows in which 20 workers acquire and accept messages of 726 bytes. Each worker waits until its acknowledgements are
- * confirmed. The messages are produced before the measurement starts.
+ * Rows in which 20 workers acquire and accept messages of 726 bytes. Each worker waits until its
+ * acknowledgements are confirmed. The messages are produced before the measurement starts.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Producers that write one message at a time, either without a transaction or in one transaction per message (KIP-890).
- * They implement the protocol directly, because a hundred Kafka clients would use more CPU than the server.
+ * Producers that write one message at a time, either without a transaction or in one transaction
+ * per message (KIP-890). They implement the protocol directly, because a hundred Kafka clients
+ * would use more CPU than the server.
  *
  * @module
  */
@@ -12,7 +13,10 @@ import { connectKafka, pause } from "../../../tests/cluster/mod.ts";
 
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 2;
-/** Retriable errors: the topic or the coordinator is not ready, or the previous transaction is still completing. */
+/**
+ * Retriable errors: the topic or the coordinator is not ready, or the previous transaction is still
+ * completing.
+ */
 const RETRIABLE: readonly number[] = [3, 6, 14, 15, 16, 19, 51];
 
 /** The producers' workload. */
@@ -28,7 +32,9 @@ export interface SmallLoad {
   readonly onStart?: () => void;
 }
 
-/** Returns the latency of each message including its commit, in milliseconds and in ascending order. */
+/**
+ * Returns the latency of each message including its commit, in milliseconds and in ascending order.
+ */
 export async function runSmallLoad(load: SmallLoad): Promise<Float64Array> {
   const connections: KafkaConnection[] = [];
   const connect = async (port: number) =>

@@ -17,7 +17,10 @@ const COORDINATOR_CORES = "coordinator CPU cores per 10,000 transactions/s";
 
 const rateOf = (mode: string) => named(mode, "messages/s");
 
-/** The producer sends a constant value, so it leaves more CPU to the server than Kafka's performance tool does. */
+/**
+ * The producer sends a constant value, so it leaves more CPU to the server than Kafka's performance
+ * tool does.
+ */
 export const transactions: Row = {
   title:
     "Java producer with and without a commit every 100 ms, and consumer at each isolation level",

@@ -1,5 +1,6 @@
 /**
- * The Kafka protocol, for both Kafka and Walrus: `Produce` with one batch per request and `acks=all`.
+ * The Kafka protocol, for both Kafka and Walrus: `Produce` with one batch per request and
+ * `acks=all`.
  *
  * @module
  */
@@ -22,8 +23,9 @@ const TIMEOUT_MS = 30_000;
 const RETRY_MS = 100;
 const RETRIES_MAX = 100;
 /**
- * Size of the response fields around the topic name. Before it: correlation id (4), tagged fields, topic count and name
- * length. After it: partition count and partition index (4). The error code follows.
+ * Size of the response fields around the topic name. Before it: correlation id (4), tagged fields,
+ * topic count and name length. After it: partition count and partition index (4). The error code
+ * follows.
  */
 const AROUND_NAME_BYTES = 4 + 1 + 1 + 1 + 1 + 4;
 
@@ -44,8 +46,8 @@ export class KafkaProtocol implements WireProtocol {
   }
 
   /**
-   * Creates the topic, and waits until it accepts a message. Reuses an existing topic, since Kafka deletes
-   * asynchronously.
+   * Creates the topic, and waits until it accepts a message. Reuses an existing topic, since Kafka
+   * deletes asynchronously.
    */
   async prepare(port: number): Promise<void> {
     await withConnection(port, async (connection) => {
@@ -94,8 +96,8 @@ export class KafkaProtocol implements WireProtocol {
 }
 
 /**
- * Appends single-message batches round-robin to all partitions of an existing topic. A request has up to 126 batches.
- * The load generator checks only the first partition of each response.
+ * Appends single-message batches round-robin to all partitions of an existing topic. A request has
+ * up to 126 batches. The load generator checks only the first partition of each response.
  */
 export class KafkaPartitionsProtocol extends KafkaProtocol {
   readonly variants: number;

@@ -12,7 +12,10 @@ export interface LoadPlan {
   /** Loopback ports. Connections are assigned to them round-robin. */
   readonly ports: readonly number[];
   readonly connections: number;
-  /** Open loop: the number of requests that a connection sends in one burst. Closed loop: the number in flight. */
+  /**
+   * Open loop: the number of requests that a connection sends in one burst. Closed loop: the number
+   * in flight.
+   */
   readonly group: number;
   /** Total requests per second, sent on a fixed schedule (open loop). Default: a closed loop. */
   readonly rate?: number;
@@ -31,7 +34,10 @@ export interface LoadResult {
   readonly answered: number;
   /** Number of requests that were sent more than a millisecond late. */
   readonly sentLate: number;
-  /** `false` if more than a second's worth of requests was outstanding. In that case only `perSecond` is meaningful. */
+  /**
+   * `false` if more than a second's worth of requests was outstanding. In that case only
+   * `perSecond` is meaningful.
+   */
   readonly keepsUp: boolean;
   /** Messages per second. */
   readonly perSecond: number;

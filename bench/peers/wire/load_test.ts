@@ -37,7 +37,10 @@ function kafkaResponse(errorCode: number, errorMessage: string | null): Uint8Arr
   );
 }
 
-/** Runs the load generator against a server that sends one response per request, in chunks of `chunkBytes`. */
+/**
+ * Runs the load generator against a server that sends one response per request, in chunks of
+ * `chunkBytes`.
+ */
 async function loadServer(
   protocol: WireProtocol,
   plan: Omit<LoadPlan, "ports">,
@@ -84,7 +87,10 @@ async function loadServer(
   }
 }
 
-/** Retries with a longer duration if only the first requests got responses, because the host may have been busy. */
+/**
+ * Retries with a longer duration if only the first requests got responses, because the host may
+ * have been busy.
+ */
 async function loadLongEnough(
   protocol: WireProtocol,
   server: { response: Uint8Array; chunkBytes: number },

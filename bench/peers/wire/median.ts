@@ -4,7 +4,9 @@
  * @module
  */
 
-/** Returns the middle value, or the mean of the two middle values. Returns NaN for an empty list. */
+/**
+ * Returns the middle value, or the mean of the two middle values. Returns NaN for an empty list.
+ */
 export function median(numbers: readonly number[]): number {
   const sorted = numbers.toSorted((a, b) => a - b);
   const middle = sorted.length / 2;

@@ -1,6 +1,6 @@
 /**
- * Adapts the load generator to a server's protocol: how to encode an append, and how to recognize its response. The
- * load is the same for all servers. `load.c` reads the description from a file:
+ * Adapts the load generator to a server's protocol: how to encode an append, and how to recognize
+ * its response. The load is the same for all servers. `load.c` reads the description from a file:
  *
  * | field                                                       | bytes       |
  * | ----------------------------------------------------------- | ----------- |
@@ -10,8 +10,8 @@
  * | first characters of lines to ignore                         | any         |
  * | per connection: a request count, the requests               | 4, any      |
  *
- * Each field has a 4-byte length prefix. All numbers are little-endian. If there are more connections than entries,
- * the list wraps around.
+ * Each field has a 4-byte length prefix. All numbers are little-endian. If there are more
+ * connections than entries, the list wraps around.
  *
  * @module
  */
@@ -25,7 +25,10 @@ const FRAMINGS = ["little-endian length", "big-endian length", "lines"] as const
 /** Describes how to recognize responses. */
 export interface ResponseRule {
   readonly framing: typeof FRAMINGS[number];
-  /** The bytes of a successful response at `successAt`, counted after the length prefix. Anything else is an error. */
+  /**
+   * The bytes of a successful response at `successAt`, counted after the length prefix. Anything
+   * else is an error.
+   */
   readonly success: Uint8Array;
   readonly successAt: number;
   /** Lines that start with one of these characters are ignored. */
@@ -37,7 +40,9 @@ export interface WireProtocol {
   /** Number of messages that one request appends. */
   readonly messagesPerRequest: number;
   readonly responses: ResponseRule;
-  /** Number of distinct requests that the connections share, such as one per partition. Default: 1. */
+  /**
+   * Number of distinct requests that the connections share, such as one per partition. Default: 1.
+   */
   readonly variants?: number;
   /** Creates the topic or stream, after deleting any existing one. */
   prepare(port: number): Promise<void>;

@@ -16,7 +16,10 @@ import {
 /** Appends to one stream. */
 export class RedisProtocol implements WireProtocol {
   readonly messagesPerRequest = 1;
-  /** A response is `$<length> CR LF <id> CR LF`. An id starts with a digit, and an error starts with `-`. */
+  /**
+   * A response is `$<length> CR LF <id> CR LF`. An id starts with a digit, and an error starts with
+   * `-`.
+   */
   readonly responses: ResponseRule = {
     framing: "lines",
     success: text("$"),

@@ -129,7 +129,10 @@ export function redis(appendfsync: "always" | "everysec"): ServerKind {
   };
 }
 
-/** Kafka brokers in combined KRaft mode. @param settings Additional lines for `server.properties`. */
+/**
+ * Kafka brokers in combined KRaft mode.
+ * @param settings Additional lines for `server.properties`.
+ */
 export function kafka(
   { nodes = 1, hasTls, settings = [] }: Deployment & { settings?: readonly string[] } = {},
 ): ServerKind {

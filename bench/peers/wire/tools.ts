@@ -59,7 +59,8 @@ async function findOnPath(program: string): Promise<string> {
 }
 
 /**
- * Downloads Kafka's published artifacts into one directory, with a Maven project that has only dependencies.
+ * Downloads Kafka's published artifacts into one directory, with a Maven project that has only
+ * dependencies.
  *
  * @throws if Maven is not installed.
  */
@@ -85,7 +86,10 @@ async function findKafka(): Promise<string> {
   return folder;
 }
 
-/** Returns the source directory of another version. `version` is a directory, or a commit of this repository. */
+/**
+ * Returns the source directory of another version. `version` is a directory, or a commit of this
+ * repository.
+ */
 export async function findSource(version: string): Promise<string> {
   if (existsSync(`${version}/main.ts`)) return resolve(version);
   const git = (...args: string[]) => runProgram("git", ["-C", ROOT, ...args]);

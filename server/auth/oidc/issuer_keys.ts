@@ -1,6 +1,6 @@
 /**
- * The signing keys of one issuer. Each node fetches them, and stores changes in metadata. So a node that starts while
- * the provider is down has the keys, and so does a node that missed a rotation.
+ * The signing keys of one issuer. Each node fetches them, and stores changes in metadata. So a node
+ * that starts while the provider is down has the keys, and so does a node that missed a rotation.
  *
  * @module
  */
@@ -12,19 +12,30 @@ import type { Metadata } from "../../metadata/mod.ts";
 import type { Provider } from "./provider.ts";
 
 /**
- * Interval between fetches, in milliseconds. It bounds the time for which a withdrawn key is accepted. While the
- * provider is down, the last keys stay valid without a limit.
+ * Interval between fetches, in milliseconds. It bounds the time for which a withdrawn key is
+ * accepted. While the provider is down, the last keys stay valid without a limit.
  */
 const REFRESH_MS = 60_000;
-/** Interval between fetches after a failure, or until metadata has the fetched keys, in milliseconds. */
+/**
+ * Interval between fetches after a failure, or until metadata has the fetched keys, in
+ * milliseconds.
+ */
 const RETRY_MS = 5000;
-/** Pause for each request to the provider, in milliseconds. Strangers can cause fetches with unknown key ids. */
+/**
+ * Pause for each request to the provider, in milliseconds. Strangers can cause fetches with unknown
+ * key ids.
+ */
 const PAUSE_MS = 1000;
-/** Maximum number of logins that wait for a fetch. Each counts as a connection, even after its client has left. */
+/**
+ * Maximum number of logins that wait for a fetch. Each counts as a connection, even after its
+ * client has left.
+ */
 const WAITING_MAX = 200;
 /** Maximum size of the stored keys, in bytes. It fits about 100 RSA keys. */
 const STORED_BYTES_MAX = 60_000;
-/** ⛔ The fields that are kept. A file may also contain private keys, which must not reach metadata. */
+/**
+ * ⛔ The fields that are kept. A file may also contain private keys, which must not reach metadata.
+ */
 const PUBLIC_FIELDS = ["kid", "kty", "alg", "use", "crv", "x", "y", "n", "e"];
 
 /** One version of an issuer's keys. */
@@ -42,13 +53,18 @@ export interface IssuerKeysDeps {
   readonly metadata: Pick<Metadata, "propose" | "state">;
 }
 
-/** Owns the keys of one issuer, and the schedule of their fetches. At most one fetch runs at a time. */
+/**
+ * Owns the keys of one issuer, and the schedule of their fetches. At most one fetch runs at a time.
+ */
 export class IssuerKeys {
   readonly #deps: IssuerKeysDeps;
   /** Stored keys count only if they came from the same source. */
   readonly #source: string;
   #keys: KeySet | null = null;
-  /** The stored keys at the last successful fetch. ⛔ They may be older than that fetch, so they don't replace it. */
+  /**
+   * The stored keys at the last successful fetch. ⛔ They may be older than that fetch, so they
+   * don't replace it.
+   */
   #storedAtLastFetch: string | null = null;
   #didLastFetchSucceed = false;
   #isStoring = false;
@@ -74,7 +90,10 @@ export class IssuerKeys {
     return this.#keys;
   }
 
-  /** Returns a function that tells whether the provider has withdrawn the key `kid` of `seen`. Each request calls it. */
+  /**
+   * Returns a function that tells whether the provider has withdrawn the key `kid` of `seen`. Each
+   * request calls it.
+   */
   watch(seen: KeySet, kid: unknown): () => boolean {
     const used = seen.keys.filter((key) => kid === undefined || key.kid === kid);
     let isWithdrawn = false;
@@ -88,7 +107,10 @@ export class IssuerKeys {
     };
   }
 
-  /** Waits for a fetch that starts after this call, and returns whether it succeeded. Returns false if too many wait. */
+  /**
+   * Waits for a fetch that starts after this call, and returns whether it succeeded. Returns false
+   * if too many wait.
+   */
   refresh(): Promise<boolean> {
     if (this.#isStopped || this.#waiting >= WAITING_MAX) return Promise.resolve(false);
     if (this.#awaited === null && this.#timer !== null) this.#schedule(0);
@@ -131,7 +153,8 @@ export class IssuerKeys {
       this.#didLastFetchSucceed = true;
       this.#storedAtLastFetch = this.#stored;
       if (json !== this.#storedAtLastFetch) this.#store(json);
-      // An empty set is a successful fetch that withdraws all keys. The error only alerts the operator.
+      // An empty set is a successful fetch that withdraws all keys. The error only alerts the
+      // operator.
       if (json === '{"keys":[]}') {
         throw new Error("the key set has no RSA, EC or OKP key for signatures");
       }
@@ -161,7 +184,10 @@ export class IssuerKeys {
   }
 }
 
-/** Returns the public signing keys of a key set (RFC 7517), as JSON that doesn't depend on their order. */
+/**
+ * Returns the public signing keys of a key set (RFC 7517), as JSON that doesn't depend on their
+ * order.
+ */
 function publicKeysOf({ keys }: { keys?: unknown }): string {
   if (!Array.isArray(keys)) throw new Error("the key set has no array named keys");
   const signing = (keys as (JWK | null)[]).filter((key) =>

@@ -1,5 +1,6 @@
 /**
- * Verifies the tokens of OpenID Connect providers. Only a node with an issuer loads this folder and its libraries.
+ * Verifies the tokens of OpenID Connect providers. Only a node with an issuer loads this folder and
+ * its libraries.
  *
  * - `provider.ts` sends the requests to a provider.
  * - `issuer_keys.ts` keeps its signing keys, also while it is down.

@@ -18,7 +18,10 @@ export interface ProviderDeps {
 
 type JsonObject = Readonly<Record<string, unknown>>;
 
-/** Owns the discovery document of one issuer. It reads its files for each request, because they are renewed. */
+/**
+ * Owns the discovery document of one issuer. It reads its files for each request, because they are
+ * renewed.
+ */
 export class Provider {
   /** Number of requests that were sent for keys and discovery. */
   requests = 0;

@@ -1,15 +1,17 @@
 /**
- * Single sign-on for browsers: the authorization code flow with PKCE (OpenID Connect Core 1.0, section 3.1; RFC 7636).
+ * Single sign-on for browsers: the authorization code flow with PKCE (OpenID Connect Core 1.0,
+ * section 3.1; RFC 7636).
  *
- * Nodes keep no state for it, so each request may reach another node. The browser holds two signed JWTs in cookies:
+ * Nodes keep no state for it, so each request may reach another node. The browser holds two signed
+ * JWTs in cookies:
  *
  * | audience | claims | lifetime |
  * | --- | --- | --- |
  * | `flow` | `state`, `nonce`, `verifier`, and the console's `page` | {@link FLOW_MS} |
  * | `session` | the fields of {@link Person} | `SignOnConfig.sessionMs` |
  *
- * ⛔ Their key derives from the cluster secret, which no backup contains, and from the cluster password, which no data
- * directory contains. Replacing either one ends all sessions.
+ * ⛔ Their key derives from the cluster secret, which no backup contains, and from the cluster
+ * password, which no data directory contains. Replacing either one ends all sessions.
  *
  * @module
  */
@@ -67,7 +69,9 @@ export interface SignOnDeps {
   readonly verifyIdToken: (token: string) => Promise<ExternalIdentity>;
 }
 
-/** Runs sign-ons with one provider. All methods throw `UnauthenticatedError` or `UnavailableError`. */
+/**
+ * Runs sign-ons with one provider. All methods throw `UnauthenticatedError` or `UnavailableError`.
+ */
 export class SignOn {
   readonly #config: SignOnConfig;
   readonly #deps: SignOnDeps;
@@ -108,7 +112,10 @@ export class SignOn {
     };
   }
 
-  /** Handles the provider's callback. Returns the token for {@link resume}, and the page from {@link begin}. */
+  /**
+   * Handles the provider's callback. Returns the token for {@link resume}, and the page from
+   * {@link begin}.
+   */
   async finish(
     query: URLSearchParams,
     { flowToken, network }: { flowToken: string; network: string },
@@ -257,7 +264,10 @@ export class SignOn {
     return this.#config.consoleUrl + SIGN_ON_CALLBACK_PATH;
   }
 
-  /** Returns one key for each cluster password. The first signs and all verify, as in the handshake between nodes. */
+  /**
+   * Returns one key for each cluster password. The first signs and all verify, as in the handshake
+   * between nodes.
+   */
   async #cookieKeys(): Promise<CookieKey[]> {
     const { clusterSecret, keys, passwords } = this.#deps;
     const secret = clusterSecret();

@@ -1,5 +1,6 @@
 /**
- * Maps a JSON Web Token to an identity (RFC 7519, with the practices of RFC 8725). `jose` does the cryptography.
+ * Maps a JSON Web Token to an identity (RFC 7519, with the practices of RFC 8725). `jose` does the
+ * cryptography.
  *
  * @module
  */
@@ -34,10 +35,15 @@ const ALGORITHM = /^([RPE]S(256|384|512)|EdDSA|Ed25519)$/;
 const QUOTED_CHARS_MAX = 200;
 /** Maximum number of keys that are tried for a token without `kid`. */
 const KEYS_TRIED_MAX = 8;
-/** The claims with a readable name, in order of preference (OpenID Connect Core 1.0, section 5.1). */
+/**
+ * The claims with a readable name, in order of preference (OpenID Connect Core 1.0, section 5.1).
+ */
 const NAME_CLAIMS = ["preferred_username", "email", "name"] as const;
 const NAME_CHARS_MAX = 100;
-/** The claims whose string is a list, separated by spaces (RFC 8693, section 4.2). Other group names may have spaces. */
+/**
+ * The claims whose string is a list, separated by spaces (RFC 8693, section 4.2). Other group names
+ * may have spaces.
+ */
 const SCOPE_CLAIMS: readonly string[] = ["scope", "scp"];
 
 /** Dependencies of {@link TokenVerifier}. */
@@ -49,7 +55,10 @@ export interface TokenVerifierDeps
   readonly jobs: BackgroundJobs;
 }
 
-/** Owns the keys of the node's issuers. It keeps no state for a token or a principal. `AccessControl` calls it. */
+/**
+ * Owns the keys of the node's issuers. It keeps no state for a token or a principal.
+ * `AccessControl` calls it.
+ */
 export class TokenVerifier {
   /** `null` unless an issuer has a client for the console. */
   readonly signOn: SignOn | null = null;
@@ -175,7 +184,10 @@ async function verifiedPayloadOf(
   }
 }
 
-/** ⛔ Cognito's access tokens have no `aud`, so their client must be listed instead. It never overrides an `aud`. */
+/**
+ * ⛔ Cognito's access tokens have no `aud`, so their client must be listed instead. It never
+ * overrides an `aud`.
+ */
 function requireAudience(claims: JWTPayload, { audiences }: IssuerConfig): void {
   const isByClient = claims.aud === undefined && claims.token_use === "access";
   const found = isByClient ? claims.client_id : claims.aud;
@@ -255,7 +267,10 @@ function displayNameOf(claims: JWTPayload): string | undefined {
   return name ? printableText(name).slice(0, NAME_CHARS_MAX).toWellFormed() : undefined;
 }
 
-/** Resolves a path such as `realm_access.roles`. Names may contain dots, as in `kubernetes.io.namespace`. */
+/**
+ * Resolves a path such as `realm_access.roles`. Names may contain dots, as in
+ * `kubernetes.io.namespace`.
+ */
 function claimAt(claims: unknown, path: string): unknown {
   if (typeof claims !== "object" || claims === null) return undefined;
   const [name, value] = Object.entries(claims).filter(([name]) => `${path}.`.startsWith(`${name}.`))

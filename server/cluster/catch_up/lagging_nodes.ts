@@ -1,6 +1,7 @@
 /**
- * Tracks which nodes are behind, whatever the cause. Each node polls what its peers have measured. A peer counts as
- * lagging while it doesn't respond, because its backlog may saturate its network link.
+ * Tracks which nodes are behind, whatever the cause. Each node polls what its peers have measured.
+ * A peer counts as lagging while it doesn't respond, because its backlog may saturate its network
+ * link.
  *
  * | A replica has lacked a record for | Effect |
  * | ------------------------------- | ------ |
@@ -17,7 +18,10 @@ import { defineService, type Endpoints, type Peers, rpc, serve } from "../../rpc
 import { CATCH_UP_BACKOFF, type LocalCatchUp, type OffsetLoad } from "./local_catch_up.ts";
 import { ReplicaLag, type ReplicaLagDeps } from "./replica_lag.ts";
 
-/** Maximum number of partition names for a node. A node with more counts as lagging in all partitions. */
+/**
+ * Maximum number of partition names for a node. A node with more counts as lagging in all
+ * partitions.
+ */
 const NAMES_MAX = { restarted: 10_000, running: 1000 } as const;
 
 /** Some partitions. `names` may be truncated. */
@@ -26,7 +30,9 @@ interface Partitions {
   readonly names: string[];
 }
 
-/** The partitions in which a node is out of the ISR, and the number in which `check` waits for it. */
+/**
+ * The partitions in which a node is out of the ISR, and the number in which `check` waits for it.
+ */
 interface NodeLag extends Partitions {
   readonly node: number;
   readonly behindCount: number;
@@ -96,7 +102,10 @@ export class LaggingNodes {
   /** The lag that each node has measured. It is empty in a healthy cluster. */
   readonly #measured: Map<number, readonly Lag[]> = new Map();
   #own: readonly NodeLag[] = [];
-  /** False after the loss of the lease, until a sample has covered the segments that were sealed meanwhile. */
+  /**
+   * False after the loss of the lease, until a sample has covered the segments that were sealed
+   * meanwhile.
+   */
   #isCurrent = true;
   #isStopped = false;
 

@@ -1,11 +1,12 @@
 /**
  * Determines when this node's replicas have all messages that were committed before it started.
  *
- * Each replica has a fixed target: the sealed length, or the first high watermark that the leader reports. A replica
- * that has reached its target is never examined again, so later load can't make the node unready.
+ * Each replica has a fixed target: the sealed length, or the first high watermark that the leader
+ * reports. A replica that has reached its target is never examined again, so later load can't make
+ * the node unready.
  *
- * An uncertain replica counts for no failover, so it lags until its segment is sealed. The leader probes a lagging
- * replica, and seals the segment if it is rejected.
+ * An uncertain replica counts for no failover, so it lags until its segment is sealed. The leader
+ * probes a lagging replica, and seals the segment if it is rejected.
  *
  * @module
  */
@@ -55,11 +56,15 @@ interface PendingReplica {
   readonly segment: number;
   /** The target while the segment is open. `null` until the leader has responded. */
   highWatermark: number | null;
-  /** The highest log end so far. A full disk rolls appends back, and their retries are not progress. */
+  /**
+   * The highest log end so far. A full disk rolls appends back, and their retries are not progress.
+   */
   endPositionMax: number;
 }
 
-/** Owns the set of local replicas that lag since the start. It does no work once the set is empty. */
+/**
+ * Owns the set of local replicas that lag since the start. It does no work once the set is empty.
+ */
 export class LocalCatchUp {
   readonly #deps: LocalCatchUpDeps;
   readonly #pending: Set<PendingReplica> = new Set();

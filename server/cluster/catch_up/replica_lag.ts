@@ -1,6 +1,7 @@
 /**
- * Measures for how long replicas have lacked committed records. A leader knows that for its open segments, and each node
- * for its own sealed ones. As in Kafka (KIP-16), lag is a time, so a follower that keeps pace with any load has none.
+ * Measures for how long replicas have lacked committed records. A leader knows that for its open
+ * segments, and each node for its own sealed ones. As in Kafka (KIP-16), lag is a time, so a
+ * follower that keeps pace with any load has none.
  *
  * @module
  */
@@ -11,7 +12,9 @@ import type { FailureTimeouts } from "../../common/mod.ts";
 import { type Change, type Metadata, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import { logNameOf, type OpenSegment, type Segments, targetOf } from "../../replication/mod.ts";
 
-/** Number of retained samples. They span more than the time after which a replica leaves the ISR. */
+/**
+ * Number of retained samples. They span more than the time after which a replica leaves the ISR.
+ */
 const TARGETS_MAX = 24;
 
 /** A replica that is behind. */
@@ -46,7 +49,10 @@ export class ReplicaLag {
   readonly #sealed: Map<string, Map<number, BehindReplica>> = new Map();
   /** The partitions whose segments have changed since the last sample. */
   #changed: Set<string> | "all" = new Set();
-  /** The last sample with a lease, and thus with current metadata. A newly found lag may be as old as that. */
+  /**
+   * The last sample with a lease, and thus with current metadata. A newly found lag may be as old
+   * as that.
+   */
   #currentMs: number;
   #isStopped = false;
 
@@ -84,7 +90,8 @@ export class ReplicaLag {
     if (hasLease) this.#currentMs = nowMs;
     const behind = this.#sealed.values().flatMap((replicas) => replicas.values()).toArray();
     for (const [segment, { followers, sampledMs }] of this.#open) {
-      // The lag of an ended segment stands still for a while, until the follower reports it as a sealed one.
+      // The lag of an ended segment stands still for a while, until the follower reports it as a
+      // sealed one.
       const endedMs = nowMs - sampledMs;
       if (endedMs > timeouts.quorumStallMs) this.#open.delete(segment);
       else behind.push(...followers.map((each) => ({ ...each, sinceMs: each.sinceMs + endedMs })));

@@ -51,7 +51,10 @@ export class DiskHealth {
     return this.#clock.nowMs() - this.#readFailedMs < ERROR_REPORT_MS;
   }
 
-  /** An unreadable sole replica is reported as damage instead, until it is readable or its loss is accepted. */
+  /**
+   * An unreadable sole replica is reported as damage instead, until it is readable or its loss is
+   * accepted.
+   */
   readFailed(log: string, { isSoleReplica }: { isSoleReplica: boolean }): void {
     if (!isSoleReplica) this.#readFailedMs = this.#clock.nowMs();
     const others = this.#errors.filter((each) => each.log !== log);
@@ -63,7 +66,10 @@ export class DiskHealth {
     return this.#errors.length === ERROR_LOGS;
   }
 
-  /** Takes a sample. @param isBusy Whether the event loop is delayed, which would add to the measured latency. */
+  /**
+   * Takes a sample.
+   * @param isBusy Whether the event loop is delayed, which would add to the measured latency.
+   */
   sample(tick: number, isBusy: boolean): void {
     const { payloadBytes: bytes, commitLatency: { count, sumMs } } = this.#store.stats;
     const before = this.#before;

@@ -7,7 +7,10 @@
 import { bool, list, oneOf, orNull, string, struct, u32 } from "../../../world/mod.ts";
 import { binary, defineService, type Endpoints, RAW, rpc, serve } from "../../rpc/mod.ts";
 
-/** The sizes of padding, in bytes. The first exceeds a jumbo frame, and the second stands for a batch. */
+/**
+ * The sizes of padding, in bytes. The first exceeds a jumbo frame, and the second stands for a
+ * batch.
+ */
 export const PADDING_BYTES = { packet: 16 * 1024, batch: 128 * 1024 } as const;
 
 /** Why a node gives up leadership. */
@@ -29,11 +32,20 @@ export interface HealthReport {
   /** The highest recent latency of commits, in milliseconds. `null` if there were none. */
   readonly commitMs: number | null;
   readonly hasReadErrors: boolean;
-  /** The size of the largest echo that one of its links has carried promptly. Links are tested only during a fault. */
+  /**
+   * The size of the largest echo that one of its links has carried promptly. Links are tested only
+   * during a fault.
+   */
   readonly promptBytes: number;
-  /** Whether its appends stall, and none of its links carries a batch promptly. Its peers then test their links. */
+  /**
+   * Whether its appends stall, and none of its links carries a batch promptly. Its peers then test
+   * their links.
+   */
   readonly isCongested: boolean;
-  /** Whether its appends have stalled after another node had yielded. The load is then at fault, and no node. */
+  /**
+   * Whether its appends have stalled after another node had yielded. The load is then at fault, and
+   * no node.
+   */
   readonly isOverloaded: boolean;
   /** Its verdict on its own work. */
   readonly verdict: Verdict | null;

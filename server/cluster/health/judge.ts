@@ -1,9 +1,9 @@
 /**
- * Decides which nodes are *impaired*: they respond to pings, but fail to do their work. Huang et al. call this a gray
- * failure (HotOS 2017). Pure. Times are in *ticks* of one failure timeout.
+ * Decides which nodes are *impaired*: they respond to pings, but fail to do their work. Huang et
+ * al. call this a gray failure (HotOS 2017). Pure. Times are in *ticks* of one failure timeout.
  *
- * Each node judges its own appends and commits, and its peers adopt that verdict. All nodes judge the faulty links,
- * because the report of a node behind them may not arrive.
+ * Each node judges its own appends and commits, and its peers adopt that verdict. All nodes judge
+ * the faulty links, because the report of a node behind them may not arrive.
  *
  * @module
  */
@@ -14,18 +14,29 @@ import { blameLinks } from "./link_blame.ts";
 
 /** Appends stall if their latency reaches `share` of a tick, in `count` of the last `ticks`. */
 export const STALL = { share: 0.4, count: 3, ticks: 15 } as const;
-/** Busy is not broken: a node with this much client traffic does its work, in bytes per millisecond. */
+/**
+ * Busy is not broken: a node with this much client traffic does its work, in bytes per millisecond.
+ */
 const BUSY_BYTES_PER_MS = 1000;
-/** A commit is slow if it takes longer than one of these latencies, and writes less than its rate. */
+/**
+ * A commit is slow if it takes longer than one of these latencies, and writes less than its rate.
+ */
 const SLOW_COMMITS = [{ ms: 100, bytesPerMs: 2000 }, { ms: 300, bytesPerMs: 20_000 }] as const;
-/** The number of consecutive slow samples that make a disk slow, and their minimum ratio to the latency of peers. */
+/**
+ * The number of consecutive slow samples that make a disk slow, and their minimum ratio to the
+ * latency of peers.
+ */
 export const SLOW_DISK = { samples: 5, factor: 10 } as const;
 /**
- * A node is outpaced if appends have kept waiting for `ticks`, while those of its peers hardly wait, and
- * one peer carries nearly the same rate. A producer's shared buffer slows all its partitions alike.
+ * A node is outpaced if appends have kept waiting for `ticks`, while those of its peers hardly
+ * wait, and one peer carries nearly the same rate. A producer's shared buffer slows all its
+ * partitions alike.
  */
 const OUTPACED = { ticks: 8, waitingMin: 0.5, peerWaitingMax: 0.05, peerRateMin: 0.8 } as const;
-/** Harm that continues for this long is repeated. A tie counts only then, because old reports cause brief ones. */
+/**
+ * Harm that continues for this long is repeated. A tie counts only then, because old reports cause
+ * brief ones.
+ */
 const LASTING_TICKS = 8;
 /** A verdict ends this long after the last harm. Each relapse doubles the pause. */
 const PAUSE_TICKS = { min: 30, max: 960 } as const;
@@ -126,7 +137,10 @@ export function stallOf(
   return { tick: tick - (work.length - 1 - at), appendMs: work[at]!.appendMs };
 }
 
-/** A slow client or follower stalls appends too. So this node's links must fail a test that another link passes. */
+/**
+ * A slow client or follower stalls appends too. So this node's links must fail a test that another
+ * link passes.
+ */
 function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | null {
   const stall = stallOf(samples);
   if (stall === null || !samples.reports.get(samples.nodeId)!.isCongested) return null;
@@ -181,7 +195,10 @@ function diskHarm({ commits }: Samples, others: readonly HealthReport[]): Harm |
   };
 }
 
-/** Only new harm extends a verdict. A relapse counts as one for the longest pause after the verdict's end. */
+/**
+ * Only new harm extends a verdict. A relapse counts as one for the longest pause after the
+ * verdict's end.
+ */
 function withHarm(episode: Episode | null, harm: Harm): Episode {
   if (episode === null || harm.tick > endOf(episode) + PAUSE_TICKS.max) {
     return { since: harm.tick, harm, relapses: 0 };
@@ -210,8 +227,9 @@ function verdictOf(episode: Episode | null, tick: number): Verdict | null {
 }
 
 /**
- * Faulty links are tested at each tick, so their verdict ends with the fault. It needs a prompt link elsewhere: if all
- * are slow, the busiest node only fails first. A node without any report acts, but can't know whose fault it is.
+ * Faulty links are tested at each tick, so their verdict ends with the fault. It needs a prompt
+ * link elsewhere: if all are slow, the busiest node only fails first. A node without any report
+ * acts, but can't know whose fault it is.
  */
 function judgeLinks(
   { reports, tick }: Samples,

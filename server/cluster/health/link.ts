@@ -17,11 +17,17 @@ import { HEALTH_RPC, type HealthReport, PADDING_BYTES } from "./health_calls.ts"
 
 /** Interval between tests: of a link that is in use or in doubt, and of any other. */
 export const TEST_EVERY_TICKS = { often: 3, rarely: 30 } as const;
-/** Time for which a link must fail until it is faulty. It exceeds the process pause that failure detection tolerates. */
+/**
+ * Time for which a link must fail until it is faulty. It exceeds the process pause that failure
+ * detection tolerates.
+ */
 const FAULTY_TICKS = 3;
 /** Flap damping: after this many outages, a link stays faulty until it has worked for this long. */
 const FLAPPING = { outages: 3, ticks: 30 } as const;
-/** An echo is prompt within this part of a tick, plus the round trips of the handshakes and of TCP's slow start. */
+/**
+ * An echo is prompt within this part of a tick, plus the round trips of the handshakes and of TCP's
+ * slow start.
+ */
 const PROMPT = { share: 0.2, roundTrips: 16 } as const;
 
 /** Dependencies of {@link Link}. */
@@ -41,7 +47,9 @@ export class Link {
   readonly #deps: LinkDeps;
   readonly #peer: number;
   #isTiming = false;
-  /** For each size of timed echoes: when the last one ended, and how many in a row were not prompt. */
+  /**
+   * For each size of timed echoes: when the last one ended, and how many in a row were not prompt.
+   */
   readonly #timed: Map<number, { tick: number; misses: number }> = new Map();
   /** The duration of the fastest probe. */
   #roundTripMs = Infinity;
@@ -88,7 +96,8 @@ export class Link {
     ) {
       this.#onWorked(clock.nowMs() - probedMs);
     } else {
-      // Timeouts are whole ticks, so they race with the tick's timer. Count a tick that is about to fire.
+      // Timeouts are whole ticks, so they race with the tick's timer. Count a tick that is about to
+      // fire.
       const elapsedTicks = Math.round((clock.nowMs() - startMs) / timeouts.failoverMs);
       if (this.#failingSince === Infinity) this.#outages++;
       this.#failingSince = Math.min(this.#failingSince, since);
@@ -136,7 +145,9 @@ export class Link {
     );
   }
 
-  /** A slow link passes an echo whenever its load pauses, so only a prompt one ends a recent fault. */
+  /**
+   * A slow link passes an echo whenever its load pauses, so only a prompt one ends a recent fault.
+   */
   #onWorked(echoMs: number): void {
     if (this.#deps.tick() - this.#failedAt >= FLAPPING.ticks) this.#outages = 0;
     else if (echoMs > this.#promptMs && this.state === "faulty") return;
@@ -171,7 +182,10 @@ export class Link {
     this.received = { report, tick: this.#deps.tick() };
   }
 
-  /** Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */
+  /**
+   * Tests the link on a new connection. A probe may only have waited behind replication, and
+   * overload is no fault.
+   */
   async #echo(bytes: number, timeoutMs: number): Promise<boolean> {
     const { isRunning, peers } = this.#deps;
     const address = peers.addressOf(this.#peer);

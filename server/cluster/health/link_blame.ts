@@ -7,8 +7,9 @@
 import type { HealthReport } from "./health_calls.ts";
 
 /**
- * Returns both ends of each faulty link that no single node explains. All of their links need an echo. Otherwise a link
- * that carries only small messages seems to work, and the tie is blamed on the healthy end too.
+ * Returns both ends of each faulty link that no single node explains. All of their links need an
+ * echo. Otherwise a link that carries only small messages seems to work, and the tie is blamed on
+ * the healthy end too.
  */
 export function findSuspects(reports: ReadonlyMap<number, HealthReport>): Set<number> {
   const blamed = blameLinks(reports, false);
@@ -24,7 +25,8 @@ function faultyLinksOf(reports: ReadonlyMap<number, HealthReport>): number[][] {
 /**
  * Explains the faulty links with few nodes: a greedy vertex cover. Returns the reason for each.
  *
- * @param blamesTies Whether to blame all nodes that are equally suspect, such as both ends of the only faulty link.
+ * @param blamesTies Whether to blame all nodes that are equally suspect, such as both ends of the
+ * only faulty link.
  */
 export function blameLinks(
   reports: ReadonlyMap<number, HealthReport>,

@@ -1,8 +1,9 @@
 /**
- * Collects this node's samples and its peers' reports for the judge. Nothing is stored in metadata, because the Raft
- * leader may be the impaired node. A wrong verdict doesn't affect safety.
+ * Collects this node's samples and its peers' reports for the judge. Nothing is stored in metadata,
+ * because the Raft leader may be the impaired node. A wrong verdict doesn't affect safety.
  *
- * Times are in *ticks* of one failure timeout. A paused process doesn't tick, so it doesn't blame its peers.
+ * Times are in *ticks* of one failure timeout. A paused process doesn't tick, so it doesn't blame
+ * its peers.
  *
  * @module
  */
@@ -37,7 +38,10 @@ import { findSuspects } from "./link_blame.ts";
 
 /** Time for which a peer's report counts. */
 const REPORT_TICKS = 5;
-/** Delay of a tick at which the process counts as busy, in milliseconds. That delay would add to all samples. */
+/**
+ * Delay of a tick at which the process counts as busy, in milliseconds. That delay would add to all
+ * samples.
+ */
 const BUSY_MS = 25;
 
 /** Dependencies of {@link NodeHealth}. */
@@ -175,7 +179,10 @@ export class NodeHealth {
     }
   }
 
-  /** Omits the faults from before the first contact with a peer's process, which a slow start causes. */
+  /**
+   * Omits the faults from before the first contact with a peer's process, which a slow start
+   * causes.
+   */
   #currentReport(): HealthReport {
     const faulty = this.#report.faulty.filter(({ peer }) =>
       this.#links.get(peer)?.nodeEpoch === this.#deps.peers.helloOf(peer)?.nodeEpoch
@@ -216,7 +223,9 @@ export class NodeHealth {
     return reports;
   }
 
-  /** The next judgment has the loads only if all peers respond. New connections pass the backlog. */
+  /**
+   * The next judgment has the loads only if all peers respond. New connections pass the backlog.
+   */
   #maybeFetchLoads(samples: Samples): void {
     const { peers, timeouts: { failoverMs: timeoutMs } } = this.#deps;
     this.#peerLoads = [];

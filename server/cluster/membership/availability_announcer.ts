@@ -10,18 +10,29 @@ import { NO_NODE_EPOCH, type UnavailableNodes } from "./unavailable_nodes.ts";
 import type { Metadata, MetadataMachine, NodeInfo } from "../../metadata/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../../rpc/mod.ts";
 
-/** Timeout of an announcement about the disk, and the delay before it is resent, in milliseconds. */
+/**
+ * Timeout of an announcement about the disk, and the delay before it is resent, in milliseconds.
+ */
 const RETRY_MS = 500;
-/** Timeout for the metadata refresh in `awaitDrained`, in milliseconds. It is shorter than the caller's timeout. */
+/**
+ * Timeout for the metadata refresh in `awaitDrained`, in milliseconds. It is shorter than the
+ * caller's timeout.
+ */
 const DRAINED_REFRESH_TIMEOUT_MS = 1000;
 
-/** Each request carries the caller's node epoch, or `NO_NODE_EPOCH` if the caller is available again. */
+/**
+ * Each request carries the caller's node epoch, or `NO_NODE_EPOCH` if the caller is available
+ * again.
+ */
 const AVAILABILITY_RPC = defineService("availability", {
   setAvailability: rpc<string, void>(),
   awaitDrained: rpc<string, void>(),
 });
 
-/** Handles announcements from peers. `answered` resolves when no client request is in flight to the given node. */
+/**
+ * Handles announcements from peers. `answered` resolves when no client request is in flight to the
+ * given node.
+ */
 export function serveAvailability({ answered, metadata, peers, unavailableNodes }: {
   peers: Pick<Peers, "onShutdown">;
   metadata: Pick<Metadata, "refresh" | "settled">;
@@ -30,22 +41,25 @@ export function serveAvailability({ answered, metadata, peers, unavailableNodes 
 }): Endpoints {
   return serve(AVAILABILITY_RPC, {
     /**
-     * Marks the caller as unavailable for new segments. In-flight proposals may still assign it a segment, and would
-     * be retried after it has stopped. The response is therefore delayed until they have completed.
+     * Marks the caller as unavailable for new segments. In-flight proposals may still assign it a
+     * segment, and would be retried after it has stopped. The response is therefore delayed until
+     * they have completed.
      */
     setAvailability: async (nodeEpoch, { nodeId }) => {
       unavailableNodes.record(nodeId, nodeEpoch);
       await metadata.settled();
     },
     /**
-     * Called by a stopping node after it has transferred leadership. The response means that earlier RPCs to the
-     * caller have completed and that no new ones will be sent. Only then may the caller close its connections.
-     * If it closed them earlier, client requests would fail with "outcome unknown".
+     * Called by a stopping node after it has transferred leadership. The response means that
+     * earlier RPCs to the caller have completed and that no new ones will be sent. Only then may
+     * the caller close its connections. If it closed them earlier, client requests would fail with
+     * "outcome unknown".
      */
     awaitDrained: async (nodeEpoch, { nodeId }) => {
       unavailableNodes.record(nodeId, nodeEpoch);
       peers.onShutdown(nodeId, nodeEpoch);
-      // If the refresh fails, this node may still send RPCs to the caller later. In-flight RPCs complete in any case.
+      // If the refresh fails, this node may still send RPCs to the caller later. In-flight RPCs
+      // complete in any case.
       await metadata.refresh({ timeoutMs: DRAINED_REFRESH_TIMEOUT_MS }).catch(() => {});
       await answered(nodeId);
     },
@@ -87,21 +101,27 @@ export class AvailabilityAnnouncer {
   }
 
   /**
-   * Announces a shutdown, so that peers stop assigning segments to this node. A peer that misses the announcement
-   * detects the shutdown later.
+   * Announces a shutdown, so that peers stop assigning segments to this node. A peer that misses
+   * the announcement detects the shutdown later.
    */
   async announceStop(timeoutMs: number): Promise<void> {
     this.#isStopping = true;
     await this.#announceUnavailable(timeoutMs);
   }
 
-  /** Announces a full disk, so that peers assign no segments to this node until {@link announceDiskFree}. */
+  /**
+   * Announces a full disk, so that peers assign no segments to this node until
+   * {@link announceDiskFree}.
+   */
   async announceDiskFull(): Promise<void> {
     this.#isDiskFull = true;
     await this.#announceUnavailable();
   }
 
-  /** Announces that this node is available again. Retries until every peer has responded or this node stops. */
+  /**
+   * Announces that this node is available again. Retries until every peer has responded or this
+   * node stops.
+   */
   announceDiskFree(): void {
     if (!this.#isDiskFull) return;
     this.#isDiskFull = false;
@@ -128,7 +148,10 @@ export class AvailabilityAnnouncer {
     this.#isStopping = true;
   }
 
-  /** Resolves when no peer has an RPC in flight to this node. Call it after all leadership has been transferred. */
+  /**
+   * Resolves when no peer has an RPC in flight to this node. Call it after all leadership has been
+   * transferred.
+   */
   async awaitDrained(timeoutMs: number): Promise<void> {
     const { peers, self } = this.#deps;
     const others = this.#others().filter((id) => peers.isConnected(id));

@@ -1,6 +1,7 @@
 /**
- * Decides whether a node with an empty data directory may bootstrap a new cluster. Without this check, a member that
- * restarts with a wiped disk and its original flags would create a second cluster and acknowledge messages on its own.
+ * Decides whether a node with an empty data directory may bootstrap a new cluster. Without this
+ * check, a member that restarts with a wiped disk and its original flags would create a second
+ * cluster and acknowledge messages on its own.
  *
  * @module
  */
@@ -18,18 +19,23 @@ import { bootstrapCluster, type Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
 
 /**
- * Number of intervals into which the wait is divided. A node on a busy host handles pending connections between the
- * intervals, so it does not miss a connection attempt that arrived in time.
+ * Number of intervals into which the wait is divided. A node on a busy host handles pending
+ * connections between the intervals, so it does not miss a connection attempt that arrived in time.
  */
 const WAIT_STEPS = 20;
 /** Maximum number of tracked callers. The limit is needed because callers are unauthenticated. */
 const CALLERS_MAX = 100;
-/** Time after which a connection attempt expires, in milliseconds. Cluster members retry every few seconds. */
+/**
+ * Time after which a connection attempt expires, in milliseconds. Cluster members retry every few
+ * seconds.
+ */
 export const CALLER_TTL_MS = 60_000;
 
 type GuardConfig = Pick<NodeConfig, "bootstrapWaitMs" | "isNodeIdImplicit" | "nodeId">;
 
-/** Tracks connection attempts from existing clusters, and delays the bootstrap while they continue. */
+/**
+ * Tracks connection attempts from existing clusters, and delays the bootstrap while they continue.
+ */
 export class BootstrapGuard {
   readonly #clock: Clock;
   /** The latest connection attempt, by cluster id and node id. */
@@ -40,8 +46,8 @@ export class BootstrapGuard {
   }
 
   /**
-   * Records a connection attempt that arrives while this node has no cluster. Attempts by joining nodes, which have no
-   * cluster either, are ignored.
+   * Records a connection attempt that arrives while this node has no cluster. Attempts by joining
+   * nodes, which have no cluster either, are ignored.
    */
   recordCaller(hello: Hello): void {
     const { clusterId, nodeId } = hello;
@@ -52,9 +58,10 @@ export class BootstrapGuard {
   }
 
   /**
-   * Returns a caller whose cluster lists this node as a member. A cluster is ignored if it already has a running node
-   * with this id, which has also connected. That cluster is only contacting an address that one of its nodes once had.
-   * ⛔ A default id proves nothing: this node may have had another one before it lost its disk.
+   * Returns a caller whose cluster lists this node as a member. A cluster is ignored if it already
+   * has a running node with this id, which has also connected. That cluster is only contacting an
+   * address that one of its nodes once had. ⛔ A default id proves nothing: this node may have had
+   * another one before it lost its disk.
    */
   #claimant({ isNodeIdImplicit, nodeId }: GuardConfig): Hello | undefined {
     const sinceMs = this.#clock.nowMs() - CALLER_TTL_MS;
@@ -78,8 +85,8 @@ export class BootstrapGuard {
   /**
    * Resolves as soon as no existing cluster claims this node as a member.
    *
-   * An empty node cannot authenticate callers, so a connection attempt must never make it exit. The node only waits
-   * until the attempts stop.
+   * An empty node cannot authenticate callers, so a connection attempt must never make it exit. The
+   * node only waits until the attempts stop.
    *
    * @throws the signal's reason if it aborts.
    */

@@ -9,8 +9,8 @@ const WAIT_MS = 5000;
 const CALL_MS = 4000;
 
 /**
- * Returns the time at which an empty node 1 bootstraps if each of these nodes connects once, in milliseconds. `logged`
- * collects the warnings.
+ * Returns the time at which an empty node 1 bootstraps if each of these nodes connects once, in
+ * milliseconds. `logged` collects the warnings.
  */
 async function madeAfterMs(
   callers: readonly Pick<Hello, "clusterId" | "nodeId">[],

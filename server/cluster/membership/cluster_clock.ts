@@ -1,11 +1,13 @@
 /**
- * Cluster time, for time-based retention. One node timestamps a segment when it is sealed, and another node deletes it
- * by age. Clock skew on either host could otherwise delete messages that must be retained.
+ * Cluster time, for time-based retention. One node timestamps a segment when it is sealed, and
+ * another node deletes it by age. Clock skew on either host could otherwise delete messages that
+ * must be retained.
  *
- * This clock compares the local wall clock with the median of all known clocks, and uses the one that retains more
- * data. After a clock jump it also considers the local time from before the jump (wall_clock_bounds.ts), because the
- * median does not help on a single node or when all hosts share a time server. With only two clocks, either may be
- * wrong, so both count as the median. The median is approximate, because the peers' samples are a few seconds old.
+ * This clock compares the local wall clock with the median of all known clocks, and uses the one
+ * that retains more data. After a clock jump it also considers the local time from before the jump
+ * (wall_clock_bounds.ts), because the median does not help on a single node or when all hosts share
+ * a time server. With only two clocks, either may be wrong, so both count as the median. The median
+ * is approximate, because the peers' samples are a few seconds old.
  *
  * Rule O7 is defined in docs/internals/queue-rules.md.
  *
@@ -39,8 +41,8 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * The latest plausible time, for timestamps. If a seal time turns out to be in the future, retention uses the seal
-   * times of later segments instead (retention.ts).
+   * The latest plausible time, for timestamps. If a seal time turns out to be in the future,
+   * retention uses the seal times of later segments instead (retention.ts).
    */
   wallMs(): number {
     return Math.max(this.currentWallTimes().latestMs, this.#bounds.now().latestMs);
@@ -52,8 +54,9 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Returns the range of the local time and the median, ignoring times from before a jump. O7: due times use this
-   * range, so that a clock's old value cannot delay a queue message after the clock has been corrected.
+   * Returns the range of the local time and the median, ignoring times from before a jump. O7: due
+   * times use this range, so that a clock's old value cannot delay a queue message after the clock
+   * has been corrected.
    */
   currentWallTimes(): WallTimeRange {
     const ownMs = this.#local.wallMs();

@@ -1,11 +1,13 @@
 /**
  * The keys with which members and joining nodes authenticate to each other (rpc/proof.ts).
  *
- * With `--cluster-password-file`, the password is the only accepted key. Otherwise members use the cluster secret. The
- * bootstrap node generates it, and every other node receives it when it joins. While the cluster has no users, any node
- * may join. After that, joining requires a token, which every member can issue and verify:
+ * With `--cluster-password-file`, the password is the only accepted key. Otherwise members use the
+ * cluster secret. The bootstrap node generates it, and every other node receives it when it joins.
+ * While the cluster has no users, any node may join. After that, joining requires a token, which
+ * every member can issue and verify:
  *
- * `EXPIRY.KEY`: the expiry time in Unix seconds, and its HMAC under the cluster secret, in Base64url.
+ * `EXPIRY.KEY`: the expiry time in Unix seconds, and its HMAC under the cluster secret, in
+ * Base64url.
  *
  * Rotating the cluster secret (secret_rotation.ts) invalidates all tokens.
  *
@@ -34,7 +36,10 @@ export function makeJoinToken(secret: string, endMs: number): string {
   return `${endS}.${joinKey(secret, endS).toBase64(BASE64_URL)}`;
 }
 
-/** Parses a join token into the claim that the node presents. Returns `null` if the token is malformed. */
+/**
+ * Parses a join token into the claim that the node presents. Returns `null` if the token is
+ * malformed.
+ */
 export function readJoinToken(text: string): ProvableClaim | null {
   const [, end, key] = TOKEN.exec(text) ?? [];
   if (key === undefined) return null;

@@ -1,8 +1,9 @@
 /**
  * Chooses the one node that bootstraps a cluster, whatever the order of the `--join` lists. Pure.
  *
- * A node that is first in its own list is a candidate. Once all listed nodes have reported that they
- * have no cluster, a node votes for the candidate with the lowest id, or else for the lowest id.
+ * A node that is first in its own list is a candidate. Once all listed nodes have reported that
+ * they have no cluster, a node votes for the candidate with the lowest id, or else for the lowest
+ * id.
  *
  * A node without a cluster rejects every handshake. Its ballot is therefore in the reason of that
  * rejection, which older releases only log.
@@ -54,8 +55,8 @@ export class FounderElection {
   }
 
   /**
-   * Whether this node is to bootstrap. ⛔ Unless it is a candidate, it needs every vote: a listed node
-   * may know of a cluster that this one doesn't list.
+   * Whether this node is to bootstrap. ⛔ Unless it is a candidate, it needs every vote: a listed
+   * node may know of a cluster that this one doesn't list.
    */
   get isWon(): boolean {
     const { isCandidate, nodeId } = this.#self;

@@ -1,6 +1,6 @@
 /**
- * A node's identity, stored in `node.json` in the data directory. `node.copy` has the same content, in case
- * `node.json` is missing or corrupt.
+ * A node's identity, stored in `node.json` in the data directory. `node.copy` has the same content,
+ * in case `node.json` is missing or corrupt.
  *
  * | key | value |
  * | --- | ----- |
@@ -83,10 +83,12 @@ export interface Identity {
 }
 
 /**
- * Reads the directory's identity, or creates one in an empty directory. The incarnation is durable before any peer
- * learns of it, so a node that crashes while joining restarts with the same identity.
+ * Reads the directory's identity, or creates one in an empty directory. The incarnation is durable
+ * before any peer learns of it, so a node that crashes while joining restarts with the same
+ * identity.
  *
- * @throws {ForeignDirectoryError} for another node's directory, an unsupported format, or if both files are corrupt.
+ * @throws {ForeignDirectoryError} for another node's directory, an unsupported format, or if both
+ * files are corrupt.
  */
 export async function openIdentity(
   disk: Disk,
@@ -135,7 +137,8 @@ export async function readIdentity(disk: Disk): Promise<Identity | null> {
     if (read instanceof ForeignDirectoryError) damage = read;
     else if (read !== null) intact.push(read);
   }
-  // Prefer the file that is written last. ⛔ If either file has `unfit`, the directory must not be used.
+  // Prefer the file that is written last. ⛔ If either file has `unfit`, the directory must not be
+  // used.
   const identity = intact.find(({ unfit }) => unfit !== undefined) ?? intact.at(-1);
   if (identity !== undefined) return identity;
   if (damage !== null) throw damage;
@@ -227,7 +230,11 @@ function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirec
   );
 }
 
-/** ⛔ UP5. @throws {ForeignDirectoryError} if the directory's cluster has a metadata version that this build only reads. */
+/**
+ * ⛔ UP5.
+ * @throws {ForeignDirectoryError} if the directory's cluster has a metadata version that this build
+ * only reads.
+ */
 export function requireRunnableFormat({ clusterId, format, restoring }: Identity): void {
   if (clusterId === null || restoring !== undefined || format >= METADATA_FORMAT_MIN) return;
   throw new ForeignDirectoryError(
@@ -236,9 +243,12 @@ export function requireRunnableFormat({ clusterId, format, restoring }: Identity
   );
 }
 
-/** @throws {ForeignDirectoryError} if the directory belongs to another node, or must not be used. */
+/**
+ * @throws {ForeignDirectoryError} if the directory belongs to another node, or must not be used.
+ */
 function validateIdentity(identity: Identity, nodeId: number): void {
-  // ⛔ After an unfinished restore, the node would serve incomplete data and reuse the offsets of the missing messages.
+  // ⛔ After an unfinished restore, the node would serve incomplete data and reuse the offsets of
+  // the missing messages.
   if (identity.restoring !== undefined) {
     throw new ForeignDirectoryError(
       "a restore into the data directory has not finished. If the cluster runs on other nodes, empty the directory " +

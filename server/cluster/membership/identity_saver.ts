@@ -1,5 +1,6 @@
 /**
- * Saves changes of `node.json` that no caller waits for: the metadata version, the peers and `hadUsers`.
+ * Saves changes of `node.json` that no caller waits for: the metadata version, the peers and
+ * `hadUsers`.
  *
  * @module
  */
@@ -11,7 +12,10 @@ import type { IdentityFile } from "./identity.ts";
 /** Interval between attempts after a failure, in milliseconds. */
 const RETRY_MS = 1000;
 
-/** Retries a failed save. Its callers don't, because the identity in memory already has their change. */
+/**
+ * Retries a failed save. Its callers don't, because the identity in memory already has their
+ * change.
+ */
 export class IdentitySaver {
   readonly #file: IdentityFile;
   readonly #clock: Clock;

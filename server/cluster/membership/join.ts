@@ -67,7 +67,10 @@ const REACH_TIMEOUT_MS = 2000;
 const JOIN_RETRY_MS = 250;
 /** Number of attempts between log lines that report why the node is waiting. */
 const LOGGED_ATTEMPTS = 20;
-/** Number of probes that must find an expired metadata version. A member that has just started may lag. */
+/**
+ * Number of probes that must find an expired metadata version. A member that has just started may
+ * lag.
+ */
 const VERSION_PROBES = 4;
 
 /** The response to a join request. */
@@ -80,7 +83,10 @@ export interface JoinResponse {
   nodes: NodeInfo[];
 }
 
-/** The request is a `nodeInfo` (metadata/command.ts). The handler checks the caller's version before decoding it. */
+/**
+ * The request is a `nodeInfo` (metadata/command.ts). The handler checks the caller's version before
+ * decoding it.
+ */
 export const JOIN_RPC = defineService("membership", {
   join: rpc<Uint8Array, JoinResponse>({
     request: RAW,
@@ -104,11 +110,13 @@ export interface JoinDeps {
 }
 
 /**
- * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them does, or when all have
- * no cluster and this node is elected. ⛔ A majority is not enough: it may have lost its disks, while the last node is stopped for a restore.
+ * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them
+ * does, or when all have no cluster and this node is elected. ⛔ A majority is not enough: it may
+ * have lost its disks, while the last node is stopped for a restore.
  *
- * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have lost its disk. With
- * a timeout, it would bootstrap a second cluster and acknowledge messages there.
+ * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have
+ * lost its disk. With a timeout, it would bootstrap a second cluster and acknowledge messages
+ * there.
  */
 export async function isClusterAt(
   deps: JoinDeps,
@@ -141,7 +149,9 @@ export async function isClusterAt(
   }
 }
 
-/** Returns whether the node at `address` belongs to a cluster. Rejects if that cannot be determined. */
+/**
+ * Returns whether the node at `address` belongs to a cluster. Rejects if that cannot be determined.
+ */
 async function isMemberAt({ election, peers }: JoinDeps, address: Address): Promise<boolean> {
   try {
     await DISCOVERY_RPC.knownAddresses.callAddress(peers, address, undefined, {
@@ -182,7 +192,10 @@ export async function joinCluster(
   return true;
 }
 
-/** Tries the members round-robin until one responds. @throws {RejectedError} if the cluster rejects this node. */
+/**
+ * Tries the members round-robin until one responds.
+ * @throws {RejectedError} if the cluster rejects this node.
+ */
 export async function requestJoin(
   deps: JoinDeps,
   addresses: readonly Address[],
@@ -200,9 +213,11 @@ export async function requestJoin(
       if (errorCodeOf(error) === "conflict") throw new RejectedError((error as Error).message);
       deps.election.record(address, error);
       if (deps.election.isWon && deps.mayBootstrap) return null;
-      // Log one attempt per address, because any of the errors may be the one that the operator needs.
+      // Log one attempt per address, because any of the errors may be the one that the operator
+      // needs.
       if (attempt % LOGGED_ATTEMPTS < addresses.length) {
-        // Early failures are normal when all nodes start together. Persistent failures need the operator's attention.
+        // Early failures are normal when all nodes start together. Persistent failures need the
+        // operator's attention.
         const level = attempt < addresses.length ? "info" : "warn";
         deps.logger.log(level, "waiting to join the cluster", {
           member: formatAddress(address),
@@ -216,11 +231,13 @@ export async function requestJoin(
 }
 
 /**
- * UP5. Checks the metadata version at a member of the last release. This must precede the join, because a registered
- * node that can't run would still count for the quorums of Raft and of new segments.
+ * UP5. Checks the metadata version at a member of the last release. This must precede the join,
+ * because a registered node that can't run would still count for the quorums of Raft and of new
+ * segments.
  *
- * No RPC reports the version to a non-member. The probe is therefore an empty join request that announces the newest
- * expired version. A finalized cluster rejects it as too old (UP3). Any other cluster fails to decode it.
+ * No RPC reports the version to a non-member. The probe is therefore an empty join request that
+ * announces the newest expired version. A finalized cluster rejects it as too old (UP3). Any other
+ * cluster fails to decode it.
  *
  * @throws {RejectedError} if the version has expired.
  */
@@ -274,7 +291,8 @@ export function serveJoin(deps: AdmitDeps & { peers: Peers }): Endpoints {
       if (tooOld !== null) throw new RejectedError(tooOld);
       const ownBody = body.slice();
       if (!caller.isAuthenticated) await requireOpenCluster(metadata);
-      // ⛔ A connection that used the old secret stays open briefly after a rotation. It must not get the new secret.
+      // ⛔ A connection that used the old secret stays open briefly after a rotation. It must not
+      // get the new secret.
       if (caller.session && caller.session.generation < deps.cluster.secret.generation) {
         throw new UnavailableError("the cluster secret has just been rotated: retry");
       }
@@ -291,8 +309,9 @@ export function serveJoin(deps: AdmitDeps & { peers: Peers }): Endpoints {
 }
 
 /**
- * ⛔ The handshake admitted an unauthenticated peer because the local metadata has no users. That metadata may be
- * stale, and a joining node receives the cluster secret, so check again after a refresh.
+ * ⛔ The handshake admitted an unauthenticated peer because the local metadata has no users. That
+ * metadata may be stale, and a joining node receives the cluster secret, so check again after a
+ * refresh.
  */
 async function requireOpenCluster(metadata: Metadata): Promise<void> {
   await metadata.refresh();
@@ -320,8 +339,9 @@ export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<Joi
   if (registered && registered.incarnation !== node.incarnation) {
     throw new RejectedError(otherDiskText(registered, node.incarnation));
   }
-  // ⛔ A removed id leaves metadata before it leaves Raft. If a new data directory were admitted in between, Raft would
-  // treat its empty log as that of a voter that has acknowledged entries and voted.
+  // ⛔ A removed id leaves metadata before it leaves Raft. If a new data directory were admitted in
+  // between, Raft would treat its empty log as that of a voter that has acknowledged entries and
+  // voted.
   if (!registered && isMember()) {
     throw new UnavailableError(`node id ${node.id} is still being removed: retry later`);
   }
@@ -329,8 +349,9 @@ export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<Joi
     throw new UnavailableError("the cluster secret has just been rotated: retry");
   }
   await metadata.propose({ kind: "registerNode", ...node }, { timeoutMs: JOIN_TIMEOUT_MS });
-  // Add the learner even if it is already a member, because that configuration may be uncommitted. If this leader
-  // failed, the next leader would not know the node, and the node does not retry after a successful response.
+  // Add the learner even if it is already a member, because that configuration may be uncommitted.
+  // If this leader failed, the next leader would not know the node, and the node does not retry
+  // after a successful response.
   await raft.addLearner(node.id, { timeoutMs: JOIN_TIMEOUT_MS });
   return {
     clusterId,
@@ -341,8 +362,9 @@ export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<Joi
 }
 
 /**
- * Checks that the new node is reachable at its advertised address. An unreachable node would still be assigned
- * replicas, and in a small cluster every append would wait for it. With 127.0.0.1, each peer would connect to itself.
+ * Checks that the new node is reachable at its advertised address. An unreachable node would still
+ * be assigned replicas, and in a small cluster every append would wait for it. With 127.0.0.1, each
+ * peer would connect to itself.
  */
 async function requireReachable(
   peers: Pick<Peers, "callAddress">,

@@ -1,7 +1,7 @@
 /**
- * Keeps cluster membership up to date. Each node registers its addresses and its node epoch. The Raft leader also
- * promotes learners that have caught up, and spreads the voters across zones (`placement/voters.ts`).
- * Failed steps are retried.
+ * Keeps cluster membership up to date. Each node registers its addresses and its node epoch. The
+ * Raft leader also promotes learners that have caught up, and spreads the voters across zones
+ * (`placement/voters.ts`). Failed steps are retried.
  *
  * Rule Z4 is defined in docs/internals/placement.md.
  *
@@ -14,11 +14,17 @@ import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { type Metadata, type NodeInfo, nodeInfo } from "../../metadata/mod.ts";
 import { chooseVoters, Topology } from "../placement/mod.ts";
 
-/** Retry interval for unfinished steps, in milliseconds. A change of Raft status also triggers a retry. */
+/**
+ * Retry interval for unfinished steps, in milliseconds. A change of Raft status also triggers a
+ * retry.
+ */
 const CHECK_MS = 200;
 /** Maximum lag, in Raft entries, at which a learner counts as caught up. */
 const CAUGHT_UP_ENTRIES = 64;
-/** Maximum time since the last contact with a live voter, in milliseconds. Idle connections ping every 250 ms. */
+/**
+ * Maximum time since the last contact with a live voter, in milliseconds. Idle connections ping
+ * every 250 ms.
+ */
 const LIVE_WITHIN_MS = 1000;
 /** Interval at which a node without a Raft leader runs peer discovery, in milliseconds. */
 const DISCOVERY_INTERVAL_MS = 2000;
@@ -33,7 +39,10 @@ export interface MembershipDeps {
   clock: Clock;
   logger: Logger;
   self: NodeInfo;
-  /** Returns the time since the last contact with a node, capped at this node's uptime, in milliseconds. */
+  /**
+   * Returns the time since the last contact with a node, capped at this node's uptime, in
+   * milliseconds.
+   */
   silentMs: (node: number) => number;
   /** Runs peer discovery. Never rejects. */
   findPeers: () => Promise<void>;
@@ -78,13 +87,19 @@ export class Membership {
     return new Promise((resolve) => this.#onAnnounced.push(resolve));
   }
 
-  /** Resolves when the node epoch of this process is registered in metadata, replacing the node's previous epoch. */
+  /**
+   * Resolves when the node epoch of this process is registered in metadata, replacing the node's
+   * previous epoch.
+   */
   registered(): Promise<void> {
     if (this.#isRegistered()) return Promise.resolve();
     return new Promise((resolve) => this.#onRegistered.push(resolve));
   }
 
-  /** Handles a change to the nodes in metadata. Logs each node that was declared lost, because that is irreversible. */
+  /**
+   * Handles a change to the nodes in metadata. Logs each node that was declared lost, because that
+   * is irreversible.
+   */
   nodesChanged(): void {
     this.#handleAnnounced();
     const { metadata, logger } = this.#deps;
@@ -118,7 +133,10 @@ export class Membership {
     this.#isBusy = false;
   }
 
-  /** Schedules another check if work remains. Steps may fail, and Raft has no event for a learner's progress. */
+  /**
+   * Schedules another check if work remains. Steps may fail, and Raft has no event for a learner's
+   * progress.
+   */
   #armIfUnfinished(): void {
     if (this.#timer !== null || this.#isStopped) return;
     if (this.#isAnnounced() && !this.#hasWrongVoters()) return;
@@ -149,7 +167,8 @@ export class Membership {
     const { voters } = raft.status.config;
     const { demote, promote } = this.#voterChange((id) => this.#isCaughtUp(id));
     const staying = voters.filter((id) => !demote.includes(id));
-    // Z4. Do not demote a live voter while another voter is down or draining. Two votes would be lost at once.
+    // Z4. Do not demote a live voter while another voter is down or draining. Two votes would be
+    // lost at once.
     const isSafe = () =>
       [...staying, ...promote].every((id) => this.#mayVote(id) && this.#isLive(id));
     if (demote.length > 0 && isSafe()) {
@@ -164,14 +183,17 @@ export class Membership {
     }
     const [learner] = promote;
     if (learner === undefined || voters.length >= MAX_VOTERS) return;
-    // The promotion may wait, and the node may be removed meanwhile. It would then stop and never vote, so a
-    // two-node cluster could never commit again.
+    // The promotion may wait, and the node may be removed meanwhile. It would then stop and never
+    // vote, so a two-node cluster could never commit again.
     const isWanted = () => this.#mayVote(learner);
     await raft.promote(learner, { timeoutMs: CHANGE_TIMEOUT_MS, isWanted });
     logger.log("info", "promoted a learner to voter", { learner });
   }
 
-  /** Starts peer discovery if it is due. Does not wait for it, because a leader may be elected meanwhile. */
+  /**
+   * Starts peer discovery if it is due. Does not wait for it, because a leader may be elected
+   * meanwhile.
+   */
   #maybeFindPeers(): void {
     const { clock, findPeers } = this.#deps;
     if (clock.nowMs() < this.#nextDiscoveryMs) return;
@@ -196,7 +218,10 @@ export class Membership {
     return promote.length + demote.length > 0;
   }
 
-  /** Returns the difference between the current and the target voters. `isReady` selects the eligible learners. */
+  /**
+   * Returns the difference between the current and the target voters. `isReady` selects the
+   * eligible learners.
+   */
   #voterChange(isReady: (learner: number) => boolean): { promote: number[]; demote: number[] } {
     const { metadata, raft, self } = this.#deps;
     const { learners, voters } = raft.status.config;
@@ -218,12 +243,16 @@ export class Membership {
   #isCaughtUp(learner: number): boolean {
     const { progress, committed } = this.#deps.raft.status;
     const peer = progress.get(learner);
-    // Metadata changes rarely, so a learner that is down may appear caught up. Promoting it would weaken the quorum.
+    // Metadata changes rarely, so a learner that is down may appear caught up. Promoting it would
+    // weaken the quorum.
     return peer !== undefined && peer.recentlyActive && peer.match > 0 &&
       peer.match + CAUGHT_UP_ENTRIES >= committed;
   }
 
-  /** Also checks the match index, because a node with a stalled disk stays in contact but lacks the latest entry. */
+  /**
+   * Also checks the match index, because a node with a stalled disk stays in contact but lacks the
+   * latest entry.
+   */
   #isLive(node: number): boolean {
     const { raft: { status }, self, silentMs } = this.#deps;
     const match = status.progress.get(node)?.match ?? 0;

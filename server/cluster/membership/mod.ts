@@ -1,6 +1,7 @@
 /**
- * Cluster membership: acceptance and authentication of peers, bootstrap and join, registration in metadata, and
- * rotation of the cluster secret. Uses `raft/`, `server/metadata`, `server/rpc` and `cluster/placement`.
+ * Cluster membership: acceptance and authentication of peers, bootstrap and join, registration in
+ * metadata, and rotation of the cluster secret. Uses `raft/`, `server/metadata`, `server/rpc` and
+ * `cluster/placement`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Records the data directory's past node epochs in `node.json` (rpc/node_epochs.ts), and marks a rolled-back directory
- * as unusable.
+ * Records the data directory's past node epochs in `node.json` (rpc/node_epochs.ts), and marks a
+ * rolled-back directory as unusable.
  *
  * @module
  */
@@ -37,9 +37,9 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Starts a node epoch. ⛔ The epoch must be durable before any peer learns of it, so that the directory contains
-   * every epoch that the cluster has seen. An epoch that cannot be saved gets no sequence number, and is exempt from
-   * the rollback check.
+   * Starts a node epoch. ⛔ The epoch must be durable before any peer learns of it, so that the
+   * directory contains every epoch that the cluster has seen. An epoch that cannot be saved gets no
+   * sequence number, and is exempt from the rollback check.
    */
   static async begin(
     file: IdentityFile,
@@ -78,8 +78,8 @@ export class NodeEpochHistory {
   }
 
   /**
-   * ⛔ A directory with a confirmed node epoch must have a Raft log. With an empty log, the node would act as if it had
-   * never voted, or would bootstrap a new cluster.
+   * ⛔ A directory with a confirmed node epoch must have a Raft log. With an empty log, the node
+   * would act as if it had never voted, or would bootstrap a new cluster.
    *
    * @throws {ForeignDirectoryError}
    */
@@ -93,8 +93,8 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Removes the current epoch after a failed start. Call it only if no peer has learned of the epoch. Without this,
-   * repeated failed starts would exhaust the limit on pending epochs.
+   * Removes the current epoch after a failed start. Call it only if no peer has learned of the
+   * epoch. Without this, repeated failed starts would exhaust the limit on pending epochs.
    */
   async undo(): Promise<void> {
     const { identity } = this.#file;
@@ -104,8 +104,8 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Handles the node epoch that metadata has registered for this node. Returns false if it shows that the data
-   * directory was rolled back.
+   * Handles the node epoch that metadata has registered for this node. Returns false if it shows
+   * that the data directory was rolled back.
    */
   learnRegistered(nodeEpoch: string, raftLog: RaftLog | undefined): boolean {
     if (isRolledBackCopy(nodeEpoch, { nodeEpoch: this.#current, pastNodeEpochs: this.former })) {
@@ -119,7 +119,10 @@ export class NodeEpochHistory {
     return true;
   }
 
-  /** ⛔ Syncs the Raft log first, because a directory with a confirmed epoch and no Raft log is treated as corrupt. */
+  /**
+   * ⛔ Syncs the Raft log first, because a directory with a confirmed epoch and no Raft log is
+   * treated as corrupt.
+   */
   async #confirm(nodeEpoch: string, raftLog: RaftLog | undefined): Promise<void> {
     const { identity } = this.#file;
     if (!raftLog || !this.#isNewer(nodeEpoch)) return;
@@ -137,8 +140,8 @@ export class NodeEpochHistory {
   }
 
   /**
-   * ⛔ Marks the directory as permanently unusable. After the next election, the peers may no longer be able to detect
-   * its data loss.
+   * ⛔ Marks the directory as permanently unusable. After the next election, the peers may no longer
+   * be able to detect its data loss.
    */
   async markUnusable(why: string): Promise<void> {
     const { identity } = this.#file;

@@ -1,5 +1,6 @@
 /**
- * This node's copy of the cluster secret, and the key pair that decrypts the next one. Both are stored in `node.json`.
+ * This node's copy of the cluster secret, and the key pair that decrypts the next one. Both are
+ * stored in `node.json`.
  *
  * @module
  */
@@ -19,7 +20,9 @@ import {
 const NO_HISTORY: SecretHistory = { earlier: [], exposedPasswords: [] };
 const ENCODER = new TextEncoder();
 
-/** Owns `secret`, `rotation` and `nodeKey` of the identity. Handshakes and `SecretRotation` use it. */
+/**
+ * Owns `secret`, `rotation` and `nodeKey` of the identity. Handshakes and `SecretRotation` use it.
+ */
 export class NodeSecret implements RotatingSecret {
   /** Called after this node has adopted a new secret. */
   onRotated: () => void = () => {};
@@ -63,8 +66,9 @@ export class NodeSecret implements RotatingSecret {
   }
 
   /**
-   * Adopts a committed rotation immediately, before it is saved. After a crash, the node still has its old secret and
-   * its private key, and receives the rotation again from its Raft log or in a handshake.
+   * Adopts a committed rotation immediately, before it is saved. After a crash, the node still has
+   * its old secret and its private key, and receives the rotation again from its Raft log or in a
+   * handshake.
    */
   learn(rotation: Uint8Array): void {
     const { identity } = this.#file;
@@ -81,10 +85,11 @@ export class NodeSecret implements RotatingSecret {
   }
 
   /**
-   * Generates a new key pair at startup, so that an old copy of this directory cannot decrypt later rotations.
+   * Generates a new key pair at startup, so that an old copy of this directory cannot decrypt later
+   * rotations.
    *
-   * ⛔ Rotations are encrypted for the key in metadata. That key must stay on disk until another is registered, and a
-   * new key must be durable before it is registered.
+   * ⛔ Rotations are encrypted for the key in metadata. That key must stay on disk until another is
+   * registered, and a new key must be durable before it is registered.
    */
   async renewKey(random: Random): Promise<void> {
     const { identity } = this.#file;

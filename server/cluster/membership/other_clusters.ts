@@ -12,7 +12,10 @@ import { HandshakeRejectedError, type Peers, RejectionCode } from "../../rpc/mod
 import { DISCOVERY_RPC } from "./peer_discovery.ts";
 import { PASSWORD_ADVICE } from "./peer_acceptance.ts";
 
-/** Interval between two probes of an address, in milliseconds. `known` applies if it is another name of a member. */
+/**
+ * Interval between two probes of an address, in milliseconds. `known` applies if it is another name
+ * of a member.
+ */
 const PROBE_MS = { unknown: 5000, known: 60_000 } as const;
 /** Time for which a rejected handshake is reported. Peers and probes retry sooner. */
 const SIGHTING_MS = 12_000;

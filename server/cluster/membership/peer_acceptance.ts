@@ -17,8 +17,8 @@ import { type MetadataState, type NodeInfo, removedText, tooOldText } from "../.
 import { isRolledBackCopy, rolledBackText } from "../../rpc/node_epochs.ts";
 
 /**
- * ⛔ A node that reaches itself through `--join` does not bootstrap a cluster. The host name in `--join` may resolve to
- * each node in turn, and every node would then create its own cluster.
+ * ⛔ A node that reaches itself through `--join` does not bootstrap a cluster. The host name in
+ * `--join` may resolve to each node in turn, and every node would then create its own cluster.
  */
 const SELF_TEXT = "the address belongs to this node: to create a cluster, omit --join, or set " +
   "--raft-advertise-host to the same name";
@@ -37,11 +37,14 @@ export interface AcceptanceView {
   isConnected: (node: NodeInfo) => boolean;
   /** Whether peers must authenticate with the cluster password. */
   needsPassword: boolean;
-  /** Whether any node may join, because the cluster has no users and no password. `null` if not yet known. */
+  /**
+   * Whether any node may join, because the cluster has no users and no password. `null` if not yet
+   * known.
+   */
   isOpen: boolean | null;
   /**
-   * Whether the peer has previously reported a higher rollback counter than its data directory had at startup
-   * (rollback_detection/rollback_detector.ts).
+   * Whether the peer has previously reported a higher rollback counter than its data directory had
+   * at startup (rollback_detection/rollback_detector.ts).
    */
   isRolledBack: (hello: Hello) => boolean;
 }
@@ -113,17 +116,19 @@ function admitByIdentity(
       code: RejectionCode.otherDisk,
     };
   }
-  // ⛔ A rolled-back data directory has lost votes, fences and records that the node had acknowledged. The node must
-  // not participate in the cluster.
+  // ⛔ A rolled-back data directory has lost votes, fences and records that the node had
+  // acknowledged. The node must not participate in the cluster.
   if (registered && isRolledBackCopy(registered.nodeEpoch, hello)) {
     return { reject: rolledBackText(hello.nodeId), code: RejectionCode.rolledBackCopy };
   }
-  // ⛔ A second process with the identity of a connected node runs on a stale copy of its data directory. Registering
-  // it would lock out the up-to-date process. (A killed process is no longer connected.)
+  // ⛔ A second process with the identity of a connected node runs on a stale copy of its data
+  // directory. Registering it would lock out the up-to-date process. (A killed process is no longer
+  // connected.)
   if (registered && registered.nodeEpoch !== hello.nodeEpoch && view.isConnected(registered)) {
     return { reject: alreadyRunningText(registered), code: RejectionCode.alreadyRunning };
   }
-  // ⛔ The rollback counter also reveals a rolled-back directory, which lacks writes that the node has acknowledged.
+  // ⛔ The rollback counter also reveals a rolled-back directory, which lacks writes that the node
+  // has acknowledged.
   if (view.isRolledBack(hello)) {
     const reject = rolledBackText(hello.nodeId, "writes that it made before the last restart");
     return { reject, code: RejectionCode.rolledBackCopy };
@@ -131,15 +136,18 @@ function admitByIdentity(
   return { ok: true };
 }
 
-/** ⛔ A node with a key connects only to authenticated peers. A non-member could use the address of a stopped node. */
+/**
+ * ⛔ A node with a key connects only to authenticated peers. A non-member could use the address of a
+ * stopped node.
+ */
 function rejectionOfWelcome({ claim, isAuthenticated, nodeId }: Hello): Acceptance | null {
   if (isAuthenticated || claim.kind === ClaimKind.nothing) return null;
   return { reject: `node ${nodeId} at this address failed to authenticate as a cluster member` };
 }
 
 /**
- * ⛔ This is the only place that admits a peer that is unauthenticated or has only a join token. Such a peer can call
- * only the RPCs that `authorizeNonMember()` (rpc/dispatcher.ts) allows.
+ * ⛔ This is the only place that admits a peer that is unauthenticated or has only a join token.
+ * Such a peer can call only the RPCs that `authorizeNonMember()` (rpc/dispatcher.ts) allows.
  */
 function rejectionOfUnknownNode(view: AcceptanceView, hello: Hello): Acceptance | null {
   const { claim: { kind }, clusterId, isAuthenticated, nodeId } = hello;
@@ -192,26 +200,30 @@ export interface RejectionView {
 }
 
 /**
- * Tracks rejections by peers, and decides when this process or its data directory is permanently rejected. Pure.
+ * Tracks rejections by peers, and decides when this process or its data directory is permanently
+ * rejected. Pure.
  *
- * ⛔ Any program can listen at the address of a node that is down. A rejection is therefore final only if the peer has
- * authenticated as a cluster member, regardless of how many peers send it.
+ * ⛔ Any program can listen at the address of a node that is down. A rejection is therefore final
+ * only if the peer has authenticated as a cluster member, regardless of how many peers send it.
  *
  * - *Removed*, *too old*: final immediately.
- * - *Rolled back*: final immediately. The directory has permanently lost state that the cluster has observed.
- * - *Already running*: final only after a delay, because the old connection stays open briefly after a host crash.
- *   The directory remains usable.
- * - *Other cluster*: final only for a starting node that has had no contact with a majority. The node has the wrong
- *   data directory. Such a rejection is authenticated only if both clusters have the same password.
- * - *Other disk*: never final. The peer may not have learned yet that the id was removed and reassigned to this
- *   directory. A node that returns with the old directory is rejected as *removed*.
+ * - *Rolled back*: final immediately. The directory has permanently lost state that the cluster has
+ *   observed.
+ * - *Already running*: final only after a delay, because the old connection stays open briefly
+ *   after a host crash. The directory remains usable.
+ * - *Other cluster*: final only for a starting node that has had no contact with a majority. The
+ *   node has the wrong data directory. Such a rejection is authenticated only if both clusters have
+ *   the same password.
+ * - *Other disk*: never final. The peer may not have learned yet that the id was removed and
+ *   reassigned to this directory. A node that returns with the old directory is rejected as
+ *   *removed*.
  */
 export class RejectionTracker {
   /** The latest rejection code of each peer, with the times of its first and last occurrence. */
   readonly #last: Map<number, { code: number; firstMs: number; lastMs: number }> = new Map();
   /**
-   * Time after which repeated "already running" rejections are final, and after which a single rejection expires. The
-   * node reconnects to a rejecting peer sooner than this.
+   * Time after which repeated "already running" rejections are final, and after which a single
+   * rejection expires. The node reconnects to a rejecting peer sooner than this.
    */
   readonly #finalAfterMs: number;
 
@@ -220,7 +232,10 @@ export class RejectionTracker {
     this.#finalAfterMs = 3 * connectionTimeoutMs;
   }
 
-  /** Records a rejection by peer `from`. Returns the reason if the rejection is final, otherwise `null`. */
+  /**
+   * Records a rejection by peer `from`. Returns the reason if the rejection is final, otherwise
+   * `null`.
+   */
   record(from: number, rejection: Rejection, view: RejectionView): string | null {
     const { code, isAuthenticated, reason } = rejection;
     if (!isAuthenticated) return null;

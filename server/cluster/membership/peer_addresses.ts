@@ -1,5 +1,6 @@
 /**
- * Keeps the peers' addresses up to date, in the RPC layer and in `node.json` for use after a restart.
+ * Keeps the peers' addresses up to date, in the RPC layer and in `node.json` for use after a
+ * restart.
  *
  * @module
  */
@@ -19,12 +20,15 @@ export interface PeerAddressesDeps {
   nodeEpoch: string;
 }
 
-/** Applies membership changes in metadata to the peer connections and to the `peers` key of the identity. */
+/**
+ * Applies membership changes in metadata to the peer connections and to the `peers` key of the
+ * identity.
+ */
 export class PeerAddresses {
   readonly #deps: PeerAddressesDeps;
   /**
-   * Nodes that were removed from metadata, but are still in Raft's configuration. They stay connected until they have
-   * left it, so that they learn of their removal.
+   * Nodes that were removed from metadata, but are still in Raft's configuration. They stay
+   * connected until they have left it, so that they learn of their removal.
    */
   readonly #pendingRemoval: Set<number> = new Set();
 
@@ -43,7 +47,8 @@ export class PeerAddresses {
     for (const id of nodes.keys()) this.#pendingRemoval.delete(id);
     const removed = this.#removedNodesOf(nodes, change);
     for (const id of removed) this.#pendingRemoval.add(id);
-    // Keep the nodes that are not in the local metadata yet, because this node may still be catching up.
+    // Keep the nodes that are not in the local metadata yet, because this node may still be
+    // catching up.
     const merged = [...identity.peers, ...peersOf([...nodes.values()], identity.nodeId)];
     const byId = new Map(merged.map((peer) => [peer.id, peer]));
     const addresses = [...byId.values()].filter(({ id }) => !removed.includes(id));
@@ -65,8 +70,8 @@ export class PeerAddresses {
   /** Returns the known nodes that were removed. */
   #removedNodesOf(nodes: MetadataState["nodes"], change: Change | null): number[] {
     const { identityFile: { identity }, nodeEpoch } = this.#deps;
-    // A snapshot does not list removed nodes. Once metadata contains this process's node epoch, it is recent enough
-    // that any known node missing from it must have been removed.
+    // A snapshot does not list removed nodes. Once metadata contains this process's node epoch, it
+    // is recent enough that any known node missing from it must have been removed.
     const candidates = nodes.get(identity.nodeId)?.nodeEpoch === nodeEpoch
       ? identity.peers.map(({ id }) => id)
       : change?.kind === "node"

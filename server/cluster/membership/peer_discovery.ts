@@ -1,9 +1,11 @@
 /**
- * Peer discovery: nodes exchange the addresses that they have, to reconnect after several addresses have changed.
+ * Peer discovery: nodes exchange the addresses that they have, to reconnect after several addresses
+ * have changed.
  *
- * A starting node connects to the last known addresses, and the peers that it reaches learn its new address. This is
- * not enough if two nodes have moved, because neither has the other's address, and one may be the leader. If all nodes
- * have moved, for example to new hosts with copied data directories, only the addresses in `--join` are usable.
+ * A starting node connects to the last known addresses, and the peers that it reaches learn its new
+ * address. This is not enough if two nodes have moved, because neither has the other's address, and
+ * one may be the leader. If all nodes have moved, for example to new hosts with copied data
+ * directories, only the addresses in `--join` are usable.
  *
  * @module
  */
@@ -25,7 +27,10 @@ export function serveDiscovery(peers: Pick<Peers, "knownAddresses">): Endpoints 
   return serve(DISCOVERY_RPC, { knownAddresses: () => peers.knownAddresses() });
 }
 
-/** Queries all connected peers, and the nodes at `members`, for the addresses of disconnected peers. Never rejects. */
+/**
+ * Queries all connected peers, and the nodes at `members`, for the addresses of disconnected peers.
+ * Never rejects.
+ */
 export async function findPeers(
   peers: Pick<
     Peers,

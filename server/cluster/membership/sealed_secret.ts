@@ -1,9 +1,10 @@
 /**
- * Encrypts the cluster secret for individual nodes, so that it can pass through the Raft log, the backup and plain TCP.
+ * Encrypts the cluster secret for individual nodes, so that it can pass through the Raft log, the
+ * backup and plain TCP.
  *
- * Each node has an X25519 key pair (RFC 7748). The sender generates an ephemeral pair for each message, derives a key
- * for each recipient with HKDF-SHA-256 (RFC 5869), and encrypts with AES-256-GCM. Each key is used once, so the nonce
- * is zero.
+ * Each node has an X25519 key pair (RFC 7748). The sender generates an ephemeral pair for each
+ * message, derives a key for each recipient with HKDF-SHA-256 (RFC 5869), and encrypts with
+ * AES-256-GCM. Each key is used once, so the nonce is zero.
  *
  * A sealed secret:
  *
@@ -48,7 +49,10 @@ import {
 } from "../../../world/mod.ts";
 import { isSameProof } from "../../rpc/proof.ts";
 
-/** Maximum number of earlier secrets in a rotation. A node that has missed more rotations must be replaced. */
+/**
+ * Maximum number of earlier secrets in a rotation. A node that has missed more rotations must be
+ * replaced.
+ */
 export const EARLIER_SECRETS_MAX = 64;
 
 const KEY_BYTES = 32;
@@ -97,7 +101,10 @@ export function publicKeyOf(privateKey: string): string {
   return der.subarray(-KEY_BYTES).toString("hex");
 }
 
-/** Whether `text` is a usable public key. Low-order points are rejected, because they yield a predictable key. */
+/**
+ * Whether `text` is a usable public key. Low-order points are rejected, because they yield a
+ * predictable key.
+ */
 export function isPublicKey(text: string): boolean {
   const shared = /^[\da-f]{64}$/.test(text) ? unlessInvalid(() => sharedBytes(text, text)) : null;
   return shared?.some((byte) => byte !== 0) ?? false;
@@ -117,7 +124,10 @@ export function sealSecret(
   return { sender, boxes };
 }
 
-/** Decrypts a secret. Returns `null` if none of the private keys is a recipient, or if it was tampered with. */
+/**
+ * Decrypts a secret. Returns `null` if none of the private keys is a recipient, or if it was
+ * tampered with.
+ */
 export function openSecret(
   { boxes, sender }: SealedSecret,
   privateKeys: readonly string[],
@@ -149,7 +159,10 @@ export function generationOf(rotation: Uint8Array): number {
   return rotation.length < 4 ? 0 : decodeField(u32, rotation.subarray(0, 4));
 }
 
-/** Decrypts a rotation's history. Returns `null` if the rotation is for another secret or was tampered with. */
+/**
+ * Decrypts a rotation's history. Returns `null` if the rotation is for another secret or was
+ * tampered with.
+ */
 export function historyIn(rotation: Uint8Array, secret: string): SecretHistory | null {
   return unlessInvalid(() => {
     const { history, ...head } = decodeField(ROTATION, rotation);
@@ -158,10 +171,11 @@ export function historyIn(rotation: Uint8Array, secret: string): SecretHistory |
 }
 
 /**
- * Decrypts the secret of a newer rotation. Returns `null` if the rotation is not for this node or not from its cluster.
+ * Decrypts the secret of a newer rotation. Returns `null` if the rotation is not for this node or
+ * not from its cluster.
  *
- * ⛔ Anyone can encrypt for a public key. A rotation is valid only if its history contains this node's current secret,
- * which a node removed before that generation does not have.
+ * ⛔ Anyone can encrypt for a public key. A rotation is valid only if its history contains this
+ * node's current secret, which a node removed before that generation does not have.
  */
 export function openRotation(
   rotation: Uint8Array,
@@ -175,7 +189,10 @@ export function openRotation(
   return isSameProof(ENCODER.encode(ancestor), ENCODER.encode(own.secret)) ? secret : null;
 }
 
-/** Returns `null` on any error. The input is untrusted, and the runtime has no error class for a bad key or tag. */
+/**
+ * Returns `null` on any error. The input is untrusted, and the runtime has no error class for a bad
+ * key or tag.
+ */
 function unlessInvalid<T>(decode: () => T): T | null {
   try {
     return decode();

@@ -1,9 +1,13 @@
 /**
- * Rotates the cluster secret after each node removal, and at an operator's request (docs/internals/security.md).
+ * Rotates the cluster secret after each node removal, and at an operator's request
+ * (docs/internals/security.md).
  *
- * 1. A node encrypts a new secret for each member's public key, and commits the result as one metadata command.
- * 2. Each node adopts it when it applies the command. From then on, its handshakes accept only the new secret.
- * 3. Connections stay open, so that no request fails. They are closed unless both sides reauthenticate in time.
+ * 1. A node encrypts a new secret for each member's public key, and commits the result as one
+ *    metadata command.
+ * 2. Each node adopts it when it applies the command. From then on, its handshakes accept only the
+ *    new secret.
+ * 3. Connections stay open, so that no request fails. They are closed unless both sides
+ *    reauthenticate in time.
  * 4. A node that was down receives the rotation in its first handshake (`rpc/handshake.ts`).
  *
  * @module
@@ -40,13 +44,18 @@ import { isSameProof, prove, type SecretSession } from "../../rpc/proof.ts";
 import type { NodeSecret } from "./node_secret.ts";
 import { EARLIER_SECRETS_MAX, encodeRotation, newKey, sealSecret } from "./sealed_secret.ts";
 
-/** Time within which an open connection must reauthenticate with the new secret, in milliseconds. */
+/**
+ * Time within which an open connection must reauthenticate with the new secret, in milliseconds.
+ */
 export const CONFIRM_TIMEOUT_MS = 5000;
 /** Retry interval for unfinished work, in milliseconds. */
 const RETRY_MS = 500;
 const ENCODER = new TextEncoder();
 
-/** Reauthenticates both sides of an open connection after a rotation. The response is the callee's proof. */
+/**
+ * Reauthenticates both sides of an open connection after a rotation. The response is the callee's
+ * proof.
+ */
 const SECRET_RPC = defineService("secret", {
   confirm: rpc<{ rotation: Uint8Array; proof: Uint8Array }, Uint8Array>({
     request: binary(struct({ rotation: bytes, proof: bytes })),
@@ -80,8 +89,8 @@ export interface RotatedSecret {
 }
 
 /**
- * Applies committed rotations on each node. On the Raft leader, it also starts a rotation when one is due. The broker
- * calls {@link rotate} at an operator's request.
+ * Applies committed rotations on each node. On the Raft leader, it also starts a rotation when one
+ * is due. The broker calls {@link rotate} at an operator's request.
  */
 export class SecretRotation {
   readonly #deps: SecretRotationDeps;

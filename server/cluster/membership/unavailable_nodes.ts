@@ -1,5 +1,6 @@
 /**
- * Tracks the nodes that have announced a shutdown, or a full or stalled disk. They are assigned no new segments.
+ * Tracks the nodes that have announced a shutdown, or a full or stalled disk. They are assigned no
+ * new segments.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import type { NodeInfo } from "../../metadata/mod.ts";
 /** Sent in place of a node epoch: the node is available again. */
 export const NO_NODE_EPOCH = "";
 
-/** The announcements received from peers. Each applies to one node epoch, so a restarted node is available. */
+/**
+ * The announcements received from peers. Each applies to one node epoch, so a restarted node is
+ * available.
+ */
 export class UnavailableNodes {
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #graceMs: number;
@@ -23,8 +27,8 @@ export class UnavailableNodes {
   }
 
   /**
-   * Marks the node as unavailable in this node epoch, or as available for {@link NO_NODE_EPOCH}. Duplicate
-   * announcements have no effect.
+   * Marks the node as unavailable in this node epoch, or as available for {@link NO_NODE_EPOCH}.
+   * Duplicate announcements have no effect.
    */
   record(nodeId: number, nodeEpoch: string): void {
     if (nodeEpoch === NO_NODE_EPOCH) {
@@ -45,7 +49,10 @@ export class UnavailableNodes {
     return this.#announced.size === 0;
   }
 
-  /** Returns the time at which the node's segments fail over even if it is live, or Infinity if it is available. */
+  /**
+   * Returns the time at which the node's segments fail over even if it is live, or Infinity if it
+   * is available.
+   */
   failoverAtMs(node: NodeInfo | undefined): number {
     return node && this.has(node)
       ? this.#announced.get(node.id)!.sinceMs + this.#graceMs

@@ -8,7 +8,10 @@ import type { Logger } from "../../../world/mod.ts";
 import { RejectedError } from "../../common/mod.ts";
 import { formatMaxOf, type Metadata } from "../../metadata/mod.ts";
 
-/** The cluster's metadata version before and after the request. They are equal if there was nothing to finalize. */
+/**
+ * The cluster's metadata version before and after the request. They are equal if there was nothing
+ * to finalize.
+ */
 export interface FinalizedUpgrade {
   previousMetadataVersion: number;
   metadataVersion: number;

@@ -1,9 +1,11 @@
 /**
- * Bounds on the true time on a host whose wall clock may be temporarily wrong. They are used to compute message ages.
+ * Bounds on the true time on a host whose wall clock may be temporarily wrong. They are used to
+ * compute message ages.
  *
- * Setting the wall clock does not affect the monotonic clock, so the offset between the two changes only when the wall
- * clock jumps. Any offset observed in the last one or two days may be the correct one. Timestamps use the largest
- * offset, and ages use the smallest. A jump in either direction can therefore delay a deletion, but never advance it.
+ * Setting the wall clock does not affect the monotonic clock, so the offset between the two changes
+ * only when the wall clock jumps. Any offset observed in the last one or two days may be the
+ * correct one. Timestamps use the largest offset, and ages use the smallest. A jump in either
+ * direction can therefore delay a deletion, but never advance it.
  *
  * Jumps before the process started are not detected. Resuming a suspended host counts as a jump.
  *
@@ -12,7 +14,10 @@
 
 import type { Clock, Logger } from "../../../world/mod.ts";
 
-/** Minimum time for which an offset is considered after a jump, in milliseconds. The maximum is twice this. */
+/**
+ * Minimum time for which an offset is considered after a jump, in milliseconds. The maximum is
+ * twice this.
+ */
 const PERIOD_MS = 86_400_000;
 /** Jump size above which a warning is logged, in milliseconds. */
 const JUMP_MS_MIN = 60_000;
@@ -27,7 +32,10 @@ export interface WallTimeRange {
 export class WallClockBounds {
   readonly #clock: Pick<Clock, "nowMs" | "wallMs">;
   readonly #logger: Logger;
-  /** Offsets between the wall clock and the monotonic clock, observed in the current and the previous period. */
+  /**
+   * Offsets between the wall clock and the monotonic clock, observed in the current and the
+   * previous period.
+   */
   #offsets: WallTimeRange;
   #previousOffsets: WallTimeRange;
   #periodEndMs: number;

@@ -7,8 +7,8 @@
  * | no contact, and the host does not keep a probe connection open | `failoverMs` |
  * | no contact, but the host keeps the probe connection open, so the process is paused | `processPauseMs` |
  *
- * None of these observations proves a failure. For example, a firewall can refuse connections to a live node. They
- * only decide when segment recovery starts, and recovery never skips a step.
+ * None of these observations proves a failure. For example, a firewall can refuse connections to a
+ * live node. They only decide when segment recovery starts, and recovery never skips a step.
  *
  * @module
  */
@@ -40,7 +40,10 @@ interface NodeProcess {
   nodeEpoch: string;
 }
 
-/** Queries whether a voter has found this process's port closed. The voter waits up to `failoverMs` to observe it. */
+/**
+ * Queries whether a voter has found this process's port closed. The voter waits up to `failoverMs`
+ * to observe it.
+ */
 const DETECTOR_RPC = defineService("failureDetector", {
   isPortClosed: rpc<NodeProcess, boolean>(),
 });
@@ -67,7 +70,10 @@ interface Outage {
   readonly processPauseMs: number;
 }
 
-/** Detects failed nodes on the Raft leader. On other nodes, it serves the leader's queries about closed ports. */
+/**
+ * Detects failed nodes on the Raft leader. On other nodes, it serves the leader's queries about
+ * closed ports.
+ */
 export class FailureDetector {
   readonly endpoints: Endpoints = serve(DETECTOR_RPC, {
     isPortClosed: (request) => this.#awaitPortClosed(request),
@@ -84,8 +90,8 @@ export class FailureDetector {
   }
 
   /**
-   * Handles a peer's closed port. A Raft follower treats its leader as down only if it has found the port closed
-   * itself, never because of a peer's report.
+   * Handles a peer's closed port. A Raft follower treats its leader as down only if it has found
+   * the port closed itself, never because of a peer's report.
    */
   onPeerPortClosed(node: number): void {
     this.#deps.raft.onLeaderDown(node);
@@ -104,8 +110,8 @@ export class FailureDetector {
   }
 
   /**
-   * Returns 0 if the node is down, otherwise the delay until the next check, in milliseconds. Starts a probe of the
-   * node's host when one is due. Call it only on the Raft leader.
+   * Returns 0 if the node is down, otherwise the delay until the next check, in milliseconds.
+   * Starts a probe of the node's host when one is due. Call it only on the Raft leader.
    */
   msUntilDown(node: number): number {
     const { clock, nodeId, peers, timeouts: { failoverMs, longPauseMs, processPauseMs } } =
@@ -120,7 +126,8 @@ export class FailureDetector {
     }
     outage.probe ??= peers.probe(node, processPauseMs);
     if (noContactMs < failoverMs) return failoverMs - noContactMs;
-    // Wait until the host has had time to respond. A newly elected leader may have only just started the probe.
+    // Wait until the host has had time to respond. A newly elected leader may have only just
+    // started the probe.
     if (outage.probe?.state === "pending") return PROBE_POLL_MS;
     if (outage.probe?.state !== "open") return 0;
     if (noContactMs > longPauseMs) this.#lastLongPauseAtMs.set(node, clock.nowMs());
@@ -138,7 +145,8 @@ export class FailureDetector {
     const previous = this.#outages.get(node);
     if (previous?.sinceMs === sinceMs) return previous;
     previous?.probe?.close();
-    // Without probation, a swapping node that repeatedly pauses for two seconds would never be failed over.
+    // Without probation, a swapping node that repeatedly pauses for two seconds would never be
+    // failed over.
     const isOnProbation = sinceMs - (this.#lastLongPauseAtMs.get(node) ?? -Infinity) < PROBATION_MS;
     const processPauseMs = isOnProbation ? timeouts.failoverMs : timeouts.processPauseMs;
     const outage = { sinceMs, confirmingVoters: null, probe: null, processPauseMs };
@@ -146,21 +154,28 @@ export class FailureDetector {
     return outage;
   }
 
-  /** Requires a majority. If one voter sufficed, restarting a firewall between two nodes would cause a failover. */
+  /**
+   * Requires a majority. If one voter sufficed, restarting a firewall between two nodes would cause
+   * a failover.
+   */
   #hasMajority(node: number, { confirmingVoters }: Outage): boolean {
     if (confirmingVoters === null || this.#processWithClosedPort(node) === null) return false;
     const { voters } = this.#deps.raft.status.config;
     return voters.filter((id) => confirmingVoters.has(id)).length >= majorityOf(voters.length);
   }
 
-  /** Returns the node's registered process if this node has found its port closed, otherwise `null`. */
+  /**
+   * Returns the node's registered process if this node has found its port closed, otherwise `null`.
+   */
   #processWithClosedPort(node: number): NodeProcess | null {
     const nodeEpoch = this.#deps.peers.epochIfPortClosed(node);
     const isRegistered = this.#deps.metadata().nodes.get(node)?.nodeEpoch === nodeEpoch;
     return nodeEpoch !== null && isRegistered ? { node, nodeEpoch } : null;
   }
 
-  /** Queries the voters, once per outage. If too few confirm the closed port, the timeout applies. */
+  /**
+   * Queries the voters, once per outage. If too few confirm the closed port, the timeout applies.
+   */
   #queryVoters(node: number): void {
     const { nodeId, onNodeDown, peers, raft } = this.#deps;
     const closedProcess = this.#processWithClosedPort(node);

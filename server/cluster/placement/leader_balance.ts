@@ -1,9 +1,10 @@
 /**
  * Chooses leaders so that each node leads about the same number of a topic's partitions. Pure.
  *
- * Clients refresh their metadata only every few minutes, so a partition of a multi-partition topic keeps its leader at
- * a rollover. `leader_balancer.ts` corrects any imbalance. The leadership of a single-partition topic rotates with each
- * segment, which spreads the load of a busy topic across the nodes, unless Kafka clients write it.
+ * Clients refresh their metadata only every few minutes, so a partition of a multi-partition topic
+ * keeps its leader at a rollover. `leader_balancer.ts` corrects any imbalance. The leadership of a
+ * single-partition topic rotates with each segment, which spreads the load of a busy topic across
+ * the nodes, unless Kafka clients write it.
  *
  * @module
  */
@@ -13,8 +14,8 @@ import { type LeaderCounts, openSegmentOf, type PartitionInfo } from "../../meta
 import { isOverloadedLeader } from "./leader_moves.ts";
 
 /**
- * Returns the next available node after `current`, round-robin by id, or `current` if no other node is available.
- * `available` lists the nodes that accept new segments, in any order.
+ * Returns the next available node after `current`, round-robin by id, or `current` if no other node
+ * is available. `available` lists the nodes that accept new segments, in any order.
  */
 export function nextLeader(current: number, available: readonly number[]): number {
   const others = othersThan(current, available);
@@ -22,8 +23,9 @@ export function nextLeader(current: number, available: readonly number[]): numbe
 }
 
 /**
- * Returns the next leader of a single-partition topic: round-robin, skipping overloaded nodes. Otherwise all partitions
- * of a failed node would move to the same successor. `leads` counts the partitions of all topics.
+ * Returns the next leader of a single-partition topic: round-robin, skipping overloaded nodes.
+ * Otherwise all partitions of a failed node would move to the same successor. `leads` counts the
+ * partitions of all topics.
  */
 export function rotatingLeader(
   current: number,
@@ -36,8 +38,9 @@ export function rotatingLeader(
 }
 
 /**
- * Returns the leaders of new partitions, round-robin among the nodes that lead the fewest partitions of the topic.
- * `turn` is the start index, so that topics do not all start on the same node.
+ * Returns the leaders of new partitions, round-robin among the nodes that lead the fewest
+ * partitions of the topic. `turn` is the start index, so that topics do not all start on the same
+ * node.
  */
 export function firstLeaders(
   partitions: number,
@@ -61,8 +64,8 @@ export function firstLeaders(
 }
 
 /**
- * Returns the leader of the next segment in a multi-partition topic. The current leader stays if it is available.
- * Otherwise its partitions are distributed round-robin across the other nodes.
+ * Returns the leader of the next segment in a multi-partition topic. The current leader stays if it
+ * is available. Otherwise its partitions are distributed round-robin across the other nodes.
  */
 export function stickyLeader(partition: PartitionInfo, available: readonly number[]): number {
   const { index, topic } = partition;

@@ -1,10 +1,12 @@
 /**
  * Decides when a node that leads too many partitions transfers leadership to other nodes.
  *
- * A restarted node initially leads nothing, so after a rolling restart one node leads almost all partitions. A
- * segment roll can pick a new leader (`leader_balance.ts`), which reduces the imbalance, but that can take days.
+ * A restarted node initially leads nothing, so after a rolling restart one node leads almost all
+ * partitions. A segment roll can pick a new leader (`leader_balance.ts`), which reduces the
+ * imbalance, but that can take days.
  *
- * A partition counts for its advertised leader. A rotation changes no count, so it never causes a transfer.
+ * A partition counts for its advertised leader. A rotation changes no count, so it never causes a
+ * transfer.
  *
  * @module
  */
@@ -16,13 +18,19 @@ import type { Liveness } from "./liveness.ts";
 import { FREE_RATIO_MIN, type Topology } from "./topology.ts";
 
 /**
- * Maximum number of leadership transfers per periodic check. Each transfer starts a new segment and delays clients by a
- * few milliseconds. At this rate, 10,000 partitions take about five minutes.
+ * Maximum number of leadership transfers per periodic check. Each transfer starts a new segment and
+ * delays clients by a few milliseconds. At this rate, 10,000 partitions take about five minutes.
  */
 const MOVES_PER_CHECK = 250;
-/** Maximum number of times the backoff doubles after reverted transfers. By default the backoff reaches two hours. */
+/**
+ * Maximum number of times the backoff doubles after reverted transfers. By default the backoff
+ * reaches two hours.
+ */
 const DOUBLINGS_MAX = 6;
-/** Minimum free fraction of a receiving node's volume. With less, the node would soon lose the partitions again. */
+/**
+ * Minimum free fraction of a receiving node's volume. With less, the node would soon lose the
+ * partitions again.
+ */
 const TARGET_FREE_RATIO_MIN = 1.5 * FREE_RATIO_MIN;
 
 /** Dependencies of {@link LeaderBalancer}. */
@@ -36,10 +44,15 @@ export interface LeaderBalancerDeps {
   afterMs: number;
 }
 
-/** Tracks cluster stability and this node's leader load. `Housekeeping` requests a plan at each periodic check. */
+/**
+ * Tracks cluster stability and this node's leader load. `Housekeeping` requests a plan at each
+ * periodic check.
+ */
 export class LeaderBalancer {
   readonly #deps: LeaderBalancerDeps;
-  /** Fingerprint of the nodes at the last check: their ids, node epochs, and whether they are lost. */
+  /**
+   * Fingerprint of the nodes at the last check: their ids, node epochs, and whether they are lost.
+   */
   #fingerprint = "";
   /** Time since which the fingerprint has been unchanged. */
   #stableSinceMs = Infinity;
@@ -47,9 +60,10 @@ export class LeaderBalancer {
   #overloadedSinceMs = Infinity;
   #lastPlan: LeaderMoves | null = null;
   /**
-   * Number of consecutive plans that failovers have reverted. Each one doubles the backoff. A target may be reachable
-   * from this node but not from the Raft leader. Every transferred partition would then fail over immediately, and
-   * without the backoff the transfers would create new segments indefinitely.
+   * Number of consecutive plans that failovers have reverted. Each one doubles the backoff. A
+   * target may be reachable from this node but not from the Raft leader. Every transferred
+   * partition would then fail over immediately, and without the backoff the transfers would create
+   * new segments indefinitely.
    */
   #reverts = 0;
 
@@ -58,8 +72,9 @@ export class LeaderBalancer {
   }
 
   /**
-   * Returns the transfers that this node should make now. Returns `null` if a node has recently started, failed or been
-   * removed, because clients and replicas need time to settle, and a rolling restart may be in progress.
+   * Returns the transfers that this node should make now. Returns `null` if a node has recently
+   * started, failed or been removed, because clients and replicas need time to settle, and a
+   * rolling restart may be in progress.
    */
   plan(): LeaderMoves | null {
     const { afterMs, clock, liveness, metadata, nodeId: node, topology } = this.#deps;
@@ -76,8 +91,8 @@ export class LeaderBalancer {
     if (hasChanged || draining.size > 0 || last?.wasReverted) this.#stableSinceMs = nowMs;
     this.#fingerprint = fingerprint;
     this.#lastPlan = null;
-    // A restarted node has a new node epoch, which resets the wait. Brief unresponsiveness does not reset it.
-    // Otherwise an overloaded node that is often unresponsive would never be relieved.
+    // A restarted node has a new node epoch, which resets the wait. Brief unresponsiveness does not
+    // reset it. Otherwise an overloaded node that is often unresponsive would never be relieved.
     if (![...nodes.keys()].every((id) => available.includes(id) || isGone(id))) return null;
     const receivers = topology().leadersAmong(available, TARGET_FREE_RATIO_MIN);
     const leaders = available.filter((id) => id === node || receivers.includes(id));

@@ -13,12 +13,15 @@ import {
 } from "../../metadata/mod.ts";
 
 /**
- * Tolerated leader imbalance, as in Kafka. A node is overloaded if it exceeds the average by this fraction plus one
- * partition. A smaller difference does not justify moving clients.
+ * Tolerated leader imbalance, as in Kafka. A node is overloaded if it exceeds the average by this
+ * fraction plus one partition. A smaller difference does not justify moving clients.
  */
 const EXCESS_MAX = 0.1;
 
-/** Whether the node exceeds the tolerated imbalance across all topics. The average is taken over `available`. */
+/**
+ * Whether the node exceeds the tolerated imbalance across all topics. The average is taken over
+ * `available`.
+ */
 export function isOverloadedLeader(
   node: number,
   { available, leads }: { available: readonly number[]; leads: LeaderCounts },
@@ -36,7 +39,10 @@ export interface LeaderMovesDeps {
   leaders?: readonly number[];
   /** Number of partitions of each advertised leader, across all topics. */
   leads: LeaderCounts;
-  /** Whether to also balance the totals across all topics. Otherwise each topic is balanced separately. */
+  /**
+   * Whether to also balance the totals across all topics. Otherwise each topic is balanced
+   * separately.
+   */
   isCrossTopic: boolean;
   /** Maximum number of transfers. */
   movesMax: number;
@@ -50,11 +56,13 @@ interface PlannedCounts {
 }
 
 /**
- * A plan of leadership transfers for one check. The caller queries it for each partition that the node leads.
+ * A plan of leadership transfers for one check. The caller queries it for each partition that the
+ * node leads.
  *
- * All nodes plan concurrently, from slightly stale metadata. If they all transferred partitions to the least loaded
- * node, that node would become overloaded. Therefore only the most loaded node transfers leadership, until it is down
- * to the average. The next most loaded node starts its transfers when metadata reflects the change.
+ * All nodes plan concurrently, from slightly stale metadata. If they all transferred partitions to
+ * the least loaded node, that node would become overloaded. Therefore only the most loaded node
+ * transfers leadership, until it is down to the average. The next most loaded node starts its
+ * transfers when metadata reflects the change.
  */
 export class LeaderMoves {
   readonly #deps: LeaderMovesDeps;
@@ -82,8 +90,9 @@ export class LeaderMoves {
   }
 
   /**
-   * Whether most partitions transferred to some node have since failed over. Check each target separately, because
-   * the Raft leader may reach only some of them. A failover can choose any node, not only this one.
+   * Whether most partitions transferred to some node have since failed over. Check each target
+   * separately, because the Raft leader may reach only some of them. A failover can choose any
+   * node, not only this one.
    */
   get wasReverted(): boolean {
     return this.#deps.available.some((node) => {
@@ -144,8 +153,9 @@ export class LeaderMoves {
   }
 
   /**
-   * Returns a partition to its advertised leader if that node must balance it, because only a leader can transfer a
-   * partition. Kafka clients see no change. A topic that has gained partitions no longer rotates, so it always returns.
+   * Returns a partition to its advertised leader if that node must balance it, because only a
+   * leader can transfer a partition. Kafka clients see no change. A topic that has gained
+   * partitions no longer rotates, so it always returns.
    */
   #returnToAdvertised(partition: PartitionInfo, advertised: number): number | null {
     const { leads } = this.#deps;
@@ -170,7 +180,10 @@ export class LeaderMoves {
     return next;
   }
 
-  /** Returns the node that leads the fewest of these partitions, if a transfer to it reduces the imbalance. */
+  /**
+   * Returns the node that leads the fewest of these partitions, if a transfer to it reduces the
+   * imbalance.
+   */
   #receiver(
     { counts, hasTransferred }: PlannedCounts,
     isAllowed: (id: number) => boolean,

@@ -58,8 +58,8 @@ class Node {
 }
 
 /**
- * All nodes plan concurrently until nothing moves. The nth node lacks the last n × `behind` changes of the previous
- * iteration. Returns the number of moved partitions and the cluster's metadata.
+ * All nodes plan concurrently until nothing moves. The nth node lacks the last n × `behind` changes
+ * of the previous iteration. Returns the number of moved partitions and the cluster's metadata.
  */
 function settle(
   topics: readonly (readonly number[])[],

@@ -1,5 +1,6 @@
 /**
- * Ranks the nodes, from their connections, announcements and health reports (docs/internals/impaired-nodes.md).
+ * Ranks the nodes, from their connections, announcements and health reports
+ * (docs/internals/impaired-nodes.md).
  *
  * @module
  */
@@ -41,7 +42,10 @@ export interface LivenessDeps {
   timeouts: FailureTimeouts;
 }
 
-/** This node's view of which nodes are live, available or lost. Placement, repair and failover query it. */
+/**
+ * This node's view of which nodes are live, available or lost. Placement, repair and failover query
+ * it.
+ */
 export class Liveness {
   readonly #deps: LivenessDeps;
   /** Start time of this node. Time without contact is never measured from an earlier time. */
@@ -53,14 +57,15 @@ export class Liveness {
   }
 
   /**
-   * Returns the nodes that accept new segments: this node, and connected peers with recent contact. Unavailable peers
-   * are excluded. Draining nodes, and this node while it is unavailable, are used only if no other node remains.
+   * Returns the nodes that accept new segments: this node, and connected peers with recent contact.
+   * Unavailable peers are excluded. Draining nodes, and this node while it is unavailable, are used
+   * only if no other node remains.
    *
    * These nodes must not be assigned a segment:
    *
    * - A killed process, whose last contact is still recent although its connection is closed.
-   * - A restarted node whose new node epoch is not registered yet. Metadata would assign the segment to the old epoch,
-   *   and only a recovery could release it.
+   * - A restarted node whose new node epoch is not registered yet. Metadata would assign the
+   *   segment to the old epoch, and only a recovery could release it.
    * - A node that would be failed over immediately. Each recovery would trigger the next.
    * - A paused process. It keeps its existing segments for a while.
    * - An impaired node, if the others are a majority.
@@ -72,8 +77,9 @@ export class Liveness {
   }
 
   /**
-   * Like {@link availableNodes}, but with the impaired nodes that still receive data. A replica on any other would
-   * protect no zone, and the failure of one more node would take its partition offline.
+   * Like {@link availableNodes}, but with the impaired nodes that still receive data. A replica on
+   * any other would protect no zone, and the failure of one more node would take its partition
+   * offline.
    */
   storingNodes(): number[] {
     return this.#willingNodes().filter((id) => {
@@ -99,7 +105,10 @@ export class Liveness {
       : available;
   }
 
-  /** Returns the available nodes that may lead a partition or Raft. Impaired nodes do so only if there is no other. */
+  /**
+   * Returns the available nodes that may lead a partition or Raft. Impaired nodes do so only if
+   * there is no other.
+   */
   leaderNodes(): number[] {
     const available = this.availableNodes();
     const healthy = this.#unimpaired(available);
@@ -130,7 +139,10 @@ export class Liveness {
       (peers.isConnected(node) && peers.hadContact(node, timeouts.connectionMs));
   }
 
-  /** Returns the time since the last contact with the node, capped at this node's uptime, in milliseconds. */
+  /**
+   * Returns the time since the last contact with the node, capped at this node's uptime, in
+   * milliseconds.
+   */
   silentMs(node: number): number {
     const { clock, nodeId, peers } = this.#deps;
     if (node === nodeId) return 0;
@@ -138,27 +150,33 @@ export class Liveness {
   }
 
   /**
-   * Returns how long the node has been unresponsive or unreachable, in milliseconds. An unreachable node can still
-   * send to this node, but receives no records.
+   * Returns how long the node has been unresponsive or unreachable, in milliseconds. An unreachable
+   * node can still send to this node, but receives no records.
    */
   absentMs(node: number): number {
     const { clock, peers } = this.#deps;
     return Math.max(this.silentMs(node), clock.nowMs() - peers.disconnectedSinceMs(node));
   }
 
-  /** Whether the node has been absent for longer than `repairAfterMs`, so that its replicas are replaced. */
+  /**
+   * Whether the node has been absent for longer than `repairAfterMs`, so that its replicas are
+   * replaced.
+   */
   isLost(node: number): boolean {
     return this.absentMs(node) > this.#deps.config.repairAfterMs;
   }
 
   /**
-   * Returns the time until the failover of a node that is still in contact, in milliseconds. It is negative if the
-   * failover is overdue. `FailureDetector` handles unresponsive nodes. A node in contact is failed over in three cases:
+   * Returns the time until the failover of a node that is still in contact, in milliseconds. It is
+   * negative if the failover is overdue. `FailureDetector` handles unresponsive nodes. A node in
+   * contact is failed over in three cases:
    *
-   * - The Raft leader cannot connect to the node (a firewall, an expired certificate). The node receives nothing from
-   *   Raft, so it has no lease and cannot append.
-   * - The node cannot connect to the Raft leader. Its replies are lost, so it learns of no commits and cannot seal.
-   * - The node's disk is stalled. It acknowledges no Raft entries, and may not learn which segments it leads.
+   * - The Raft leader cannot connect to the node (a firewall, an expired certificate). The node
+   *   receives nothing from Raft, so it has no lease and cannot append.
+   * - The node cannot connect to the Raft leader. Its replies are lost, so it learns of no commits
+   *   and cannot seal.
+   * - The node's disk is stalled. It acknowledges no Raft entries, and may not learn which segments
+   *   it leads.
    */
   usableMsLeft(node: number): number {
     const { clock, nodeId, peers, raft, timeouts: { unusableMs } } = this.#deps;
@@ -169,15 +187,18 @@ export class Liveness {
     return Math.min(failoverAtMs - clock.nowMs(), unusableMs - raft.stalledMs(node));
   }
 
-  /** Whether the node has announced unavailability for so long that its replicas are replaced, although it is live. */
+  /**
+   * Whether the node has announced unavailability for so long that its replicas are replaced,
+   * although it is live.
+   */
   isLongUnavailable(node: number): boolean {
     const { clock, config } = this.#deps;
     return clock.nowMs() - this.#failoverAtMs(node) > config.repairAfterMs;
   }
 
   /**
-   * Whether enough nodes are live for a majority of `replicas`, but too few of them have free disk space. A stopping
-   * node counts as full, because it will be down soon.
+   * Whether enough nodes are live for a majority of `replicas`, but too few of them have free disk
+   * space. A stopping node counts as full, because it will be down soon.
    */
   isClusterDiskFull(replicas: number): boolean {
     const { clock, unavailableNodes, metadata, nodeId, own } = this.#deps;

@@ -11,8 +11,8 @@ const { failoverMs, unusableMs } = DEFAULT_TIMEOUTS;
 const CONFIG = { repairAfterMs: 60_000 };
 
 /**
- * Node 1 of `size` nodes. `heardMs` has the time of the last contact with each peer, and `goneMs` the time since which
- * it has been unavailable.
+ * Node 1 of `size` nodes. `heardMs` has the time of the last contact with each peer, and `goneMs`
+ * the time since which it has been unavailable.
  */
 class Group {
   readonly clock = new SimClock();

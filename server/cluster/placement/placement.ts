@@ -38,14 +38,15 @@ export interface Candidates {
 }
 
 /**
- * Returns the replica set of a segment: the leader, then the available nodes that `Topology` chooses. Availability
- * takes priority over zone diversity.
+ * Returns the replica set of a segment: the leader, then the available nodes that `Topology`
+ * chooses. Availability takes priority over zone diversity.
  *
- * Nodes that are down complete the set, because the write quorum must be a majority of the full replication factor.
- * They catch up when they return. If the available nodes cannot form that majority, draining nodes are used first, so
- * that appends can still commit.
+ * Nodes that are down complete the set, because the write quorum must be a majority of the full
+ * replication factor. They catch up when they return. If the available nodes cannot form that
+ * majority, draining nodes are used first, so that appends can still commit.
  *
- * ⛔ A verdict never costs the tolerance of a zone's failure. Impaired nodes are used for that, as a minority.
+ * ⛔ A verdict never costs the tolerance of a zone's failure. Impaired nodes are used for that, as a
+ * minority.
  */
 export function placeReplicas(
   leader: number,
@@ -83,7 +84,8 @@ function placeOnAvailable(leader: number, candidates: Candidates, key: SegmentKe
     const added = left.length <= count
       ? left
       : topology.choose(key, { staying: chosen, candidates: left, count });
-    // Use a canonical order (by id, starting after the leader), so that metadata can share the arrays of equal sets.
+    // Use a canonical order (by id, starting after the leader), so that metadata can share the
+    // arrays of equal sets.
     chosen.push(...added.sort((a, b) => Number(a < leader) - Number(b < leader) || a - b));
   };
   addFrom(availableOthers);
@@ -107,7 +109,10 @@ export interface PlacerDeps {
   volumes: Pick<Volumes, "of">;
 }
 
-/** Chooses the nodes of new segments, for topic creation, rollovers and recoveries. It keeps no state. */
+/**
+ * Chooses the nodes of new segments, for topic creation, rollovers and recoveries. It keeps no
+ * state.
+ */
 export class Placer {
   readonly #deps: PlacerDeps;
 
@@ -115,15 +120,17 @@ export class Placer {
     this.#deps = deps;
   }
 
-  /** Returns a snapshot of the nodes' zones, hosts and volumes. Reuse it when placing many segments. */
+  /**
+   * Returns a snapshot of the nodes' zones, hosts and volumes. Reuse it when placing many segments.
+   */
   topology(): Topology {
     const { metadata, volumes } = this.#deps;
     return new Topology(metadata().nodes.values(), (id) => volumes.of(id));
   }
 
   /**
-   * Chooses the nodes for the first segments of new partitions. `name` is the topic name. `topic` is set if the topic
-   * already exists.
+   * Chooses the nodes for the first segments of new partitions. `name` is the topic name. `topic`
+   * is set if the topic already exists.
    */
   placeFirst(
     { assigned: all, name, partitions, replicationFactor, topic }: {
@@ -174,9 +181,9 @@ export class Placer {
   }
 
   /**
-   * Returns a function that places the next segments of many recovering partitions, from one snapshot of the nodes.
-   * It chooses a different leader if possible. The current leader may be live with a stalled disk, and would
-   * otherwise lose and regain the partition indefinitely.
+   * Returns a function that places the next segments of many recovering partitions, from one
+   * snapshot of the nodes. It chooses a different leader if possible. The current leader may be
+   * live with a stalled disk, and would otherwise lose and regain the partition indefinitely.
    */
   placeMany(): (partition: PartitionInfo) => Placement {
     const nodes = this.#nodes();
@@ -218,11 +225,16 @@ export class Placer {
       : rotatingLeader(current, { available: leaders, leads });
   }
 
-  /** Places the next segment. The hash includes the segment number, so even one partition spreads over all nodes. */
+  /**
+   * Places the next segment. The hash includes the segment number, so even one partition spreads
+   * over all nodes.
+   */
   #placeAfter(
     partition: PartitionInfo,
     { advertised, leader, nodes }: {
-      /** Candidates for the advertised leader. The first healthy one is chosen, or else `leader`. */
+      /**
+       * Candidates for the advertised leader. The first healthy one is chosen, or else `leader`.
+       */
       advertised: readonly (number | undefined)[];
       leader: number;
       nodes: Nodes;

@@ -25,7 +25,10 @@ function cluster(zones: string, low: readonly number[] = []) {
   return { state, placer };
 }
 
-/** Asserts that each set spans three zones. Returns the ratio of the largest to the smallest replica count. */
+/**
+ * Asserts that each set spans three zones. Returns the ratio of the largest to the smallest replica
+ * count.
+ */
 function imbalanceOf(zones: string, sets: readonly { replicas: readonly number[] }[]): number {
   const counts = [...zones].map(() => 0);
   for (const { replicas } of sets) {

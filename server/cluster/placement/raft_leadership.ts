@@ -30,7 +30,10 @@ export class RaftLeadership {
     this.#deps = deps;
   }
 
-  /** Transfers leadership to another available voter. Does nothing if there is none or this node is not the leader. */
+  /**
+   * Transfers leadership to another available voter. Does nothing if there is none or this node is
+   * not the leader.
+   */
   async transfer(timeoutMs: number = TRANSFER_TIMEOUT_MS): Promise<void> {
     const { leaderNodes, nodeId, raft } = this.#deps;
     const { config, role } = raft.status;
@@ -40,7 +43,10 @@ export class RaftLeadership {
     await raft.transferLeadership(next, { timeoutMs });
   }
 
-  /** Gives up leadership because this node is impaired. A transfer fails if the log can't reach the other node. */
+  /**
+   * Gives up leadership because this node is impaired. A transfer fails if the log can't reach the
+   * other node.
+   */
   async yield(): Promise<void> {
     const { leaderNodes, nodeId, raft } = this.#deps;
     const { voters } = raft.status.config;
@@ -50,10 +56,11 @@ export class RaftLeadership {
   }
 
   /**
-   * Steps down because a peer rejects this node. The peer was down, and still associates this node's id with another
-   * data directory. The rejection is correct, because in the peer's Raft configuration this node id's vote belongs to
-   * that directory. The peer accepts no entries from this node, so only another leader can send it the newer
-   * configuration. Step-downs are rate-limited, because the peer may reject every node until an operator removes it.
+   * Steps down because a peer rejects this node. The peer was down, and still associates this
+   * node's id with another data directory. The rejection is correct, because in the peer's Raft
+   * configuration this node id's vote belongs to that directory. The peer accepts no entries from
+   * this node, so only another leader can send it the newer configuration. Step-downs are
+   * rate-limited, because the peer may reject every node until an operator removes it.
    */
   async stepDownIfRejected(): Promise<void> {
     const { clock, raft } = this.#deps;

@@ -1,5 +1,6 @@
 /**
- * Ranks nodes as locations for a segment's replicas. Placement, repair, `check` and the alerts all use it. Pure.
+ * Ranks nodes as locations for a segment's replicas. Placement, repair, `check` and the alerts all
+ * use it. Pure.
  *
  * The rules, in order of priority, prefer a node that:
  *
@@ -8,7 +9,8 @@
  * 3. is not low on space,
  * 4. ranks higher in a rendezvous hash of segment and node, weighted by volume size.
  *
- * Only rules 1 to 3 can make a replica set misplaced. The hash spreads the load regardless of the node ids.
+ * Only rules 1 to 3 can make a replica set misplaced. The hash spreads the load regardless of the
+ * node ids.
  *
  * Rule Z1 is defined in docs/internals/placement.md.
  *
@@ -32,7 +34,10 @@ export interface NodeLocation {
   readonly id: number;
   /** Default: the node's host is its own zone. */
   readonly zone?: string | undefined;
-  /** The host name, from `--machine`. Equal names in different zones are different hosts. Default: its own host. */
+  /**
+   * The host name, from `--machine`. Equal names in different zones are different hosts. Default:
+   * its own host.
+   */
   readonly machine?: string | undefined;
 }
 
@@ -42,7 +47,10 @@ export interface SegmentKey {
   readonly segment: number;
 }
 
-/** Why a replica set is misplaced: replicas share a zone or host unnecessarily, or one is on a nearly full node. */
+/**
+ * Why a replica set is misplaced: replicas share a zone or host unnecessarily, or one is on a
+ * nearly full node.
+ */
 export type Misplacement = "zone" | "machine" | "space";
 
 /** A node's failure domains, as numbers, and its volume. */
@@ -63,7 +71,10 @@ export class Topology {
   /** The weight of a node whose volume is unknown: the mean of the known sizes. */
   readonly #defaultWeight: number;
 
-  /** `volumeOf` returns `undefined` for a node that has not reported its volume. Such a node is not low on space. */
+  /**
+   * `volumeOf` returns `undefined` for a node that has not reported its volume. Such a node is not
+   * low on space.
+   */
   constructor(
     nodes: Iterable<NodeLocation>,
     volumeOf: (node: number) => Volume | undefined = () => undefined,
@@ -89,7 +100,10 @@ export class Topology {
     return this.#sites.get(node)?.volume;
   }
 
-  /** Returns the free fraction of the node's volume after adding `moreBytes`. An unknown volume counts as empty. */
+  /**
+   * Returns the free fraction of the node's volume after adding `moreBytes`. An unknown volume
+   * counts as empty.
+   */
   freeRatioOf(node: number, moreBytes = 0): number {
     const volume = this.volumeOf(node);
     return volume === undefined ? 1 : (volume.freeBytes - moreBytes) / volume.sizeBytes;
@@ -116,8 +130,9 @@ export class Topology {
   }
 
   /**
-   * Returns the nodes eligible to lead: those with at least `freeRatioMin` free. If fewer than half qualify, all are
-   * eligible. Without this exception, a node added to a nearly full cluster would receive all client traffic.
+   * Returns the nodes eligible to lead: those with at least `freeRatioMin` free. If fewer than half
+   * qualify, all are eligible. Without this exception, a node added to a nearly full cluster would
+   * receive all client traffic.
    */
   leadersAmong(nodes: readonly number[], freeRatioMin: number = FREE_RATIO_MIN): readonly number[] {
     const withSpace = nodes.filter((id) => this.freeRatioOf(id) >= freeRatioMin);
@@ -125,8 +140,8 @@ export class Topology {
   }
 
   /**
-   * Chooses the best `count` candidates to add to the remaining replicas, best first. Each choice takes the earlier
-   * ones into account. Returns fewer nodes if there are too few candidates.
+   * Chooses the best `count` candidates to add to the remaining replicas, best first. Each choice
+   * takes the earlier ones into account. Returns fewer nodes if there are too few candidates.
    */
   choose(
     key: SegmentKey,
@@ -145,7 +160,9 @@ export class Topology {
     return replicas.slice(staying.length);
   }
 
-  /** Ranks all candidates for one additional replica, best first. Retries use the lower-ranked ones. */
+  /**
+   * Ranks all candidates for one additional replica, best first. Retries use the lower-ranked ones.
+   */
   targets(
     key: SegmentKey,
     { candidates, staying }: { staying: readonly number[]; candidates: readonly number[] },
@@ -158,8 +175,9 @@ export class Topology {
   }
 
   /**
-   * Returns the replica to drop from an over-replicated set: the worst by rules 1 to 3, then the one on the fullest
-   * volume, then the last by hash. Z1. The drop reduces the number of zones only if no two replicas share a zone.
+   * Returns the replica to drop from an over-replicated set: the worst by rules 1 to 3, then the
+   * one on the fullest volume, then the last by hash. Z1. The drop reduces the number of zones only
+   * if no two replicas share a zone.
    */
   surplus(key: SegmentKey, replicas: readonly number[]): number | undefined {
     const hash = hashOf(key);
@@ -177,8 +195,8 @@ export class Topology {
   }
 
   /**
-   * Returns why moving one replica to a candidate would improve the set, or `null` if no move would. The result does
-   * not depend on the segment, so callers can cache it by replica set.
+   * Returns why moving one replica to a candidate would improve the set, or `null` if no move
+   * would. The result does not depend on the segment, so callers can cache it by replica set.
    */
   misplacement(replicas: readonly number[], candidates: readonly number[]): Misplacement | null {
     let found: Misplacement | null = null;
@@ -197,7 +215,10 @@ export class Topology {
     return found;
   }
 
-  /** Returns the move that improves the set most by rules 1 to 3, or `null` if the set is not misplaced. */
+  /**
+   * Returns the move that improves the set most by rules 1 to 3, or `null` if the set is not
+   * misplaced.
+   */
   bestMove(
     key: SegmentKey,
     { candidates, replicas }: { replicas: readonly number[]; candidates: readonly number[] },
@@ -247,13 +268,18 @@ export class Topology {
     return others.filter((id) => this.#siteOf(id).zone === zone).length;
   }
 
-  /** Rendezvous score; lower is better. It is exponentially distributed, so a node wins in proportion to its weight. */
+  /**
+   * Rendezvous score; lower is better. It is exponentially distributed, so a node wins in
+   * proportion to its weight.
+   */
   #rankOf(node: number, hash: number): number {
     const uniform = (fmix32(hash ^ fmix32(node)) + 0.5) / 2 ** 32;
     return -Math.log(uniform) / (this.volumeOf(node)?.sizeBytes ?? this.#defaultWeight);
   }
 
-  /** A removed node may still be in a replica set. It is treated as having its own zone and host. */
+  /**
+   * A removed node may still be in a replica set. It is treated as having its own zone and host.
+   */
   #siteOf(node: number): Site {
     return this.#sites.get(node) ??
       { zone: -1 - node, host: -1 - node, hasZone: false, volume: undefined };

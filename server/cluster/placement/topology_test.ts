@@ -4,7 +4,10 @@ import { type NodeLocation, Topology } from "./topology.ts";
 
 const KEY = { partition: "t", segment: 1 };
 
-/** Nodes 1, 2, … where `a1` means zone a, host 1. `free` is the free percentage by node, 100 by default. */
+/**
+ * Nodes 1, 2, … where `a1` means zone a, host 1. `free` is the free percentage by node, 100 by
+ * default.
+ */
 function topologyOf(places: string, free: Record<number, number> = {}): Topology {
   return new Topology(
     places.split(" ").map(([zone, machine], i) => ({
@@ -16,7 +19,10 @@ function topologyOf(places: string, free: Record<number, number> = {}): Topology
   );
 }
 
-/** Random nodes in up to four zones, the nodes that are low on space, and a replica set with at least two of them. */
+/**
+ * Random nodes in up to four zones, the nodes that are low on space, and a replica set with at
+ * least two of them.
+ */
 const clusters = fc.array(
   fc.record({
     zone: fc.constantFrom("a", "b", "c", "d"),
@@ -36,7 +42,9 @@ const clusters = fc.array(
   }));
 });
 
-/** Reference cost of a set: pairs on one host, pairs in one zone, and nodes that are low on space. */
+/**
+ * Reference cost of a set: pairs on one host, pairs in one zone, and nodes that are low on space.
+ */
 function faultsOf(set: readonly (NodeLocation & { freeBytes: number })[]): number {
   const pairs = set.flatMap((a, i) =>
     set.slice(0, i).filter((b) => a.zone === b.zone).map((b) => [a, b])

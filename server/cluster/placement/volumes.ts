@@ -1,8 +1,10 @@
 /**
- * The size and free space of each node's volume. Each node sends its own values to all peers at each periodic check.
+ * The size and free space of each node's volume. Each node sends its own values to all peers at
+ * each periodic check.
  *
- * The values are not stored in metadata, because they change constantly and a full disk could not write them. Nodes may
- * therefore disagree for one interval. That can cause a suboptimal placement, but does not affect safety.
+ * The values are not stored in metadata, because they change constantly and a full disk could not
+ * write them. Nodes may therefore disagree for one interval. That can cause a suboptimal placement,
+ * but does not affect safety.
  *
  * @module
  */
@@ -24,7 +26,10 @@ export interface VolumesDeps {
   logger: Logger;
 }
 
-/** Owns the latest volume report of each node. `Housekeeping` triggers the reports, and `Placer` reads them. */
+/**
+ * Owns the latest volume report of each node. `Housekeeping` triggers the reports, and `Placer`
+ * reads them.
+ */
 export class Volumes {
   readonly endpoints: Endpoints = serve(VOLUME_RPC, {
     report: (volume, { nodeId }) => this.#record(nodeId, volume),
@@ -49,7 +54,10 @@ export class Volumes {
     return this.#byNode.get(node);
   }
 
-  /** Measures this node's volume and sends it to the peers, unless a measurement is already in progress. */
+  /**
+   * Measures this node's volume and sends it to the peers, unless a measurement is already in
+   * progress.
+   */
   maybeReport(): void {
     if (!this.#job.isRunning) this.#job.run(() => this.#report());
   }

@@ -1,5 +1,6 @@
 /**
- * Chooses the voters of the metadata Raft group so that a majority survives the outage of one zone. Pure.
+ * Chooses the voters of the metadata Raft group so that a majority survives the outage of one zone.
+ * Pure.
  *
  * | nodes by zone | voters by zone |
  * | ------------- | -------------- |
@@ -19,12 +20,16 @@
 import { majorityOf, MAX_VOTERS } from "../../../raft/mod.ts";
 import type { Topology } from "./topology.ts";
 
-/** Minimum number of failure domains with which a majority can survive the outage of any one of them. */
+/**
+ * Minimum number of failure domains with which a majority can survive the outage of any one of
+ * them.
+ */
 const DOMAINS_MIN = 3;
 
 /**
- * Returns the target set of voters. `candidates` are in order of preference: the Raft leader, the other voters, the
- * learners. The first candidate is always chosen, and a voter is replaced only if that improves the spread.
+ * Returns the target set of voters. `candidates` are in order of preference: the Raft leader, the
+ * other voters, the learners. The first candidate is always chosen, and a voter is replaced only if
+ * that improves the spread.
  */
 export function chooseVoters(topology: Topology, candidates: readonly number[]): number[] {
   const zoneOf = (id: number) => topology.zoneOf(id);

@@ -1,6 +1,6 @@
 /**
- * The background job that erases deleted messages from a node's data files. Its interval determines the erasure
- * deadlines (docs/internals/erasure.md).
+ * The background job that erases deleted messages from a node's data files. Its interval determines
+ * the erasure deadlines (docs/internals/erasure.md).
  *
  * @module
  */
@@ -10,11 +10,14 @@ import type { Clock } from "../../../world/mod.ts";
 import type { BackgroundJobs } from "../../common/mod.ts";
 
 /**
- * Number of periodic checks between erasure passes: one minute by default. A busy node reuses most freed space within
- * that time, which leaves less to erase.
+ * Number of periodic checks between erasure passes: one minute by default. A busy node reuses most
+ * freed space within that time, which leaves less to erase.
  */
 const CHECKS_PER_PASS = 6;
-/** Delay before the first pass, in milliseconds. It is short, so that frequent restarts cannot prevent erasure. */
+/**
+ * Delay before the first pass, in milliseconds. It is short, so that frequent restarts cannot
+ * prevent erasure.
+ */
 const FIRST_DELAY_MS = 1000;
 
 /** Dependencies of {@link startErasure}. */
@@ -26,7 +29,10 @@ export interface ErasureDeps {
   readonly checkIntervalMs: number;
 }
 
-/** Starts the job, and returns a function that stops it. The job is local, so it also runs without a quorum. */
+/**
+ * Starts the job, and returns a function that stops it. The job is local, so it also runs without a
+ * quorum.
+ */
 export function startErasure(deps: ErasureDeps): () => void {
   const { clock, jobs, store } = deps;
   const intervalMs = CHECKS_PER_PASS * deps.checkIntervalMs;

@@ -1,7 +1,7 @@
 /**
- * Periodic maintenance on each node. It rolls over misplaced open segments, rebalances leadership, deletes obsolete
- * replicas, and repairs corrupt ones. It also expires unused committed offsets, groups and transactional ids, and
- * raises the replication factor of the offsets topic.
+ * Periodic maintenance on each node. It rolls over misplaced open segments, rebalances leadership,
+ * deletes obsolete replicas, and repairs corrupt ones. It also expires unused committed offsets,
+ * groups and transactional ids, and raises the replication factor of the offsets topic.
  *
  * Rule Z3 is defined in docs/internals/placement.md.
  *
@@ -15,7 +15,10 @@ import type { LeaderBalancer, Liveness, Misplacement, Placer, Volumes } from "..
 import type { AppendMeter, Segments } from "../../replication/mod.ts";
 import { targetReplicas } from "./repair_plan.ts";
 
-/** Maximum number of open segments that one check seals only to improve their zones, hosts or volumes. */
+/**
+ * Maximum number of open segments that one check seals only to improve their zones, hosts or
+ * volumes.
+ */
 export const RESPREAD_PER_CHECK = 250;
 
 /** Dependencies of {@link Housekeeping}. */
@@ -94,8 +97,8 @@ export class Housekeeping {
   }
 
   /**
-   * Seals segments that are due for rollover or whose successor would be better placed. Yields to the event loop. A
-   * call during a check causes one more complete check.
+   * Seals segments that are due for rollover or whose successor would be better placed. Yields to
+   * the event loop. A call during a check causes one more complete check.
    */
   async checkSegments(): Promise<void> {
     this.#mustCheckAgain = true;
@@ -150,7 +153,10 @@ export class Housekeeping {
     });
   }
 
-  /** Returns a predicate, valid for one event loop turn, for whether `Topology` would place the next segment better. */
+  /**
+   * Returns a predicate, valid for one event loop turn, for whether `Topology` would place the next
+   * segment better.
+   */
   #respreadTest(): (partition: PartitionInfo, replicas: readonly number[]) => boolean {
     const { liveness, placer } = this.#deps;
     const topology = placer.topology();
@@ -160,13 +166,16 @@ export class Housekeeping {
     return (partition, replicas) => {
       if (partition.assigned !== undefined) return false;
       const hasBetter = results.getOrInsertComputed(replicas, misplacementOf) !== null;
-      // Z3. Compare with the actual next placement. A leader that is low on space may have to remain the leader, and
-      // every check would otherwise seal its segments again.
+      // Z3. Compare with the actual next placement. A leader that is low on space may have to
+      // remain the leader, and every check would otherwise seal its segments again.
       return hasBetter && topology.isBetter(placer.placeNext(partition).replicas, replicas);
     };
   }
 
-  /** Whether a rollover would improve the replica set, because it has the wrong size, or lost or draining nodes. */
+  /**
+   * Whether a rollover would improve the replica set, because it has the wrong size, or lost or
+   * draining nodes.
+   */
   isMisplaced(partition: PartitionInfo, replicas: readonly number[]): boolean {
     const { liveness, metadata: { state }, placer } = this.#deps;
     if (replicas.length < targetReplicas(state, partition, liveness)) return true;
@@ -179,7 +188,9 @@ export class Housekeeping {
       replicas.some((id) => liveness.isLost(id) || liveness.isLongUnavailable(id));
   }
 
-  /** Refreshes metadata, then deletes the local replicas that are no longer assigned to this node. */
+  /**
+   * Refreshes metadata, then deletes the local replicas that are no longer assigned to this node.
+   */
   async #collectGarbage(): Promise<void> {
     if (this.#isCollecting) return;
     const { metadata, segments } = this.#deps;

@@ -51,7 +51,10 @@ Deno.test("Housekeeping.isMisplaced() moves a segment off draining nodes only if
   assert.equal(housekeeping({ draining, next: [1, 2, 3] })([1, 2, 3]), false);
 });
 
-/** Counts the seals in one check of 1,000 segments on nodes 1 to 3. Node 1 is low on space, and in node 4's zone. */
+/**
+ * Counts the seals in one check of 1,000 segments on nodes 1 to 3. Node 1 is low on space, and in
+ * node 4's zone.
+ */
 async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}): Promise<number> {
   const clock = new SimClock();
   const nodes = new Map([..."abca"].map((zone, i) => [i + 1, { id: i + 1, zone }]));

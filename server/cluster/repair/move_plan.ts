@@ -1,5 +1,6 @@
 /**
- * Decides which sealed segments move to other nodes. Pure and incremental: the caller passes one segment at a time.
+ * Decides which sealed segments move to other nodes. Pure and incremental: the caller passes one
+ * segment at a time.
  *
  * A segment moves, in this order of priority:
  *
@@ -7,10 +8,12 @@
  * 2. away from a node that is low on space;
  * 3. from a fuller node to an emptier one.
  *
- * A plan can contain moves for both rule 1 and rule 2. Those for rule 2 start first, because a full disk stops appends.
+ * A plan can contain moves for both rule 1 and rule 2. Those for rule 2 start first, because a full
+ * disk stops appends.
  *
- * A node's _load_ is the size of its sealed replicas in metadata, divided by the size of its volume. Free space would
- * be a poor measure, because it lags a move by a minute and nodes may share a volume.
+ * A node's _load_ is the size of its sealed replicas in metadata, divided by the size of its
+ * volume. Free space would be a poor measure, because it lags a move by a minute and nodes may
+ * share a volume.
  *
  * ⛔ V4. No move reduces the number of zones or hosts.
  *
@@ -28,15 +31,30 @@ import {
 } from "../../metadata/mod.ts";
 import { FREE_RATIO_MIN, type Topology } from "../placement/mod.ts";
 
-/** Differences between two loads at which balancing starts and stops, as fractions of the larger load. */
+/**
+ * Differences between two loads at which balancing starts and stops, as fractions of the larger
+ * load.
+ */
 const IMBALANCE = { begin: 0.1, end: 0.04 } as const;
-/** Minimum free fraction of the target's volume after a move for space. The margin keeps segments from moving back. */
+/**
+ * Minimum free fraction of the target's volume after a move for space. The margin keeps segments
+ * from moving back.
+ */
 const TARGET_FREE_RATIO_MIN = 2 * FREE_RATIO_MIN;
-/** Free fraction below which a node accepts no move, even for zone diversity. The space is reserved for appends. */
+/**
+ * Free fraction below which a node accepts no move, even for zone diversity. The space is reserved
+ * for appends.
+ */
 export const FREE_RATIO_FLOOR: number = FREE_RATIO_MIN / 2;
-/** Overhead per replica, in bytes: the smallest extent. As a result, very small segments are balanced by count. */
+/**
+ * Overhead per replica, in bytes: the smallest extent. As a result, very small segments are
+ * balanced by count.
+ */
 const REPLICA_OVERHEAD_BYTES = 64 * 1024;
-/** Maximum number of moves per plan for rule 1, and again for the other rules. The next plan uses updated loads. */
+/**
+ * Maximum number of moves per plan for rule 1, and again for the other rules. The next plan uses
+ * updated loads.
+ */
 export const PLANNED_MOVES_MAX = 256;
 
 /** A replica that should be on another node. */
@@ -53,11 +71,16 @@ export interface PlannedMove {
 /** The inputs of a {@link MovePlan}. */
 export interface MovePlanDeps {
   topology: Topology;
-  /** Live nodes that are not draining. A segment moves only if all its replicas are on these nodes. */
+  /**
+   * Live nodes that are not draining. A segment moves only if all its replicas are on these nodes.
+   */
   sources: readonly number[];
   /** The sources that accept segments. */
   targets: readonly number[];
-  /** Whether the previous plan had moves for space. If so, balancing continues until the loads are nearly equal. */
+  /**
+   * Whether the previous plan had moves for space. If so, balancing continues until the loads are
+   * nearly equal.
+   */
   isBalancing: boolean;
   /** Minimum difference between two nodes at which balancing starts, in bytes. */
   imbalanceBytesMin: number;
@@ -65,7 +88,10 @@ export interface MovePlanDeps {
 
 type NodePair = Pick<PlannedMove, "from" | "to">;
 
-/** Builds one plan in two passes over all sealed segments: first {@link count}, then {@link balance}. */
+/**
+ * Builds one plan in two passes over all sealed segments: first {@link count}, then
+ * {@link balance}.
+ */
 export class MovePlan {
   /** The moves for rule 1. */
   readonly #forPlacement: PlannedMove[] = [];
@@ -73,7 +99,10 @@ export class MovePlan {
   readonly #forSpace: PlannedMove[] = [];
   /** Number of sealed segments counted. */
   segments = 0;
-  /** Number of segments that need a move for rule 1, including those beyond {@link PLANNED_MOVES_MAX}. */
+  /**
+   * Number of segments that need a move for rule 1, including those beyond
+   * {@link PLANNED_MOVES_MAX}.
+   */
   misplaced = 0;
   readonly #deps: MovePlanDeps;
   /** The targets above {@link FREE_RATIO_FLOOR}. */
@@ -84,9 +113,15 @@ export class MovePlan {
   readonly #addedBytes: Map<number, number> = new Map();
   /** Volume size of each source. All sizes are 1 if any is unknown. */
   readonly #sizes: Map<number, number>;
-  /** Cache of whether a replica set could be spread better. Metadata shares the arrays of equal sets. */
+  /**
+   * Cache of whether a replica set could be spread better. Metadata shares the arrays of equal
+   * sets.
+   */
   readonly #isCrowded: Map<readonly number[], boolean> = new Map();
-  /** Cache of the moves for space that a replica set allows, best first. Each planned move clears it. */
+  /**
+   * Cache of the moves for space that a replica set allows, best first. Each planned move clears
+   * it.
+   */
   readonly #pairs: Map<readonly number[], NodePair[]> = new Map();
 
   constructor(deps: MovePlanDeps) {
@@ -146,14 +181,18 @@ export class MovePlan {
     if (pair !== null) this.#forPlacement.push(moveOf({ partition, segment }, pair));
   }
 
-  /** Plans the segment's move for rule 2 or 3. Rule 3 applies only if the plan has no move for rule 1. */
+  /**
+   * Plans the segment's move for rule 2 or 3. Rule 3 applies only if the plan has no move for
+   * rule 1.
+   */
   balance(partition: PartitionInfo, segment: SegmentInfo): void {
     if (partition.assigned !== undefined || !this.#isMovable(partition, segment)) return;
     const bytes = weightOf(segment);
     const pairs = this.#pairs.getOrInsertComputed(segment.replicas, (set) => this.#pairsOf(set));
     const pair = pairs.find(({ from, to }) =>
       this.#freeRatioOf(to, bytes) >= TARGET_FREE_RATIO_MIN &&
-      // The source remains the fuller node, so each move reduces the imbalance and none is reversed.
+      // The source remains the fuller node, so each move reduces the imbalance and none is
+      // reversed.
       (this.#isLowOnSpace(from) || this.#loadOf(to, bytes) <= this.#loadOf(from, -bytes))
     );
     if (pair === undefined) return;
@@ -165,7 +204,10 @@ export class MovePlan {
     this.#pairs.clear();
   }
 
-  /** Whether the segment is fully replicated on the sources. If not, it is offloaded or needs repair first. */
+  /**
+   * Whether the segment is fully replicated on the sources. If not, it is offloaded or needs repair
+   * first.
+   */
   #isMovable({ topic }: PartitionInfo, { replicas }: SegmentInfo): boolean {
     return replicas.length === topic.replicationFactor &&
       replicas.every((id) => this.#nodeBytes.has(id));
@@ -240,9 +282,10 @@ function weightOf(segment: SegmentInfo): number {
 }
 
 /**
- * Iterates over all sealed segments, round-robin across partitions and newest first. Retention deletes the newest
- * segments last, and this order spreads the moves across partitions. A segment may be missed if metadata changes during
- * the iteration. An exhausted partition yields `undefined`, so that each item takes constant time.
+ * Iterates over all sealed segments, round-robin across partitions and newest first. Retention
+ * deletes the newest segments last, and this order spreads the moves across partitions. A segment
+ * may be missed if metadata changes during the iteration. An exhausted partition yields
+ * `undefined`, so that each item takes constant time.
  */
 export function* newestFirst(
   state: Pick<MetadataState, "partitions">,

@@ -13,7 +13,10 @@ import { MovePlan, newestFirst } from "./move_plan.ts";
 
 const GB = 1e9;
 
-/** A node for each letter, in that zone, and one partition with a sealed segment of 1 GB for each replica set. */
+/**
+ * A node for each letter, in that zone, and one partition with a sealed segment of 1 GB for each
+ * replica set.
+ */
 function stateWith(zones: string, sets: readonly number[][]): MetadataState {
   const state = stateAfter([
     ...[...zones].map((_, i) => registration(i + 1)),
@@ -32,7 +35,10 @@ const heldBy = (state: MetadataState, node: number) =>
   sealedOf(state).filter(({ replicas }) => replicas.includes(node)).length;
 const holdings = (state: MetadataState) => [...state.nodes.keys()].map((id) => heldBy(state, id));
 
-/** Applies plans until no move is left, and returns the number of moves. Asserts that none reduces the zone count. */
+/**
+ * Applies plans until no move is left, and returns the number of moves. Asserts that none reduces
+ * the zone count.
+ */
 function rebalance(state: MetadataState, volumeOf?: (node: number) => Volume): number {
   const nodes = [...state.nodes.keys()];
   const partition = state.partitions.get("t")!;

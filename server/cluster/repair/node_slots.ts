@@ -1,5 +1,6 @@
 /**
- * Limits the number of concurrent repair steps per node. Repair throughput therefore grows with the cluster. Pure.
+ * Limits the number of concurrent repair steps per node. Repair throughput therefore grows with the
+ * cluster. Pure.
  *
  * @module
  */
@@ -7,7 +8,10 @@
 import { BUCKET, SLOTS_PER_NODE } from "../../replication/mod.ts";
 import type { RepairStep } from "./repair_step.ts";
 
-/** Counts the running steps by node. A drop reads the remaining replicas, so it counts as a read on their nodes. */
+/**
+ * Counts the running steps by node. A drop reads the remaining replicas, so it counts as a read on
+ * their nodes.
+ */
 export class NodeSlots {
   readonly #inbound: Map<number, number> = new Map();
   readonly #outbound: Map<number, number> = new Map();
@@ -22,7 +26,10 @@ export class NodeSlots {
     return node === BUCKET ? 0 : this.#outbound.get(node) ?? 0;
   }
 
-  /** Whether the step may start. A throttled step requires idle nodes, so it leaves a slot for repair on each. */
+  /**
+   * Whether the step may start. A throttled step requires idle nodes, so it leaves a slot for
+   * repair on each.
+   */
   admits(step: RepairStep): boolean {
     if (step.kind === "drop") return step.survivors.every((n) => this.outbound(n) < SLOTS_PER_NODE);
     const slots = step.kind === "move" || step.isThrottled ? 1 : SLOTS_PER_NODE;

@@ -1,6 +1,6 @@
 /**
- * The background job that replaces a corrupt part of the Raft log with a snapshot. The scrub finds the corruption. The
- * running node has the metadata in memory, but a restart would fail.
+ * The background job that replaces a corrupt part of the Raft log with a snapshot. The scrub finds
+ * the corruption. The running node has the metadata in memory, but a restart would fail.
  *
  * @module
  */
@@ -8,7 +8,10 @@
 import type { RaftNode } from "../../../raft/mod.ts";
 import type { BackgroundJobs } from "../../common/mod.ts";
 
-/** Starts the job. It fails for as long as the log is corrupt, so that `check` doesn't permit a restart. */
+/**
+ * Starts the job. It fails for as long as the log is corrupt, so that `check` doesn't permit a
+ * restart.
+ */
 export function startRaftLogRepair(
   raft: Pick<RaftNode, "isLogCorrupt" | "requestSnapshot">,
   { checkIntervalMs, jobs }: { jobs: BackgroundJobs; checkIntervalMs: number },

@@ -1,5 +1,6 @@
 /**
- * Plans moves of sealed segments in the background (`move_plan.ts`), and passes them to repair when nodes are idle.
+ * Plans moves of sealed segments in the background (`move_plan.ts`), and passes them to repair when
+ * nodes are idle.
  *
  * @module
  */
@@ -23,7 +24,10 @@ import type { NodeSlots } from "./node_slots.ts";
 import { type RepairView, sourceFor } from "./repair_plan.ts";
 import type { CopyStep } from "./repair_step.ts";
 
-/** Rebalancing statistics. Only the Raft leader moves segments; other nodes report totals from their time as leader. */
+/**
+ * Rebalancing statistics. Only the Raft leader moves segments; other nodes report totals from their
+ * time as leader.
+ */
 export interface RebalanceReport {
   /** Number of moves in progress. */
   running: number;
@@ -33,7 +37,9 @@ export interface RebalanceReport {
   moved: number;
   /** Bytes copied for moves since startup. */
   movedBytes: number;
-  /** Number of sealed segments that the last plan found on the wrong zones, hosts or assigned nodes. */
+  /**
+   * Number of sealed segments that the last plan found on the wrong zones, hosts or assigned nodes.
+   */
   misplacedSegments: number;
   /** `MovePlan.imbalance` of the last plan, from 0 to 1. */
   imbalance: number;
@@ -41,13 +47,19 @@ export interface RebalanceReport {
 
 /** Default of `RebalanceBounds.imbalanceBytesMin`. A nearly empty cluster moves nothing. */
 const IMBALANCE_BYTES_MIN = 4 * 1024 * 1024;
-/** Additional delay per segment after an empty plan, in milliseconds: 100 s for a million segments. */
+/**
+ * Additional delay per segment after an empty plan, in milliseconds: 100 s for a million segments.
+ */
 const DELAY_MS_PER_SEGMENT = 0.1;
-/** Initial backoff of a segment after a failed move, in planning intervals. Other segments are tried meanwhile. */
+/**
+ * Initial backoff of a segment after a failed move, in planning intervals. Other segments are tried
+ * meanwhile.
+ */
 const BACKOFF_INTERVALS = 6;
 /**
- * Maximum number of times the backoff doubles. By default the backoff reaches one hour. A plan tries only one failing
- * segment per target. With a fixed backoff, seven corrupt segments would take turns and starve all other segments.
+ * Maximum number of times the backoff doubles. By default the backoff reaches one hour. A plan
+ * tries only one failing segment per target. With a fixed backoff, seven corrupt segments would
+ * take turns and starve all other segments.
  */
 const DOUBLINGS_MAX = 6;
 /** Maximum number of segments whose failures are tracked. */
@@ -72,7 +84,10 @@ export interface RebalancerDeps {
   bounds: RebalanceBounds & { afterMs: number };
 }
 
-/** Plans and starts the moves of sealed segments. `Repair` calls it while this node is the Raft leader. */
+/**
+ * Plans and starts the moves of sealed segments. `Repair` calls it while this node is the Raft
+ * leader.
+ */
 export class Rebalancer {
   /** The background job. It tracks failures per target node. */
   readonly job: BackgroundJob;
@@ -91,7 +106,10 @@ export class Rebalancer {
   #membership = { text: "", sinceMs: 0 };
   /** Whether the last plan had moves for space. */
   #isBalancing = false;
-  /** Number of moves since the start of rebalancing was logged. `null` while no rebalancing is in progress. */
+  /**
+   * Number of moves since the start of rebalancing was logged. `null` while no rebalancing is in
+   * progress.
+   */
   #movesSinceLogged: number | null = null;
   #stats = { misplacedSegments: 0, imbalance: 0 };
 
@@ -138,7 +156,8 @@ export class Rebalancer {
   }
 
   /**
-   * Dequeues the moves whose nodes are idle, and occupies their slots. Call {@link ended} for each move.
+   * Dequeues the moves whose nodes are idle, and occupies their slots. Call {@link ended} for each
+   * move.
    *
    * @param isRunning Whether a step is already running for the segment.
    */
@@ -159,7 +178,10 @@ export class Rebalancer {
     return steps;
   }
 
-  /** Records the result of a move. After a failure, its target receives no more moves until the next plan. */
+  /**
+   * Records the result of a move. After a failure, its target receives no more moves until the next
+   * plan.
+   */
   ended(step: CopyStep, { isDone }: { isDone: boolean }): void {
     const { clock, everyMs } = this.#deps;
     const subject = segmentSubject(step);
@@ -226,7 +248,8 @@ export class Rebalancer {
         (...found) => plan.count(...found, this.#mayMove(...found)),
       );
       const { imbalance, misplaced } = plan;
-      // A recent membership change may be part of a rolling restart, or the first of several additions.
+      // A recent membership change may be part of a rolling restart, or the first of several
+      // additions.
       const isStable = clock.nowMs() - this.#membership.sinceMs >= bounds.afterMs;
       const isForSpace = isStable && plan.isUneven;
       if (isForSpace) {

@@ -1,6 +1,6 @@
 /**
- * Maintains the replication factor of sealed segments, moves segments to better nodes, and removes drained nodes. Runs
- * on the Raft leader (docs/internals/repair.md).
+ * Maintains the replication factor of sealed segments, moves segments to better nodes, and removes
+ * drained nodes. Runs on the Raft leader (docs/internals/repair.md).
  *
  * @module
  */
@@ -29,9 +29,15 @@ import { CopyPostponedError, type RepairLink, StepRunner } from "./step_runner.t
 const CHECK_MS = 1000;
 /** Delay before repair continues scanning a long list of segments, in milliseconds. */
 const SCAN_DELAY_MS = 10;
-/** Maximum number of concurrent steps in the cluster. With fewer than 128 nodes, `node_slots.ts` limits them first. */
+/**
+ * Maximum number of concurrent steps in the cluster. With fewer than 128 nodes, `node_slots.ts`
+ * limits them first.
+ */
 const STEPS_MAX = 256;
-/** Time for which other sources are preferred after a copy from the bucket has failed, in milliseconds. */
+/**
+ * Time for which other sources are preferred after a copy from the bucket has failed, in
+ * milliseconds.
+ */
 const BUCKET_AVOIDED_MS = 60_000;
 /** Options for changes of the Raft configuration or leader. */
 const RAFT_CHANGE = { timeoutMs: REQUEST_TIMEOUT_MS };
@@ -55,12 +61,15 @@ export interface RepairDeps extends Pick<RepairView, "isLive" | "isLost" | "rank
   logger: Logger;
 }
 
-/** Schedules repair steps and moves, and removes drained nodes. It is active only on the Raft leader. */
+/**
+ * Schedules repair steps and moves, and removes drained nodes. It is active only on the Raft
+ * leader.
+ */
 export class Repair {
   readonly #deps: RepairDeps;
   /**
-   * The repair lists, in order of priority. Rehydration from the bucket comes last. It can take days, and must not
-   * delay replacing the replicas of a lost node.
+   * The repair lists, in order of priority. Rehydration from the bucket comes last. It can take
+   * days, and must not delay replacing the replicas of a lost node.
    */
   readonly #lists = [
     new RepairList("lastReplica"),
@@ -118,7 +127,8 @@ export class Repair {
 
   constructor(deps: RepairDeps) {
     this.#deps = deps;
-    // `check` already fails for missing replicas and for a draining node. These jobs only add the reason.
+    // `check` already fails for missing replicas and for a draining node. These jobs only add the
+    // reason.
     this.#job = deps.jobs.register({
       name: "repair",
       impact: "missing replicas are not copied, and excess replicas are not deleted",
@@ -153,14 +163,16 @@ export class Repair {
   }
 
   /**
-   * Handles a metadata change. `null` means that anything may have changed, including Raft leadership. Followers do
-   * not track changes, because their lists would grow with every partition that ever existed.
+   * Handles a metadata change. `null` means that anything may have changed, including Raft
+   * leadership. Followers do not track changes, because their lists would grow with every partition
+   * that ever existed.
    */
   changed(change: Change | null): void {
     const { metadata, raft } = this.#deps;
     if (change !== null) {
       if (!raft.isLeader || change.kind !== "partition") return;
-      // Only sealed segments are repaired. Thousands of partitions without any may be created or deleted at once.
+      // Only sealed segments are repaired. Thousands of partitions without any may be created or
+      // deleted at once.
       if (!hasSealed(metadata.state.partitions.get(change.partition))) return;
     }
     for (const list of this.#lists) list.changed(change);
@@ -251,7 +263,8 @@ export class Repair {
       return list.failed(step, { nowMs: clock.nowMs(), isSlow, random });
     }
     list.done(step);
-    // Start the next repair immediately. Otherwise removing a node with 1,000 small segments would take minutes.
+    // Start the next repair immediately. Otherwise removing a node with 1,000 small segments would
+    // take minutes.
     this.#startSteps();
   }
 
@@ -282,7 +295,10 @@ export class Repair {
     }
   }
 
-  /** Removes draining nodes that have no replicas: demotes them, removes them from metadata, and then from Raft. */
+  /**
+   * Removes draining nodes that have no replicas: demotes them, removes them from metadata, and
+   * then from Raft.
+   */
   async #removeDrained(): Promise<void> {
     const { metadata } = this.#deps;
     const job = this.#removalJob;
@@ -291,7 +307,8 @@ export class Repair {
     job.retain((subject) => [...metadata.state.draining].some((id) => subject === `node ${id}`));
     for (const id of metadata.state.draining) {
       if (await this.#hasReplicas(id)) continue;
-      // Continue after a failure, because this removal may depend on another node being removed first.
+      // Continue after a failure, because this removal may depend on another node being removed
+      // first.
       await job.run(() => this.#removeOne(id), `node ${id}`);
     }
     this.#isRemoving = false;
@@ -299,11 +316,12 @@ export class Repair {
 
   async #removeUnregistered(): Promise<void> {
     const { logger, metadata, raft } = this.#deps;
-    // A joining node is registered in metadata before it is added to Raft, so an unregistered Raft member has been
-    // removed. The removal was at least one check ago, so the node has had time to learn of it.
+    // A joining node is registered in metadata before it is added to Raft, so an unregistered Raft
+    // member has been removed. The removal was at least one check ago, so the node has had time to
+    // learn of it.
     //
-    // Refresh metadata first. Raft uses the newest configuration in the log, but a newly elected leader may have
-    // applied only part of the log, and its metadata may not contain any node yet.
+    // Refresh metadata first. Raft uses the newest configuration in the log, but a newly elected
+    // leader may have applied only part of the log, and its metadata may not contain any node yet.
     if (this.#unregisteredMembers().length > 0) await metadata.refresh();
     for (const id of this.#unregisteredMembers()) {
       await raft.removeNode(id, RAFT_CHANGE);
@@ -318,8 +336,9 @@ export class Repair {
   }
 
   /**
-   * A node stops as soon as it learns of its removal, so it must lose its vote first. Otherwise a two-node cluster
-   * could never commit again. The node remains a learner, so that it does learn of its removal.
+   * A node stops as soon as it learns of its removal, so it must lose its vote first. Otherwise a
+   * two-node cluster could never commit again. The node remains a learner, so that it does learn of
+   * its removal.
    */
   async #demoteToLearner(id: number): Promise<void> {
     const { raft } = this.#deps;
@@ -334,7 +353,9 @@ export class Repair {
     return [...voters, ...learners].filter((id) => !metadata.state.nodes.has(id));
   }
 
-  /** Transfers Raft leadership away from this draining node, so that the new leader can remove it. */
+  /**
+   * Transfers Raft leadership away from this draining node, so that the new leader can remove it.
+   */
   async #transferRaftAway(): Promise<void> {
     const { metadata, raft, isLive } = this.#deps;
     const { draining } = metadata.state;
@@ -347,8 +368,8 @@ export class Repair {
   }
 
   /**
-   * Whether the node has any replica. The scan yields to the event loop, so its result may be stale. The `removeNode`
-   * command therefore checks again.
+   * Whether the node has any replica. The scan yields to the event loop, so its result may be
+   * stale. The `removeNode` command therefore checks again.
    */
   async #hasReplicas(id: number): Promise<boolean> {
     const { clock, metadata } = this.#deps;

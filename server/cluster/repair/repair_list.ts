@@ -1,6 +1,6 @@
 /**
- * Tracks which segments may need repair, to avoid repeated full scans. A segment is checked when it changes. All
- * segments are checked when a node is added, removed, lost or live again. Pure.
+ * Tracks which segments may need repair, to avoid repeated full scans. A segment is checked when it
+ * changes. All segments are checked when a node is added, removed, lost or live again. Pure.
  *
  * @module
  */
@@ -28,8 +28,9 @@ import type { RepairStep } from "./repair_step.ts";
 /** Maximum number of segments checked per call, so that the scan does not delay client requests. */
 const CHECKS_MAX = 2000;
 /**
- * Maximum number of steps skipped per call because their nodes are busy, per partition and in total. A partition's
- * segments mostly share the same nodes, so other partitions are more likely to have work for idle nodes.
+ * Maximum number of steps skipped per call because their nodes are busy, per partition and in
+ * total. A partition's segments mostly share the same nodes, so other partitions are more likely to
+ * have work for idle nodes.
  */
 const BLOCKED_MAX = { inPartition: 16, inAll: 128 } as const;
 /** Backoff before a failed step is retried. A change in node state resets it. */
@@ -68,7 +69,10 @@ interface StepLimits {
 /** The segment of a step. */
 type Target = Pick<RepairStep, "partition" | "segment">;
 
-/** The segments that a list covers: one replica left, below a raised replication factor, offloaded, or all others. */
+/**
+ * The segments that a list covers: one replica left, below a raised replication factor, offloaded,
+ * or all others.
+ */
 type Scope = "lastReplica" | "raised" | "released" | "ordinary";
 
 /** The segments of one scope that may need repair. Initially it contains all segments. */
@@ -97,8 +101,8 @@ export class RepairList {
   }
 
   /**
-   * Records a failed step. It is returned again after a backoff, behind the steps that have not failed. `isSlow` means
-   * that it timed out, in which case the retry resumes the partial copy.
+   * Records a failed step. It is returned again after a backoff, behind the steps that have not
+   * failed. `isSlow` means that it timed out, in which case the retry resumes the partial copy.
    */
   failed(
     { node, partition, segment }: RepairStep,
@@ -111,8 +115,8 @@ export class RepairList {
     const attempts = last.attempts + (isSlow ? 0 : 1);
     const resumesAt = isSlow ? node : undefined;
     suspects.failures.set(segment, { attempts, count, notBeforeMs, resumesAt });
-    // Move the segment and its partition to the end. Otherwise failed steps could fill every scan and starve the
-    // other segments.
+    // Move the segment and its partition to the end. Otherwise failed steps could fill every scan
+    // and starve the other segments.
     suspects.single.delete(segment);
     suspects.single.add(segment);
     this.#partitions.delete(partition);
@@ -131,14 +135,18 @@ export class RepairList {
     }
   }
 
-  /** Whether the last {@link steps} call hit its scan limit on mostly healthy segments, and should be repeated soon. */
+  /**
+   * Whether the last {@link steps} call hit its scan limit on mostly healthy segments, and should
+   * be repeated soon.
+   */
   get hasUnchecked(): boolean {
     return this.#hasUnchecked;
   }
 
   /**
-   * Returns up to `limit` steps whose nodes have free slots. A step is returned until `state` shows that it is done.
-   * A failed step is returned only after its backoff, and only if the other steps leave its slots free.
+   * Returns up to `limit` steps whose nodes have free slots. A step is returned until `state` shows
+   * that it is done. A failed step is returned only after its backoff, and only if the other steps
+   * leave its slots free.
    */
   steps(state: MetadataState, view: RepairView, limits: StepLimits): RepairStep[] {
     const { isRunning, limit, nowMs, slots = new NodeSlots() } = limits;
@@ -265,7 +273,10 @@ function memoized(view: RepairView): RepairView {
   };
 }
 
-/** Yields individual segments first, so that unfinished steps continue before other segments are checked. */
+/**
+ * Yields individual segments first, so that unfinished steps continue before other segments are
+ * checked.
+ */
 function* numbersOf(partition: PartitionInfo, suspects: Suspects): Iterable<number> {
   const single = new Set(suspects.single);
   yield* single;
@@ -273,7 +284,8 @@ function* numbersOf(partition: PartitionInfo, suspects: Suspects): Iterable<numb
   for (let index = indexFrom(partition, suspects.from); index < segments.length; index++) {
     const { count, number } = segments[index]!;
     if (count === null) continue;
-    // Advance before yielding, so that the next call resumes after this segment if the caller stops here.
+    // Advance before yielding, so that the next call resumes after this segment if the caller stops
+    // here.
     suspects.from = number + 1;
     if (!single.has(number)) yield number;
   }

@@ -33,7 +33,10 @@ export interface RepairView {
   /** Whether the node's entire zone is unresponsive and is expected to return. Default: false. */
   isAwaited?: ((node: number) => boolean) | undefined;
   topology: Topology;
-  /** State of the bucket: `failing` if a copy from it has recently failed, `undefined` if there is no bucket. */
+  /**
+   * State of the bucket: `failing` if a copy from it has recently failed, `undefined` if there is
+   * no bucket.
+   */
   bucket?: "good" | "failing" | undefined;
 }
 
@@ -55,7 +58,10 @@ export interface StepSubject {
   slots?: NodeSlots | undefined;
 }
 
-/** Whether lost nodes have left the segment with at most one replica. False if no replica is on a lost node. */
+/**
+ * Whether lost nodes have left the segment with at most one replica. False if no replica is on a
+ * lost node.
+ */
 export function hasLastReplica(
   state: MetadataState,
   { replicas }: SegmentInfo,
@@ -76,7 +82,10 @@ export function isBelowRaisedFactor(
     segment.replicas.every((id) => isStaying(state, id, view));
 }
 
-/** Returns the fraction of the target's volume that a copy of the segment must leave free for appends. */
+/**
+ * Returns the fraction of the target's volume that a copy of the segment must leave free for
+ * appends.
+ */
 export function freeRatioFloorOf(
   state: MetadataState,
   segment: SegmentInfo,
@@ -100,9 +109,10 @@ export function targetReplicas(
 }
 
 /**
- * Returns a predicate for whether a segment of the partition is under-replicated. Replicas on lost or draining nodes do
- * not count. A replica counts as missing even if no node is available to host it, for example after a node removal or
- * a restore (`expectedNodes`). Offloaded segments and holes (ranges lost in a restore) are never under-replicated.
+ * Returns a predicate for whether a segment of the partition is under-replicated. Replicas on lost
+ * or draining nodes do not count. A replica counts as missing even if no node is available to host
+ * it, for example after a node removal or a restore (`expectedNodes`). Offloaded segments and holes
+ * (ranges lost in a restore) are never under-replicated.
  */
 export function underReplication(
   state: MetadataState,
@@ -123,8 +133,9 @@ export function underReplication(
 }
 
 /**
- * Returns the next step for a sealed segment, or `null` if it needs none. Retries rotate through the sources and then
- * through the targets, so that one incomplete replica or one full disk cannot block the repair.
+ * Returns the next step for a sealed segment, or `null` if it needs none. Retries rotate through
+ * the sources and then through the targets, so that one incomplete replica or one full disk cannot
+ * block the repair.
  */
 export function stepFor(
   state: MetadataState,
@@ -136,7 +147,8 @@ export function stepFor(
   // Fast path for healthy segments. After a failover, thousands of them are checked.
   const isKept = (id: number) => isStaying(state, id, view);
   if (segment.replicas.length === wanted && segment.replicas.every(isKept)) return null;
-  // Rehydrate only if the topic has no local retention. Otherwise copying and offloading would alternate forever.
+  // Rehydrate only if the topic has no local retention. Otherwise copying and offloading would
+  // alternate forever.
   if (isOffloaded(segment) && localRetentionOf(partition.topic) !== null) return null;
   const target = { partition: partition.name, segment: segment.number };
   const survivors = segment.replicas.filter(isKept);
@@ -154,17 +166,17 @@ export function stepFor(
   const gone = goneReplica(state, { partition, segment, survivors }, view);
   const node = gone ?? surplusReplica({ ...subject, segment, survivors }, view);
   if (node === undefined) return null;
-  // Include the unresponsive replicas. After an undetected process pause, this node may wrongly consider all other
-  // nodes lost.
+  // Include the unresponsive replicas. After an undetected process pause, this node may wrongly
+  // consider all other nodes lost.
   const others = segment.replicas.filter((id) => id !== node);
   const drop = { kind: "drop" as const, ...target, node, survivors: others };
   return gone === undefined ? { ...drop, isSurplus: true } : drop;
 }
 
 /**
- * Returns the lost replicas whose replacement is deferred because their entire zone is unresponsive. Zones usually
- * return, and with three zones repair would add 50% more data to each remaining disk. ⛔ V5. The repair of a segment
- * with a single live replica is never deferred.
+ * Returns the lost replicas whose replacement is deferred because their entire zone is
+ * unresponsive. Zones usually return, and with three zones repair would add 50% more data to each
+ * remaining disk. ⛔ V5. The repair of a segment with a single live replica is never deferred.
  */
 function awaitedReplicas(
   state: MetadataState,
@@ -175,7 +187,10 @@ function awaitedReplicas(
   return segment.replicas.filter((id) => isLost(id) && isAwaited?.(id) && !isLeaving(state, id));
 }
 
-/** Whether the node is draining or removed. A leader with stale metadata can put a removed node in a replica set. */
+/**
+ * Whether the node is draining or removed. A leader with stale metadata can put a removed node in a
+ * replica set.
+ */
 function isLeaving(state: MetadataState, node: number): boolean {
   return state.draining.has(node) || !state.nodes.has(node);
 }
@@ -187,19 +202,21 @@ function goneReplica(
   view: LossView,
 ): number | undefined {
   const { survivors, segment, partition: { topic: { replicationFactor } } } = subject;
-  // ⛔ Drop a lost replica only after it has been replaced, because its node may still return with all the records.
+  // ⛔ Drop a lost replica only after it has been replaced, because its node may still return with
+  // all the records.
   if (survivors.length >= replicationFactor) {
     const lost = segment.replicas.find((id) => view.isLost(id) && !isLeaving(state, id));
     if (lost !== undefined) return lost;
   }
-  // Drop lost nodes first. They do not respond, and a drop needs responses from a majority of the remaining replicas.
+  // Drop lost nodes first. They do not respond, and a drop needs responses from a majority of the
+  // remaining replicas.
   const leaving = segment.replicas.filter((id) => isLeaving(state, id));
   return leaving.find(view.isLost) ?? leaving[0];
 }
 
 /**
- * Returns a healthy excess replica, left by a move, a returning node or a reduced replication factor. ⛔ V4. No other
- * choice would leave the segment in more zones or on more hosts.
+ * Returns a healthy excess replica, left by a move, a returning node or a reduced replication
+ * factor. ⛔ V4. No other choice would leave the segment in more zones or on more hosts.
  */
 function surplusReplica(
   subject: StepSubject & { segment: SegmentInfo; survivors: readonly number[] },
@@ -229,9 +246,10 @@ function stayingNodes(state: MetadataState, view: LossView): number[] {
 }
 
 /**
- * Chooses a live node for a new replica, ranked against the remaining replicas. If the best node is busy, an equally
- * ranked node with a free slot is used, so that all nodes share the work. If no node has enough free space, a full node
- * is returned anyway. The step then fails before copying, and its error informs the operator.
+ * Chooses a live node for a new replica, ranked against the remaining replicas. If the best node is
+ * busy, an equally ranked node with a free slot is used, so that all nodes share the work. If no
+ * node has enough free space, a full node is returned anyway. The step then fails before copying,
+ * and its error informs the operator.
  */
 function targetFor(
   state: MetadataState,
@@ -268,7 +286,9 @@ function targetFor(
   ) ?? first;
 }
 
-/** Chooses the source of a copy to `node`: by rank, cost and load, and a different one per retry. */
+/**
+ * Chooses the source of a copy to `node`: by rank, cost and load, and a different one per retry.
+ */
 export function sourceFor(
   state: MetadataState,
   subject: { segment: SegmentInfo; node: number; attempt: number; slots?: NodeSlots | undefined },
@@ -277,7 +297,8 @@ export function sourceFor(
   const { attempt, node, segment, slots } = subject;
   // Cross-zone traffic is billed, but traffic from a bucket in the same region is not.
   const zoneOf = (id: number) => state.nodes.get(id)?.zone;
-  // Try a failing bucket last. Otherwise thousands of segments would each wait for it before trying a node.
+  // Try a failing bucket last. Otherwise thousands of segments would each wait for it before trying
+  // a node.
   const bucketCost = view.bucket === "good" ? 1 : 3;
   const costOf = (id: number) => id === BUCKET ? bucketCost : zoneOf(id) === zoneOf(node) ? 0 : 2;
   // Retries need a stable order, so that every source is tried.

@@ -14,7 +14,10 @@ export interface CopyStep {
   from: number;
   /** For a move: the node whose replica is dropped afterwards. */
   replaces?: number;
-  /** For a copy: set if it is due to a raised replication factor. It then has the rate and slot limits of a move. */
+  /**
+   * For a copy: set if it is due to a raised replication factor. It then has the rate and slot
+   * limits of a move.
+   */
   isThrottled?: true;
 }
 
@@ -26,7 +29,10 @@ export interface DropStep {
   node: number;
   /** All other replicas. */
   survivors: number[];
-  /** Set if the node is neither lost nor draining. All survivors must then be complete, instead of a majority. */
+  /**
+   * Set if the node is neither lost nor draining. All survivors must then be complete, instead of a
+   * majority.
+   */
   isSurplus?: true;
 }
 

@@ -48,7 +48,10 @@ function usualParts(state: MetadataState): Pick<RepairDeps, "absentMs" | "moves"
   };
 }
 
-/** Creates the repair of a node that considers itself the Raft leader, with the given view of its peers. */
+/**
+ * Creates the repair of a node that considers itself the Raft leader, with the given view of its
+ * peers.
+ */
 function repairAt(
   clock: SimClock,
   state: MetadataState,
@@ -119,7 +122,8 @@ Deno.test("Repair drops nothing if another leader has changed the replica set si
   const state = fourHolders();
   const replicas = () => state.partitions.get("t")!.segments[0]!.replicas;
   const held = new Map([[1, WHOLE], [2, WHOLE], [3, NOTHING], [4, WHOLE]]);
-  // The first leader considers node 4 lost, and plans to drop it. It pauses before nodes 1 and 2 return their digests.
+  // The first leader considers node 4 lost, and plans to drop it. It pauses before nodes 1 and 2
+  // return their digests.
   let resume = () => {};
   const pause = new Promise<void>((resolve) => resume = resolve);
   const first = repairAt(clock, state, {
@@ -311,7 +315,8 @@ Deno.test("Repair doesn't rely on a copy's digests after another change of the s
     lost: [3],
     copySlice: copyAll,
     digest: (node) => Promise.resolve(node === 4 ? WHOLE : old),
-    // Meanwhile another leader added, dropped and re-added node 4. The other replicas then became corrupt.
+    // Meanwhile another leader added, dropped and re-added node 4. The other replicas then became
+    // corrupt.
     onPropose: ({ kind }) => {
       if (kind !== "addReplica") return;
       for (const each of ["addReplica", "dropReplica", "addReplica"] as const) {
@@ -444,7 +449,9 @@ Deno.test("Repair follows a topic's replication factor, up and down, and keeps t
 
 const GB = 1e9;
 
-/** Partition t has a sealed segment of 1 GB for each replica set. `zones` has one letter per node. */
+/**
+ * Partition t has a sealed segment of 1 GB for each replica set. `zones` has one letter per node.
+ */
 function withSegments(zones: string, sets: readonly number[][]) {
   const state = stateAfter([
     ...[...zones].map((_, i) => registration(i + 1)),

@@ -1,6 +1,7 @@
 /**
- * Periodically reads this node's segments and internal logs (Raft, fences) at a limited rate. Every read
- * verifies the frame checksums, so corruption is detected while other replicas are still intact.
+ * Periodically reads this node's segments and internal logs (Raft, fences) at a limited rate. Every
+ * read verifies the frame checksums, so corruption is detected while other replicas are still
+ * intact.
  *
  * @module
  */
@@ -18,7 +19,9 @@ import { counter, defineRowMetrics, gauge, type Metrics } from "../../metrics/mo
 
 /** Size of one read, in bytes. */
 const READ_BYTES = 256 * 1024;
-/** Minimum bytes charged to the rate limit per read, because small segments also have a fixed cost. */
+/**
+ * Minimum bytes charged to the rate limit per read, because small segments also have a fixed cost.
+ */
 const CHARGED_BYTES_MIN = 16 * 1024;
 /** Maximum read time that is deducted from the following delay, in milliseconds. */
 const READ_MS_MAX = 20;
@@ -33,7 +36,10 @@ const BYTES_PER_SECOND_MIN = 1_000_000;
 /** Interval at which the automatic rate is recomputed, in milliseconds. */
 const RATE_EVERY_MS = 60_000;
 
-/** Delay before an unreadable sector is retried, in milliseconds. If the retry fails, the sector counts as lost. */
+/**
+ * Delay before an unreadable sector is retried, in milliseconds. If the retry fails, the sector
+ * counts as lost.
+ */
 const LOST_AFTER_MS = 60_000;
 /** The same delay if a client waits for the segment's only replica. */
 const SOLE_LOST_AFTER_MS = 1000;
@@ -45,7 +51,10 @@ export interface ScrubDeps {
   clock: Clock;
   random: Random;
   logger: Logger;
-  /** The read rate. 0 disables the scrub, and `undefined` derives the rate from the amount of stored data. */
+  /**
+   * The read rate. 0 disables the scrub, and `undefined` derives the rate from the amount of stored
+   * data.
+   */
   bytesPerSecond: number | undefined;
   isSoleReplica: (target: SegmentTarget) => boolean;
   /** Called when any read has found a corrupt frame. The log's `damage` lists the frame. */
@@ -110,7 +119,10 @@ export class Scrub {
     });
   }
 
-  /** Recomputes the automatic rate when it is due. Summing the stored bytes is too slow to do for each read. */
+  /**
+   * Recomputes the automatic rate when it is due. Summing the stored bytes is too slow to do for
+   * each read.
+   */
   #updateRate(): void {
     const { bytesPerSecond, clock, store } = this.#deps;
     if (bytesPerSecond !== undefined || clock.nowMs() < this.#nextRateMs) return;
@@ -120,7 +132,10 @@ export class Scrub {
     this.progress.bytesPerSecond = rate;
   }
 
-  /** Starts the scrub, which runs until {@link stop}. With a rate of 0, it only follows up on other reads. */
+  /**
+   * Starts the scrub, which runs until {@link stop}. With a rate of 0, it only follows up on other
+   * reads.
+   */
   start(): void {
     this.#deps.store.onDamage = (log, kind) => {
       const target = parseSegmentLogName(log.name);
@@ -157,7 +172,10 @@ export class Scrub {
     await store.erase();
   }
 
-  /** Rereads a replica after an I/O error. If the error persists, the store records the sector as corrupt. */
+  /**
+   * Rereads a replica after an I/O error. If the error persists, the store records the sector as
+   * corrupt.
+   */
   async #confirm(log: Log, target: SegmentTarget): Promise<void> {
     await this.#wait(this.#deps.isSoleReplica(target) ? SOLE_LOST_AFTER_MS : LOST_AFTER_MS);
     const limits = { maxBytes: READ_BYTES, treatsLostAsCorrupt: true };
@@ -188,7 +206,8 @@ export class Scrub {
     const isOwn = (name: string) => !isSegmentLogName(name) && replicaOfReplacement(name) === null;
     for (const name of all.filter(isOwn)) await this.#readInternal(name);
     const names = all.filter(isSegmentLogName);
-    // Start at a random segment. Otherwise a node that restarts often would never reach the last segments.
+    // Start at a random segment. Otherwise a node that restarts often would never reach the last
+    // segments.
     const first = names.length > 0 ? random.nextU32() % names.length : 0;
     this.progress.segmentsLeft = names.length;
     for (const name of [...names.slice(first), ...names.slice(0, first)]) {
@@ -197,7 +216,10 @@ export class Scrub {
     }
   }
 
-  /** Reads one segment, if it still exists. That includes an open one, which may stay open for years. */
+  /**
+   * Reads one segment, if it still exists. That includes an open one, which may stay open for
+   * years.
+   */
   async #read(name: string): Promise<void> {
     const log = this.#deps.store.get(name);
     if (!log || log.damage.length > 0) return;
@@ -207,8 +229,8 @@ export class Scrub {
   }
 
   /**
-   * Reads an internal log. Corruption does not stop the node, which has the content in memory, but the next startup
-   * reads the log from disk.
+   * Reads an internal log. Corruption does not stop the node, which has the content in memory, but
+   * the next startup reads the log from disk.
    */
   async #readInternal(name: string): Promise<void> {
     const { logger, store } = this.#deps;
@@ -223,8 +245,8 @@ export class Scrub {
   }
 
   /**
-   * Reads an entire log. Returns the first corruption error, or `null` if there is none or the log is trimmed, deleted
-   * or replaced during the read.
+   * Reads an entire log. Returns the first corruption error, or `null` if there is none or the log
+   * is trimmed, deleted or replaced during the read.
    */
   async #readAll(
     log: Log,
@@ -246,8 +268,9 @@ export class Scrub {
   }
 
   /**
-   * Reads one chunk. Unreadable sectors are the most common corruption, but an I/O error may be transient, so the read
-   * is retried once. With `canRepair`, a second failure is recorded in the log's `damage`, which triggers a repair.
+   * Reads one chunk. Unreadable sectors are the most common corruption, but an I/O error may be
+   * transient, so the read is retried once. With `canRepair`, a second failure is recorded in the
+   * log's `damage`, which triggers a repair.
    */
   async #readChunk(log: Log, position: number, canRepair: boolean): Promise<ReadResult> {
     try {

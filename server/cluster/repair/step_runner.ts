@@ -1,8 +1,9 @@
 /**
- * Executes one repair or move step: copies the segment, verifies the copy, and updates the replica set in metadata.
+ * Executes one repair or move step: copies the segment, verifies the copy, and updates the replica
+ * set in metadata.
  *
- * ⛔ V2. The order is copy, compare, add, and only then drop. Each command is conditional on the version of the replica
- * set that its checks relied on (`expectedChanges`).
+ * ⛔ V2. The order is copy, compare, add, and only then drop. Each command is conditional on the
+ * version of the replica set that its checks relied on (`expectedChanges`).
  *
  * Rules V1, V2 and V3 are defined in docs/internals/repair.md.
  *
@@ -41,9 +42,9 @@ const MOVE_SLICE_MS = 50;
 /** Interval at which a throttled move checks for cancellation, in milliseconds. */
 const CANCEL_CHECK_MS = 1000;
 /**
- * Maximum delay between the slices of a copy, in milliseconds. The target deletes a partial copy after 70 s without an
- * RPC (`unregistered_copies.ts`). If the rate limit requires a longer delay, the excess carries over and is waited out
- * after the copy.
+ * Maximum delay between the slices of a copy, in milliseconds. The target deletes a partial copy
+ * after 70 s without an RPC (`unregistered_copies.ts`). If the rate limit requires a longer delay,
+ * the excess carries over and is waited out after the copy.
  */
 const SLICE_GAP_MS_MAX = 30_000;
 
@@ -110,8 +111,8 @@ export class StepRunner {
   }
 
   /**
-   * Runs a step. Call it in the event loop turn that planned or validated the step. Resolves early if the step
-   * becomes obsolete.
+   * Runs a step. Call it in the event loop turn that planned or validated the step. Resolves early
+   * if the step becomes obsolete.
    *
    * @param onProgress Called after each slice of a copy.
    */
@@ -127,20 +128,21 @@ export class StepRunner {
     this.#pendingBytes.delete(step);
     if (added === null) return;
     const { digests, lastSlice } = added;
-    // ⛔ V2. The digests are valid only for this generation of the segment, and only if adding the replica is the sole
-    // change since they were read.
+    // ⛔ V2. The digests are valid only for this generation of the segment, and only if adding the
+    // replica is the sole change since they were read.
     const afterAdd = { ...sealed, expectedChanges: sealed.expectedChanges + 1 };
     const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
     if (next?.kind === "drop") {
-      // ⛔ V2. Query the target again. If this node was paused before the addition, the target may have
-      // garbage-collected the copy. The query is usually cheap, because the digest is cached (`SharedDigests`).
+      // ⛔ V2. Query the target again. If this node was paused before the addition, the target may
+      // have garbage-collected the copy. The query is usually cheap, because the digest is cached
+      // (`SharedDigests`).
       digests.set(step.node, await this.#deps.link.digest(step.node, sealed.target));
       await this.#drop(next, { sealed: afterAdd, digests });
     }
     if (!isThrottled(step)) return;
     if (step.kind === "move" && next?.kind === "drop") this.counts.moved++;
-    // Throttle only after the addition, because the target keeps an unregistered copy for a limited time.
-    // From `preemptAtMs` on, a repair of this segment may cut the wait short.
+    // Throttle only after the addition, because the target keeps an unregistered copy for a limited
+    // time. From `preemptAtMs` on, a repair of this segment may cut the wait short.
     const preemptAtMs = lastSlice.startMs + (step.kind === "move" ? SLICE_GAP_MS_MAX : 0);
     const isWanted = () =>
       this.#mayMove(step) && (this.#deps.clock.nowMs() < preemptAtMs || !this.#needsRepair(step));
@@ -159,7 +161,9 @@ export class StepRunner {
     return { digests, lastSlice };
   }
 
-  /** Copies the segment in slices. Returns the last slice, or `null` if the step became obsolete. */
+  /**
+   * Copies the segment in slices. Returns the last slice, or `null` if the step became obsolete.
+   */
   async #copy(
     step: CopyStep,
     { onProgress, sealed }: { sealed: Sealed; onProgress: () => void },
@@ -288,12 +292,13 @@ export class StepRunner {
   }
 
   /**
-   * ⛔ Drops a replica only if a majority of the other replicas, and at least one, are complete. V3: a healthy replica
-   * is dropped only if all others are complete, so moves never reduce redundancy.
+   * ⛔ Drops a replica only if a majority of the other replicas, and at least one, are complete. V3:
+   * a healthy replica is dropped only if all others are complete, so moves never reduce redundancy.
    *
-   * The digests may be stale when the drop commits, because this node may have been paused or lost Raft leadership.
-   * `expectedChanges` ensures that no other repair committed in between. Another Raft leader could otherwise have
-   * relied on the replica that this step drops (docs/internals/repair.md).
+   * The digests may be stale when the drop commits, because this node may have been paused or lost
+   * Raft leadership. `expectedChanges` ensures that no other repair committed in between. Another
+   * Raft leader could otherwise have relied on the replica that this step drops
+   * (docs/internals/repair.md).
    *
    * @param digests The digests already read. More replicas are read only if these are not enough.
    */

@@ -1,10 +1,11 @@
 /**
- * Detects rolled-back data directories that node epochs cannot detect (docs/internals/rollback-detection.md). A node
- * that is writing increments its rollback counter about once per second. It persists the counter, and then sends it to
- * its peers. A directory whose counter is lower than the value recorded by a peer has been rolled back.
+ * Detects rolled-back data directories that node epochs cannot detect
+ * (docs/internals/rollback-detection.md). A node that is writing increments its rollback counter
+ * about once per second. It persists the counter, and then sends it to its peers. A directory whose
+ * counter is lower than the value recorded by a peer has been rolled back.
  *
- * `rollback_counter_log.ts` persists the counters. `rollback_detector.ts` schedules the writes and exchanges the
- * counters. Uses `storage/` and `server/rpc`.
+ * `rollback_counter_log.ts` persists the counters. `rollback_detector.ts` schedules the writes and
+ * exchanges the counters. Uses `storage/` and `server/rpc`.
  *
  * @module
  */

@@ -1,10 +1,12 @@
 /**
- * Persists the data directory's rollback counter and the counters received from peers. They are stored in a dedicated
- * log, `marks/N`, so that they are rolled back together with the rest of the log store. `marks` is only the on-disk
- * name for these counters, and is unrelated to a checkpoint's mark.
+ * Persists the data directory's rollback counter and the counters received from peers. They are
+ * stored in a dedicated log, `marks/N`, so that they are rolled back together with the rest of the
+ * log store. `marks` is only the on-disk name for these counters, and is unrelated to a
+ * checkpoint's mark.
  *
- * The record at position `p` of `marks/N` represents counter `N + p + 1`, so the counter is known even if the record is
- * unreadable. Each record contains all peer counters, so only the last record is needed:
+ * The record at position `p` of `marks/N` represents counter `N + p + 1`, so the counter is known
+ * even if the record is unreadable. Each record contains all peer counters, so only the last record
+ * is needed:
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -54,10 +56,11 @@ export function isCounterLogName(name: string): boolean {
 /** Owns the `marks/` logs. `RollbackDetector` calls it, with at most one write in flight. */
 export class RollbackCounterLog {
   /**
-   * The directory's counter at startup. ⛔ It is never lower than a value sent to peers. If crash recovery discarded the
-   * last frame of a log (`log.certain` is false), the counter is incremented by 1. That frame was either a torn write,
-   * whose counter was never sent, or a corrupt frame, whose counter may have been sent. The two cases are
-   * indistinguishable (docs/internals/crash-recovery.md).
+   * The directory's counter at startup. ⛔ It is never lower than a value sent to peers. If crash
+   * recovery discarded the last frame of a log (`log.certain` is false), the counter is incremented
+   * by 1. That frame was either a torn write, whose counter was never sent, or a corrupt frame,
+   * whose counter may have been sent. The two cases are indistinguishable
+   * (docs/internals/crash-recovery.md).
    */
   readonly counterAtStart: number;
   /** The peer counters that were on disk at startup. */
@@ -89,7 +92,10 @@ export class RollbackCounterLog {
     this.#oldLogs = logs.filter((log) => log !== this.#log);
   }
 
-  /** Reads the directory's counters. Tests use `recordsMax` to override the number of records per log. */
+  /**
+   * Reads the directory's counters. Tests use `recordsMax` to override the number of records per
+   * log.
+   */
   static async open(
     store: LogStore,
     { recordsMax = RECORDS_MAX } = {},
@@ -104,7 +110,8 @@ export class RollbackCounterLog {
   }
 
   /**
-   * Writes the next counter and the peer counters. ⛔ Resolves when the counter is durable. Only then may it be sent.
+   * Writes the next counter and the peer counters. ⛔ Resolves when the counter is durable. Only
+   * then may it be sent.
    *
    * @throws {DiskFullError | StoreFailedError}
    */
@@ -128,14 +135,16 @@ function firstCounterOf(log: Log): number {
   return Number(log.name.slice(LOG_PREFIX.length)) + 1;
 }
 
-/** Returns the log's last counter. For an empty log, this is the last counter of the previous log. */
+/**
+ * Returns the log's last counter. For an empty log, this is the last counter of the previous log.
+ */
 function lastCounterOf(log: Log): number {
   return firstCounterOf(log) + log.endPosition - 1;
 }
 
 /**
- * Reads the peer counters from the last record, or returns none if it is corrupt. A rolled-back peer may then go
- * undetected, but no healthy peer is rejected.
+ * Reads the peer counters from the last record, or returns none if it is corrupt. A rolled-back
+ * peer may then go undetected, but no healthy peer is rejected.
  */
 async function readPeerCounters(log: Log): Promise<PeerCounter[]> {
   if (log.endPosition === log.startPosition) return [];

@@ -19,13 +19,16 @@ import {
 import { type PeerCounters, RollbackCounterLog } from "./rollback_counter_log.ts";
 
 /**
- * Interval at which a node that is writing increments its counter, in milliseconds. A rollback by less than this may go
- * undetected.
+ * Interval at which a node that is writing increments its counter, in milliseconds. A rollback by
+ * less than this may go undetected.
  */
 export const COUNTER_EVERY_MS = 1000;
 /** Interval at which an idle node persists the peer counters, in milliseconds. */
 const SAVE_EVERY_MS = 10_000;
-/** Backoff after a write fails on a full disk, in milliseconds. A failed attempt uses more space than a counter. */
+/**
+ * Backoff after a write fails on a full disk, in milliseconds. A failed attempt uses more space
+ * than a counter.
+ */
 const RETRY_MS = 10_000;
 
 /** The message is the sender's highest durable counter. */
@@ -40,7 +43,10 @@ export interface RollbackDetectorDeps {
   isRemoved: (incarnation: string) => boolean;
 }
 
-/** Owns the rollback counters. It records peer counters from the beginning, and sends its own after {@link start}. */
+/**
+ * Owns the rollback counters. It records peer counters from the beginning, and sends its own after
+ * {@link start}.
+ */
 export class RollbackDetector {
   readonly endpoints: Endpoints = serve(ROLLBACK_RPC, {
     counter: (counter, caller) => this.recordPeerCounter(caller, counter),
@@ -61,7 +67,10 @@ export class RollbackDetector {
   #durable = 0;
   /** The counter that was last sent on each connection. */
   readonly #sent: WeakMap<Hello, number> = new WeakMap();
-  /** Appends to the log store, excluding counter writes: the count at the last check, and the count already covered. */
+  /**
+   * Appends to the log store, excluding counter writes: the count at the last check, and the count
+   * already covered.
+   */
   #appendsSeen = 0;
   #appendsCovered = 0;
 
@@ -92,8 +101,9 @@ export class RollbackDetector {
   }
 
   /**
-   * Whether a peer's data directory was rolled back: its counter is lower than one sent by an earlier node epoch.
-   * Counters from the same node epoch are ignored, because they are newer than its handshake.
+   * Whether a peer's data directory was rolled back: its counter is lower than one sent by an
+   * earlier node epoch. Counters from the same node epoch are ignored, because they are newer than
+   * its handshake.
    */
   isRolledBackCopy({ incarnation, nodeEpoch, rollbackCounter }: Hello): boolean {
     const recorded = this.#peerCounters.get(incarnation);
@@ -102,8 +112,9 @@ export class RollbackDetector {
   }
 
   /**
-   * Starts writing counters. Call it only after the cluster has registered this node epoch. Otherwise a copy that
-   * runs alongside the original directory would make the original appear rolled back.
+   * Starts writing counters. Call it only after the cluster has registered this node epoch.
+   * Otherwise a copy that runs alongside the original directory would make the original appear
+   * rolled back.
    */
   start(deps: RollbackDetectorDeps): void {
     this.#deps = deps;
@@ -147,10 +158,11 @@ export class RollbackDetector {
   }
 
   /**
-   * Writes a counter if one is due. ⛔ A counter covers only what was durable before it was written. Recent appends
-   * may share a commit cycle with the counter, so a copy of the directory could contain the counter without them. They
-   * need another counter one second later. Counter writes do not count as appends, including those that save peer
-   * counters. Otherwise idle nodes would trigger each other's writes indefinitely.
+   * Writes a counter if one is due. ⛔ A counter covers only what was durable before it was written.
+   * Recent appends may share a commit cycle with the counter, so a copy of the directory could
+   * contain the counter without them. They need another counter one second later. Counter writes do
+   * not count as appends, including those that save peer counters. Otherwise idle nodes would
+   * trigger each other's writes indefinitely.
    */
   async #maybeWrite({ clock, isRemoved }: RollbackDetectorDeps): Promise<void> {
     const previous = this.#appendsSeen;
@@ -175,7 +187,10 @@ export class RollbackDetector {
     }
   }
 
-  /** Sends the latest counter to each peer that lacks it, including after a reconnect or a full send queue. */
+  /**
+   * Sends the latest counter to each peer that lacks it, including after a reconnect or a full send
+   * queue.
+   */
   #sendToPeers({ peers }: RollbackDetectorDeps): void {
     if (this.#durable === 0) return;
     for (const id of peers.nodeIds()) {

@@ -9,7 +9,10 @@ import { TINY_LIMITS } from "../../../tests/helpers/storage/tiny_limits.ts";
 const HOUR_MS = 3_600_000;
 const epochOf = (n: number) => `0000000${n}-7654-8210-9edc-ba9876543210`;
 
-/** The handshake of node `id` in its `nodeEpoch`th process, with a directory whose counter was `rollbackCounter`. */
+/**
+ * The handshake of node `id` in its `nodeEpoch`th process, with a directory whose counter was
+ * `rollbackCounter`.
+ */
 function helloOf(id: number, nodeEpoch: number, rollbackCounter: number): Hello {
   const address = { host: `n${id}`, port: 1 };
   return {

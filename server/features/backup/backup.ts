@@ -1,6 +1,7 @@
 /**
- * The backup service on one node. Every node serves offset surveys and uploads. The Raft leader appoints the backup
- * planner: itself, or the next node if the current planner cannot reach the bucket.
+ * The backup service on one node. Every node serves offset surveys and uploads. The Raft leader
+ * appoints the backup planner: itself, or the next node if the current planner cannot reach the
+ * bucket.
  *
  * @module
  */
@@ -64,7 +65,10 @@ const INITIAL_STATUS: Omit<PlannerStatus, "backupLagMs" | "unverifiedMs"> = {
   sweepError: null,
 };
 
-/** Owns the node's uploader, the backup status and, if appointed, the planner. Exists only on nodes with a bucket. */
+/**
+ * Owns the node's uploader, the backup status and, if appointed, the planner. Exists only on nodes
+ * with a bucket.
+ */
 export class Backup {
   readonly endpoints: Endpoints = serve(BACKUP_RPC, {
     appoint: (appointment) => this.#handleAppointment(appointment),
@@ -80,7 +84,9 @@ export class Backup {
   #timer: Timer | null = null;
   #planning: { planner: Planner; settings: string; tenure: string; end: Timer | null } | null =
     null;
-  /** On the Raft leader: the current planner, and the number of earlier appointments in this term. */
+  /**
+   * On the Raft leader: the current planner, and the number of earlier appointments in this term.
+   */
   #appointment = { node: 0, term: 0, count: 0, sweepsAtOnce: false };
   #wasUnshared = false;
   #status = INITIAL_STATUS;
@@ -88,11 +94,16 @@ export class Backup {
   #backedUpMs: number | null = null;
   /** Local start time of the last verification that found no corruption. */
   #verifiedMs: number | null = null;
-  /** Whether this process saw the prefix before its first claim. If not, the two times above may be unknown. */
+  /**
+   * Whether this process saw the prefix before its first claim. If not, the two times above may be
+   * unknown.
+   */
   #wasPrefixEmpty = false;
   /** The backup prefix that the status describes. */
   #prefix: string | null = null;
-  /** Obsolete logs whose deletion is deferred until the backup cycle ends. `null` between cycles. */
+  /**
+   * Obsolete logs whose deletion is deferred until the backup cycle ends. `null` between cycles.
+   */
   #deferredDeletes: { names: Set<string>; end: Timer } | null = null;
   /** Logs from earlier cycles whose deferred deletion is in progress. */
   readonly #pendingDeletes: Set<string> = new Set();
@@ -167,7 +178,10 @@ export class Backup {
     this.#endPlanning();
   }
 
-  /** ⛔ Stops a planner with outdated settings, including its sweep. The next appointment starts a new one. */
+  /**
+   * ⛔ Stops a planner with outdated settings, including its sweep. The next appointment starts a
+   * new one.
+   */
   settingsChanged(): void {
     if (this.#planning?.settings !== this.#plannerSettings) this.#endPlanning();
   }
@@ -200,7 +214,10 @@ export class Backup {
     };
   }
 
-  /** Returns the current backup prefix. Resets the status and stops the planner if the prefix has changed. */
+  /**
+   * Returns the current backup prefix. Resets the status and stops the planner if the prefix has
+   * changed.
+   */
   #refreshPrefix(): string {
     const { clusterId, metadata: { state }, self } = this.context;
     const prefix = backupPrefixOf(state, clusterId);
@@ -227,13 +244,18 @@ export class Backup {
     return uploadNewLog(context, { ...log, signal: this.#stop.signal });
   }
 
-  /** Defers an obsolete log's deletion until the cycle ends, unless the disk is full. Returns whether it did. */
+  /**
+   * Defers an obsolete log's deletion until the cycle ends, unless the disk is full. Returns
+   * whether it did.
+   */
   isDeleteDeferred(name: string): boolean {
     if (this.#pendingDeletes.has(name) || this.context.isDiskFull()) return false;
     return this.#deferredDeletes?.names.add(name) !== undefined;
   }
 
-  /** ⛔ Rule 2 (docs/internals/backup.md). Uncommitted records may never become part of the segment. */
+  /**
+   * ⛔ Rule 2 (docs/internals/backup.md). Uncommitted records may never become part of the segment.
+   */
   #committedEndOf(partition: string, number: number): LogEnd | null {
     const led = this.context.segments.leaderSegment(partition);
     if (led?.number !== number) return null;
@@ -251,7 +273,9 @@ export class Backup {
     return this.#uploader.upload({ ...job, rateLimit });
   }
 
-  /** Performs the deferred deletions, and defers new ones for `ms` milliseconds. See `BACKUP_RPC`. */
+  /**
+   * Performs the deferred deletions, and defers new ones for `ms` milliseconds. See `BACKUP_RPC`.
+   */
   #deferDeletes(ms: number): void {
     const { clock, segments } = this.context;
     const names = [...this.#deferredDeletes?.names ?? []];
@@ -301,8 +325,8 @@ export class Backup {
       );
     }
     const isUnshared = responses.some((response) => response?.isUnshared);
-    // ⛔ The nodes share a bucket again, but it lacks the objects that were uploaded to the other bucket. Appoint a new
-    // planner, which verifies and repairs the backup.
+    // ⛔ The nodes share a bucket again, but it lacks the objects that were uploaded to the other
+    // bucket. Appoint a new planner, which verifies and repairs the backup.
     if (this.#wasUnshared && !isUnshared) {
       this.#appointment = { node, term, count: count + 1, sweepsAtOnce: true };
     }

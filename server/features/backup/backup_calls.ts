@@ -29,7 +29,10 @@ import type { ObjectSource, SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 import type { ObjectBuilder } from "./object_builder.ts";
 
-/** Fixed cost of a range for rate limiting, in bytes. Locating and reading even a small range takes 0.1 ms. */
+/**
+ * Fixed cost of a range for rate limiting, in bytes. Locating and reading even a small range takes
+ * 0.1 ms.
+ */
 export const RANGE_COST_BYTES = 16 * 1024;
 
 /** Backup lag threshold: five minutes or five backup cycles, whichever is longer. */
@@ -44,11 +47,14 @@ export function lagThresholdMsOf(everyMs: number): number {
 /** The status of the backup. It is available on every node. */
 export interface BackupStatus {
   /**
-   * Age of the latest restore point, or of the last cycle that found no new data. Restore points that omit failed
-   * uploads do not count. Before the first one, this is the node's uptime.
+   * Age of the latest restore point, or of the last cycle that found no new data. Restore points
+   * that omit failed uploads do not count. Before the first one, this is the node's uptime.
    */
   backupLagMs: number;
-  /** False after a restart, until this node learns the lag. `backupLagMs` must not be reported meanwhile. */
+  /**
+   * False after a restart, until this node learns the lag. `backupLagMs` must not be reported
+   * meanwhile.
+   */
   isLagKnown: boolean;
   /** The lag threshold above which `check` reports the backup. */
   lagThresholdMs: number;
@@ -58,17 +64,26 @@ export interface BackupStatus {
   pendingBytes: number;
   /** The error of the last backup cycle, or `null` if it succeeded. */
   error: string | null;
-  /** Whether the backup has stopped because another cluster with the same id uses the prefix. See `error`. */
+  /**
+   * Whether the backup has stopped because another cluster with the same id uses the prefix. See
+   * `error`.
+   */
   isCopy: boolean;
   /** The first few partitions that are stale in the latest restore point. */
   silent: string[];
-  /** The first few missing or archived objects that cannot be uploaded again. A manifest is listed with its offsets. */
+  /**
+   * The first few missing or archived objects that cannot be uploaded again. A manifest is listed
+   * with its offsets.
+   */
   missing: string[];
   /** The error of the last sweep, or `null` if it succeeded. */
   sweepError: string | null;
   /** The prefix that the backup is written to. */
   prefix: string;
-  /** Why the latest restore point is unusable until the cluster repairs it. `null` if no corruption is known. */
+  /**
+   * Why the latest restore point is unusable until the cluster repairs it. `null` if no corruption
+   * is known.
+   */
   damage: string | null;
   /** Time since the last successful verification, or since the node started if there was none. */
   unverifiedMs: number;
@@ -102,10 +117,16 @@ export interface LogRange extends SegmentId {
 
 /** A request to upload one object. Only `minutes` and `days` objects have more than one range. */
 export interface UploadJob {
-  /** The prefix that the planner has claimed. It is explicit because the uploader's metadata may be stale. */
+  /**
+   * The prefix that the planner has claimed. It is explicit because the uploader's metadata may be
+   * stale.
+   */
   readonly prefix: string;
   readonly object:
-    /** `isRepair`: an earlier upload is missing or corrupt, so an existing object is reused only if fully intact. */
+    /**
+     * `isRepair`: an earlier upload is missing or corrupt, so an existing object is reused only if
+     * fully intact.
+     */
     | { kind: "segment"; header: SegmentHeader; isRepair?: boolean }
     | { kind: "piece" }
     | { kind: "minutes" | "days"; timeMs: number };
@@ -114,7 +135,10 @@ export interface UploadJob {
   readonly rateLimit: { key: string; bytesPerSecond: number };
 }
 
-/** The result of an upload. Failed ranges are omitted. If the only range fails, no object is written. */
+/**
+ * The result of an upload. Failed ranges are omitted. If the only range fails, no object is
+ * written.
+ */
 export interface UploadResult {
   readonly name: string;
   /** Set for a segment object. See `SegmentInfo.sha256`. */
@@ -126,7 +150,10 @@ export interface UploadResult {
 export interface Appointment {
   planner: number;
   tenure: string;
-  /** The backup prefix in the leader's metadata. A node whose metadata differs does not start a planner. */
+  /**
+   * The backup prefix in the leader's metadata. A node whose metadata differs does not start a
+   * planner.
+   */
   prefix: string;
   status: PlannerStatus;
   /** Whether some node was using a different bucket at the previous appointment. */
@@ -134,7 +161,9 @@ export interface Appointment {
   sweepsAtOnce: boolean;
 }
 
-/** A node's response to an {@link Appointment}. `planned` is `null` unless the node is the planner. */
+/**
+ * A node's response to an {@link Appointment}. `planned` is `null` unless the node is the planner.
+ */
 export interface AppointmentResponse {
   isUnshared: boolean;
   planned: (PlannerStatus & { isNetworkIsolated: boolean }) | null;
@@ -143,9 +172,14 @@ export interface AppointmentResponse {
 /** The backup RPCs that each node serves. */
 export const BACKUP_RPC = defineService("backup", {
   appoint: rpc<Appointment, AppointmentResponse>(),
-  /** Returns the committed ends of these open segments, or `null` for a segment that the node does not lead. */
+  /**
+   * Returns the committed ends of these open segments, or `null` for a segment that the node does
+   * not lead.
+   */
   ends: rpc<readonly (readonly [string, number])[], (LogEnd | null)[]>(),
-  /** Performs the deferred log deletions, and defers new ones for the given number of milliseconds. */
+  /**
+   * Performs the deferred log deletions, and defers new ones for the given number of milliseconds.
+   */
   deferDeletes: rpc<number, void>(),
   upload: rpc<UploadJob, UploadResult>(),
 });
@@ -199,7 +233,9 @@ export interface BackupDeps
   readonly logs: Pick<LogStore, "get">;
   /** Returns the nodes that appear to use a different bucket than this node. */
   readonly unseenNodes: () => readonly number[];
-  /** Returns `null` if all nodes are confirmed to share this node's bucket, otherwise the reason. */
+  /**
+   * Returns `null` if all nodes are confirmed to share this node's bucket, otherwise the reason.
+   */
   readonly sharingProblem: () => string | null;
   /** Makes the next request verify the bucket's identity first. */
   readonly recheckBucket: () => void;
@@ -207,7 +243,10 @@ export interface BackupDeps
 
 /** Dependencies and settings shared by all backup and tiered storage components of a node. */
 export interface BackupContext extends BackupDeps, BucketBounds {
-  /** The cluster's `backup.interval.ms`. A planner has a copy, and is replaced when the value changes. */
+  /**
+   * The cluster's `backup.interval.ms`. A planner has a copy, and is replaced when the value
+   * changes.
+   */
   readonly everyMs: number;
   /** The cluster's `backup.retention.ms`. A planner has a copy of it too. */
   readonly keepMs: number;
@@ -222,12 +261,18 @@ export interface PrefixContext extends BackupContext {
   readonly prefix: string;
 }
 
-/** Whether a call to all nodes waits for this one. An impaired peer would delay each cycle by a timeout. */
+/**
+ * Whether a call to all nodes waits for this one. An impaired peer would delay each cycle by a
+ * timeout.
+ */
 export function isAwaited({ nodeId, rankOf }: BackupDeps, node: number): boolean {
   return node === nodeId || rankOf(node) !== RANK.impaired;
 }
 
-/** Returns a client for {@link BACKUP_RPC}. Local calls go directly to the `own` endpoints, with the same timeout. */
+/**
+ * Returns a client for {@link BACKUP_RPC}. Local calls go directly to the `own` endpoints, with the
+ * same timeout.
+ */
 export function callerOf({ clock, nodeId, peers }: BackupDeps, own: Endpoints): CallNode {
   return (async (node, name, request, timeoutMs = REQUEST_TIMEOUT_MS) => {
     const method: RpcMethod<unknown, unknown> = BACKUP_RPC[name];

@@ -1,6 +1,6 @@
 /**
- * The backup as one more copy of a damaged segment (docs/internals/salvage.md). The records may be in the segment's
- * object, or in tail objects from the time when it was open.
+ * The backup as one more copy of a damaged segment (docs/internals/salvage.md). The records may be
+ * in the segment's object, or in tail objects from the time when it was open.
  *
  * @module
  */
@@ -36,7 +36,10 @@ export class BackupCopy {
     });
   }
 
-  /** Returns how far the tail objects cover an open segment, in positions and in offsets. @throws {ObjectStoreError} */
+  /**
+   * Returns how far the tail objects cover an open segment, in positions and in offsets.
+   * @throws {ObjectStoreError}
+   */
   async end(): Promise<{ length: number; entries: number }> {
     const end = { length: 0, entries: 0 };
     for (const { block } of await this.#records.tailParts(this.#wanted)) {
@@ -46,7 +49,10 @@ export class BackupCopy {
     return end;
   }
 
-  /** Returns the first intact block that ends after `position`. @throws {ObjectStoreError} if the bucket fails. */
+  /**
+   * Returns the first intact block that ends after `position`.
+   * @throws {ObjectStoreError} if the bucket fails.
+   */
   async read(position: number): Promise<IntactRecords> {
     const parts = this.#parts ??= (await this.#records.objectParts(this.#wanted)).reverse();
     for (;;) {

@@ -1,10 +1,12 @@
 /**
- * Reads segment records from a backup: from the segment object if it exists, otherwise from chunks in tail objects.
+ * Reads segment records from a backup: from the segment object if it exists, otherwise from chunks
+ * in tail objects.
  *
- * Thousands of segments can share a tail object, so many segments are read in one pass over the objects.
+ * Thousands of segments can share a tail object, so many segments are read in one pass over the
+ * objects.
  *
- * ⛔ An object counts as lost only if it is missing or fails its checksum twice. Any other error fails the read, so
- * that a brief outage cannot cause a hole.
+ * ⛔ An object counts as lost only if it is missing or fails its checksum twice. Any other error
+ * fails the read, so that a brief outage cannot cause a hole.
  *
  * Rule U3 is defined in docs/internals/bucket-layout.md.
  *
@@ -49,7 +51,10 @@ export interface Wanted {
   readonly stored: string | null;
   /** See `SegmentInfo.sha256`. */
   readonly sha256: string | null;
-  /** The next position to read. If it is less than `end` after a read, the backup lacks the record at this position. */
+  /**
+   * The next position to read. If it is less than `end` after a read, the backup lacks the record
+   * at this position.
+   */
   position: number;
   readonly end: number;
 }
@@ -83,7 +88,9 @@ export interface Part<W> {
   readonly block: Block;
 }
 
-/** Reads records for one restore. Owns the index of tail chunks, and tracks the unusable objects. */
+/**
+ * Reads records for one restore. Owns the index of tail chunks, and tracks the unusable objects.
+ */
 export class BackupRecords {
   /** Objects that are corrupt, or that were listed but are missing. */
   readonly lostObjects: Set<string> = new Set();
@@ -94,13 +101,24 @@ export class BackupRecords {
   readonly #objects: string[] = [];
   /** The tail chunks of each segment, by {@link segmentSubject}. */
   readonly #chunks: Map<string, TailChunks> = new Map();
-  /** Objects in an archive storage class. They fail a read only if no other object has their records. */
+  /**
+   * Objects in an archive storage class. They fail a read only if no other object has their
+   * records.
+   */
   readonly #archived: Map<string, unknown> = new Map();
-  /** ⛔ U3. Objects that were tampered with. Tail objects are no fallback, because they have no digest. */
+  /**
+   * ⛔ U3. Objects that were tampered with. Tail objects are no fallback, because they have no
+   * digest.
+   */
   readonly #tampered: Set<string> = new Set();
-  /** Ranges whose manifests are lost, by {@link segmentSubject}. The object of their first segment cannot be verified. */
+  /**
+   * Ranges whose manifests are lost, by {@link segmentSubject}. The object of their first segment
+   * cannot be verified.
+   */
   readonly #lostRanges: Set<string> = new Set();
-  /** Number of tail listings so far, and the number of unusable objects when the last one started. */
+  /**
+   * Number of tail listings so far, and the number of unusable objects when the last one started.
+   */
   #tailListings = { times: 0, lost: 0 };
 
   /** @param options.tails Names of tail objects that may not appear in listings yet. */
@@ -129,7 +147,8 @@ export class BackupRecords {
       if (rest.length === 0) break;
       if (this.#tailListings.times === 0) await this.#listTails();
       await this.#readTails(rest, sink);
-      // List again, because the cluster may still be running, and its sweep moves chunks between objects.
+      // List again, because the cluster may still be running, and its sweep moves chunks between
+      // objects.
       const { lost, times } = this.#tailListings;
       if (unread().length === 0 || (times > 1 && lost === this.#unusableCount)) break;
       await this.#listTails();
@@ -137,7 +156,10 @@ export class BackupRecords {
     for (const wanted of unread()) this.#throwIfArchived(wanted);
   }
 
-  /** Reads all available records of one segment, skipping gaps. Returns whether the segment was complete. */
+  /**
+   * Reads all available records of one segment, skipping gaps. Returns whether the segment was
+   * complete.
+   */
   async readAroundGaps<W extends Wanted>(wanted: W, sink: RecordSink<W>): Promise<boolean> {
     for (let isComplete = true;; isComplete = false) {
       await this.read([wanted], sink);
@@ -148,7 +170,10 @@ export class BackupRecords {
     }
   }
 
-  /** Returns the blocks of a range in the tail objects. They may overlap. @throws {ObjectStoreError} e.g. if archived. */
+  /**
+   * Returns the blocks of a range in the tail objects. They may overlap.
+   * @throws {ObjectStoreError} e.g. if archived.
+   */
   async tailParts(wanted: Wanted): Promise<Part<Wanted>[]> {
     if (this.#mayUseTails(wanted)) await this.#listTails();
     this.#throwIfArchived(wanted);
@@ -164,7 +189,10 @@ export class BackupRecords {
       !this.#objectsOf(wanted).some((name) => this.#tampered.has(name));
   }
 
-  /** Reads a folded range's manifest. Returns `null` if it is lost. @throws {ObjectStoreError} e.g. if archived. */
+  /**
+   * Reads a folded range's manifest. Returns `null` if it is lost.
+   * @throws {ObjectStoreError} e.g. if archived.
+   */
   async readRange(folded: Folded): Promise<RangeSegments | null> {
     const prefixes = [...new Set([folded.range.stored!, this.#backup.clusterId])];
     const names = prefixes.map((prefix) => manifestObjectOf(folded, prefix).name);
@@ -179,12 +207,17 @@ export class BackupRecords {
     return null;
   }
 
-  /** Whether this is the first segment of a range for which {@link readRange} has returned `null`. */
+  /**
+   * Whether this is the first segment of a range for which {@link readRange} has returned `null`.
+   */
   isLostRange(id: SegmentId): boolean {
     return this.#lostRanges.has(segmentSubject(id));
   }
 
-  /** Returns the ranges that the backup does not fully contain, judging by `listed` and the tail indexes. */
+  /**
+   * Returns the ranges that the backup does not fully contain, judging by `listed` and the tail
+   * indexes.
+   */
   async findMissing<W extends Wanted>(all: readonly W[], listed: Listing): Promise<W[]> {
     const missing: W[] = [];
     const isReadable = (name: string) =>
@@ -230,7 +263,10 @@ export class BackupRecords {
     return [];
   }
 
-  /** Reads the tail objects in batches, because planning all reads at once would use gigabytes of memory. */
+  /**
+   * Reads the tail objects in batches, because planning all reads at once would use gigabytes of
+   * memory.
+   */
   async #readTails<W extends Wanted>(all: readonly W[], sink: RecordSink<W>): Promise<void> {
     const covers = all.map((wanted) => {
       const chunks = this.#chunksOf(wanted.id);
@@ -251,7 +287,9 @@ export class BackupRecords {
     }
   }
 
-  /** Returns the blocks to read, in object order where that preserves the order within each segment. */
+  /**
+   * Returns the blocks to read, in object order where that preserves the order within each segment.
+   */
   async #planTailReads<W extends Wanted>(all: { wanted: W; spans: Span[] }[]): Promise<Part<W>[]> {
     const indexes = new Map<number, readonly Block[]>();
     const singleChunks = all.flatMap(({ spans }) => spans).filter(({ block }) => block === null);

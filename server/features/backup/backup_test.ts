@@ -9,8 +9,9 @@ import type { ObjectPlan } from "./object_builder.ts";
 const MB = 1e6;
 
 /**
- * Uploads 500 records of 2 MB at the requested rate, while clients append at the given rate. Returns the measured rate,
- * and asserts that it also applied to the last read. All rates are in MB/s.
+ * Uploads 500 records of 2 MB at the requested rate, while clients append at the given rate.
+ * Returns the measured rate, and asserts that it also applied to the last read. All rates are in
+ * MB/s.
  */
 async function rateOf(
   { appended, requested }: { appended: number; requested: number },

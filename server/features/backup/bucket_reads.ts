@@ -1,6 +1,7 @@
 /**
- * Reads sealed segments from the bucket through the log interface. A request takes 30 to 100 ms, so sequential reads
- * prefetch several windows, across segment boundaries. Reading a single message downloads only one block.
+ * Reads sealed segments from the bucket through the log interface. A request takes 30 to 100 ms, so
+ * sequential reads prefetch several windows, across segment boundaries. Reading a single message
+ * downloads only one block.
  *
  * @module
  */
@@ -39,10 +40,15 @@ import type { FailedReads } from "./failed_reads.ts";
 import { manifestObjectOf } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 
-/** Read-ahead size as a multiple of the bytes already read sequentially, up to {@link READ_AHEAD_BYTES_MAX}. */
+/**
+ * Read-ahead size as a multiple of the bytes already read sequentially, up to
+ * {@link READ_AHEAD_BYTES_MAX}.
+ */
 const READ_AHEAD_FACTOR = 8;
 const READ_AHEAD_BYTES_MAX = 4 * WINDOW_BYTES;
-/** Timeout for a read, in milliseconds. It expires before the RPC of a forwarding node times out. */
+/**
+ * Timeout for a read, in milliseconds. It expires before the RPC of a forwarding node times out.
+ */
 const WAIT_MS_MAX = REQUEST_TIMEOUT_MS - 1000;
 /** Maximum number of read end offsets that are tracked to detect sequential reads. */
 const READ_ENDS_MAX = 4096;
@@ -70,7 +76,9 @@ interface Shared extends BucketReadsDeps {
   readonly waitMsMax: number;
   readonly cache: RangeCache;
   readonly source: BucketSource;
-  /** Number of bytes read sequentially up to an offset, by partition and offset. Oldest entry first. */
+  /**
+   * Number of bytes read sequentially up to an offset, by partition and offset. Oldest entry first.
+   */
   readonly readEnds: Map<string, number>;
 }
 
@@ -166,7 +174,10 @@ export function storedObjectOf({ partition, segment }: Stored): SegmentObject {
   return { name, sha256: segment.sha256 };
 }
 
-/** ⛔ Throws unless the object's length matches the segment's. Otherwise consumers could receive wrong offsets. */
+/**
+ * ⛔ Throws unless the object's length matches the segment's. Otherwise consumers could receive
+ * wrong offsets.
+ */
 export function validateObjectLength({ entries, length }: Digest, segment: SegmentInfo): void {
   if (length === segment.length && entries === segment.count) return;
   throw new UnavailableError(
@@ -267,8 +278,8 @@ class BucketLog implements StoredLog {
   }
 
   /**
-   * Records a read in this block, and starts the read-ahead. With `crossesSegments`, the read-ahead continues into the
-   * following segments.
+   * Records a read in this block, and starts the read-ahead. With `crossesSegments`, the read-ahead
+   * continues into the following segments.
    */
   #readAhead(
     { bytes, entryCount, firstOffset }: ReadResult,
@@ -313,7 +324,10 @@ class BucketLog implements StoredLog {
   }
 }
 
-/** Returns the index of the block that contains a location. A search by offset skips blocks without messages. */
+/**
+ * Returns the index of the block that contains a location. A search by offset skips blocks without
+ * messages.
+ */
 function blockAt(blocks: readonly Block[], { at, by }: SegmentLocation): number {
   return Math.max(0, bisect(blocks.length, (block) => blocks[block]![by] <= at) - 1);
 }

@@ -34,7 +34,10 @@ function recordsOf(bytes: number): RecordBatchBuilder {
   return records;
 }
 
-/** A partition of identical offloaded segments. Each request takes 50 ms, and the default `crc32c` takes no time. */
+/**
+ * A partition of identical offloaded segments. Each request takes 50 ms, and the default `crc32c`
+ * takes no time.
+ */
 async function setUp(
   bytes: number,
   { segments = 1, crc32c = (() => 0) as typeof crc32cByTables } = {},

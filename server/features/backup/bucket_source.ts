@@ -1,7 +1,7 @@
 /**
- * The bucket as a source for the read cache (`partitions/cache/mod.ts`). It loads indexes, manifests, and windows of
- * adjacent blocks. No call blocks: each starts the request, and {@link BucketSource.requireLoaded} throws
- * `WouldBlockError` until the data has arrived.
+ * The bucket as a source for the read cache (`partitions/cache/mod.ts`). It loads indexes,
+ * manifests, and windows of adjacent blocks. No call blocks: each starts the request, and
+ * {@link BucketSource.requireLoaded} throws `WouldBlockError` until the data has arrived.
  *
  * @module
  */
@@ -36,11 +36,17 @@ const SPACE_RETRY_MS = 50;
 /** An object whose index has been loaded. */
 export interface IndexedObject extends SegmentIndex {
   readonly name: string;
-  /** Cache key of the object's windows. It includes the digest, because an overwritten object may have other blocks. */
+  /**
+   * Cache key of the object's windows. It includes the digest, because an overwritten object may
+   * have other blocks.
+   */
   readonly key: string;
 }
 
-/** Adjacent blocks in one buffer. A view of the buffer is valid only for the current event loop turn. */
+/**
+ * Adjacent blocks in one buffer. A view of the buffer is valid only for the current event loop
+ * turn.
+ */
 export type Window = CachedRange<ReadResult[]>;
 
 /** Cache kind for indexes and manifests, keyed by object name. */
@@ -52,7 +58,10 @@ const INDEXES: RangeKind<IndexedObject | Manifest> = {
     (index instanceof Manifest ? index.lengthBytes : INDEX_BYTES.block * index.blocks.length),
 };
 
-/** Loads object ranges into the cache for `bucket_reads.ts`. A method returns `null` if the load cannot start yet. */
+/**
+ * Loads object ranges into the cache for `bucket_reads.ts`. A method returns `null` if the load
+ * cannot start yet.
+ */
 export class BucketSource {
   readonly #objects: ObjectSource;
   readonly #clock: Clock;
@@ -64,7 +73,8 @@ export class BucketSource {
     failureMs: FAILURE_CACHE_MS,
     sizeOf: (blocks) =>
       Math.max(blocks.reduce((sum, { bytes }) => sum + bytes.length, 0), WINDOW_BYTES_MIN),
-    // Free the buffer explicitly. Otherwise every 64 MiB read would trigger a full garbage collection.
+    // Free the buffer explicitly. Otherwise every 64 MiB read would trigger a full garbage
+    // collection.
     free: ([first]) => this.#clock.soon(() => (first!.bytes.buffer as ArrayBuffer).transfer(0)),
   };
   #indexLoads = 0;

@@ -1,17 +1,20 @@
 /**
- * Prevents two clusters with the same id from sharing a backup prefix. Cloning a host, or reverting to a disk snapshot
- * or copy, forks the cluster's history. Counters cannot distinguish the forks for long, but random tokens can.
+ * Prevents two clusters with the same id from sharing a backup prefix. Cloning a host, or reverting
+ * to a disk snapshot or copy, forks the cluster's history. Counters cannot distinguish the forks
+ * for long, but random tokens can.
  *
  * ⛔ Rule 12. Before it uploads anything, the planner makes a *claim*:
  *
- * 1. It commits a random token to metadata. Everything that it will upload was committed before the token.
+ * 1. It commits a random token to metadata. Everything that it will upload was committed before the
+ *    token.
  * 2. It writes the empty object `claims/<number>-<token>`.
  * 3. It lists the claims. If one of them is not in its metadata, it uploads nothing.
  *
- * A clone whose metadata has a token also has all the data that was uploaded under that token. After a fork, each
- * cluster writes its claim before it lists the claims, so at least one cluster detects the other. It records a conflict
- * and *closes* the prefix by writing `claims/closed`, which forbids further writes and deletes. That stops both
- * clusters, because neither can determine which is the original.
+ * A clone whose metadata has a token also has all the data that was uploaded under that token.
+ * After a fork, each cluster writes its claim before it lists the claims, so at least one cluster
+ * detects the other. It records a conflict and *closes* the prefix by writing `claims/closed`,
+ * which forbids further writes and deletes. That stops both clusters, because neither can determine
+ * which is the original.
  *
  * Rule 12 is defined in docs/internals/backup.md.
  *
@@ -42,7 +45,8 @@ export class Claims {
   /**
    * Makes a claim, which permits the upload of everything committed before the call.
    *
-   * @throws {RejectedError} if there is a conflict, or another planner has made a claim concurrently.
+   * @throws {RejectedError} if there is a conflict, or another planner has made a claim
+   * concurrently.
    * @throws {ObjectStoreError | UnavailableError | OutcomeUnknownError}
    */
   claim(): Promise<void> {
@@ -50,7 +54,8 @@ export class Claims {
   }
 
   /**
-   * Checks that no other cluster has claimed or closed the prefix. The check only reads, so it works on a full bucket.
+   * Checks that no other cluster has claimed or closed the prefix. The check only reads, so it
+   * works on a full bucket.
    *
    * @returns whether the prefix contains a claim of this cluster.
    * @throws the same errors as {@link claim}.
@@ -61,7 +66,8 @@ export class Claims {
     let recorded = this.#recordedNames();
     let listed = await this.#list(recorded);
     if (listed.every((name) => recorded.includes(name))) return listed.length > 0;
-    // The unknown claim may be from another planner of this cluster, so refresh metadata before and after listing.
+    // The unknown claim may be from another planner of this cluster, so refresh metadata before and
+    // after listing.
     await metadata.refresh();
     recorded = this.#recordedNames();
     listed = await this.#list(recorded);
@@ -77,7 +83,10 @@ export class Claims {
     );
   }
 
-  /** @throws {RejectedError} if metadata records a conflict. Closes the prefix first, to stop the other cluster. */
+  /**
+   * @throws {RejectedError} if metadata records a conflict. Closes the prefix first, to stop the
+   * other cluster.
+   */
   async requireNoConflict(): Promise<void> {
     const { prefix } = this.#context;
     const { conflict } = this.#history;
@@ -97,9 +106,11 @@ export class Claims {
     await this.requireNoConflict();
     const { claimCount, suffix, unclosed } = this.#history;
     const previous = this.#recordedNames().at(-1);
-    // ⛔ Close the old prefixes. Otherwise a clone could claim one and delete segments that are not copied yet.
+    // ⛔ Close the old prefixes. Otherwise a clone could claim one and delete segments that are not
+    // copied yet.
     for (const old of unclosed) await this.#put(closedObjectName(clusterId + old));
-    // Write the previous claim first. Otherwise attempts during an outage would evict all written claims from metadata.
+    // Write the previous claim first. Otherwise attempts during an outage would evict all written
+    // claims from metadata.
     if (previous !== undefined && previous !== this.#lastWrittenClaim) await this.#write(previous);
     const claim = { number: claimCount + 1, token: random.uuid().replaceAll("-", "").slice(-16) };
     await metadata.propose({ kind: "claimBackup", suffix, ...claim });
@@ -120,7 +131,10 @@ export class Claims {
     });
   }
 
-  /** Lists the claims from the oldest known one onward. A bucket that denies deletes accumulates years of claims. */
+  /**
+   * Lists the claims from the oldest known one onward. A bucket that denies deletes accumulates
+   * years of claims.
+   */
   async #list(recorded: readonly string[]): Promise<string[]> {
     const { prefix, store } = this.#context;
     const claimsPrefix = `${prefix}/claims/`;
@@ -128,7 +142,8 @@ export class Claims {
       after: recorded[0]?.replace(/-\w+$/, "") ?? claimsPrefix,
     });
     const names = page.objects.map(({ name }) => name);
-    // One page is enough. It is larger than the set of known claims, so a full page always contains a foreign one.
+    // One page is enough. It is larger than the set of known claims, so a full page always contains
+    // a foreign one.
     if (names.length > 1 || recorded.length === 0) return names;
     // The bucket has lost claims. Another cluster may have written new ones with lower numbers.
     for await (const { name } of listObjects(store, claimsPrefix)) {
@@ -150,15 +165,18 @@ export class Claims {
   }
 }
 
-/** Returns the backup history of the context's prefix. @throws {UnavailableError} if the backup has moved. */
+/**
+ * Returns the backup history of the context's prefix.
+ * @throws {UnavailableError} if the backup has moved.
+ */
 export function historyOf({ clusterId, prefix, metadata }: PrefixContext): BackupHistory {
   if (backupPrefixOf(metadata.state, clusterId) === prefix) return metadata.state.backup;
   throw new UnavailableError(`${prefix} is not this node's current backup prefix`);
 }
 
 /**
- * Records in metadata that another cluster with the same id uses the prefix. This stops the backup until an operator
- * moves it to a new prefix. Returns the error for the caller to throw.
+ * Records in metadata that another cluster with the same id uses the prefix. This stops the backup
+ * until an operator moves it to a new prefix. Returns the error for the caller to throw.
  */
 export async function reportConflict(
   context: PrefixContext,

@@ -1,6 +1,7 @@
 /**
- * The format of objects that contain records. A segment object contains one sealed segment, and a tail object contains
- * chunks of segments. The content does not depend on the node, the time or the cluster.
+ * The format of objects that contain records. A segment object contains one sealed segment, and a
+ * tail object contains chunks of segments. The content does not depend on the node, the time or the
+ * cluster.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -14,8 +15,9 @@
  *
  * A block ends with the record that makes it reach 1 MiB, or at the end of the segment or chunk.
  *
- * ⛔ U3. A segment object is a two-level hash tree. The index has the SHA-256 of each block, and metadata has the
- * SHA-256 of the index. Tampering is therefore detected even when only one block is read. Tail objects have only CRCs.
+ * ⛔ U3. A segment object is a two-level hash tree. The index has the SHA-256 of each block, and
+ * metadata has the SHA-256 of the index. Tampering is therefore detected even when only one block
+ * is read. Tail objects have only CRCs.
  *
  * Rule U3 is defined in docs/internals/bucket-layout.md.
  *
@@ -52,7 +54,10 @@ import type { ChunkId, SegmentId } from "./names.ts";
 
 /** Format version of all objects in the bucket. */
 export const BUCKET_FORMAT = 2;
-/** Target block size, in bytes. It is part of the format, because all nodes must produce identical objects. */
+/**
+ * Target block size, in bytes. It is part of the format, because all nodes must produce identical
+ * objects.
+ */
 export const BLOCK_BYTES = 1024 * 1024;
 /** Size of the first read of an index, in bytes. It covers the index of a segment of 1 GiB. */
 const INDEX_READ_BYTES = 96 * 1024;
@@ -71,7 +76,9 @@ export interface ObjectSource {
   readonly sha256?: ((bytes: Uint8Array) => Promise<string>) | undefined;
 }
 
-/** The data has valid CRCs but the wrong SHA-256, which indicates tampering rather than corruption. */
+/**
+ * The data has valid CRCs but the wrong SHA-256, which indicates tampering rather than corruption.
+ */
 export class DigestMismatchError extends MalformedError {}
 
 /** An object is well-formed, but is not the one that this cluster uploaded. */
@@ -80,11 +87,17 @@ export class ReplacedObjectError extends DigestMismatchError {}
 /** The name and expected digest of a segment object. */
 export interface SegmentObject {
   readonly name: string;
-  /** `SegmentInfo.sha256`. `null` skips the check: use it only if metadata has no digest for this object. */
+  /**
+   * `SegmentInfo.sha256`. `null` skips the check: use it only if metadata has no digest for this
+   * object.
+   */
   readonly sha256: string | null;
 }
 
-/** Adjacent records of one segment, and their location in an object. Positions and offsets are segment-relative. */
+/**
+ * Adjacent records of one segment, and their location in an object. Positions and offsets are
+ * segment-relative.
+ */
 export interface Block {
   position: number;
   offset: number;
@@ -106,7 +119,10 @@ export interface SegmentBlock extends Block {
   sha256: string;
 }
 
-/** A block of a tail object: committed records of a generation 0 log. They are immutable, so chunks may overlap. */
+/**
+ * A block of a tail object: committed records of a generation 0 log. They are immutable, so chunks
+ * may overlap.
+ */
 export interface Chunk extends Block {
   partition: string;
   topicEpoch: number;
@@ -153,8 +169,9 @@ const CHUNK: Field<Chunk> = struct<Chunk>({
 });
 
 /**
- * Encodes the header and the index of one object. The caller writes the records between them, and also passes those
- * records to {@link add}. The output does not depend on how the records are split across calls.
+ * Encodes the header and the index of one object. The caller writes the records between them, and
+ * also passes those records to {@link add}. The output does not depend on how the records are split
+ * across calls.
  */
 export class DataObjectWriter {
   /** The bytes before the first record. */
@@ -167,7 +184,10 @@ export class DataObjectWriter {
   #blocks: Block[] = [];
   /** Running hash of each block of a segment object. */
   readonly #hashes: Sha256[] = [];
-  /** Encoded index entries of the chunks. Encoding thousands of them at the end would block the event loop. */
+  /**
+   * Encoded index entries of the chunks. Encoding thousands of them at the end would block the
+   * event loop.
+   */
   readonly #chunks: ByteWriter = new ByteWriter();
   #chunkCount = 0;
   readonly #isSegment: boolean;
@@ -182,7 +202,10 @@ export class DataObjectWriter {
     this.#isSegment = header !== null;
   }
 
-  /** Indexes the next records of the object. Within a segment or chunk, they must follow the previous ones. */
+  /**
+   * Indexes the next records of the object. Within a segment or chunk, they must follow the
+   * previous ones.
+   */
   add({ bytes, firstOffset, firstPosition }: Omit<ReadResult, "isContinued">): void {
     const reader = new RecordReader(bytes);
     const crc32c = this.#crc32c;
@@ -205,7 +228,10 @@ export class DataObjectWriter {
     }
   }
 
-  /** Ends a chunk of a tail object, and assigns the records added since the previous call to this segment. */
+  /**
+   * Ends a chunk of a tail object, and assigns the records added since the previous call to this
+   * segment.
+   */
   endChunk({ baseOffset, topicEpoch, partition, segment }: Omit<SegmentId, "generation">): void {
     for (const block of this.#blocks) {
       CHUNK.write(this.#chunks, { partition, topicEpoch, segment, baseOffset, ...block });
@@ -214,7 +240,10 @@ export class DataObjectWriter {
     this.#blocks = [];
   }
 
-  /** Returns the index and the trailer. The trailer's checksum covers all records and their locations. */
+  /**
+   * Returns the index and the trailer. The trailer's checksum covers all records and their
+   * locations.
+   */
   end(): Uint8Array {
     const writer = new ByteWriter();
     if (this.#isSegment) {
@@ -280,7 +309,9 @@ export async function readSegmentIndex(
   return { digest: digestOfBlocks(blocks), blocks, sha256 };
 }
 
-/** Reads the index of any kind of tail object. A large chunk appears as several adjacent entries. */
+/**
+ * Reads the index of any kind of tail object. A large chunk appears as several adjacent entries.
+ */
 export async function readTailIndex(source: ObjectSource, name: string): Promise<Chunk[]> {
   const chunks = decodeIndex(list(CHUNK), { name, encoded: await readIndex(source, name) });
   let end = 0;
@@ -297,7 +328,10 @@ export function chunkIdOf({ count, partition, position, segment, topicEpoch }: C
   return { partition, topicEpoch, segment, from: position, to: position + count };
 }
 
-/** Adds the object name to decoding errors. An object that ends in zeros has an empty index with a valid checksum. */
+/**
+ * Adds the object name to decoding errors. An object that ends in zeros has an empty index with a
+ * valid checksum.
+ */
 function decodeIndex<T>(
   field: Field<T>,
   { encoded, name }: { name: string; encoded: Uint8Array },
@@ -336,7 +370,8 @@ async function readIndex({ crc32c, store }: ObjectSource, name: string): Promise
 }
 
 /**
- * Reads blocks of one object with a single request, which also covers any gaps. The blocks must be in object order.
+ * Reads blocks of one object with a single request, which also covers any gaps. The blocks must be
+ * in object order.
  *
  * @throws {ObjectStoreError | MalformedError}
  */

@@ -9,14 +9,20 @@
 import { DELETE_OBJECTS_MAX, type ObjectStore } from "../../../world/mod.ts";
 import { SerialTasks } from "../../common/mod.ts";
 
-/** Buffers object names for deletion. Sends one batch at a time, because S3 counts each key toward its rate limit. */
+/**
+ * Buffers object names for deletion. Sends one batch at a time, because S3 counts each key toward
+ * its rate limit.
+ */
 export class Deletions {
   readonly #store: Pick<ObjectStore, "deleteMany">;
   readonly #mustBeAllowed: () => Promise<void>;
   readonly #names: string[] = [];
   readonly #requestQueue = new SerialTasks();
 
-  /** @param mustBeAllowed Called immediately before each request. If it throws, the batch is dropped. */
+  /**
+   * @param mustBeAllowed Called immediately before each request. If it throws, the batch is
+   * dropped.
+   */
   constructor(store: Pick<ObjectStore, "deleteMany">, checkAllowed: () => Promise<void>) {
     this.#store = store;
     this.#mustBeAllowed = checkAllowed;
@@ -27,7 +33,10 @@ export class Deletions {
     if (this.#names.push(name) === DELETE_OBJECTS_MAX) await this.flush();
   }
 
-  /** Deletes the buffered objects. After a failure, the next sweep finds them again. @throws {ObjectStoreError} */
+  /**
+   * Deletes the buffered objects. After a failure, the next sweep finds them again.
+   * @throws {ObjectStoreError}
+   */
   async flush(): Promise<void> {
     const names = this.#names.splice(0);
     if (names.length === 0) return;

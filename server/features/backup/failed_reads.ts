@@ -1,6 +1,6 @@
 /**
- * Reports failed reads of offloaded segments. A consumer may stop after one failure, so this module retries the read
- * itself to determine whether the failure persists.
+ * Reports failed reads of offloaded segments. A consumer may stop after one failure, so this module
+ * retries the read itself to determine whether the failure persists.
  *
  * @module
  */
@@ -10,20 +10,32 @@ import type { SegmentTarget } from "../../replication/mod.ts";
 
 /** Interval between retry passes, in milliseconds. */
 const RETRY_MS = 2000;
-/** Maximum number of segments that are retried. If more fail, the whole bucket is affected, and a sample suffices. */
+/**
+ * Maximum number of segments that are retried. If more fail, the whole bucket is affected, and a
+ * sample suffices.
+ */
 const SEGMENTS_MAX = 16;
-/** Time for which a read must keep failing before `check` fails, in milliseconds. The object store also retries. */
+/**
+ * Time for which a read must keep failing before `check` fails, in milliseconds. The object store
+ * also retries.
+ */
 const GRACE_MS = 5000;
 
 /** A read that has failed. */
 export interface FailedRead extends SegmentTarget {
   /** Whether metadata still references the object that was read. */
   readonly isCurrent: () => boolean;
-  /** Retries the read. It must read the same range, because other blocks of a corrupt object may be intact. */
+  /**
+   * Retries the read. It must read the same range, because other blocks of a corrupt object may be
+   * intact.
+   */
   readonly retry: () => Promise<unknown>;
 }
 
-/** Tracks failed reads of offloaded segments. `bucket_reads.ts` reports the outcome of each read to it. */
+/**
+ * Tracks failed reads of offloaded segments. `bucket_reads.ts` reports the outcome of each read to
+ * it.
+ */
 export class FailedReads {
   /** Called after each failed read of a client. */
   onFailure: ((target: SegmentTarget) => void) | null = null;
@@ -63,7 +75,8 @@ export class FailedReads {
 
   async #retryAll(): Promise<void> {
     await Promise.all([...this.#reads].map(async ([subject, { isCurrent, retry }]) => {
-      // Back off exponentially, because an object may stay corrupt for days and each retry reads megabytes.
+      // Back off exponentially, because an object may stay corrupt for days and each retry reads
+      // megabytes.
       if (isCurrent() && this.#job.isBackingOff(subject, { stepMs: 500, doublingsMax: 6 })) return;
       if (!isCurrent() || await this.#job.run(retry, subject)) this.#reads.delete(subject);
     }));

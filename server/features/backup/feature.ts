@@ -1,6 +1,6 @@
 /**
- * Adds backup and tiered storage to a node. Every node loads this file, but only a node with a bucket may load
- * `mod.ts`. Import only types from it.
+ * Adds backup and tiered storage to a node. Every node loads this file, but only a node with a
+ * bucket may load `mod.ts`. Import only types from it.
  *
  * @module
  */
@@ -14,7 +14,9 @@ import type * as Code from "./mod.ts";
 import { moveBackup, type MovedBackup } from "./move_backup.ts";
 import type { SegmentTarget } from "../../replication/mod.ts";
 
-/** Time for which all callers share one listing of the restore points. Bucket requests cost money. */
+/**
+ * Time for which all callers share one listing of the restore points. Bucket requests cost money.
+ */
 const LISTING_MS = 60_000;
 
 /** The lazily loaded code of this feature. */
@@ -22,17 +24,28 @@ export type BucketCode = typeof Code;
 
 /** The part of a node's environment that concerns the bucket. */
 export interface BucketWorld {
-  /** The backup module, preloaded because a simulation can't await an import. By default it loads on demand. */
+  /**
+   * The backup module, preloaded because a simulation can't await an import. By default it loads on
+   * demand.
+   */
   bucketCode?: BucketCode;
   /** The object store of the bucket. Default: none. */
   objectStore?: ObjectStore;
-  /** Builds backup objects on the object store's thread. By default the node's thread builds them. */
+  /**
+   * Builds backup objects on the object store's thread. By default the node's thread builds them.
+   */
   buildObject?: Code.ObjectBuilder;
-  /** Computes the SHA-256 of blocks that are read from the bucket. By default the node's thread computes it. */
+  /**
+   * Computes the SHA-256 of blocks that are read from the bucket. By default the node's thread
+   * computes it.
+   */
   sha256?: Code.ObjectSource["sha256"];
 }
 
-/** An open bucket. Replication reads offloaded segments through `reads`, so it is opened before the features. */
+/**
+ * An open bucket. Replication reads offloaded segments through `reads`, so it is opened before the
+ * features.
+ */
 export interface Bucket {
   readonly code: BucketCode;
   readonly guard: Code.BucketGuard;
@@ -48,7 +61,10 @@ export type BackupCopy = Code.BackupCopy;
 /** The backup operations that a salvage needs. */
 export interface SalvageBackup {
   open(sealed: { partition: PartitionInfo; segment: SegmentInfo }): BackupCopy;
-  /** Returns the segments whose objects this node has failed to read. The Raft leader adds those that are missing. */
+  /**
+   * Returns the segments whose objects this node has failed to read. The Raft leader adds those
+   * that are missing.
+   */
   unreadable(): SegmentTarget[];
   onUnreadable(listener: (target: SegmentTarget) => void): void;
   isManifestLost(folded: Code.Folded): Promise<boolean>;
@@ -62,7 +78,9 @@ export interface BackupCalls {
   restorePoints(): Promise<readonly Code.RestorePointName[]>;
 }
 
-/** The backup feature. Without a bucket, `report` returns `null`, and the `for…` fields are `null`. */
+/**
+ * The backup feature. Without a bucket, `report` returns `null`, and the `for…` fields are `null`.
+ */
 export interface BackupFeature extends Feature<BackupCalls> {
   readonly report: () => (Code.BucketHealth & Code.BackupStatus) | null;
   readonly forCompaction: { everyMs: number; upload: Code.Backup["uploadNewLog"] } | null;

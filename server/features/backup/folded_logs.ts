@@ -1,5 +1,6 @@
 /**
- * Looks up segments inside folded ranges by reading their manifests. The sweep and the verification use it.
+ * Looks up segments inside folded ranges by reading their manifests. The sweep and the verification
+ * use it.
  *
  * Rule F2 is defined in docs/internals/tiered-storage.md.
  *
@@ -19,7 +20,10 @@ import type { ObjectSource } from "./data_object.ts";
 import { type Folded, readRange } from "./manifest.ts";
 import { unlessUnusable } from "./object_check.ts";
 
-/** Maximum number of cached manifests. Few are needed, because a listing returns a range's objects consecutively. */
+/**
+ * Maximum number of cached manifests. Few are needed, because a listing returns a range's objects
+ * consecutively.
+ */
 const MANIFESTS_MAX = 64;
 
 /** One metadata state, with a cache of the manifests that it references. */
@@ -34,8 +38,8 @@ export class FoldedLogs {
   }
 
   /**
-   * Like `MetadataState.isGone()`, but also resolves folded ranges. ⛔ F2. Returns `null` if the range's manifest is
-   * missing or corrupt. Nothing in such a range may be deleted.
+   * Like `MetadataState.isGone()`, but also resolves folded ranges. ⛔ F2. Returns `null` if the
+   * range's manifest is missing or corrupt. Nothing in such a range may be deleted.
    *
    * @throws {ObjectStoreError} if the bucket is unavailable.
    */
@@ -51,7 +55,10 @@ export class FoldedLogs {
     return segment === undefined || isPassed(partition, segment, id.generation ?? 0);
   }
 
-  /** Returns the folded segment with this id, or `undefined` if there is none or its manifest is unreadable. */
+  /**
+   * Returns the folded segment with this id, or `undefined` if there is none or its manifest is
+   * unreadable.
+   */
   async find(id: SegmentTarget): Promise<SegmentInfo | undefined> {
     const partition = this.state.partitions.get(id.partition);
     const range = partition && foldedRangeOf(partition, id.segment);
@@ -65,7 +72,10 @@ export class FoldedLogs {
     return segments;
   }
 
-  /** Also tries the current prefix, because an old state may reference a prefix that was copied and then deleted. */
+  /**
+   * Also tries the current prefix, because an old state may reference a prefix that was copied and
+   * then deleted.
+   */
   async #load(folded: Folded): Promise<RangeSegments | null> {
     for (const prefix of new Set([folded.range.stored!, this.#source.prefix])) {
       const segments = await unlessUnusable(readRange(this.#source, folded, prefix));

@@ -1,6 +1,7 @@
 /**
- * The partition leader's work on folded ranges (`metadata/folds.ts`). It folds offloaded segments into segment
- * manifests, applies retention within a range, and unfolds a range for rehydration or compaction. `tiers.ts` runs it.
+ * The partition leader's work on folded ranges (`metadata/folds.ts`). It folds offloaded segments
+ * into segment manifests, applies retention within a range, and unfolds a range for rehydration or
+ * compaction. `tiers.ts` runs it.
  *
  * Rule F1 is defined in docs/internals/tiered-storage.md.
  *
@@ -35,7 +36,9 @@ import { manifestObjectName } from "./names.ts";
 import { isUnusable } from "./object_check.ts";
 import { segmentsFromObjects } from "./lost_manifest.ts";
 
-/** Number of segments awaiting rehydration at which no further range is unfolded for rehydration. */
+/**
+ * Number of segments awaiting rehydration at which no further range is unfolded for rehydration.
+ */
 const REHYDRATING_MAX = 10_000;
 
 /** Size limits for folds. */
@@ -50,7 +53,10 @@ export interface Due {
 /** Finds due work in the partitions that this node leads, and performs one unit of it per call. */
 export class Folding {
   readonly #context: BackupContext;
-  /** Small ranges whose manifests are lost. They are skipped, so that later segments can still be folded. */
+  /**
+   * Small ranges whose manifests are lost. They are skipped, so that later segments can still be
+   * folded.
+   */
   readonly #unreadable: WeakSet<SegmentInfo> = new WeakSet();
 
   constructor(context: BackupContext) {
@@ -80,13 +86,17 @@ export class Folding {
     const id = { partition: partitionName, sequence, sha256 };
     const name = manifestObjectName(prefix, { ...id, topicEpoch });
     await this.#context.store.put(name, bytes);
-    // ⛔ F1. Read the manifest back, because after `foldSegments` commits it is the only record of these segments.
+    // ⛔ F1. Read the manifest back, because after `foldSegments` commits it is the only record of
+    // these segments.
     await readManifest(this.#context, { name, sha256 });
     const replaced = entries.map((entry) => ({ ...entry, sha256: entry.sha256! }));
     await this.#context.metadata.propose({ kind: "foldSegments", ...id, prefix, replaced });
   }
 
-  /** Encodes the manifest. This is a separate method so that the decoded rows are freed before V8 promotes them. */
+  /**
+   * Encodes the manifest. This is a separate method so that the decoded rows are freed before V8
+   * promotes them.
+   */
   async #encode(
     partition: PartitionInfo,
     { entries, run }: { run: readonly SegmentInfo[]; entries: readonly FoldedSegment[] },
@@ -118,7 +128,10 @@ export class Folding {
     });
   }
 
-  /** Returns the ranges whose first segment has expired. Regular retention deletes the fully expired ranges. */
+  /**
+   * Returns the ranges whose first segment has expired. Regular retention deletes the fully expired
+   * ranges.
+   */
   findExpired(): Promise<Due[]> {
     return this.#find((partition) => {
       const range = partition.segments[0]!;
@@ -142,7 +155,10 @@ export class Folding {
     });
   }
 
-  /** Evaluates retention with the first entry replaced by `first`. Returns 0 if this node is no longer the leader. */
+  /**
+   * Evaluates retention with the first entry replaced by `first`. Returns 0 if this node is no
+   * longer the leader.
+   */
   #firstRetained(partition: PartitionInfo, first: readonly SegmentInfo[]): number {
     const { clock, segments } = this.#context;
     const led = segments.leaderSegment(partition.name);
@@ -155,7 +171,10 @@ export class Folding {
     );
   }
 
-  /** Returns each partition's newest range that must be unfolded. Rehydration is limited by {@link REHYDRATING_MAX}. */
+  /**
+   * Returns each partition's newest range that must be unfolded. Rehydration is limited by
+   * {@link REHYDRATING_MAX}.
+   */
   async findNeeded(): Promise<Due[]> {
     const { clock, metadata } = this.#context;
     const found = await this.#find((partition) => {
@@ -178,7 +197,10 @@ export class Folding {
     });
   }
 
-  /** Replaces the range in metadata with its segments. With `isManifestLost`, they are derived from their objects. */
+  /**
+   * Replaces the range in metadata with its segments. With `isManifestLost`, they are derived from
+   * their objects.
+   */
   async unfold({ partition, segment }: Due, { isManifestLost = false } = {}): Promise<void> {
     const range = segment as FoldedRange;
     if (estimatedSnapshotBytes(this.#context.metadata.state) >= METADATA_WARNING_BYTES) {
@@ -216,7 +238,10 @@ export class Folding {
   }
 }
 
-/** Returns the oldest run of adjacent entries to fold: one that is long enough, or that fills a manifest. */
+/**
+ * Returns the oldest run of adjacent entries to fold: one that is long enough, or that fills a
+ * manifest.
+ */
 export function nextRunOf(
   entries: readonly SegmentInfo[],
   { foldEntriesMin, isFoldable, manifestSegmentsMax }: FoldBounds & {

@@ -1,11 +1,13 @@
 /**
- * Guards all access to the bucket. It allows requests only after verifying the bucket's identity, and diagnoses
- * problems with the bucket.
+ * Guards all access to the bucket. It allows requests only after verifying the bucket's identity,
+ * and diagnoses problems with the bucket.
  *
- * - **Identity.** The correct bucket has `cluster.json` under the backup prefix. A cluster without uploads creates it.
- * - **Health.** A probe object is written, read and deleted at startup, once a day, and after failed requests.
- * - **Sharing.** Each node writes a marker object and looks for those of its peers. A missing marker means that the
- *   nodes use different buckets.
+ * - **Identity.** The correct bucket has `cluster.json` under the backup prefix. A cluster without
+ *   uploads creates it.
+ * - **Health.** A probe object is written, read and deleted at startup, once a day, and after
+ *   failed requests.
+ * - **Sharing.** Each node writes a marker object and looks for those of its peers. A missing
+ *   marker means that the nodes use different buckets.
  *
  * @module
  */
@@ -31,7 +33,10 @@ import type { ObjectBuilder } from "./object_builder.ts";
 const PROBE_EVERY_MS = 86_400_000;
 /** Age at which a marker object is assumed to belong to a past node epoch, in milliseconds. */
 const STALE_MARKER_MS = 3 * PROBE_EVERY_MS;
-/** Number of backup cycles after which `cluster.json` is checked again, in case a volume was unmounted. */
+/**
+ * Number of backup cycles after which `cluster.json` is checked again, in case a volume was
+ * unmounted.
+ */
 const RECHECK_CYCLES = 10;
 /** Initial backoff between checks, as a fraction of a backup cycle. It doubles up to one cycle. */
 const FIRST_BACKOFF_CYCLES = 1 / 64;
@@ -46,7 +51,10 @@ const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
 };
 const FULL_ADVICE =
   "If the bucket is full, raise its quota, or lower backup.retention.ms to delete older restore points";
-/** Matches the errors of a full bucket or disk. It only selects the advice, and does not affect the sweep. */
+/**
+ * Matches the errors of a full bucket or disk. It only selects the advice, and does not affect the
+ * sweep.
+ */
 const FULL_ERROR = /quota|storage ?full|no space|cap exceeded|\b507\b/i;
 const OUTAGE_ADVICE =
   "Check the network, and AWS_ENDPOINT_URL_S3 or the mount. Appends are not affected, and the backup will catch up";
@@ -87,9 +95,14 @@ class WrongBucketError extends ObjectStoreError {
   }
 }
 
-/** Wraps the node's object store. Owns the identity check, the health probes and the bucket metrics. */
+/**
+ * Wraps the node's object store. Owns the identity check, the health probes and the bucket metrics.
+ */
 export class BucketGuard {
-  /** The guarded store that all other components use. Requests fail until the bucket's identity is verified. */
+  /**
+   * The guarded store that all other components use. Requests fail until the bucket's identity is
+   * verified.
+   */
   readonly store: ObjectStore;
   readonly #deps: BucketGuardDeps;
   readonly #counts = { calls: 0, failedCalls: 0, uploadedBytes: 0, downloadedBytes: 0 };
@@ -265,8 +278,9 @@ export class BucketGuard {
   }
 
   /**
-   * ⛔ Accepts an empty prefix only if the cluster has uploaded nothing. Otherwise a typo or an unmounted volume would
-   * look like the loss of all objects, and the backup would continue in the wrong location.
+   * ⛔ Accepts an empty prefix only if the cluster has uploaded nothing. Otherwise a typo or an
+   * unmounted volume would look like the loss of all objects, and the backup would continue in the
+   * wrong location.
    */
   async #verifyIdentity(): Promise<void> {
     const { clusterId, logger, store } = this.#deps;
@@ -278,7 +292,8 @@ export class BucketGuard {
       this.#refreshPrefix();
       if (name !== clusterObjectName(this.#prefix)) return await this.#verifyIdentity();
       for (const prefix of needed) {
-        // Accept any object as evidence. A lifecycle rule expires `cluster.json` first, because it is the oldest.
+        // Accept any object as evidence. A lifecycle rule expires `cluster.json` first, because it
+        // is the oldest.
         const exists = await store.head(clusterObjectName(prefix)) !== null ||
           (await store.list(`${prefix}/`)).objects.length > 0;
         if (!exists) throw new WrongBucketError(store.url, prefix);
@@ -286,7 +301,8 @@ export class BucketGuard {
       if (this.#wasVerified) logger.log("warn", "bucket object is missing", { object: name });
     }
     if (found === null || found.lengthBytes === 0) {
-      // No timestamp, because several nodes may write this object and its content must be identical.
+      // No timestamp, because several nodes may write this object and its content must be
+      // identical.
       const bytes = jsonBytes({ format: BUCKET_FORMAT, clusterId });
       await store.put(name, bytes, { isCreateOnly: found === null }).catch((error) => {
         if (!isObjectStoreError(error, "exists")) throw error;
@@ -295,7 +311,10 @@ export class BucketGuard {
     this.#wasVerified ||= name === clusterObjectName(this.#prefix);
   }
 
-  /** Returns the prefixes that must exist: the cluster's own if it was used, and any that has offloaded segments. */
+  /**
+   * Returns the prefixes that must exist: the cluster's own if it was used, and any that has
+   * offloaded segments.
+   */
   async #neededPrefixes(): Promise<Set<string>> {
     const { metadata } = this.#deps;
     await metadata.refresh().catch(() => {
@@ -368,7 +387,10 @@ export class BucketGuard {
     }
   }
 
-  /** Tests each operation, and writes this node's marker object. Returns warnings that do not stop the backup. */
+  /**
+   * Tests each operation, and writes this node's marker object. Returns warnings that do not stop
+   * the backup.
+   */
   async #probeOperations(): Promise<string[]> {
     const { self, store } = this.#deps;
     const prefix = this.#prefix;
@@ -376,7 +398,8 @@ export class BucketGuard {
     const scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
     await store.put(scratch, bytes).catch(async (error) => {
-      // Some object stores report an exceeded quota as access denied. Reads still succeed in that case.
+      // Some object stores report an exceeded quota as access denied. Reads still succeed in that
+      // case.
       const { advice, kind, message } = error as ObjectStoreError;
       if (FULL_ERROR.test(message)) {
         throw new ObjectStoreError(kind, message, { advice: FULL_ADVICE });
@@ -422,7 +445,8 @@ export class BucketGuard {
         logger.log("warn", text, { peer: id, url: store.url });
       }
     }
-    // A newly started peer looks for this node's marker object, so rewrite the object if it was deleted.
+    // A newly started peer looks for this node's marker object, so rewrite the object if it was
+    // deleted.
     if (isAnyNew && !await store.head(probeObjectName(prefix, self))) this.#isProbeDue = true;
   }
 

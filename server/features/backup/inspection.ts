@@ -1,5 +1,6 @@
 /**
- * Finds the missing and corrupt objects of a restore point. It only reads. `verifier.ts` schedules it, and repairs.
+ * Finds the missing and corrupt objects of a restore point. It only reads. `verifier.ts` schedules
+ * it, and repairs.
  *
  * | objects | what one inspection checks |
  * | ------- | -------------------------- |
@@ -52,7 +53,10 @@ const SAMPLE_BYTES_MAX = 8 * 1024 * 1024;
 const BLOCKS_PER_READ = 4;
 /** Maximum number of corrupt objects tracked, and of missing objects reported per inspection. */
 const CORRUPT_OBJECTS_MAX = 1000;
-/** Number of folded ranges checked concurrently. With more, V8 would promote their listings to the old generation. */
+/**
+ * Number of folded ranges checked concurrently. With more, V8 would promote their listings to the
+ * old generation.
+ */
 const RANGE_CONCURRENCY = 2;
 
 /** A restore point that this planner has written. */
@@ -71,7 +75,10 @@ export interface Findings {
   readonly objects: string[];
   /** Segments that are marked as uploaded and still have replicas. */
   readonly stored: SegmentId[];
-  /** Objects of such segments that are well-formed but differ from the upload. They are never overwritten. */
+  /**
+   * Objects of such segments that are well-formed but differ from the upload. They are never
+   * overwritten.
+   */
   readonly replaced: string[];
   /** Missing ranges of segments that have no segment object. */
   readonly gaps: Upload[];
@@ -81,20 +88,25 @@ export interface Findings {
 
 /** Runs the inspections of one planner, and caches their results. */
 export class Inspector {
-  /** Segments that no node can read. Restore points omit them, and `check` reports them separately. */
+  /**
+   * Segments that no node can read. Restore points omit them, and `check` reports them separately.
+   */
   readonly lost: WeakSet<SegmentInfo> = new WeakSet();
   /** New tail objects that may not appear in listings yet. */
   readonly unlisted: Set<string> = new Set();
   readonly #context: PrefixContext;
   readonly #signal: AbortSignal;
   /**
-   * Objects that are corrupt, or listed but unreadable. Every inspection rereads them. The value is the first block of
-   * the read that failed, or `null` to reread all blocks.
+   * Objects that are corrupt, or listed but unreadable. Every inspection rereads them. The value is
+   * the first block of the read that failed, or `null` to reread all blocks.
    */
   readonly #corrupt = new BoundedMap<string, number | null>(CORRUPT_OBJECTS_MAX);
   /** The corrupt objects that were replaced by a different well-formed object. */
   readonly #replaced: Set<string> = new Set();
-  /** The tail objects included in `#coverage`, with their {@link versionOf}, or `null` if not listed yet. */
+  /**
+   * The tail objects included in `#coverage`, with their {@link versionOf}, or `null` if not listed
+   * yet.
+   */
   readonly #indexed: Map<string, string | null> = new Map();
   #coverage = new TailCoverage();
 
@@ -113,7 +125,8 @@ export class Inspector {
   }
 
   /**
-   * Inspects the bucket once. A concurrent sweep can cause false findings, so the caller repeats the inspection.
+   * Inspects the bucket once. A concurrent sweep can cause false findings, so the caller repeats
+   * the inspection.
    *
    * @throws {ObjectStoreError} if the bucket cannot be read.
    * @throws {RejectedError} if an object's records do not match its name.
@@ -134,8 +147,8 @@ export class Inspector {
     await this.#checkFolded(absent, findings);
     await this.#findGaps(point, findings);
     if (findings.gaps.length === 0) return findings;
-    // List the tail objects again immediately. A long sweep keeps replacing them, so a second inspection would miss
-    // different ones.
+    // List the tail objects again immediately. A long sweep keeps replacing them, so a second
+    // inspection would miss different ones.
     await this.#addTails(await this.#listTails(new Sample(this.#context, this.#corrupt)));
     findings.gaps.length = 0;
     await this.#findGaps(point, findings);
@@ -160,7 +173,10 @@ export class Inspector {
     return tails;
   }
 
-  /** Returns the segments whose objects are listed. After a restore or a move, some are under previous prefixes. */
+  /**
+   * Returns the segments whose objects are listed. After a restore or a move, some are under
+   * previous prefixes.
+   */
   async #listSegments(sample: Sample): Promise<WeakSet<SegmentInfo>> {
     const { clock, prefix: own, metadata, store } = this.#context;
     const prefixes = new Set([own]);
@@ -182,7 +198,10 @@ export class Inspector {
     return listed;
   }
 
-  /** Returns the names of missing manifests and folded segments. Only a few ranges are in memory at a time. */
+  /**
+   * Returns the names of missing manifests and folded segments. Only a few ranges are in memory at
+   * a time.
+   */
   async #listRanges(sample: Sample): Promise<string[]> {
     const absent: string[] = [];
     const ranges = this.#context.metadata.state.partitions.values().flatMap((partition) =>
@@ -244,7 +263,10 @@ export class Inspector {
     }
   }
 
-  /** Reads the run of blocks that starts at `from`, or all blocks for `null`. Returns the number of bytes read. */
+  /**
+   * Reads the run of blocks that starts at `from`, or all blocks for `null`. Returns the number of
+   * bytes read.
+   */
   async #readObject(
     name: string,
     { from, isListed }: { from: number | "any" | null; isListed: boolean },
@@ -270,7 +292,8 @@ export class Inspector {
     } catch (error) {
       if (!isUnusable(error)) throw error;
       if (error instanceof ReplacedObjectError) this.#replaced.add(name);
-      // ⛔ A failed read overrides the listing. S3 Intelligent-Tiering lists archived objects like readable ones.
+      // ⛔ A failed read overrides the listing. S3 Intelligent-Tiering lists archived objects like
+      // readable ones.
       if (error instanceof MalformedError) this.#corrupt.set(name, at);
       else if (isListed) this.#corrupt.set(name, from === null ? null : at);
       else this.#corrupt.delete(name);
@@ -318,8 +341,8 @@ export class Inspector {
   }
 
   /**
-   * Reports a conflict if a single-chunk object does not match its name. Restores rely on the name, so another upload
-   * cannot fix the mismatch.
+   * Reports a conflict if a single-chunk object does not match its name. Restores rely on the name,
+   * so another upload cannot fix the mismatch.
    */
   async #validateChunkName(name: string, chunks: readonly Chunk[]): Promise<void> {
     const parsed = parseTailName(name);
@@ -345,7 +368,8 @@ export class Inspector {
       for (const segment of suspects) {
         const isOffloaded = segment.replicas.length === 0;
         if (isOffloaded && missing.length >= CORRUPT_OBJECTS_MAX) continue;
-        // Above this limit, skip the HEAD request. A redundant upload finds the existing object at lower cost.
+        // Above this limit, skip the HEAD request. A redundant upload finds the existing object at
+        // lower cost.
         const mustCheck = isOffloaded || stored.length < CORRUPT_OBJECTS_MAX;
         if (mustCheck && await this.#hasObject(partition, segment)) continue;
         const id = segmentIdOf(partition, segment);

@@ -1,6 +1,7 @@
 /**
- * Recovers the segments of a folded range whose manifest is lost (docs/internals/salvage.md). The names and indexes of
- * their objects give everything except the seal times and the exact sizes, which only retention uses.
+ * Recovers the segments of a folded range whose manifest is lost (docs/internals/salvage.md). The
+ * names and indexes of their objects give everything except the seal times and the exact sizes,
+ * which only retention uses.
  *
  * @module
  */
@@ -23,7 +24,10 @@ import { isUnusable } from "./object_check.ts";
 
 type Source = Omit<BackupSource, "clusterId">;
 
-/** Whether the manifest is missing or corrupt. @throws {ObjectStoreError} if the bucket fails, or it is archived. */
+/**
+ * Whether the manifest is missing or corrupt.
+ * @throws {ObjectStoreError} if the bucket fails, or it is archived.
+ */
 export function isManifestLost(source: Source, folded: Folded): Promise<boolean> {
   return readRange(source, folded).then(() => false, (error) => {
     if (isUnusable(error) && !isObjectStoreError(error, "archived")) return true;
@@ -32,7 +36,8 @@ export function isManifestLost(source: Source, folded: Folded): Promise<boolean>
 }
 
 /**
- * Derives the segments from their objects. ⛔ The manifest had their digests, so only an operator may decide to trust them.
+ * Derives the segments from their objects. ⛔ The manifest had their digests, so only an operator
+ * may decide to trust them.
  *
  * @throws {ObjectStoreError | MalformedError} also if the objects don't add up to the range.
  */
@@ -96,7 +101,9 @@ async function listNewest({ store }: Source, { partition, range }: Folded): Prom
   return [...newest.values()];
 }
 
-/** Reads the first offset of the oldest aborted transaction from the segment's last control record. */
+/**
+ * Reads the first offset of the oldest aborted transaction from the segment's last control record.
+ */
 async function abortedFromOf(
   source: Source,
   name: string,

@@ -1,6 +1,7 @@
 /**
- * A segment manifest: the object that lists the segments of a folded range (`metadata/folds.ts`). It contains no
- * messages, and its content does not depend on the node, the prefix or the partition.
+ * A segment manifest: the object that lists the segments of a folded range (`metadata/folds.ts`).
+ * It contains no messages, and its content does not depend on the node, the prefix or the
+ * partition.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -12,9 +13,11 @@
  * | 8, 8 | largest timestamp, first offset of the oldest aborted transaction; each plus 1, or 0 for none |
  * | 32 | SHA-256 of its object's index |
  *
- * ⛔ U3. Metadata has the SHA-256 of the entire manifest, which makes the manifest another level of the hash tree.
+ * ⛔ U3. Metadata has the SHA-256 of the entire manifest, which makes the manifest another level of
+ * the hash tree.
  *
- * Rule M8 is defined in docs/internals/restore.md. Rules U1, U3 and U4 are defined in docs/internals/bucket-layout.md.
+ * Rule M8 is defined in docs/internals/restore.md. Rules U1, U3 and U4 are defined in
+ * docs/internals/bucket-layout.md.
  *
  * @module
  */
@@ -88,7 +91,10 @@ export function manifestObjectOf(
   return { name: manifestObjectName(prefix, { partition, topicEpoch, sequence, sha256 }), sha256 };
 }
 
-/** Describes a missing object. Adds the offset range for a manifest, or returns `null` if it is no longer needed. */
+/**
+ * Describes a missing object. Adds the offset range for a manifest, or returns `null` if it is no
+ * longer needed.
+ */
 export function describeMissing(state: MetadataState, name: string): string | null {
   const { partitions } = state;
   const id = parseManifestName(name);
@@ -100,7 +106,10 @@ export function describeMissing(state: MetadataState, name: string): string | nu
   return `${name} (offsets ${baseOffset} to ${baseOffset + count! - 1} of ${id.partition})`;
 }
 
-/** Returns the segment that a result of {@link describeMissing} names. For a manifest, that is its first segment. */
+/**
+ * Returns the segment that a result of {@link describeMissing} names. For a manifest, that is its
+ * first segment.
+ */
 export function missingSegmentOf(
   { partitions }: MetadataState,
   text: string,
@@ -144,7 +153,10 @@ export async function readRange(
   return (await readManifest(source, manifestObjectOf(folded, prefix))).segmentsOf(folded.range);
 }
 
-/** An encoded manifest. Rows are decoded on demand, because decoding all would use four times the memory. */
+/**
+ * An encoded manifest. Rows are decoded on demand, because decoding all would use four times the
+ * memory.
+ */
 export class Manifest {
   readonly lengthBytes: number;
   readonly #bytes: Uint8Array;
@@ -152,8 +164,8 @@ export class Manifest {
   readonly #rows: number;
 
   /**
-   * U4. Validates the content. A matching digest is not enough, because a restore reads the expected digest from the
-   * bucket too.
+   * U4. Validates the content. A matching digest is not enough, because a restore reads the
+   * expected digest from the bucket too.
    *
    * @throws {MalformedError}
    */
@@ -172,7 +184,10 @@ export class Manifest {
     }
   }
 
-  /** Returns the segments that remain in `range`. @throws {MalformedError} if the manifest does not match the range. */
+  /**
+   * Returns the segments that remain in `range`.
+   * @throws {MalformedError} if the manifest does not match the range.
+   */
   segmentsOf(range: FoldedRange): RangeSegments {
     const { baseOffset, count, manifest: { lastNumber, segmentCount }, number } = range;
     const last = this.#rows - 1;
@@ -181,8 +196,9 @@ export class Manifest {
       this.#u32(last, AT.number) === lastNumber && this.#u64(first, AT.baseOffset) === baseOffset &&
       this.#endOf(last) === baseOffset + count!;
     if (!matchesRange) throw invalid("range of segments");
-    // ⛔ M8. A restore shifts the range's seal times in metadata but cannot modify the manifest, so apply the same shift
-    // here. The shift is never negative: moving a future seal time back must not make the other segments older.
+    // ⛔ M8. A restore shifts the range's seal times in metadata but cannot modify the manifest, so
+    // apply the same shift here. The shift is never negative: moving a future seal time back must
+    // not make the other segments older.
     const shiftMs = Math.max(
       0,
       range.sealedMs - this.#u64(last, AT.sealedMs),

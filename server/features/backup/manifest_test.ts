@@ -5,7 +5,9 @@ import { encodeManifest, Manifest } from "./manifest.ts";
 const SHA256 = "0".repeat(64);
 const FUTURE_MS = 4e12;
 
-/** A range with one segment per given time, which is both its seal time and its largest timestamp. */
+/**
+ * A range with one segment per given time, which is both its seal time and its largest timestamp.
+ */
 function folded(timesMs: readonly number[]): { manifest: Manifest; range: FoldedRange } {
   const segments = timesMs.map((ms, at) =>
     offloadedSegment({

@@ -33,7 +33,10 @@ export class MetadataLog {
   readonly close: () => void;
   readonly #context: BackupContext;
   #snapshot: Snapshot | null = null;
-  /** Commands after the current snapshot, or after the one being encoded. `null` if some are missing. */
+  /**
+   * Commands after the current snapshot, or after the one being encoded. `null` if some are
+   * missing.
+   */
   #commands: { readonly list: IndexedCommand[]; bytes: number } | null = null;
 
   constructor(context: BackupContext) {
@@ -49,11 +52,15 @@ export class MetadataLog {
     });
   }
 
-  /** Returns the snapshot for a cycle that started at bucket time `startMs`. It is not newer than the current state. */
+  /**
+   * Returns the snapshot for a cycle that started at bucket time `startMs`. It is not newer than
+   * the current state.
+   */
   async begin(startMs: number): Promise<Snapshot> {
     const { clock, machine, cycleMsMax } = this.#context;
     const current = this.#snapshot;
-    // ⛔ Reuse only a recently used snapshot. The sweep deletes it with the last restore point that references it.
+    // ⛔ Reuse only a recently used snapshot. The sweep deletes it with the last restore point that
+    // references it.
     if (current && current.budgetBytes > 0 && startMs - current.usedMs <= cycleMsMax) {
       return current;
     }
@@ -70,7 +77,10 @@ export class MetadataLog {
     return snapshot;
   }
 
-  /** Returns the commands from the snapshot to the current state. @throws {UnavailableError} if some are missing. */
+  /**
+   * Returns the commands from the snapshot to the current state.
+   * @throws {UnavailableError} if some are missing.
+   */
   commandsSince(snapshot: Snapshot): IndexedCommand[] {
     if (snapshot !== this.#snapshot) {
       throw new UnavailableError("too many metadata changes during the backup cycle");

@@ -7,7 +7,10 @@ import type { BackupContext } from "./backup_calls.ts";
 import { MetadataLog } from "./metadata_log.ts";
 import { encodeSnapshotObject } from "./restore_point.ts";
 
-/** Snapshots 1,000 partitions. The last one gets a new segment at each of the given number of yields. */
+/**
+ * Snapshots 1,000 partitions. The last one gets a new segment at each of the given number of
+ * yields.
+ */
 async function pausesOfSnapshot(commands: number): Promise<number> {
   const machine = new MetadataMachine();
   const { state } = machine;

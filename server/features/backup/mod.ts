@@ -1,14 +1,17 @@
 /**
- * Backup and tiered storage in a bucket. Uses `server/metadata`, `server/replication` and the read cache in
- * `server/partitions`. A node loads this module only if it has a bucket.
+ * Backup and tiered storage in a bucket. Uses `server/metadata`, `server/replication` and the read
+ * cache in `server/partitions`. A node loads this module only if it has a bucket.
  *
- * - Formats: `names.ts` (object names), `data_object.ts` (records), `restore_point.ts` (restore points, snapshots).
- * - `backup.ts` runs on every node, and `planner.ts` on one. The planner surveys end offsets (`survey.ts`) and
- *   schedules uploads (`uploads.ts`, `uploader.ts`, `object_builder.ts`). `claims.ts` locks out clones of the cluster.
+ * - Formats: `names.ts` (object names), `data_object.ts` (records), `restore_point.ts` (restore
+ *   points, snapshots).
+ * - `backup.ts` runs on every node, and `planner.ts` on one. The planner surveys end offsets
+ *   (`survey.ts`) and schedules uploads (`uploads.ts`, `uploader.ts`, `object_builder.ts`).
+ *   `claims.ts` locks out clones of the cluster.
  * - `sweep.ts` collects garbage. `verifier.ts` and `inspection.ts` verify the latest restore point.
- * - `backup_records.ts` and `tail_chunks.ts` read records for a restore, or for a salvage (`backup_copy.ts`).
- * - Tiered storage: `tiers.ts` offloads segments, `bucket_reads.ts` reads them, and `folding.ts` moves their metadata
- *   into segment manifests (`manifest.ts`).
+ * - `backup_records.ts` and `tail_chunks.ts` read records for a restore, or for a salvage
+ *   (`backup_copy.ts`).
+ * - Tiered storage: `tiers.ts` offloads segments, `bucket_reads.ts` reads them, and `folding.ts`
+ *   moves their metadata into segment manifests (`manifest.ts`).
  *
  * @module
  */

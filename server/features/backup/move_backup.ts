@@ -1,6 +1,6 @@
 /**
- * Moves the backup to a new prefix in the bucket. An administrator uses this to resolve a conflict between two clusters
- * with the same id (`claims.ts`).
+ * Moves the backup to a new prefix in the bucket. An administrator uses this to resolve a conflict
+ * between two clusters with the same id (`claims.ts`).
  *
  * @module
  */
@@ -15,8 +15,9 @@ export interface MovedBackup {
 }
 
 /**
- * Resolves a conflict by starting a new prefix. Afterwards the backup planner closes the old prefix, so that no cluster
- * deletes from it, and copies the uploaded segments. This function waits for neither step.
+ * Resolves a conflict by starting a new prefix. Afterwards the backup planner closes the old
+ * prefix, so that no cluster deletes from it, and copies the uploaded segments. This function waits
+ * for neither step.
  *
  * @throws {RejectedError} if a concurrent request has moved the backup.
  * @throws {UnavailableError | OutcomeUnknownError} without a majority.

@@ -1,6 +1,7 @@
 /**
- * The names of a cluster's objects. All start with the backup _prefix_, which consists of the cluster id
- * and, if the backup has moved, a suffix. Numbers are zero-padded, so listings are in numeric order.
+ * The names of a cluster's objects. All start with the backup _prefix_, which consists of the
+ * cluster id and, if the backup has moved, a suffix. Numbers are zero-padded, so listings are in
+ * numeric order.
  *
  * | name under the prefix | object |
  * | ------------------ | ------ |
@@ -18,8 +19,8 @@
  * | `restore-points/2026-12-22/100107000-918273-918000-n2-6f3a91c0` | time, `indexBefore`, snapshot index, writer |
  * | `sweeps/2026-12-22/100107000` | empty; marks the last completed sweep |
  *
- * Internal topics are under `internal/`, without their `$`. ⛔ A name always has the same content: either the name is
- * derived from the content, or only one node epoch can generate it.
+ * Internal topics are under `internal/`, without their `$`. ⛔ A name always has the same content:
+ * either the name is derived from the content, or only one node epoch can generate it.
  *
  * @module
  */
@@ -64,7 +65,10 @@ export interface RestorePointName {
   readonly snapshotIndex: number;
   /** See {@link writerOf}. */
   readonly writer: string;
-  /** Whether all partitions responded. Otherwise the restore point is partial, and its name ends in `-partial`. */
+  /**
+   * Whether all partitions responded. Otherwise the restore point is partial, and its name ends in
+   * `-partial`.
+   */
   readonly isWhole: boolean;
 }
 
@@ -87,7 +91,10 @@ export function claimObjectName(prefix: string, claim: { number: number; token: 
   return `${prefix}/claims/${`${claim.number}`.padStart(12, "0")}-${claim.token}`;
 }
 
-/** Returns the name of the object that stops all clusters that use the prefix. It sorts after all claims. */
+/**
+ * Returns the name of the object that stops all clusters that use the prefix. It sorts after all
+ * claims.
+ */
 export function closedObjectName(prefix: string): string {
   return `${prefix}/claims/closed`;
 }
@@ -153,7 +160,10 @@ export function chunkObjectName(prefix: string, id: ChunkId): string {
   return `${prefix}/tail/pieces/${segmentPath(id)}-${id.from}-${id.to}`;
 }
 
-/** Returns the name of a tail object that many partitions share. `sequence` must be unique per writer. */
+/**
+ * Returns the name of a tail object that many partitions share. `sequence` must be unique per
+ * writer.
+ */
 export function sharedTailName(
   prefix: string,
   name: { kind: "minutes" | "days"; timeMs: number; writer: string; sequence: number },
@@ -162,8 +172,9 @@ export function sharedTailName(
 }
 
 /**
- * Returns the name of a copy of a shared tail object with only `count` chunks. The count determines the content. An
- * obsolete chunk stays obsolete, so of any two copies, one is a subset of the other.
+ * Returns the name of a copy of a shared tail object with only `count` chunks. The count determines
+ * the content. An obsolete chunk stays obsolete, so of any two copies, one is a subset of the
+ * other.
  */
 export function reducedTailName(name: string, count: number): string {
   return `${name.replace(/-r\d+$/, "")}-r${count}`;
@@ -203,7 +214,10 @@ export function sweepObjectName(prefix: string, timeMs: number): string {
   return `${prefix}/sweeps/${timePath(timeMs)}`;
 }
 
-/** Parses the time in the name of a restore point or sweep, in Unix milliseconds. Returns NaN if there is none. */
+/**
+ * Parses the time in the name of a restore point or sweep, in Unix milliseconds. Returns NaN if
+ * there is none.
+ */
 export function timeInName(name: string): number {
   const [, day, hours, minutes, seconds, ms] = TIME.exec(name) ?? [];
   return day === undefined ? NaN : Date.parse(`${day}T${hours}:${minutes}:${seconds}.${ms}Z`);

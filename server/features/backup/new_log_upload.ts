@@ -1,6 +1,7 @@
 /**
- * Uploads a compacted segment before it replaces the original segments (docs/internals/compaction.md, rule B2). The
- * planner is not involved, because the segment is not in metadata yet.
+ * Uploads a compacted segment before it replaces the original segments
+ * (docs/internals/compaction.md, rule B2). The planner is not involved, because the segment is not
+ * in metadata yet.
  *
  * @module
  */
@@ -24,11 +25,12 @@ export interface NewLogUpload {
 }
 
 /**
- * Uploads the segment's object. There is no overall timeout. After a failure, the next compaction run starts from
- * scratch, so with a timeout no upload to a slow bucket would ever complete.
+ * Uploads the segment's object. There is no overall timeout. After a failure, the next compaction
+ * run starts from scratch, so with a timeout no upload to a slow bucket would ever complete.
  *
  * @throws {UnavailableError} if no replica can upload it.
- * @throws {RejectedError | ObjectStoreError} if another cluster uses the prefix, or the claims cannot be listed.
+ * @throws {RejectedError | ObjectStoreError} if another cluster uses the prefix, or the claims
+ * cannot be listed.
  */
 export async function uploadNewLog(
   context: PrefixContext,
@@ -43,15 +45,16 @@ export async function uploadNewLog(
     ranges: [range],
     rateLimit: { key: "compaction", bytesPerSecond },
   };
-  // ⛔ This node may have the wrong bucket. The object would be marked as uploaded, but no restore would find it.
+  // ⛔ This node may have the wrong bucket. The object would be marked as uploaded, but no restore
+  // would find it.
   const other = unseenNodes().find(isLive);
   if (other !== undefined) {
     throw new UnavailableError(
       `node ${other} uses a different bucket: configure the same bucket on all nodes`,
     );
   }
-  // ⛔ Rule 12 (docs/internals/backup.md). No new claim is needed, because no restore point references the object before
-  // metadata has its SHA-256.
+  // ⛔ Rule 12 (docs/internals/backup.md). No new claim is needed, because no restore point
+  // references the object before metadata has its SHA-256.
   await new Claims(context).requirePrefixOwnership();
   let reason = "its replicas are unavailable";
   for (const node of replicas) {

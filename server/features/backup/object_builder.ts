@@ -1,6 +1,6 @@
 /**
- * Builds data objects from log records. The main thread only locates the records. This module reads, verifies and
- * encodes them, on the bucket worker thread if there is one.
+ * Builds data objects from log records. The main thread only locates the records. This module
+ * reads, verifies and encodes them, on the bucket worker thread if there is one.
  *
  * @module
  */
@@ -15,7 +15,10 @@ import { type Clock, getU32, type ObjectStore, sleep } from "../../../world/mod.
 import { DataObjectWriter, type SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 
-/** Identifies an object's content. `checksum` is the object's last four bytes, which cover all its records. */
+/**
+ * Identifies an object's content. `checksum` is the object's last four bytes, which cover all its
+ * records.
+ */
 export interface Fingerprint {
   lengthBytes: number;
   checksum: number;
@@ -24,8 +27,9 @@ export interface Fingerprint {
 }
 
 /**
- * The next step in building an object. `spreadMs` is the time over which the frame reads are spread, in milliseconds.
- * `chunkOf` ends a chunk of a tail object, and names the segment to which the chunk belongs.
+ * The next step in building an object. `spreadMs` is the time over which the frame reads are
+ * spread, in milliseconds. `chunkOf` ends a chunk of a tail object, and names the segment to which
+ * the chunk belongs.
  */
 export type BuildStep =
   | { frames: LocatedFrames; spreadMs?: number }
@@ -46,8 +50,8 @@ export interface ObjectPlan {
 export type ObjectTarget = { name: string; isCreateOnly: boolean } | null;
 
 /**
- * Builds and uploads an object. Throws the errors of `ObjectStore.put`. If a frame can't be read, it throws
- * `UnreadableFramesError` and creates no object.
+ * Builds and uploads an object. Throws the errors of `ObjectStore.put`. If a frame can't be read,
+ * it throws `UnreadableFramesError` and creates no object.
  */
 export type ObjectBuilder = (plan: ObjectPlan, target: ObjectTarget) => Promise<void>;
 
@@ -100,7 +104,10 @@ async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Ar
   yield end;
 }
 
-/** Spreads the reads over time. Reading a whole extent in one burst would occupy a CPU for many milliseconds. */
+/**
+ * Spreads the reads over time. Reading a whole extent in one burst would occupy a CPU for many
+ * milliseconds.
+ */
 async function* spreadReads(
   { frames, spreadMs = 0 }: Extract<BuildStep, { frames: unknown }>,
   deps: Reader & FrameReaderDeps,

@@ -32,13 +32,17 @@ export interface CheckSource extends ObjectSource {
 
 /** Options of {@link verifiedIndex}. */
 export interface CheckOptions {
-  /** Reads all blocks. ⛔ Rule 13. Set it for a suspect object, because tampering can preserve the stored checksum. */
+  /**
+   * Reads all blocks. ⛔ Rule 13. Set it for a suspect object, because tampering can preserve the
+   * stored checksum.
+   */
   readonly readsBlocks?: boolean;
 }
 
 /**
- * Verifies the object and returns its index. ⛔ The index describes only the intended content, so it must match the
- * object store's own checksum of the entire object. If the store has none, all blocks are read back.
+ * Verifies the object and returns its index. ⛔ The index describes only the intended content, so it
+ * must match the object store's own checksum of the entire object. If the store has none, all
+ * blocks are read back.
  *
  * @throws {ObjectStoreError | MalformedError} if the object is missing, archived or corrupt.
  */
@@ -57,7 +61,10 @@ export async function verifiedIndex(
   return index;
 }
 
-/** Whether an error means that the object is missing, archived or corrupt. Such errors are not retriable. */
+/**
+ * Whether an error means that the object is missing, archived or corrupt. Such errors are not
+ * retriable.
+ */
 export function isUnusable(error: unknown): boolean {
   return error instanceof MalformedError || isObjectStoreError(error, "missing") ||
     isObjectStoreError(error, "archived") || isObjectStoreError(error, "invalid");
@@ -71,7 +78,10 @@ export function unlessUnusable<T>(read: Promise<T>): Promise<T | null> {
   });
 }
 
-/** @throws {ObjectStoreError} unless the object exists in a storage class that is immediately readable. */
+/**
+ * @throws {ObjectStoreError} unless the object exists in a storage class that is immediately
+ * readable.
+ */
 export async function requireReadable({ store }: CheckSource, name: string): Promise<ObjectHead> {
   const head = await store.head(name);
   if (head === null) throw new ObjectStoreError("missing", `the object ${name} does not exist`);
@@ -79,7 +89,10 @@ export async function requireReadable({ store }: CheckSource, name: string): Pro
   return head;
 }
 
-/** Whether the object store's checksum matches the one computed from the header, the block checksums and the index. */
+/**
+ * Whether the object store's checksum matches the one computed from the header, the block checksums
+ * and the index.
+ */
 async function hasMatchingChecksum(
   { crc32c, store }: CheckSource,
   head: ObjectHead,

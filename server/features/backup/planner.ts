@@ -1,7 +1,7 @@
 /**
- * The backup planner. In each backup cycle it surveys the partitions' end offsets, schedules uploads of the new data,
- * and writes a restore point. Its state can be rebuilt from metadata and the latest restore point. Two concurrent
- * planners are safe.
+ * The backup planner. In each backup cycle it surveys the partitions' end offsets, schedules
+ * uploads of the new data, and writes a restore point. Its state can be rebuilt from metadata and
+ * the latest restore point. Two concurrent planners are safe.
  *
  * Rules 2, 3, M4, M5 and M7 are defined in docs/internals/backup.md. Rule B3 is defined in
  * docs/internals/compaction.md.
@@ -46,15 +46,26 @@ import type { Uploader } from "./uploader.ts";
 import { bytesOf, Upload, Uploads } from "./uploads.ts";
 import { Verifier } from "./verifier.ts";
 
-/** Initial backoff after a failed cycle, in milliseconds. It doubles up to a quarter of the cycle interval. */
+/**
+ * Initial backoff after a failed cycle, in milliseconds. It doubles up to a quarter of the cycle
+ * interval.
+ */
 const RETRY_MS_MIN = 100;
-/** Number of consecutive cycles with bucket errors after which another node should become the planner. */
+/**
+ * Number of consecutive cycles with bucket errors after which another node should become the
+ * planner.
+ */
 const UNREACHABLE_CYCLES = 3;
-/** Number of consecutive failed cycles after which a sweep frees space, in case the bucket is full. */
+/**
+ * Number of consecutive failed cycles after which a sweep frees space, in case the bucket is full.
+ */
 const FULL_CYCLES = 3;
 /** Maximum time for which nodes defer log deletions for a cycle, in cycle intervals. */
 const DEFERRED_DELETE_CYCLES = 5;
-/** Maximum number of names per list in the status, and of tail objects that a restore point references. */
+/**
+ * Maximum number of names per list in the status, and of tail objects that a restore point
+ * references.
+ */
 const SHOWN_MAX = 10;
 const TAILS_MAX = 1000;
 const WARNING_INTERVAL_MS = 30_000;
@@ -81,7 +92,10 @@ interface RestorePointSummary extends Pick<RestorePoint, "indexBefore" | "timeMs
   readonly partitions: ReadonlyMap<string, RestorePointPartition>;
 }
 
-/** Runs backup cycles from its construction until {@link stop}. Owns the sweeper, the verifier and the claims. */
+/**
+ * Runs backup cycles from its construction until {@link stop}. Owns the sweeper, the verifier and
+ * the claims.
+ */
 export class Planner {
   readonly #context: PrefixContext;
   readonly #deps: PlannerDeps;
@@ -96,24 +110,31 @@ export class Planner {
   #failingSinceMs: FailingSince = new Map();
   /** ⛔ Rule 3. End of the contiguous chunks in the bucket for each segment, by {@link keyOf}. */
   #covered: Map<string, LogEnd> = new Map();
-  /** The latest restore point. `undefined` until the bucket has been listed, and `null` if there is none. */
+  /**
+   * The latest restore point. `undefined` until the bucket has been listed, and `null` if there is
+   * none.
+   */
   #newest: RestorePointSummary | null | undefined;
   /** Local time before which all acknowledged messages are in the bucket. */
   #currentMs: number | null = null;
   /** Like `#currentMs`, but ignoring unresponsive partitions. */
   #plannedMs = -Infinity;
   /**
-   * `#currentMs` according to a previous planner's restore point. A lag above the threshold is reported only after one
-   * interval or a failed cycle, because an idle cluster has an old restore point but no backup lag.
+   * `#currentMs` according to a previous planner's restore point. A lag above the threshold is
+   * reported only after one interval or a failed cycle, because an idle cluster has an old restore
+   * point but no backup lag.
    */
   #inherited: { currentMs: number; reportFromMs: number } | null = null;
-  /** Raft index of the last command other than a claim. A claim alone does not require a new restore point. */
+  /**
+   * Raft index of the last command other than a claim. A claim alone does not require a new restore
+   * point.
+   */
   #changedIndex: number;
   #isIdle = true;
   #isRestorePointDue = false;
   /**
-   * Time of the last attempted restore point. A write that appeared to fail may still reach the bucket, so the next
-   * restore point must have a later time.
+   * Time of the last attempted restore point. A write that appeared to fail may still reach the
+   * bucket, so the next restore point must have a later time.
    */
   #triedMs = 0;
   #isStoring = false;
@@ -205,7 +226,8 @@ export class Planner {
     const backoff = new Backoff({ minMs: RETRY_MS_MIN, maxMs: everyMs / 4 });
     for (let failures = 0; !signal.aborted;) {
       const cycleStartMs = clock.nowMs();
-      // Sealed segments are uploaded between cycles, or concurrently if a cycle exceeds its interval.
+      // Sealed segments are uploaded between cycles, or concurrently if a cycle exceeds its
+      // interval.
       const timer = clock.after(everyMs, () => this.#storeSegments());
       const cancel = () => timer.cancel();
       signal.addEventListener("abort", cancel);
@@ -287,7 +309,10 @@ export class Planner {
     }
   }
 
-  /** Initializes the planner from the latest restore point. Using an older one would only cause duplicate uploads. */
+  /**
+   * Initializes the planner from the latest restore point. Using an older one would only cause
+   * duplicate uploads.
+   */
   async #takeOver(): Promise<void> {
     const { clock, everyMs, prefix, metadata, cycleMsMax, store } = this.#context;
     let listed: ListedRestorePoint | undefined;
@@ -303,7 +328,8 @@ export class Planner {
       this.#newest = null;
       return;
     }
-    // A claim precedes every restore point. Without one, the restore point's origin cannot be established.
+    // A claim precedes every restore point. Without one, the restore point's origin cannot be
+    // established.
     if (!isClaimed) throw await reportConflict(this.#context, `${listed!.name} has no claim`);
     for (const name of restorePoint.tails) {
       this.#verifier.inspector.unlisted.add(`${prefix}/${name}`);
@@ -320,7 +346,8 @@ export class Planner {
         if (segment.count !== null && !mayReuseOffsets(segment)) {
           isAhead ||= segment.length! < end.position;
         } else isAhead ||= segment.count === null && segment.number < second.segment;
-        // Skip old segments. The segment object may have been lost after the sweep deleted the segment's chunks.
+        // Skip old segments. The segment object may have been lost after the sweep deleted the
+        // segment's chunks.
         const isRecent = segment.count === null || clock.wallMs() - segment.sealedMs < cycleMsMax;
         if (segment.stored === null && isRecent) {
           this.#covered.set(keyOf(name, segment.number), end);
@@ -346,8 +373,9 @@ export class Planner {
   }
 
   /**
-   * Returns the bucket's time. ⛔ Falls back to cluster time if the bucket is far ahead of both that and the latest
-   * restore point. One bad value would otherwise expire all restore points, and date all later ones in the future.
+   * Returns the bucket's time. ⛔ Falls back to cluster time if the bucket is far ahead of both that
+   * and the latest restore point. One bad value would otherwise expire all restore points, and date
+   * all later ones in the future.
    */
   async #bucketMs(): Promise<number> {
     const { clock, logger, store } = this.#context;
@@ -365,7 +393,10 @@ export class Planner {
     return Math.floor(clock.wallMs());
   }
 
-  /** Refreshes metadata. Without a quorum no leader can respond, so that time does not count as unresponsiveness. */
+  /**
+   * Refreshes metadata. Without a quorum no leader can respond, so that time does not count as
+   * unresponsiveness.
+   */
   async #refreshMetadata(): Promise<void> {
     await this.#context.metadata.refresh().catch((error) => {
       this.#unresponsiveSinceMs.clear();
@@ -400,8 +431,8 @@ export class Planner {
   }
 
   /**
-   * Makes all nodes defer log deletions for `ms`. Compaction or retention can remove a segment within a second, so a
-   * busy `$offsets` topic alone would otherwise fail every cycle.
+   * Makes all nodes defer log deletions for `ms`. Compaction or retention can remove a segment
+   * within a second, so a busy `$offsets` topic alone would otherwise fail every cycle.
    */
   async #deferDeletes(ms: number): Promise<void> {
     const { call, isLive, metadata } = this.#context;
@@ -436,7 +467,8 @@ export class Planner {
   ): Promise<void> {
     const { clock, prefix, store, writer } = this.#context;
     const { uploader } = this.#deps;
-    // ⛔ M7. Use only the bucket's clock. If it has a resolution of one second, assume the end of that second.
+    // ⛔ M7. Use only the bucket's clock. If it has a resolution of one second, assume the end of
+    // that second.
     const reportedMs = await this.#bucketMs();
     const latestMs = reportedMs % 1000 === 0 ? reportedMs + 999 : reportedMs;
     const timeMs = Math.max(latestMs, (this.#newest?.timeMs ?? 0) + 1, this.#triedMs + 1);
@@ -491,12 +523,18 @@ export class Planner {
     });
   }
 
-  /** Whether the cycle has timed out. ⛔ M5. A planner paused for days could otherwise reference deleted segments. */
+  /**
+   * Whether the cycle has timed out. ⛔ M5. A planner paused for days could otherwise reference
+   * deleted segments.
+   */
   async #hasTimedOut({ startMs }: { startMs: number }): Promise<boolean> {
     return await this.#bucketMs() - startMs > this.#context.cycleMsMax;
   }
 
-  /** Uploads the missing data up to the second pass, and returns the partition entries of the restore point. */
+  /**
+   * Uploads the missing data up to the second pass, and returns the partition entries of the
+   * restore point.
+   */
   async #upload(surveyed: readonly Surveyed[], timeMs: number): Promise<RestorePointPartition[]> {
     const { clock, everyMs, sealedUploadsMax, sharedBytes, silentMs } = this.#context;
     const uploadsMax = surveyed.length + sealedUploadsMax;
@@ -524,8 +562,8 @@ export class Planner {
     this.#backlogBytes = count > uploadsMax ? bytes : 0;
     if (count > uploadsMax) throw new UnavailableError(`${count} segments are awaiting upload`);
     this.#running = planned.flatMap(({ uploads }) => uploads);
-    // An up-to-date backup does not wait for a large topic that was newly included. The first cycle, and the first one
-    // after an outage, wait for all uploads.
+    // An up-to-date backup does not wait for a large topic that was newly included. The first
+    // cycle, and the first one after an outage, wait for all uploads.
     const waitMs = Math.max(everyMs, silentMs);
     const timeoutMs = clock.nowMs() - this.#plannedMs < DEFERRED_DELETE_CYCLES * waitMs
       ? waitMs
@@ -546,7 +584,10 @@ export class Planner {
     return partitions;
   }
 
-  /** Returns a partition's uploads, or `null` if the bucket is ahead of it. Adds the usable chunks to `covered`. */
+  /**
+   * Returns a partition's uploads, or `null` if the bucket is ahead of it. Adds the usable chunks
+   * to `covered`.
+   */
   #plan(partition: Surveyed, covered: Map<string, LogEnd>): Upload[] | null {
     const { info, segments } = partition;
     const uploads: Upload[] = [];
@@ -561,7 +602,8 @@ export class Planner {
       const bytes = to.bytes - from.bytes;
       if (to.position < from.position && segment.count === null) return null;
       if (to.position <= from.position) continue;
-      // The segment object is needed eventually. Upload it now if a chunk would duplicate most of it.
+      // The segment object is needed eventually. Upload it now if a chunk would duplicate most of
+      // it.
       const isObject = segment.generation > 0 || (segment.count !== null &&
         bytes >= Math.max(this.#context.pieceBytes, segment.bytes! / 2));
       const chunk = isObject ? null : { from: from.position, to: to.position, bytes };
@@ -570,7 +612,10 @@ export class Planner {
     return uploads;
   }
 
-  /** Records a partition's upload results. Returns its restore point entry, or the reason why the cycle fails. */
+  /**
+   * Records a partition's upload results. Returns its restore point entry, or the reason why the
+   * cycle fails.
+   */
   #recordResults(
     partition: Surveyed,
     uploads: readonly Upload[],
@@ -587,8 +632,8 @@ export class Planner {
       if (isDone) {
         if (!isObject) this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
       } else if (now?.topicEpoch === topicEpoch && segment.number < now.segments[0]!.number) {
-        // The segment was deleted before its upload. Omit it. Otherwise a topic with a retention of a few seconds would
-        // fail almost every cycle.
+        // The segment was deleted before its upload. Omit it. Otherwise a topic with a retention of
+        // a few seconds would fail almost every cycle.
         [firstSegment, failed] = [segment.number + 1, undefined];
       } else if (this.#uploads.isLost(upload)) this.#verifier.inspector.lost.add(segment);
       else failed ??= upload;
@@ -600,8 +645,8 @@ export class Planner {
       if (now?.topicEpoch !== topicEpoch) return problem;
       failingSinceMs.set(name, this.#failingSinceMs.get(name) ?? clock.nowMs());
       const isDue = failed.isPostponed || clock.nowMs() - failingSinceMs.get(name)! >= silentMs;
-      // ⛔ B3. Compaction of the offsets topic does not wait for uploads. A restore point that ends in one of its sealed
-      // segments could therefore lack keys.
+      // ⛔ B3. Compaction of the offsets topic does not wait for uploads. A restore point that ends
+      // in one of its sealed segments could therefore lack keys.
       const losesKeys = name === INTERNAL_OFFSETS_TOPIC && failed.segment.count !== null &&
         partition.info.compaction.generation > 0;
       if (!isDue || losesKeys) return problem;
@@ -636,12 +681,18 @@ export class Planner {
   }
 }
 
-/** The key is unique, because a partition name never reuses a segment number, even after its topic is deleted. */
+/**
+ * The key is unique, because a partition name never reuses a segment number, even after its topic
+ * is deleted.
+ */
 function keyOf(partition: string, segment: number): string {
   return `${segment} ${partition}`;
 }
 
-/** Returns the segment's end in the restore point. ⛔ Rule 2: survey results and seals cover only committed records. */
+/**
+ * Returns the segment's end in the restore point. ⛔ Rule 2: survey results and seals cover only
+ * committed records.
+ */
 function endIn({ second }: Surveyed, segment: SegmentInfo): LogEnd {
   return segment.number === second.segment ? second : endOf(segment);
 }

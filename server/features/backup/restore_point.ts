@@ -1,7 +1,8 @@
 /**
- * The format of restore points and metadata snapshots. A restore point records each partition's end offset and the
- * metadata at one time. It references a snapshot, and contains the commands since then. Both objects start with a
- * format byte and end with a SHA-256 of their content. The hash is not keyed, so it does not prevent forgery.
+ * The format of restore points and metadata snapshots. A restore point records each partition's end
+ * offset and the metadata at one time. It references a snapshot, and contains the commands since
+ * then. Both objects start with a format byte and end with a SHA-256 of their content. The hash is
+ * not keyed, so it does not prevent forgery.
  *
  * | bytes | field of a restore point |
  * | ----- | ------------------------ |
@@ -47,7 +48,10 @@ import { validateMetadataState, validateRestorePoint } from "./restore_point_che
 import type { IndexedCommand, RestorePoint, SurveyedEnd } from "./restore_point_types.ts";
 import { parseRestorePointName, type RestorePointName, snapshotObjectName } from "./names.ts";
 
-/** Size limit for a restore point, in bytes. It contains up to 16 MiB of commands, plus partition and tail names. */
+/**
+ * Size limit for a restore point, in bytes. It contains up to 16 MiB of commands, plus partition
+ * and tail names.
+ */
 const RESTORE_POINT_BYTES_MAX = 96 * 1024 * 1024;
 /** Limits list lengths, because a decoded item uses far more memory than its encoding. */
 const LIST_LIMITS = { countMax: 1_000_000 } as const;
@@ -121,7 +125,10 @@ export interface ListedRestorePoint extends RestorePointName {
   readonly name: string;
 }
 
-/** Lists a prefix's restore points, oldest first. `day` restricts them to one date, such as `2026-12-22`. */
+/**
+ * Lists a prefix's restore points, oldest first. `day` restricts them to one date, such as
+ * `2026-12-22`.
+ */
 export async function listRestorePoints(
   store: Pick<ObjectStore, "list">,
   prefix: string,
@@ -142,8 +149,8 @@ export function encodeSnapshotObject(snapshot: Uint8Array): Uint8Array {
 }
 
 /**
- * Reads the metadata as it was before the backup cycle's first pass. Yields to the event loop if given a clock.
- * The commands after `indexBefore` advance the result to the end of the second pass.
+ * Reads the metadata as it was before the backup cycle's first pass. Yields to the event loop if
+ * given a clock. The commands after `indexBefore` advance the result to the end of the second pass.
  *
  * @throws {ObjectStoreError | MalformedError}
  */
@@ -170,7 +177,10 @@ export function checksumIn(object: Uint8Array): string {
   return object.subarray(-SHA256_BYTES).toHex();
 }
 
-/** Reads a restore point or snapshot, and returns its verified checksum. @throws {ObjectStoreError | MalformedError} */
+/**
+ * Reads a restore point or snapshot, and returns its verified checksum.
+ * @throws {ObjectStoreError | MalformedError}
+ */
 export async function readChecksum(source: ObjectSource, name: string): Promise<string> {
   return checksumIn(await readVerified(source, { name, bytesMax: GET_BYTES_MAX }));
 }

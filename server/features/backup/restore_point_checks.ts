@@ -1,7 +1,7 @@
 /**
- * Validates the content of a restore point and its metadata. U4. A valid digest proves only integrity, because anyone
- * with write access to the bucket can compute one. Downstream code asserts the invariants of these values, and a failed
- * assertion stops the node.
+ * Validates the content of a restore point and its metadata. U4. A valid digest proves only
+ * integrity, because anyone with write access to the bucket can compute one. Downstream code
+ * asserts the invariants of these values, and a failed assertion stops the node.
  *
  * Rule U4 is defined in docs/internals/bucket-layout.md.
  *

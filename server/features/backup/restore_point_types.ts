@@ -1,10 +1,14 @@
 /**
- * The contents of a restore point. `restore_point.ts` encodes them, and `restore_point_checks.ts` validates them.
+ * The contents of a restore point. `restore_point.ts` encodes them, and `restore_point_checks.ts`
+ * validates them.
  *
  * @module
  */
 
-/** A partition's high watermark, at an append boundary. The position and the offset are segment-relative. */
+/**
+ * A partition's high watermark, at an append boundary. The position and the offset are
+ * segment-relative.
+ */
 export interface SurveyedEnd {
   readonly segment: number;
   readonly position: number;
@@ -27,29 +31,46 @@ export interface RestorePointPartition {
   readonly second: SurveyedEnd;
   /** Payload bytes in the segment of `second`, up to that position. */
   readonly bytes: number;
-  /** Segments below this number were deleted before their upload and are omitted. 0 if there are none. */
+  /**
+   * Segments below this number were deleted before their upload and are omitted. 0 if there are
+   * none.
+   */
   readonly firstSegment: number;
-  /** Whether the survey or the upload failed. The partition then ends with its uploaded data, possibly at a seal. */
+  /**
+   * Whether the survey or the upload failed. The partition then ends with its uploaded data,
+   * possibly at a seal.
+   */
   readonly isUnresponsive: boolean;
 }
 
 /**
- * A restore point. ⛔ When it is written, the bucket contains each partition's segments as of `indexBefore`, in their
- * generation at that time, and generation 0 of later segments up to `second`. Each is a segment object or a set of
- * chunks. The exceptions are segments that were corrupt on all nodes, and empty ones that were dropped when sealed.
+ * A restore point. ⛔ When it is written, the bucket contains each partition's segments as of
+ * `indexBefore`, in their generation at that time, and generation 0 of later segments up to
+ * `second`. Each is a segment object or a set of chunks. The exceptions are segments that were
+ * corrupt on all nodes, and empty ones that were dropped when sealed.
  */
 export interface RestorePoint {
-  /** Bucket time after the survey, in Unix milliseconds. The restore point contains no later data. */
+  /**
+   * Bucket time after the survey, in Unix milliseconds. The restore point contains no later data.
+   */
   readonly timeMs: number;
-  /** Bucket time before the survey. The restore point contains everything acknowledged before it. */
+  /**
+   * Bucket time before the survey. The restore point contains everything acknowledged before it.
+   */
   readonly startMs: number;
-  /** Raft indexes of the snapshot, of metadata before the first pass, and of metadata after the second pass. */
+  /**
+   * Raft indexes of the snapshot, of metadata before the first pass, and of metadata after the
+   * second pass.
+   */
   readonly snapshotIndex: number;
   readonly indexBefore: number;
   readonly indexAfter: number;
   /** All commands after the snapshot, up to `indexAfter`. */
   readonly commands: IndexedCommand[];
-  /** Tail objects written since the previous restore point, without the prefix. Listings may not show them yet. */
+  /**
+   * Tail objects written since the previous restore point, without the prefix. Listings may not
+   * show them yet.
+   */
   readonly tails: string[];
   /** The partitions as of `indexAfter`, excluding topics that are not backed up. */
   readonly partitions: RestorePointPartition[];

@@ -1,11 +1,15 @@
 /**
- * Wraps the object store for the sweep and the verification. These scans may list millions of objects over hours.
+ * Wraps the object store for the sweep and the verification. These scans may list millions of
+ * objects over hours.
  *
- * - **Rate limit.** At full speed, garbage from listing pages would add hundreds of MiB to the node's memory.
- * - **Retry budget.** A failed scan restarts. Without retries, a scan of 25,000 requests rarely finishes at an error
- *   rate of 1 in 10,000. Successful reads earn retries, so a short scan or an unreachable bucket still fails fast.
+ * - **Rate limit.** At full speed, garbage from listing pages would add hundreds of MiB to the
+ *   node's memory.
+ * - **Retry budget.** A failed scan restarts. Without retries, a scan of 25,000 requests rarely
+ *   finishes at an error rate of 1 in 10,000. Successful reads earn retries, so a short scan or an
+ *   unreachable bucket still fails fast.
  *
- * ⛔ Rule 12. Only reads are retried, because each delete needs a conflict check immediately before it is sent.
+ * ⛔ Rule 12. Only reads are retried, because each delete needs a conflict check immediately before
+ * it is sent.
  *
  * Rule 12 is defined in docs/internals/backup.md.
  *
@@ -59,7 +63,8 @@ export class ScanStore {
         return result;
       },
       list: async (prefix, options) => {
-        // Wait before the request. A page held during the delay would be promoted to the old generation.
+        // Wait before the request. A page held during the delay would be promoted to the old
+        // generation.
         const delayMs = this.#nextPageMs - clock.nowMs();
         if (delayMs >= DELAY_MS_MIN) await sleep(clock, delayMs, signal);
         const startMs = clock.nowMs();

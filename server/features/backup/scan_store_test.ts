@@ -5,7 +5,10 @@ import { ScanStore } from "./scan_store.ts";
 
 const OBJECT = { name: "a", lengthBytes: 1, modifiedMs: 0, isArchived: false };
 
-/** A scan of a store that returns full pages. `fails` selects the failing requests by their 1-based number. */
+/**
+ * A scan of a store that returns full pages. `fails` selects the failing requests by their 1-based
+ * number.
+ */
 function scanOf(fails: (request: number) => boolean) {
   const clock = new SimClock();
   const calls = { count: 0 };

@@ -1,5 +1,6 @@
 /**
- * Lists segment objects range by range, so that the names of all folded segments are never in memory together.
+ * Lists segment objects range by range, so that the names of all folded segments are never in
+ * memory together.
  *
  * @module
  */
@@ -23,7 +24,10 @@ export interface ListSource {
 
 type Partition = Pick<PartitionInfo, "topicEpoch" | "name" | "segments">;
 
-/** Returns the objects of segments `from` to `last`, by name. The result may include other generations. */
+/**
+ * Returns the objects of segments `from` to `last`, by name. The result may include other
+ * generations.
+ */
 export async function listEntries(
   { prefix, store }: ListSource,
   { from, last, partition }: {
@@ -45,8 +49,9 @@ export async function listEntries(
 }
 
 /**
- * Visits the objects of all unfolded segments of these partitions, and possibly other objects of their topics. Topics
- * without folded ranges share one listing. The others need at least one request per partition.
+ * Visits the objects of all unfolded segments of these partitions, and possibly other objects of
+ * their topics. Topics without folded ranges share one listing. The others need at least one
+ * request per partition.
  */
 export async function listUnfolded(
   source: ListSource,

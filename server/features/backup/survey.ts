@@ -1,7 +1,7 @@
 /**
- * Captures each partition's high watermark for one backup cycle, and tracks the segments that the restore point will
- * reference. This *survey* has two passes. The first pass queries all partitions. The second pass queries the offsets
- * topic, and then the other partitions.
+ * Captures each partition's high watermark for one backup cycle, and tracks the segments that the
+ * restore point will reference. This *survey* has two passes. The first pass queries all
+ * partitions. The second pass queries the offsets topic, and then the other partitions.
  *
  * Rules M1, M2 and M6 are defined in docs/internals/backup.md.
  *
@@ -24,8 +24,8 @@ import type { BackupContext, LogEnd } from "./backup_calls.ts";
 /** Number of partitions per RPC. Each side then spends about a millisecond on it. */
 const QUERY_BATCH_SIZE = 1024;
 /**
- * Time that each query of the second pass waits for a leader, in milliseconds. It is short, because input that
- * consumers process during the wait is processed again after a restore.
+ * Time that each query of the second pass waits for a leader, in milliseconds. It is short, because
+ * input that consumers process during the wait is processed again after a restore.
  */
 const LATER_STEP_MS = 1000;
 /** Backoff before a leader is queried again. */
@@ -43,11 +43,15 @@ export interface PartitionEnd extends LogEnd {
 export interface Surveyed {
   readonly info: PartitionInfo;
   /**
-   * ⛔ M6. The segments that were not yet uploaded when the first pass began, plus those created since. The last one is
-   * open. Unlike the list in metadata, this one is not modified by compaction or retention.
+   * ⛔ M6. The segments that were not yet uploaded when the first pass began, plus those created
+   * since. The last one is open. Unlike the list in metadata, this one is not modified by
+   * compaction or retention.
    */
   readonly segments: SegmentInfo[];
-  /** The result of the first pass. Initially the start of the open segment, after any imported segments. */
+  /**
+   * The result of the first pass. Initially the start of the open segment, after any imported
+   * segments.
+   */
   first: PartitionEnd;
   second: PartitionEnd;
   isUnresponsive: boolean;
@@ -56,7 +60,10 @@ export interface Surveyed {
 /** Local time at which each partition started failing. */
 export type FailingSince = Map<string, number>;
 
-/** Runs one offset survey. ⛔ Create it after refreshing metadata in the same cycle, and {@link close} it afterwards. */
+/**
+ * Runs one offset survey. ⛔ Create it after refreshing metadata in the same cycle, and
+ * {@link close} it afterwards.
+ */
 export class Survey {
   readonly partitions: Map<string, Surveyed> = new Map();
   readonly indexBefore: number;
@@ -90,11 +97,13 @@ export class Survey {
   }
 
   /**
-   * Runs the second pass. ⛔ M1. It must query the offsets topic before the topics that consumers write to. Otherwise:
+   * Runs the second pass. ⛔ M1. It must query the offsets topic before the topics that consumers
+   * write to. Otherwise:
    *
    * 1. The topic `invoices` is queried.
    * 2. A consumer of `orders` writes an invoice, and commits the order's offset.
-   * 3. `$offsets` is queried. After a restore, the order counts as processed, but its invoice is missing.
+   * 3. `$offsets` is queried. After a restore, the order counts as processed, but its invoice is
+   *    missing.
    */
   async querySecondPass(): Promise<void> {
     await this.#refreshMetadata();
@@ -110,7 +119,10 @@ export class Survey {
     await this.#runPass(others, "second", LATER_STEP_MS);
   }
 
-  /** Returns the results for the partitions now in metadata. @throws {UnavailableError} if the cycle must restart. */
+  /**
+   * Returns the results for the partitions now in metadata.
+   * @throws {UnavailableError} if the cycle must restart.
+   */
   result(): Surveyed[] {
     if (this.#failure !== null) throw new UnavailableError(this.#failure);
     const result: Surveyed[] = [];
@@ -158,14 +170,17 @@ export class Survey {
   }
 
   /**
-   * ⛔ M2. Metadata must be refreshed before leaders are queried. Otherwise a deposed leader could report end offset 900
-   * after its successor has acknowledged offset 950.
+   * ⛔ M2. Metadata must be refreshed before leaders are queried. Otherwise a deposed leader could
+   * report end offset 900 after its successor has acknowledged offset 950.
    */
   #refreshMetadata(): Promise<void> {
     return this.#context.metadata.refresh();
   }
 
-  /** Queries the leaders. Each result includes everything acknowledged before the preceding metadata refresh. */
+  /**
+   * Queries the leaders. Each result includes everything acknowledged before the preceding metadata
+   * refresh.
+   */
   async #runPass(
     partitions: readonly Surveyed[],
     step: "first" | "second",
@@ -180,7 +195,8 @@ export class Survey {
       pending = pending.filter(({ open, partition }) => {
         const { name } = partition.info;
         const { number } = partition.segments.at(-1)!;
-        // If the segment has been sealed meanwhile, the start of the next segment is a valid result.
+        // If the segment has been sealed meanwhile, the start of the next segment is a valid
+        // result.
         const end = ends.get(open) ??
           (number > open.number ? { ...NO_END, segment: number } : null);
         if (end !== null) partition[step] = end;

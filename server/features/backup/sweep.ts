@@ -1,11 +1,13 @@
 /**
- * Daily garbage collection of the bucket. A sweep deletes the objects that no retained restore point needs, and
- * consolidates the tail chunks of open segments. It deletes before it writes, because the bucket may be full.
+ * Daily garbage collection of the bucket. A sweep deletes the objects that no retained restore
+ * point needs, and consolidates the tail chunks of open segments. It deletes before it writes,
+ * because the bucket may be full.
  *
- * ⛔ Records are deleted only if they are obsolete for all retained restore points, or are duplicated in a higher-level
- * object. The levels are minutes, then days and large chunks, then the segment object. Two concurrent sweeps therefore
- * cannot each rely on an object that the other deletes. A shared object is also replaced by its own reduced copy
- * (`tail_erasure.ts`). A listing that omits the newest objects only makes a sweep delete less.
+ * ⛔ Records are deleted only if they are obsolete for all retained restore points, or are
+ * duplicated in a higher-level object. The levels are minutes, then days and large chunks, then the
+ * segment object. Two concurrent sweeps therefore cannot each rely on an object that the other
+ * deletes. A shared object is also replaced by its own reduced copy (`tail_erasure.ts`). A listing
+ * that omits the newest objects only makes a sweep delete less.
  *
  * Rules 7, 8, 12, M5 and M6 are defined in docs/internals/backup.md. Rule F3 is defined in
  * docs/internals/tiered-storage.md.
@@ -95,7 +97,10 @@ export class Sweeper {
   readonly #deps: SweepDeps;
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
-  /** Pending deletes. Add to them only inside {@link #runConcurrently}, which flushes the last batch. */
+  /**
+   * Pending deletes. Add to them only inside {@link #runConcurrently}, which flushes the last
+   * batch.
+   */
   readonly #deletions: Deletions;
   /** Local times at which the next sweep and the next {@link maybeFreeSpace} are due. */
   #dueMs = -Infinity;
@@ -129,7 +134,10 @@ export class Sweeper {
     this.#dueMs = clock.nowMs() + delayMs;
   }
 
-  /** Deletes expired objects without writing, regardless of the sweep schedule. Call it when cycles keep failing. */
+  /**
+   * Deletes expired objects without writing, regardless of the sweep schedule. Call it when cycles
+   * keep failing.
+   */
   async maybeFreeSpace(): Promise<void> {
     const { clock, sweepEveryMs } = this.#context;
     if (this.#job.isRunning || clock.nowMs() < this.#freeingDueMs) return;
@@ -147,7 +155,10 @@ export class Sweeper {
     this.#lengths.clear();
   }
 
-  /** Sweeps if the bucket's marker shows that a sweep is due. Returns the next delay, or `null` to retry. */
+  /**
+   * Sweeps if the bucket's marker shows that a sweep is due. Returns the next delay, or `null` to
+   * retry.
+   */
   async #sweepIfDue(): Promise<number | null> {
     const { prefix, store, sweepEveryMs } = this.#context;
     const nowMs = await this.#deps.nowMs();
@@ -171,10 +182,14 @@ export class Sweeper {
     return sweepEveryMs;
   }
 
-  /** Whether the bucket allows deletes. The guard warns if not. @throws if the prefix belongs to another cluster. */
+  /**
+   * Whether the bucket allows deletes. The guard warns if not.
+   * @throws if the prefix belongs to another cluster.
+   */
   async #mayDelete(): Promise<boolean> {
     const { prefix, store } = this.#context;
-    // ⛔ Rule 12. An object that has expired for this cluster may be the only copy of another cluster's segment.
+    // ⛔ Rule 12. An object that has expired for this cluster may be the only copy of another
+    // cluster's segment.
     await this.#deps.claims.requirePrefixOwnership();
     return await store.delete(sweepObjectName(prefix, 0)).then(() => true, (error) => {
       if (isObjectStoreError(error, "denied")) return false;
@@ -182,7 +197,10 @@ export class Sweeper {
     });
   }
 
-  /** Deletes all expired objects except tail objects. Returns the result of {@link #expireRestorePoints}. */
+  /**
+   * Deletes all expired objects except tail objects. Returns the result of
+   * {@link #expireRestorePoints}.
+   */
   async #deleteExpired(nowMs: number): Promise<FoldedLogs | null> {
     const { oldestName } = this.#deps.claims;
     const oldest = await this.#expireRestorePoints(nowMs);
@@ -195,7 +213,10 @@ export class Sweeper {
     return oldest;
   }
 
-  /** Uploads the ranges of open segments that no consolidated chunk covers. This also replaces lost tail objects. */
+  /**
+   * Uploads the ranges of open segments that no consolidated chunk covers. This also replaces lost
+   * tail objects.
+   */
   async #consolidate(timeMs: number): Promise<boolean> {
     const { clock, metadata, sweepEveryMs } = this.#context;
     const coverage = await this.#listConsolidated();
@@ -218,17 +239,18 @@ export class Sweeper {
   }
 
   /**
-   * Whether the partition is busy and has sealed a segment since the last sweep. A segment object will then probably
-   * replace its chunks soon, so consolidating them would waste gigabytes. If it doesn't, the next sweep
-   * consolidates them.
+   * Whether the partition is busy and has sealed a segment since the last sweep. A segment object
+   * will then probably replace its chunks soon, so consolidating them would waste gigabytes. If it
+   * doesn't, the next sweep consolidates them.
    */
   #willSealSoon(
     { segments }: PartitionInfo,
     { bytes, timeMs }: { bytes: number; timeMs: number },
   ): boolean {
     const { keepMs, pieceBytes, sweepEveryMs } = this.#context;
-    // Skipping the consolidation retains the shared objects for another interval. With a short backup retention, some
-    // of their chunks would expire meanwhile, and each shared object would have to be rewritten.
+    // Skipping the consolidation retains the shared objects for another interval. With a short
+    // backup retention, some of their chunks would expire meanwhile, and each shared object would
+    // have to be rewritten.
     if (keepMs < 2 * sweepEveryMs || bytes < pieceBytes) return false;
     return Math.abs(timeMs - (segments.at(-2)?.sealedMs ?? -Infinity)) < sweepEveryMs;
   }
@@ -248,8 +270,8 @@ export class Sweeper {
   }
 
   /**
-   * Deletes expired restore points and their snapshots. Returns the oldest metadata of the retained ones, or `null` if
-   * a cycle in progress could have older metadata.
+   * Deletes expired restore points and their snapshots. Returns the oldest metadata of the retained
+   * ones, or `null` if a cycle in progress could have older metadata.
    */
   async #expireRestorePoints(nowMs: number): Promise<FoldedLogs | null> {
     const { prefix, keepMs, cycleMsMax, metadata, store } = this.#context;
@@ -257,8 +279,8 @@ export class Sweeper {
     await metadata.refresh();
     await this.#throwIfCancelled();
     const restorePoints = await listRestorePoints(store, prefix);
-    // ⛔ M5. Any cycle that can still write a restore point started after this limit. The last use of that cycle's
-    // snapshot was also after the limit.
+    // ⛔ M5. Any cycle that can still write a restore point started after this limit. The last use
+    // of that cycle's snapshot was also after the limit.
     const limitMs = nowMs - Math.max(keepMs, cycleMsMax) - cycleMsMax;
     // Retain the restore point that `--at` selects for the oldest retained time.
     const first = restorePoints.findLastIndex(({ timeMs }) => timeMs <= limitMs);
@@ -281,7 +303,8 @@ export class Sweeper {
     const snapshotIndex = retained.reduce((min, m) => Math.min(min, m.snapshotIndex), Infinity);
     const kept = snapshotObjectName(prefix, snapshotIndex);
     await this.#forEach("meta/", ({ name }) => name < kept ? this.#deletions.add(name) : undefined);
-    // ⛔ M5. Order by Raft index, not by time, because two planners may overlap. Skip unreadable restore points.
+    // ⛔ M5. Order by Raft index, not by time, because two planners may overlap. Skip unreadable
+    // restore points.
     for (const { name } of retained.toSorted((a, b) => a.indexBefore - b.indexBefore)) {
       const state = await unlessUnusable(
         readRestorePoint(this.#context, name).then((restorePoint) =>
@@ -289,13 +312,17 @@ export class Sweeper {
         ),
       );
       if (state !== null) return new FoldedLogs(this.#context, state);
-      // Do not go past this restore point. Only it proves that no cycle in progress has older metadata.
+      // Do not go past this restore point. Only it proves that no cycle in progress has older
+      // metadata.
       if (name === restorePoints[first]!.name) break;
     }
     return null;
   }
 
-  /** ⛔ Rule 7. Deletes only segments that are obsolete in the oldest metadata. Segments newer than it are kept. */
+  /**
+   * ⛔ Rule 7. Deletes only segments that are obsolete in the oldest metadata. Segments newer than
+   * it are kept.
+   */
   #deleteSegments(oldest: FoldedLogs): Promise<void> {
     return this.#forEach("segments/", async ({ name }) => {
       const id = parseSegmentObjectName(name);
@@ -329,7 +356,8 @@ export class Sweeper {
           continue;
         }
         if (this.#isOpen(chunk)) return;
-        // ⛔ After a recovery with data loss, older restore points may contain more of a segment than its object.
+        // ⛔ After a recovery with data loss, older restore points may contain more of a segment
+        // than its object.
         const sealedLength = oldest &&
           segmentWith(oldest.state, { ...chunk, generation: 0 })?.length;
         const neededLength = Math.min(chunk.position + chunk.count, sealedLength ?? Infinity);
@@ -339,13 +367,16 @@ export class Sweeper {
     });
   }
 
-  /** Removes obsolete chunks from the remaining shared objects. Returns whether all were removed. */
+  /**
+   * Removes obsolete chunks from the remaining shared objects. Returns whether all were removed.
+   */
   async #reduceTails(oldest: FoldedLogs): Promise<boolean> {
     let isDone = true;
     const unreadable: Error[] = [];
     // Reduce one object at a time, because the store buffers the entire copy in memory.
     const reductions = new SerialTasks();
-    // Continue past an unreadable object, so that the others are still erased. Fail at the end, so `check` reports it.
+    // Continue past an unreadable object, so that the others are still erased. Fail at the end, so
+    // `check` reports it.
     const onError = (error: unknown) => {
       if (error instanceof MalformedError || isObjectStoreError(error, "archived")) {
         unreadable.push(error as Error);
@@ -357,7 +388,8 @@ export class Sweeper {
       for (const chunk of chunks) areGone.push(await oldest.isGone(chunk));
       const kept = chunks.filter((_, at) => !areGone[at]);
       if (kept.length === chunks.length || kept.length === 0) return;
-      // A copy that retains an obsolete chunk could collide with the name of another copy. See `reducedTailName`.
+      // A copy that retains an obsolete chunk could collide with the name of another copy. See
+      // `reducedTailName`.
       if (areGone.includes(null)) {
         return onError(
           new MalformedError(`cannot erase chunks from ${name}: a segment manifest is unreadable`),
@@ -376,7 +408,10 @@ export class Sweeper {
     throw new ObjectStoreError("invalid", `${unreadable[0]!.message}${others}`, { advice });
   }
 
-  /** Returns the length of the chunk's segment object. ⛔ M6. Only generation 0 contains the chunk's records. */
+  /**
+   * Returns the length of the chunk's segment object. ⛔ M6. Only generation 0 contains the chunk's
+   * records.
+   */
   #lengthOf(chunk: Chunk): Promise<number> {
     const name = segmentObjectName(this.#context.prefix, { ...chunk, generation: 0 });
     if (this.#lengths.size >= LENGTHS_MAX) this.#lengths.clear();
@@ -401,12 +436,16 @@ export class Sweeper {
     return this.#runConcurrently(listObjects(store, `${prefix}/${path}`), visit);
   }
 
-  /** Visits items concurrently until the first failure. ⛔ It flushes all deletes, because later steps rely on them. */
+  /**
+   * Visits items concurrently until the first failure. ⛔ It flushes all deletes, because later
+   * steps rely on them.
+   */
   async #runConcurrently<T>(
     items: Iterable<T> | AsyncIterable<T>,
     visit: (item: T) => Promise<void> | void,
   ): Promise<void> {
-    // Flush after a failure too, so that a persistently failing object does not block the deletes before it.
+    // Flush after a failure too, so that a persistently failing object does not block the deletes
+    // before it.
     await forEachConcurrently(items, async (item) => {
       await this.#throwIfCancelled();
       await visit(item);
@@ -420,7 +459,10 @@ export class Sweeper {
   }
 }
 
-/** It doesn't compare with the current metadata, because a forged restore point could then stop the node. */
+/**
+ * It doesn't compare with the current metadata, because a forged restore point could then stop the
+ * node.
+ */
 function assertObsolete(oldest: MetadataState, id: SegmentId): void {
   const partition = oldest.partitions.get(id.partition);
   if (partition === undefined || foldedRangeOf(partition, id.segment) !== undefined) return;

@@ -1,6 +1,6 @@
 /**
- * An index of one segment's chunks in the tail objects. 10,000 busy partitions produce 14 million chunks per day, so
- * each chunk is stored as a row in a typed array.
+ * An index of one segment's chunks in the tail objects. 10,000 busy partitions produce 14 million
+ * chunks per day, so each chunk is stored as a row in a typed array.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import type { Block } from "./data_object.ts";
 /** Number of fields per row. */
 const ROW = 8;
 
-/** A range of segment positions in one tail object. `block` is `null` if the object contains only this range. */
+/**
+ * A range of segment positions in one tail object. `block` is `null` if the object contains only
+ * this range.
+ */
 export interface Span {
   /** The index of the object in write order. */
   readonly rank: number;
@@ -71,7 +74,10 @@ export class TailChunks {
       .sort((a, b) => this.fromOf(a) - this.fromOf(b));
   }
 
-  /** Returns a minimal sequence of rows that covers the range from `position` to `end`, or up to the first gap. */
+  /**
+   * Returns a minimal sequence of rows that covers the range from `position` to `end`, or up to the
+   * first gap.
+   */
   cover(
     { end, position }: { position: number; end: number },
     isUsable: (rank: number) => boolean,

@@ -1,5 +1,6 @@
 /**
- * The position ranges of segments that a set of tail objects contains. The sweep and the verification use it. Pure.
+ * The position ranges of segments that a set of tail objects contains. The sweep and the
+ * verification use it. Pure.
  *
  * @module
  */
@@ -8,7 +9,10 @@ import { bisect } from "../../../world/mod.ts";
 import { segmentSubject } from "../../common/mod.ts";
 import type { ChunkId } from "./names.ts";
 
-/** Positions of one segment. A partition name never reuses a segment number, so the topic epoch is not needed. */
+/**
+ * Positions of one segment. A partition name never reuses a segment number, so the topic epoch is
+ * not needed.
+ */
 type SegmentRange = Omit<ChunkId, "topicEpoch">;
 type Range = [from: number, to: number];
 

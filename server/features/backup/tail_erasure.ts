@@ -1,9 +1,10 @@
 /**
- * Removes deleted records from a shared tail object. Otherwise they would remain for as long as any other partition
- * needs its chunks in the object, which can be years for an idle partition.
+ * Removes deleted records from a shared tail object. Otherwise they would remain for as long as any
+ * other partition needs its chunks in the object, which can be years for an idle partition.
  *
- * The remaining chunks are copied to a new object of the same kind, and the original is then deleted. The copy is read
- * from the original, because the nodes may no longer have the records that an older restore point needs.
+ * The remaining chunks are copied to a new object of the same kind, and the original is then
+ * deleted. The copy is read from the original, because the nodes may no longer have the records
+ * that an older restore point needs.
  *
  * @module
  */
@@ -18,7 +19,10 @@ import {
 } from "./data_object.ts";
 import { reducedTailName } from "./names.ts";
 
-/** Maximum size of one read, in bytes, unless a single chunk is larger. It bounds the memory used by a copy. */
+/**
+ * Maximum size of one read, in bytes, unless a single chunk is larger. It bounds the memory used by
+ * a copy.
+ */
 const READ_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Dependencies of {@link reduceTail}. */
@@ -29,7 +33,8 @@ export interface TailErasureDeps extends ObjectSource {
 /**
  * Replaces a shared tail object with a copy that contains only some of its chunks.
  *
- * @param kept ⛔ All chunks that are not obsolete in the oldest restore point, in object order. Must not be empty.
+ * @param kept ⛔ All chunks that are not obsolete in the oldest restore point, in object order. Must
+ * not be empty.
  * @returns false if the bucket does not list the copy yet, in which case the original is kept.
  * @throws {ObjectStoreError | MalformedError} The original is kept.
  */
@@ -65,7 +70,8 @@ async function* bodyOf(
       writer.add(records);
       writer.endChunk(run[index]!);
     }
-    // Concatenate, because each yield is a message to the bucket worker and a run can have thousands of chunks.
+    // Concatenate, because each yield is a message to the bucket worker and a run can have
+    // thousands of chunks.
     yield concatBytes(blocks.map(({ bytes }) => bytes));
   }
   yield writer.end();

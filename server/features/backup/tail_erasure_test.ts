@@ -7,7 +7,10 @@ import { reduceTail } from "./tail_erasure.ts";
 
 const NAME = "id/tail/days/2026-12-22/100107000-n2-6f3a91c0-482";
 
-/** A bucket with one shared object. It has one record per partition, which contains the partition's name. */
+/**
+ * A bucket with one shared object. It has one record per partition, which contains the partition's
+ * name.
+ */
 async function bucketWith(partitions: readonly string[], { repeats = 1 } = {}) {
   const bucket = new SimBucket();
   const parts = { store: bucket.store(), crc32c };

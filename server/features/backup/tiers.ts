@@ -1,9 +1,10 @@
 /**
- * The background jobs of tiered storage. Each partition leader offloads the segments that exceed local retention, and
- * runs the passes of `folding.ts`. After a restore, the Raft leader copies the old cluster's objects to the new prefix.
- * Rehydration is part of repair (`cluster/repair`).
+ * The background jobs of tiered storage. Each partition leader offloads the segments that exceed
+ * local retention, and runs the passes of `folding.ts`. After a restore, the Raft leader copies the
+ * old cluster's objects to the new prefix. Rehydration is part of repair (`cluster/repair`).
  *
- * Rule 12 is defined in docs/internals/backup.md. Rule F6 is defined in docs/internals/tiered-storage.md.
+ * Rule 12 is defined in docs/internals/backup.md. Rule F6 is defined in
+ * docs/internals/tiered-storage.md.
  *
  * @module
  */
@@ -36,12 +37,21 @@ import { isUnusable, requireReadable, unlessUnusable, verifiedIndex } from "./ob
 
 /** Maximum number of segments that a job processes concurrently. */
 const CONCURRENCY_MAX = 4;
-/** Maximum number of times a failing segment's backoff doubles. Each attempt may read the entire segment. */
+/**
+ * Maximum number of times a failing segment's backoff doubles. Each attempt may read the entire
+ * segment.
+ */
 const BACKOFF_FAILURES_MAX = 8;
-/** ⛔ Maximum age of the object check before an offload, in milliseconds. It guards against process pauses. */
+/**
+ * ⛔ Maximum age of the object check before an offload, in milliseconds. It guards against process
+ * pauses.
+ */
 const CHECK_AGE_MS_MAX = 30_000;
 
-/** The command that marks a segment as not uploaded, so that the backup replaces its missing or unreadable object. */
+/**
+ * The command that marks a segment as not uploaded, so that the backup replaces its missing or
+ * unreadable object.
+ */
 const MARK_MISSING = { kind: "storeSegments", prefix: null } as const;
 
 /** A periodic job that finds due segments and processes them. */
@@ -55,11 +65,14 @@ interface Pass {
 export class Tiers {
   readonly #context: BackupContext;
   readonly #passes: readonly Pass[];
-  /** The prefix known to contain all objects. Only a restore or a move invalidates that, and both change the prefix. */
+  /**
+   * The prefix known to contain all objects. Only a restore or a move invalidates that, and both
+   * change the prefix.
+   */
   #completePrefix: string | null = null;
   /**
-   * Progress of each range being copied, by manifest name: the number of the first uncopied segment. There is no entry
-   * until the manifest copy has been attempted.
+   * Progress of each range being copied, by manifest name: the number of the first uncopied
+   * segment. There is no entry until the manifest copy has been attempted.
    */
   readonly #copiedBefore: Map<string, number> = new Map();
   /** The attempts that have compared their object with the replicas. Only assertions read it. */
@@ -141,7 +154,10 @@ export class Tiers {
     }, { concurrency: CONCURRENCY_MAX });
   }
 
-  /** Returns the uploaded segments that exceed local retention, in the partitions that this node leads. */
+  /**
+   * Returns the uploaded segments that exceed local retention, in the partitions that this node
+   * leads.
+   */
   async #findExpired(): Promise<Due[]> {
     const { clock, metadata, segments } = this.#context;
     const topics = metadata.state.topics.values().filter((topic) =>
@@ -163,7 +179,8 @@ export class Tiers {
   }
 
   /**
-   * Offloads a segment. ⛔ It verifies the object first, because `stored` may be months old. For example:
+   * Offloads a segment. ⛔ It verifies the object first, because `stored` may be months old. For
+   * example:
    * 1. The segment is uploaded in March.
    * 2. In April, an operator adds a lifecycle rule that expires objects after 30 days.
    * 3. In June, local retention expires, and the last replicas would be deleted.
@@ -197,10 +214,14 @@ export class Tiers {
     logger.log("debug", "offloaded a segment", { ...target });
   }
 
-  /** Throws unless all nodes share the bucket and own its prefix. Call it before an object becomes the only copy. */
+  /**
+   * Throws unless all nodes share the bucket and own its prefix. Call it before an object becomes
+   * the only copy.
+   */
   #requireOwnSharedPrefix(): void {
     const { metadata, sharingProblem } = this.#context;
-    // ⛔ Rule 12. During a conflict, the other cluster may delete objects until it finds the prefix closed.
+    // ⛔ Rule 12. During a conflict, the other cluster may delete objects until it finds the prefix
+    // closed.
     if (metadata.state.backup.conflict !== null) {
       throw new Error("the backup has stopped because another cluster uses its prefix");
     }
@@ -209,8 +230,8 @@ export class Tiers {
   }
 
   /**
-   * ⛔ Compares the object with two replicas if possible. One replica is not enough, because the object may have been
-   * uploaded from it and would then always match.
+   * ⛔ Compares the object with two replicas if possible. One replica is not enough, because the
+   * object may have been uploaded from it and would then always match.
    */
   async #verifyAgainstReplicas({ partition, segment }: Due, digest: Digest): Promise<void> {
     const { isLive, link, rankOf } = this.#context;
@@ -234,7 +255,10 @@ export class Tiers {
     return backupPrefixOf(this.#context.metadata.state, this.#context.clusterId);
   }
 
-  /** Returns the segments whose objects are under a previous prefix, after a restore or a move of the backup. */
+  /**
+   * Returns the segments whose objects are under a previous prefix, after a restore or a move of
+   * the backup.
+   */
   async #findInOtherPrefixes(): Promise<Due[]> {
     const { clock, isRaftLeader, metadata } = this.#context;
     if (this.#completePrefix === this.#prefix || !isRaftLeader()) return [];
@@ -252,7 +276,8 @@ export class Tiers {
       this.#completePrefix = own;
       this.#copiedBefore.clear();
     }
-    // Copy the manifests first. Segments take days, and a running old cluster deletes the manifests that it replaces.
+    // Copy the manifests first. Segments take days, and a running old cluster deletes the manifests
+    // that it replaces.
     const untried = found.filter(({ partition, segment: range }) =>
       isFolded(range) && !this.#copiedBefore.has(manifestObjectOf({ partition, range }, own).name)
     );
@@ -261,7 +286,10 @@ export class Tiers {
     return found.sort((a, b) => a.segment.replicas.length - b.segment.replicas.length);
   }
 
-  /** Copies an object to the current prefix. ⛔ The copy is verified, because the old prefix may then be deleted. */
+  /**
+   * Copies an object to the current prefix. ⛔ The copy is verified, because the old prefix may then
+   * be deleted.
+   */
   async #copy(due: Due, job: BackgroundJob): Promise<void> {
     const { isRaftLeader, metadata } = this.#context;
     const own = this.#prefix;
@@ -279,7 +307,10 @@ export class Tiers {
     await this.#propose({ kind: "storeSegments", prefix: own }, due);
   }
 
-  /** ⛔ F6. Metadata switches to the new prefix only after the manifest and all its segments have been copied. */
+  /**
+   * ⛔ F6. Metadata switches to the new prefix only after the manifest and all its segments have
+   * been copied.
+   */
   async #copyRange(
     { own, ...folded }: { partition: PartitionInfo; range: FoldedRange; own: string },
     job: BackgroundJob,
@@ -301,7 +332,8 @@ export class Tiers {
     for (const segment of segments) {
       if (this.#isStopped || !isRaftLeader()) return;
       if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;
-      // Continue after a lost object, so that the other objects are still copied before the old prefix is deleted.
+      // Continue after a lost object, so that the other objects are still copied before the old
+      // prefix is deleted.
       await this.#copySegment({ partition, segment }, own).catch((error) => {
         if (!isUnusable(error)) throw error;
         failures.push(error);
@@ -329,7 +361,8 @@ export class Tiers {
     const copy = store.copy(segmentObjectName(stored!, id), name);
     const isCopied = await unlessUnusable(copy.then(() => true));
     const { digest } = await verifiedIndex(this.#context, { name, sha256 }).catch(async (error) => {
-      // Otherwise a later upload would take this copy for the object of another cluster, and stop the backup.
+      // Otherwise a later upload would take this copy for the object of another cluster, and stop
+      // the backup.
       if (isCopied && error instanceof ReplacedObjectError) await store.delete(name);
       throw error;
     });
@@ -354,7 +387,10 @@ function subjectOf({ partition, segment }: Due): string {
   return segmentSubject({ partition: partition.name, segment: segment.number });
 }
 
-/** Whether to upload the object again. A replaced object needs an operator, as another cluster may have written it. */
+/**
+ * Whether to upload the object again. A replaced object needs an operator, as another cluster may
+ * have written it.
+ */
 function needsUpload(error: unknown): boolean {
   return isUnusable(error) && !(error instanceof ReplacedObjectError);
 }

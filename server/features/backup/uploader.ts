@@ -1,6 +1,6 @@
 /**
- * Uploads objects from this node's logs at the planner's request. It locates the records and enforces the rate limit.
- * `object_builder.ts` reads them.
+ * Uploads objects from this node's logs at the planner's request. It locates the records and
+ * enforces the rate limit. `object_builder.ts` reads them.
  *
  * @module
  */
@@ -39,7 +39,9 @@ import { type CheckOptions, isUnusable, verifiedIndex } from "./object_check.ts"
 
 /** Size of one read on the main thread, in bytes. Verifying and copying it takes about 0.1 ms. */
 const READ_BYTES = 256 * 1024;
-/** Maximum time by which reads may fall behind the rate limit and still catch up, in milliseconds. */
+/**
+ * Maximum time by which reads may fall behind the rate limit and still catch up, in milliseconds.
+ */
 const CATCH_UP_MS = 1000;
 
 /** Produces an object, and sets `fingerprint` after its last byte. It can be called repeatedly. */
@@ -48,7 +50,10 @@ type Write = (target: ObjectTarget, fingerprint: Fingerprint) => Promise<void>;
 /** One attempt at a job. */
 interface Attempt {
   readonly failures: UploadResult["failures"];
-  /** Whether the main thread reads all records through the log store, so that the store records any corruption. */
+  /**
+   * Whether the main thread reads all records through the log store, so that the store records any
+   * corruption.
+   */
   readonly usesLogStore: boolean;
 }
 
@@ -59,7 +64,10 @@ class UnreadableError extends Error {}
 export class Uploader {
   readonly #context: BackupContext;
   readonly #signal: AbortSignal;
-  /** Uploads in progress, by object name. A retry, or a request from a new planner, joins the existing upload. */
+  /**
+   * Uploads in progress, by object name. A retry, or a request from a new planner, joins the
+   * existing upload.
+   */
   readonly #running: Map<string, Promise<UploadResult>> = new Map();
   /** The rate limits, by key. */
   readonly #limits: Map<string, RateLimit> = new Map();
@@ -70,7 +78,10 @@ export class Uploader {
     this.#signal = signal;
   }
 
-  /** Uploads one object. @throws {ObjectStoreError | RejectedError} in which case nothing counts as uploaded. */
+  /**
+   * Uploads one object.
+   * @throws {ObjectStoreError | RejectedError} in which case nothing counts as uploaded.
+   */
   upload(job: UploadJob): Promise<UploadResult> {
     const name = this.#nameOf(job);
     const running = this.#running.get(name) ??
@@ -120,8 +131,9 @@ export class Uploader {
   }
 
   /**
-   * ⛔ A name always has the same content. If the object exists or the response is lost, the upload succeeds only if
-   * the content matches. `checksFirst` checks before writing, for object stores that ignore `isCreateOnly`.
+   * ⛔ A name always has the same content. If the object exists or the response is lost, the upload
+   * succeeds only if the content matches. `checksFirst` checks before writing, for object stores
+   * that ignore `isCreateOnly`.
    *
    * ⛔ Returns the fingerprint of the local data. A digest read from the bucket would prove nothing.
    */
@@ -153,8 +165,9 @@ export class Uploader {
   }
 
   /**
-   * Returns the fingerprint of an existing object, or `unusable` if it is archived or corrupt and must be overwritten.
-   * ⛔ Never delete such an object. A delayed delete request could arrive when the new object is the only copy.
+   * Returns the fingerprint of an existing object, or `unusable` if it is archived or corrupt and
+   * must be overwritten. ⛔ Never delete such an object. A delayed delete request could arrive when
+   * the new object is the only copy.
    */
   async #findExisting(
     name: string,
@@ -163,7 +176,8 @@ export class Uploader {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
       const found = { lengthBytes, checksum: getU32(bytes, 0) };
-      // Read all blocks. The trailer does not reveal corrupt blocks, and a repair uploads under the same name.
+      // Read all blocks. The trailer does not reveal corrupt blocks, and a repair uploads under the
+      // same name.
       if (parseTailName(name)?.kind === "pieces") {
         for (const chunk of await readTailIndex(this.#context, name)) {
           await readBlocks(this.#context, name, [chunk]);
@@ -216,7 +230,9 @@ export class Uploader {
     }
   }
 
-  /** Returns the next step of a range. Records that are still in the journal are read from memory. */
+  /**
+   * Returns the next step of a range. Records that are still in the journal are read from memory.
+   */
   async #stepAt(
     range: LogRange,
     position: number,

@@ -1,6 +1,7 @@
 /**
- * Schedules uploads for the planner. It assigns log ranges to nodes, groups small ranges into shared objects, and
- * retries on another replica after a failure. It also uploads each sealed segment and records that in metadata.
+ * Schedules uploads for the planner. It assigns log ranges to nodes, groups small ranges into
+ * shared objects, and retries on another replica after a failure. It also uploads each sealed
+ * segment and records that in metadata.
  *
  * Rule 12 is defined in docs/internals/backup.md.
  *
@@ -26,16 +27,26 @@ import {
 import type { Claims } from "./claims.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 
-/** Maximum number of concurrent uploads per node and purpose. Each is one request of some tens of milliseconds. */
+/**
+ * Maximum number of concurrent uploads per node and purpose. Each is one request of some tens of
+ * milliseconds.
+ */
 const JOBS_MAX = 4;
-/** Bytes that the object store buffers per upload. The uploads of one node and purpose buffer at most twice this. */
+/**
+ * Bytes that the object store buffers per upload. The uploads of one node and purpose buffer at
+ * most twice this.
+ */
 const BUFFER_BYTES = 16 * 1024 * 1024;
 /**
- * Size at which a chunk gets its own object in the daily consolidation, in bytes. This costs one request per day. A
- * shared `days` object is long-lived, and is copied whenever one of its chunks is deleted (`tail_erasure.ts`).
+ * Size at which a chunk gets its own object in the daily consolidation, in bytes. This costs one
+ * request per day. A shared `days` object is long-lived, and is copied whenever one of its chunks
+ * is deleted (`tail_erasure.ts`).
  */
 const DAY_CHUNK_BYTES = 1024 * 1024;
-/** Maximum number of ranges per shared object. Its job and its index are encoded in one event loop turn. */
+/**
+ * Maximum number of ranges per shared object. Its job and its index are encoded in one event loop
+ * turn.
+ */
 const SHARED_RANGES_MAX = 4096;
 /** Lower bound of the read rate limit. */
 const BYTES_PER_SECOND_MIN = 4_000_000;
@@ -43,14 +54,25 @@ const BYTES_PER_SECOND_MIN = 4_000_000;
 const SLOWEST_BYTES_PER_MS = 250;
 /** Number of cycles for which a node is tried last after a failure. */
 const AVOIDED_CYCLES = 5;
-/** Maximum number of segments per pass of {@link Uploads.storeSegments}, and per metadata command. */
+/**
+ * Maximum number of segments per pass of {@link Uploads.storeSegments}, and per metadata command.
+ */
 const PASS_SEGMENTS_MAX = 20_000;
 const COMMAND_SEGMENTS_MAX = 500;
-/** Maximum doublings of the backoff after rejected uploads: up to 15 cycles for a segment, and 7 for a pass. */
+/**
+ * Maximum doublings of the backoff after rejected uploads: up to 15 cycles for a segment, and 7 for
+ * a pass.
+ */
 const DOUBLINGS_MAX = { segment: 4, pass: 3 } as const;
-/** Grace period before failing uploads are reported: `cycles` backup cycles, but at least `msMin` milliseconds. */
+/**
+ * Grace period before failing uploads are reported: `cycles` backup cycles, but at least `msMin`
+ * milliseconds.
+ */
 const GRACE = { cycles: 3, msMin: 10_000 } as const;
-/** Time after which the job counts as stalled, in milliseconds. It exceeds the timeout for the largest segment. */
+/**
+ * Time after which the job counts as stalled, in milliseconds. It exceeds the timeout for the
+ * largest segment.
+ */
 const STALLED_AFTER_MS = 2 * 3_600_000;
 /** The rank of a segment whose last upload was rejected. */
 const RANK_REJECTED = 2;
@@ -74,7 +96,9 @@ export class Upload {
   /** The nodes tried so far. The value is true if the node's replica is corrupt. */
   readonly tried: Map<number, boolean> = new Map();
   reason = "no replica is available";
-  /** The error of the last failed request that included this range, or `null` if none has failed. */
+  /**
+   * The error of the last failed request that included this range, or `null` if none has failed.
+   */
   error: UploadError | null = null;
   /** Priority. Lower ranks are uploaded first. */
   rank = 0;
@@ -103,7 +127,10 @@ interface Purpose {
   readonly timeMs: number;
   /** Time over which the reads are spread, in milliseconds. */
   readonly spreadMs: number;
-  /** Time after which uploads that have not started are postponed, in milliseconds. Default: no limit. */
+  /**
+   * Time after which uploads that have not started are postponed, in milliseconds. Default: no
+   * limit.
+   */
   readonly timeoutMs?: number;
 }
 
@@ -151,13 +178,18 @@ export class Uploads {
       );
   }
 
-  /** Resolves when each upload has succeeded or been tried on all replicas. @throws the errors of `Claims.claim()`. */
+  /**
+   * Resolves when each upload has succeeded or been tried on all replicas.
+   * @throws the errors of `Claims.claim()`.
+   */
   async run(uploads: readonly Upload[], purpose: Purpose): Promise<void> {
-    // ⛔ Rule 12. Every upload and every restore point passes through here, even a restore point without uploads.
+    // ⛔ Rule 12. Every upload and every restore point passes through here, even a restore point
+    // without uploads.
     await this.#claims.claim();
     for (let todo = uploads, { spreadMs } = purpose; todo.length > 0; spreadMs /= 8) {
       const byNode = new Map<number, Upload[]>();
-      // ⛔ Skip nodes with a different bucket. Their objects would count as uploaded, but no restore would find them.
+      // ⛔ Skip nodes with a different bucket. Their objects would count as uploaded, but no restore
+      // would find them.
       const unseen = this.#context.unseenNodes();
       await this.#context.clock.scheduler.forEach(todo, (upload) => {
         const node = this.#replicaFor(upload.segment, [...upload.tried.keys(), ...unseen]);
@@ -174,7 +206,10 @@ export class Uploads {
     }
   }
 
-  /** Uploads the sealed segments that have no object, oldest first. Returns the object names of lost segments. */
+  /**
+   * Uploads the sealed segments that have no object, oldest first. Returns the object names of lost
+   * segments.
+   */
   async storeSegments(): Promise<string[]> {
     const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.pass };
     if (this.#job.isBackingOff("", backoff)) return this.#lostObjects;
@@ -211,7 +246,8 @@ export class Uploads {
     for (const { error, range } of rejected) this.#job.failed(error, segmentSubject(range));
     for (const upload of failed) {
       const { error, range, rank, reason } = upload;
-      // An upload that was not sent gets no backoff. If it was rejected earlier, it keeps that error.
+      // An upload that was not sent gets no backoff. If it was rejected earlier, it keeps that
+      // error.
       const isNewFailure = rank < RANK_REJECTED || this.isLost(upload);
       if (error === null && isNewFailure) this.#job.failed(reason, segmentSubject(range));
     }
@@ -219,8 +255,9 @@ export class Uploads {
   }
 
   /**
-   * Filters out the uploads in backoff, and ranks the rest. Rejected segments come last, preceded by the other
-   * segments of their topics. A node's pass stops at its first failure, so they would otherwise block newer segments.
+   * Filters out the uploads in backoff, and ranks the rest. Rejected segments come last, preceded
+   * by the other segments of their topics. A node's pass stops at its first failure, so they would
+   * otherwise block newer segments.
    */
   #selectDue(uploads: readonly Upload[]): Upload[] {
     const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.segment };
@@ -239,7 +276,10 @@ export class Uploads {
     );
   }
 
-  /** Chooses the replica to upload from. Within a rank, the leader is preferred: its page cache has the data. */
+  /**
+   * Chooses the replica to upload from. Within a rank, the leader is preferred: its page cache has
+   * the data.
+   */
   #replicaFor(segment: SegmentInfo, except: readonly number[]): number | undefined {
     const { clock, everyMs, isLive, rankOf } = this.#context;
     const sinceMs = clock.nowMs() - AVOIDED_CYCLES * everyMs;
@@ -249,7 +289,9 @@ export class Uploads {
       .sort((a, b) => rankOf(a) - rankOf(b) || costOfNode(a) - costOfNode(b))[0];
   }
 
-  /** Runs uploads on one node. Stops after the first failure of the node or of its bucket access. */
+  /**
+   * Runs uploads on one node. Stops after the first failure of the node or of its bucket access.
+   */
   async #runOnNode(node: number, uploads: Upload[], purpose: Purpose): Promise<void> {
     const bytesPerSecond = Math.max(
       BYTES_PER_SECOND_MIN,
@@ -289,8 +331,9 @@ export class Uploads {
   }
 
   /**
-   * Groups uploads into objects. Compacted topics share objects only with each other. Their segments are often replaced
-   * before they have an object, and their chunks then remain for as long as their restore points.
+   * Groups uploads into objects. Compacted topics share objects only with each other. Their
+   * segments are often replaced before they have an object, and their chunks then remain for as
+   * long as their restore points.
    */
   *#grouped(uploads: readonly Upload[], { kind }: Purpose): Generator<Upload[]> {
     const { sharedBytes } = this.#context;
@@ -352,7 +395,10 @@ export class Uploads {
     return sha256 !== null;
   }
 
-  /** Uploads a segment from one replica. `tiers.ts` compares the object with the replicas before offloading them. */
+  /**
+   * Uploads a segment from one replica. `tiers.ts` compares the object with the replicas before
+   * offloading them.
+   */
   async #store(node: number, upload: Upload, rateLimit: UploadJob["rateLimit"]): Promise<void> {
     const { clock, everyMs, metadata } = this.#context;
     const { range, segment } = upload;
@@ -386,7 +432,8 @@ export class Uploads {
     } catch (error) {
       this.#job.failed(error, RECORDING);
     }
-    // Clear them after a failure too. The command may still be applied, and the object may later be found missing.
+    // Clear them after a failure too. The command may still be applied, and the object may later be
+    // found missing.
     for (const { segment } of uploads) this.#uploaded.delete(segment);
   }
 

@@ -1,10 +1,12 @@
 /**
- * Verifies that the latest restore point is restorable, and repairs the bucket from local replicas if it is not.
+ * Verifies that the latest restore point is restorable, and repairs the bucket from local replicas
+ * if it is not.
  *
- * ⛔ Rule 13. A successful upload does not guarantee that the object still exists later. Each backup cycle therefore
- * checks the latest restore point and its snapshot, and a periodic verification inspects everything they reference
- * (`inspection.ts`). Corruption is recorded in metadata, so `check` fails on every node and after a restart. Only a
- * successful verification of a later restore point clears it.
+ * ⛔ Rule 13. A successful upload does not guarantee that the object still exists later. Each backup
+ * cycle therefore checks the latest restore point and its snapshot, and a periodic verification
+ * inspects everything they reference (`inspection.ts`). Corruption is recorded in metadata, so
+ * `check` fails on every node and after a restart. Only a successful verification of a later
+ * restore point clears it.
  *
  * Rule 13 is defined in docs/internals/backup.md.
  *
@@ -21,7 +23,10 @@ import type { Uploads } from "./uploads.ts";
 
 /** Minimum interval between verifications, in backup cycles. The maximum is the sweep interval. */
 const INTERVAL_CYCLES_MIN = 10;
-/** Budget per backup cycle. The interval grows with a verification's cost to keep the average below it. */
+/**
+ * Budget per backup cycle. The interval grows with a verification's cost to keep the average below
+ * it.
+ */
 const REQUESTS_PER_CYCLE = 25;
 const BYTES_PER_CYCLE = 1024 * 1024;
 /** Maximum number of consecutive repairs that are verified immediately. */
@@ -43,9 +48,15 @@ export interface VerifierDeps {
   readonly changedIndex: () => number;
 }
 
-/** Schedules one planner's verifications and repairs. The first verification follows its first restore point. */
+/**
+ * Schedules one planner's verifications and repairs. The first verification follows its first
+ * restore point.
+ */
 export class Verifier {
-  /** Local start time of the last verification that found no corruption, or `null` if there was none. */
+  /**
+   * Local start time of the last verification that found no corruption, or `null` if there was
+   * none.
+   */
   verifiedMs: number | null = null;
   readonly inspector: Inspector;
   readonly #context: PrefixContext;
@@ -53,9 +64,15 @@ export class Verifier {
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
   #point: VerificationTarget | null = null;
-  /** Minimum Raft index of a verifiable restore point. Earlier ones predate the last corruption or repair. */
+  /**
+   * Minimum Raft index of a verifiable restore point. Earlier ones predate the last corruption or
+   * repair.
+   */
   #indexMin = 0;
-  /** A successful verification that waits for a restore point with the metadata up to this Raft index. */
+  /**
+   * A successful verification that waits for a restore point with the metadata up to this Raft
+   * index.
+   */
   #pending: { startMs: number; index: number } | null = null;
   #repairs = 0;
   #dueMs = -Infinity;
@@ -81,8 +98,8 @@ export class Verifier {
   }
 
   /**
-   * ⛔ An inspection checks the segments of the current metadata. An earlier restore point may also need a segment that
-   * compaction or retention has removed since, and its object may be missing.
+   * ⛔ An inspection checks the segments of the current metadata. An earlier restore point may also
+   * need a segment that compaction or retention has removed since, and its object may be missing.
    */
   #maybeMarkVerified(): void {
     if (this.#pending === null || this.#point!.indexBefore < this.#pending.index) return;
@@ -90,7 +107,10 @@ export class Verifier {
     this.#pending = null;
   }
 
-  /** Runs the per-cycle check, which costs two requests. It detects a bucket that was emptied or rolled back. */
+  /**
+   * Runs the per-cycle check, which costs two requests. It detects a bucket that was emptied or
+   * rolled back.
+   */
   async checkNewest(): Promise<void> {
     const { recheckBucket, store } = this.#context;
     const objects = this.#point?.objects ?? [];
@@ -180,7 +200,10 @@ export class Verifier {
     await this.#context.metadata.propose(command);
   }
 
-  /** Uploads the gaps, and marks the affected segments as not uploaded so that the next cycle uploads them. */
+  /**
+   * Uploads the gaps, and marks the affected segments as not uploaded so that the next cycle
+   * uploads them.
+   */
   async #repair({ gaps, stored }: Findings): Promise<void> {
     const { everyMs, metadata } = this.#context;
     const { nowMs, uploads } = this.#deps;
@@ -203,7 +226,10 @@ export class Verifier {
   }
 }
 
-/** Describes the findings that can be repaired from local replicas. Returns `null` if there are none. */
+/**
+ * Describes the findings that can be repaired from local replicas. Returns `null` if there are
+ * none.
+ */
 function corruptionText(
   { gaps, objects, replaced, stored }: Findings,
   prefix: string,

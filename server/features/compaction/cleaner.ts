@@ -1,6 +1,7 @@
 /**
- * The log cleaner. Its first pass records the latest offset of each key, and its second pass produces the records of a
- * compacted segment. It does no I/O. A node runs it on a worker thread, and the simulation calls it directly.
+ * The log cleaner. Its first pass records the latest offset of each key, and its second pass
+ * produces the records of a compacted segment. It does no I/O. A node runs it on a worker thread,
+ * and the simulation calls it directly.
  *
  * @module
  */
@@ -25,7 +26,10 @@ import { filterBatch, type FilteredBatch, plainBatch } from "../../records/filte
 import { KeyMap } from "./key_map.ts";
 import { assignBatch } from "../../records/mod.ts";
 
-/** Output size at which one `clean` call stops, in bytes. Recompression can make a batch larger than its input. */
+/**
+ * Output size at which one `clean` call stops, in bytes. Recompression can make a batch larger than
+ * its input.
+ */
 const CLEANED_BYTES_MAX = 512 * 1024;
 /** Target size of a merged batch, in bytes. A larger message gets its own batch. */
 const MERGED_BYTES_MAX = 16 * 1024;
@@ -67,7 +71,10 @@ export interface CleanResult {
   readonly keyless: number;
 }
 
-/** A {@link Cleaner} that may run on another thread. It may modify its input buffers, but does not retain them. */
+/**
+ * A {@link Cleaner} that may run on another thread. It may modify its input buffers, but does not
+ * retain them.
+ */
 export type CleanerThread =
   & {
     [Name in keyof Cleaner]: (
@@ -76,7 +83,10 @@ export type CleanerThread =
   }
   & { close?: () => void };
 
-/** Cleans one run at a time. ⛔ Pass only committed messages, because an aborted one would replace a key's value. */
+/**
+ * Cleans one run at a time. ⛔ Pass only committed messages, because an aborted one would replace a
+ * key's value.
+ */
 export class Cleaner {
   #keys = new KeyMap(0);
   #keyBytesMax = 0;
@@ -89,7 +99,10 @@ export class Cleaner {
     this.#firstTombstone = Infinity;
   }
 
-  /** The first pass. Call it in offset order. Batches are indexed whole, so the last may exceed the memory limit. */
+  /**
+   * The first pass. Call it in offset order. Batches are indexed whole, so the last may exceed the
+   * memory limit.
+   */
   index({ bytes, firstOffset }: StoredRecords): IndexResult {
     const records = new RecordReader(bytes);
     let endOffset = firstOffset;
@@ -124,8 +137,9 @@ export class Cleaner {
   }
 
   /**
-   * The second pass. Removes superseded messages, and tombstones below `purgeBefore`. A transaction marker is kept only
-   * at `lastOffset`, where no record follows it. For `joinsBatches`, see {@link mergeBatches}.
+   * The second pass. Removes superseded messages, and tombstones below `purgeBefore`. A transaction
+   * marker is kept only at `lastOffset`, where no record follows it. For `joinsBatches`, see
+   * {@link mergeBatches}.
    */
   clean(
     { bytes, end, firstOffset, joinsBatches, lastOffset, purgeBefore }: StoredRecords & {
@@ -145,7 +159,8 @@ export class Cleaner {
     let finalMarker: Uint8Array | null = null;
     const stays = (reader: BatchReader) => {
       if (!reader.hasKey) {
-        // Keep messages without a key. They predate compaction, and a configuration change must not delete them all.
+        // Keep messages without a key. They predate compaction, and a configuration change must not
+        // delete them all.
         keyless++;
         return true;
       }
@@ -167,8 +182,9 @@ export class Cleaner {
       if (kept === null) continue;
       addGap(out, { gap, timestampMs });
       timestampMs = Math.max(timestampMs, maxTimestampOf(kept.bytes));
-      // Reads assign the offset again. A salvage needs the stored one to place a batch of a corrupt frame.
-      // ⛔ MR4. An epoch below -1 is a mirror's, which needs it to detect a truncation of its source.
+      // Reads assign the offset again. A salvage needs the stored one to place a batch of a corrupt
+      // frame. ⛔ MR4. An epoch below -1 is a mirror's, which needs it to detect a truncation of its
+      // source.
       const { leaderEpoch } = decodeBatchHeader(kept.bytes);
       assignBatch(kept.bytes, {
         baseOffset: offset + kept.start,
@@ -198,8 +214,9 @@ export class Cleaner {
 }
 
 /**
- * Merges the messages into a few uncompressed batches. In the offsets topic, usually one message per batch survives,
- * and its batch header and gap record would be larger than the message. `timestampMs` is the largest earlier timestamp.
+ * Merges the messages into a few uncompressed batches. In the offsets topic, usually one message
+ * per batch survives, and its batch header and gap record would be larger than the message.
+ * `timestampMs` is the largest earlier timestamp.
  */
 function mergeBatches(
   { bytes }: RecordBatch,

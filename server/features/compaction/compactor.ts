@@ -1,6 +1,6 @@
 /**
- * Schedules compaction for the partitions that this node leads: dirtiest first, one at a time, at a limited rate. It
- * also reports why partitions are blocked.
+ * Schedules compaction for the partitions that this node leads: dirtiest first, one at a time, at a
+ * limited rate. It also reports why partitions are blocked.
  *
  * @module
  */
@@ -26,7 +26,9 @@ import { statePlanOf } from "./state_plan.ts";
 
 /** Size of one read, in bytes. Processing it blocks the main thread. */
 const READ_BYTES = 128 * 1024;
-/** Minimum bytes charged to the rate limit per read, because small segments also have a fixed cost. */
+/**
+ * Minimum bytes charged to the rate limit per read, because small segments also have a fixed cost.
+ */
 const CHARGED_BYTES_MIN = 16 * 1024;
 /** Interval at which a throttled run rereads the rate limit, in milliseconds. */
 const RATE_CHECK_MS = 1000;
@@ -46,7 +48,10 @@ export interface CompactorDeps extends CompactionContext {
   /** The name of the compactor's background job. */
   jobName: string;
   startCleaner: () => CleanerThread;
-  /** Whether this node is salvaging a segment of the partition. A partition has one rewrite at a time. */
+  /**
+   * Whether this node is salvaging a segment of the partition. A partition has one rewrite at a
+   * time.
+   */
   isSalvaging: (partition: string) => boolean;
   /** Returns the names of the partitions that this compactor is responsible for. */
   partitions: () => Iterable<string>;
@@ -56,11 +61,17 @@ export interface CompactorDeps extends CompactionContext {
 export interface CompactionReport {
   /** A sample of the partitions whose compaction is blocked. */
   waiting: { partition: string; reason: string }[];
-  /** A sample of the partitions that have messages without a key. Compaction never removes those messages. */
+  /**
+   * A sample of the partitions that have messages without a key. Compaction never removes those
+   * messages.
+   */
   keyless: { partition: string; messages: number }[];
 }
 
-/** Runs compactions. The offsets topic has its own instance, because runs for other topics can take hours. */
+/**
+ * Runs compactions. The offsets topic has its own instance, because runs for other topics can take
+ * hours.
+ */
 export class Compactor {
   readonly #deps: CompactorDeps;
   readonly #stop = new AbortController();
@@ -134,7 +145,10 @@ export class Compactor {
     if (partition !== undefined && isCompacted(partition.topic)) this.#checkIn(CHECK_DELAY_MS);
   }
 
-  /** Called when a log of the partition was deleted or replaced. It may have caused the last run's failure. */
+  /**
+   * Called when a log of the partition was deleted or replaced. It may have caused the last run's
+   * failure.
+   */
   logRemoved(name: string): void {
     this.#job.forget(name);
   }
@@ -197,7 +211,10 @@ export class Compactor {
     if (!this.#isWorking && clock.nowMs() - this.#lastRunMs > IDLE_MS) this.#closeCleaner();
   }
 
-  /** Returns `null` if this node is not the leader, or the topic is not compacted and has no obsolete queue state. */
+  /**
+   * Returns `null` if this node is not the leader, or the topic is not compacted and has no
+   * obsolete queue state.
+   */
   #planOf(name: string): Plan | null {
     const { clock, queues, routes } = this.#deps;
     const partition = routes.partitionNow(name);
@@ -234,8 +251,9 @@ export class Compactor {
   }
 
   /**
-   * Whether another live node is compacting the partition. A single-partition topic changes leaders with each segment.
-   * If every new leader restarted the run, a busy topic would never be compacted.
+   * Whether another live node is compacting the partition. A single-partition topic changes leaders
+   * with each segment. If every new leader restarted the run, a busy topic would never be
+   * compacted.
    */
   #isRunOnOtherNode({ compaction: { rewrite } }: PartitionInfo): boolean {
     const { liveness, metadata, nodeId } = this.#deps;
@@ -324,7 +342,10 @@ export class Compactor {
     return records.firstOffset > offset ? gapOf(offset, records.firstOffset) : records;
   }
 
-  /** Waits for the rate limit, which may change meanwhile. Returns the time at which the read was due. */
+  /**
+   * Waits for the rate limit, which may change meanwhile. Returns the time at which the read was
+   * due.
+   */
   async #throttle(): Promise<number> {
     while (true) {
       const { bytesPerSecond, clock } = this.#deps;

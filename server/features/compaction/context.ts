@@ -42,11 +42,14 @@ export interface CompactionContext extends CompactionNeeds {
   readonly queues: CompactionQueues;
 }
 
-/** The queue operations that compaction needs, because queue state is stored in the segments that it rewrites. */
+/**
+ * The queue operations that compaction needs, because queue state is stored in the segments that it
+ * rewrites.
+ */
 export interface CompactionQueues {
   /**
-   * Copies the queue snapshot to the open segment, together with the delay lists (the indexes of delayed messages) in
-   * the segments up to `lastSegment`. Resolves on commit.
+   * Copies the queue snapshot to the open segment, together with the delay lists (the indexes of
+   * delayed messages) in the segments up to `lastSegment`. Resolves on commit.
    */
   carryLists(partition: string, lastSegment: number): Promise<void>;
   /** See `StatePlanView.liveBytes`. */

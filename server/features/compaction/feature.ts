@@ -38,8 +38,8 @@ export function compactionFeature(
       return settings.get("compactionBytesPerSecond");
     },
   });
-  // Neither a setting nor a bucket outage may block compaction of the offsets topic. The topic would grow, and each new
-  // coordinator would take longer to load it.
+  // Neither a setting nor a bucket outage may block compaction of the offsets topic. The topic
+  // would grow, and each new coordinator would take longer to load it.
   const offsets = new Compactor({
     ...deps,
     jobName: "offset-compaction",
@@ -53,7 +53,8 @@ export function compactionFeature(
     metrics: Compactor.metricsOf([topics, offsets]),
     start() {
       topics.start();
-      // This compactor starts only when the offsets topic exists, so an idle node has no timer for it.
+      // This compactor starts only when the offsets topic exists, so an idle node has no timer for
+      // it.
       offsets.partitionChanged(INTERNAL_OFFSETS_TOPIC);
     },
     metadataChanged(change) {

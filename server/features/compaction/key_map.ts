@@ -1,8 +1,9 @@
 /**
- * Maps each key to its latest offset. The hash table uses typed arrays, so its size is known exactly, and millions
- * of keys add no garbage collection load.
+ * Maps each key to its latest offset. The hash table uses typed arrays, so its size is known
+ * exactly, and millions of keys add no garbage collection load.
  *
- * ⛔ Keys are compared byte for byte. If only hashes were compared, a collision would delete a message.
+ * ⛔ Keys are compared byte for byte. If only hashes were compared, a collision would delete a
+ * message.
  *
  * | bytes | entry field |
  * | ----- | ----------- |

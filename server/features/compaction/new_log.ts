@@ -16,14 +16,24 @@ import {
 } from "../../replication/mod.ts";
 import type { CompactionNeeds } from "./context.ts";
 
-/** Number of bytes after which new data is replicated, so that replication follows the run's rate limit. */
+/**
+ * Number of bytes after which new data is replicated, so that replication follows the run's rate
+ * limit.
+ */
 const REPLICATION_STEP_BYTES = 2 * 1024 * 1024;
-/** Minimum free disk space for compaction, in bytes. The remaining space is reserved for appends. */
+/**
+ * Minimum free disk space for compaction, in bytes. The remaining space is reserved for appends.
+ */
 const FREE_SPACE_BYTES_MIN = 256 * 1024 * 1024;
-/** Minimum for the offsets topic. Its compacted segments are small, and without compaction it would fill the disk. */
+/**
+ * Minimum for the offsets topic. Its compacted segments are small, and without compaction it would
+ * fill the disk.
+ */
 const INTERNAL_FREE_SPACE_BYTES_MIN = 8 * 1024 * 1024;
 
-/** @throws {UnavailableError} if the local disk has too little free space to compact the partition. */
+/**
+ * @throws {UnavailableError} if the local disk has too little free space to compact the partition.
+ */
 export async function mustHaveCapacity(
   { measure, nodeId }: CompactionNeeds,
   partition: string,
@@ -36,7 +46,10 @@ export async function mustHaveCapacity(
   );
 }
 
-/** Returns the other replicas for a compacted segment. @throws {UnavailableError} if too few are available. */
+/**
+ * Returns the other replicas for a compacted segment.
+ * @throws {UnavailableError} if too few are available.
+ */
 export function otherReplicasFor(context: CompactionNeeds, partition: PartitionInfo): number[] {
   const { liveness, metadata, nodeId, placer } = context;
   const available = liveness.availableNodes();
@@ -54,7 +67,10 @@ export function otherReplicasFor(context: CompactionNeeds, partition: PartitionI
   );
 }
 
-/** The log of a compacted or salvaged segment. Create it only after metadata has assigned it its generation. */
+/**
+ * The log of a compacted or salvaged segment. Create it only after metadata has assigned it its
+ * generation.
+ */
 export class NewLog {
   readonly #context: CompactionNeeds;
   readonly #target: SegmentTarget;
@@ -72,8 +88,8 @@ export class NewLog {
     target: SegmentTarget,
     options: { durability: FsyncPolicy | null; others: readonly number[]; copiesNeeded: number },
   ) {
-    // ⛔ A salvage and a compaction on one node can send equal `beginRewrite` commands. Metadata takes the second one
-    // for a retry, so both get the generation.
+    // ⛔ A salvage and a compaction on one node can send equal `beginRewrite` commands. Metadata
+    // takes the second one for a retry, so both get the generation.
     if (context.store.get(logNameOf(target)) !== undefined) {
       throw new UnavailableError(
         `another rewrite of segment ${target.segment} of ${target.partition} is in progress`,
@@ -104,7 +120,10 @@ export class NewLog {
     if (this.#uncopiedBytes >= REPLICATION_STEP_BYTES) await this.#copy();
   }
 
-  /** ⛔ Returns the nodes whose copy is complete, synced and equal to the local one. @throws if there are too few. */
+  /**
+   * ⛔ Returns the nodes whose copy is complete, synced and equal to the local one.
+   * @throws if there are too few.
+   */
   async finish(): Promise<number[]> {
     const { link, nodeId } = this.#context;
     await this.#copy();
@@ -134,7 +153,10 @@ export class NewLog {
     return this.#callOthers((node) => link.complete(node, this.#target, source));
   }
 
-  /** Calls each other replica, and drops those that fail. Repair restores the replication factor later. */
+  /**
+   * Calls each other replica, and drops those that fail. Repair restores the replication factor
+   * later.
+   */
   async #callOthers(query: (node: number) => Promise<void>): Promise<void> {
     const succeeded = await Promise.all(
       this.#others.map((node) =>

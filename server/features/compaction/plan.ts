@@ -19,7 +19,10 @@ import {
 
 /** Maximum number of segments merged into one. The metadata command lists each of them. */
 const MERGED_MAX = 1000;
-/** Maximum number of offsets in a merged or imported segment. Gap records for that many offsets use 64 KiB. */
+/**
+ * Maximum number of offsets in a merged or imported segment. Gap records for that many offsets use
+ * 64 KiB.
+ */
 export const LOG_OFFSETS_MAX: number = 2 ** 31;
 
 /** The partition leader's state that is not in metadata. */
@@ -28,9 +31,15 @@ export interface PlanView {
   readonly wallMs: number;
   /** The offset up to which `read_committed` consumers can read. */
   readonly lastStableOffset: number;
-  /** The offset after the last committed record. It exceeds `lastStableOffset` while a transaction is open. */
+  /**
+   * The offset after the last committed record. It exceeds `lastStableOffset` while a transaction
+   * is open.
+   */
   readonly highWatermark: number;
-  /** Normal maximum delay before a sealed segment is uploaded, in milliseconds. Set only if the topic is backed up. */
+  /**
+   * Normal maximum delay before a sealed segment is uploaded, in milliseconds. Set only if the
+   * topic is backed up.
+   */
   readonly uploadDelayMs?: number | undefined;
 }
 
@@ -42,7 +51,10 @@ export interface Plan {
   readonly cleanBefore: number;
   /** Tombstones below this offset are removed. */
   readonly purgeBefore: number;
-  /** The last offset that consumers can read. Its record is kept, even a tombstone or a transaction marker. */
+  /**
+   * The last offset that consumers can read. Its record is kept, even a tombstone or a transaction
+   * marker.
+   */
   readonly lastOffset: number;
   /** Size of the sealed segments that have not been cleaned, in bytes. */
   readonly dirtyBytes: number;
@@ -59,7 +71,10 @@ export interface Plan {
     readonly groups: readonly (readonly SegmentInfo[])[];
     /** Queue state in the segments up to this number is copied to the open segment. */
     readonly lastSegment: number;
-    /** Whether to seal the open segment afterwards, so that metadata drops the segments that contained only state. */
+    /**
+     * Whether to seal the open segment afterwards, so that metadata drops the segments that
+     * contained only state.
+     */
     readonly mustSeal: boolean;
   };
 }
@@ -91,14 +106,16 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const oldBefore = lastOld === undefined ? 0 : endOf(lastOld);
   const readBefore = readableEndOf(partition, view, oldBefore);
   const unstored = firstUnstoredOf(partition, view);
-  // The last readable offset must not become a gap. A consumer would stop before it and never reach the end.
+  // The last readable offset must not become a gap. A consumer would stop before it and never reach
+  // the end.
   const lastOffset = lastStableOffset - 1;
   const cleanableEnd = cleanableEndOf(partition, view, oldBefore);
   const cleanable = sealed.filter((segment) => endOf(segment) <= cleanableEnd);
   const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
   const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
   const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));
-  // A tombstone's age counts from the first run that cleaned past it, because older values existed until then.
+  // A tombstone's age counts from the first run that cleaned past it, because older values existed
+  // until then.
   const dates = compaction.tombstones.filter(({ before }) => before <= cleanBefore)
     .map(({ before, ms }) => ({ before: Math.min(before, lastOffset), ms }));
   const purgeBefore = dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))?.before ?? 0;
@@ -107,7 +124,8 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     endOf(segment) >
       (endOf(segment) <= cleanBefore ? compaction.cleanedBefore : compaction.readBefore);
   const isDue = (dirtyRatio > 0 && dirtyRatio >= dirtyRatioMin) || sealed.some(isOverdue) ||
-    // A run only for tombstones reads the whole partition, so wait twice as long to remove more of them at once.
+    // A run only for tombstones reads the whole partition, so wait twice as long to remove more of
+    // them at once.
     dates.some(({ before, ms }) =>
       before > compaction.purgedBefore && isOlder(ms, 2 * tombstoneMs)
     );
@@ -136,9 +154,11 @@ function firstUnstoredOf(
 /** Returns the exclusive end offset of the first pass, at most `endMax`. */
 function readableEndOf(partition: PartitionInfo, view: PlanView, endMax: number): number {
   const { lastStableOffset } = view;
-  // ⛔ Compact only below the last stable offset. Otherwise an aborted message could replace the key's last value.
+  // ⛔ Compact only below the last stable offset. Otherwise an aborted message could replace the
+  // key's last value.
   const stableBefore = Math.min(lastStableOffset, openSegmentOf(partition).baseOffset);
-  // ⛔ B1. Only uploaded messages supersede others. Otherwise a restore point that ends earlier would lose the key.
+  // ⛔ B1. Only uploaded messages supersede others. Otherwise a restore point that ends earlier
+  // would lose the key.
   const unstored = firstUnstoredOf(partition, view);
   const storedBefore = unstored?.baseOffset ?? Infinity;
   return Math.min(stableBefore, storedBefore, endMax);
@@ -149,8 +169,8 @@ export function cleanableEndOf(partition: PartitionInfo, view: PlanView, endMax:
   const { highWatermark, lastStableOffset } = view;
   const lastOffset = lastStableOffset - 1;
   const readBefore = readableEndOf(partition, view, endMax);
-  // If a transaction is open, the last readable offset may be an aborted record. Compaction would turn it into a gap,
-  // so exclude its segment.
+  // If a transaction is open, the last readable offset may be an aborted record. Compaction would
+  // turn it into a gap, so exclude its segment.
   return Math.min(readBefore, lastStableOffset < highWatermark ? lastOffset : lastStableOffset);
 }
 
@@ -162,8 +182,8 @@ export interface JoinedSegments {
 }
 
 /**
- * Whether the next segment may be merged in. The result is at most 1.5 times `segmentBytes`, unless an input segment
- * was already larger.
+ * Whether the next segment may be merged in. The result is at most 1.5 times `segmentBytes`, unless
+ * an input segment was already larger.
  */
 export function mayJoin(
   { bytes, segments }: JoinedSegments,
@@ -173,8 +193,8 @@ export function mayJoin(
   if (segments.length >= MERGED_MAX || isHole(next)) return false;
   if (endOf(next) - segments[0]!.baseOffset > LOG_OFFSETS_MAX) return false;
   if (bytes >= segmentBytes / 2 && bytes + next.bytes! > segmentBytes) return false;
-  // A merged segment has the seal time of its last input. If each run merged in newer segments, the old messages would
-  // never expire.
+  // A merged segment has the seal time of its last input. If each run merged in newer segments, the
+  // old messages would never expire.
   const { ms } = retentionOf(partition.topic);
   const periodOf = ({ sealedMs }: SegmentInfo) => ms === null ? 0 : Math.floor(2 * sealedMs / ms);
   return periodOf(segments[0]!) === periodOf(next);

@@ -1,7 +1,8 @@
 /**
  * The invariants of a compaction plan. Metadata can't check them when it replaces a segment.
  *
- * Rule B1 is defined in docs/internals/compaction.md. Rule QS3 is defined in docs/internals/queue-rules.md.
+ * Rule B1 is defined in docs/internals/compaction.md. Rule QS3 is defined in
+ * docs/internals/queue-rules.md.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import { assert } from "../../../world/mod.ts";
 import { isHole, type PartitionInfo, type SegmentInfo } from "../../metadata/mod.ts";
 import { endOf, type Plan } from "./plan.ts";
 
-/** Asserts that a run may execute the plan. Call it in the turn of the planning, because the partition changes. */
+/**
+ * Asserts that a run may execute the plan. Call it in the turn of the planning, because the
+ * partition changes.
+ */
 export function assertSafePlan(
   { cleanBefore, purgeBefore, readBefore, stateOnly }: Plan,
   { hasBackup, lastStableOffset, partition }: {

@@ -42,7 +42,8 @@ Deno.test("planOf() is triggered by the dirty ratio, the maximum lag, and expire
   assert.ok(!isDue({ "min.cleanable.dirty.ratio": "0" }, { cleanedBefore: 40 }));
   assert.ok(isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30 }));
   assert.ok(!isDue({ "max.compaction.lag.ms": "1001" }, { cleanedBefore: 30 }));
-  // Before an open transaction, the last segment is not rewritten, and its messages supersede others only once.
+  // Before an open transaction, the last segment is not rewritten, and its messages supersede
+  // others only once.
   assert.ok(isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30, readBefore: 30 }, 40));
   assert.ok(!isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30, readBefore: 40 }, 40));
   const clean = { cleanedBefore: 40, tombstones: [{ before: 40, ms: 4000 }] };

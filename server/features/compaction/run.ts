@@ -1,8 +1,10 @@
 /**
- * One compaction run for one partition. It indexes the keys of the dirty section, and then replaces the segments oldest
- * first. A run can stop at any point, because each swap leaves the partition consistent.
+ * One compaction run for one partition. It indexes the keys of the dirty section, and then replaces
+ * the segments oldest first. A run can stop at any point, because each swap leaves the partition
+ * consistent.
  *
- * Rule B2 is defined in docs/internals/compaction.md. Rule Q13 is defined in docs/internals/queue-rules.md.
+ * Rule B2 is defined in docs/internals/compaction.md. Rule Q13 is defined in
+ * docs/internals/queue-rules.md.
  *
  * @module
  */
@@ -36,8 +38,9 @@ export interface RunDeps {
   plan: Plan;
   cleaner: CleanerThread;
   /**
-   * Reads the next records of a sealed segment between two partition offsets, at the compaction rate limit. Anything
-   * other than a committed message is returned as a gap record. The bytes are valid until the next call.
+   * Reads the next records of a sealed segment between two partition offsets, at the compaction
+   * rate limit. Anything other than a committed message is returned as a gap record. The bytes are
+   * valid until the next call.
    */
   read: (range: { offset: number; end: number }) => Promise<StoredRecords>;
   /** Called after each swap, with the number of bytes reclaimed. */
@@ -50,7 +53,10 @@ export class CompactionRun {
   readonly #deps: RunDeps;
   readonly #partition: PartitionInfo;
   readonly #plan: Plan;
-  /** The sealed segments at planning time. Metadata rejects the swap of a segment that has changed since. */
+  /**
+   * The sealed segments at planning time. Metadata rejects the swap of a segment that has changed
+   * since.
+   */
   readonly #segments: readonly SegmentInfo[];
   readonly #cleanedBefore: number;
   /** The open segment at planning time. */
@@ -93,8 +99,8 @@ export class CompactionRun {
     const cleanedBefore = Math.min(cleanBefore, readBefore);
     const end = Math.max(cleanedBefore, purgeBefore);
     const left = this.#segments.filter((s) => s.baseOffset < end && endOf(s) <= cleanBefore);
-    // ⛔ Clean the segments sequentially, oldest first, without skipping any. Otherwise a value could outlive its
-    // tombstone, or an aborted message its marker.
+    // ⛔ Clean the segments sequentially, oldest first, without skipping any. Otherwise a value
+    // could outlive its tombstone, or an aborted message its marker.
     while (left.length > 0) left.splice(0, await this.#cleanFirst(left));
     await this.#context.metadata.propose({
       kind: "endCompaction",
@@ -110,7 +116,10 @@ export class CompactionRun {
     });
   }
 
-  /** Rewrites segments without their queue state. The key map is empty, so every committed message is kept. */
+  /**
+   * Rewrites segments without their queue state. The key map is empty, so every committed message
+   * is kept.
+   */
   async #removeState({ groups, mustSeal }: NonNullable<Plan["stateOnly"]>): Promise<void> {
     const generation = this.#generation;
     await this.#resetCleaner();
@@ -134,7 +143,10 @@ export class CompactionRun {
     return this.#context.segments.leaderSegment(this.#partition.name) ?? this.#firstOpen;
   }
 
-  /** ⛔ Q13. Moves the delay lists first. They are stored in control records, which compaction removes. */
+  /**
+   * ⛔ Q13. Moves the delay lists first. They are stored in control records, which compaction
+   * removes.
+   */
   async #carryLists(): Promise<void> {
     const { cleanBefore, stateOnly } = this.#plan;
     const last = stateOnly?.lastSegment ??
@@ -145,8 +157,8 @@ export class CompactionRun {
   }
 
   /**
-   * ⛔ Copies the producer and queue state first. It is stored in control records, which compaction removes. Without
-   * the producer state, a retried batch would be stored twice.
+   * ⛔ Copies the producer and queue state first. It is stored in control records, which compaction
+   * removes. Without the producer state, a retried batch would be stored twice.
    */
   async #copyState(): Promise<void> {
     const { producersSegment, queuesSegment } = this.#partition;
@@ -160,7 +172,9 @@ export class CompactionRun {
     this.#carriedOver = lastWithState.number;
   }
 
-  /** The first pass. It stops early if the key map is full, and the next run continues from there. */
+  /**
+   * The first pass. It stops early if the key map is full, and the next run continues from there.
+   */
   async #indexKeys(): Promise<{ endOffset: number; firstTombstone: number }> {
     const { cleaner, read } = this.#deps;
     await this.#resetCleaner();
@@ -176,11 +190,15 @@ export class CompactionRun {
     return indexed;
   }
 
-  /** Cleans the first segment, merging the following ones if possible. Returns the number of segments processed. */
+  /**
+   * Cleans the first segment, merging the following ones if possible. Returns the number of
+   * segments processed.
+   */
   async #cleanFirst(segments: readonly SegmentInfo[]): Promise<number> {
     const [first, second] = segments as [SegmentInfo, SegmentInfo?];
     this.#visited.add(first);
-    // Keep a hole (a range lost in a restore) as it is, so that consumers are still notified of the data loss.
+    // Keep a hole (a range lost in a restore) as it is, so that consumers are still notified of the
+    // data loss.
     if (isHole(first)) return 1;
     const partition = this.#partition;
     const segmentBytes = segmentBytesOf(partition.topic, this.#context.config.maxSegmentBytes);
@@ -217,12 +235,16 @@ export class CompactionRun {
     return merged.length;
   }
 
-  /** Whether cleaning would leave the segment unchanged. Stops reading at the first removable record. */
+  /**
+   * Whether cleaning would leave the segment unchanged. Stops reading at the first removable
+   * record.
+   */
   async #isUnchangedByCleaning(segment: SegmentInfo): Promise<boolean> {
     if (segment.stateBytes !== undefined && segment.count! > 0) return false;
     let keyless = 0;
     for await (const cleaned of this.#cleanChunks(segment, EMPTY_LOG)) {
-      // In an already compacted segment, `hasGapsOrTxns` only indicates gap records, which need no rewrite.
+      // In an already compacted segment, `hasGapsOrTxns` only indicates gap records, which need no
+      // rewrite.
       if (cleaned.hasRemovals || (cleaned.hasGapsOrTxns && hasControlRecords(segment))) {
         return false;
       }
@@ -271,8 +293,8 @@ export class CompactionRun {
     const { count } = log;
     const timestampMsMax = end.timestampMs;
     const header = { ...this.#runId, segment, baseOffset, count, length: count, timestampMsMax };
-    // ⛔ B2. Upload before the swap. Restore points reference only the latest generation of a segment, so without its
-    // object they would have to end before this segment.
+    // ⛔ B2. Upload before the swap. Restore points reference only the latest generation of a
+    // segment, so without its object they would have to end before this segment.
     const object = await this.#upload({ header, replicas });
     await this.#context.metadata.propose({
       kind: "replaceSegments",
@@ -293,7 +315,10 @@ export class CompactionRun {
     this.#deps.onSwapped(oldBytes - log.bytes);
   }
 
-  /** Uploads a compacted segment. Returns `null` if the partition's compaction does not wait for the backup. */
+  /**
+   * Uploads a compacted segment. Returns `null` if the partition's compaction does not wait for the
+   * backup.
+   */
   async #upload(log: Omit<NewLogUpload, "bytesPerSecond">): Promise<StoredObject | null> {
     const { backup, bytesPerSecond } = this.#context;
     if (bytesPerSecond === 0) throw new UnavailableError(DISABLED_REASON);
@@ -301,7 +326,10 @@ export class CompactionRun {
     return await backup.upload({ ...log, bytesPerSecond });
   }
 
-  /** Reserves the next generation. Fails, and thereby ends this run, if another run has reserved one meanwhile. */
+  /**
+   * Reserves the next generation. Fails, and thereby ends this run, if another run has reserved one
+   * meanwhile.
+   */
   async #reserveGeneration(segment: SegmentInfo): Promise<void> {
     const { nodeEpoch, nodeId: node } = this.#context;
     this.#generation++;

@@ -1,6 +1,7 @@
 /**
- * Plans a run that removes obsolete queue state from sealed segments and keeps all committed messages. It applies to
- * any topic, regardless of its cleanup policy (docs/internals/queues.md). Pure.
+ * Plans a run that removes obsolete queue state from sealed segments and keeps all committed
+ * messages. It applies to any topic, regardless of its cleanup policy (docs/internals/queues.md).
+ * Pure.
  *
  * Rule QS3 is defined in docs/internals/queue-rules.md.
  *
@@ -17,12 +18,18 @@ import {
 } from "../../metadata/mod.ts";
 import { cleanableEndOf, endOf, type Plan, type PlanView } from "./plan.ts";
 
-/** Ratio of obsolete to live queue state at which a run is due. The run must first copy the live state. */
+/**
+ * Ratio of obsolete to live queue state at which a run is due. The run must first copy the live
+ * state.
+ */
 const OBSOLETE_RATIO_MIN = 3;
 
 /** The partition leader's state that is not in metadata. */
 export interface StatePlanView extends PlanView {
-  /** Returns the size of the queue snapshot and delay lists in bytes, Infinity if unknown, or `null` without queues. */
+  /**
+   * Returns the size of the queue snapshot and delay lists in bytes, Infinity if unknown, or `null`
+   * without queues.
+   */
   readonly liveBytes: () => number | null;
 }
 
@@ -42,7 +49,8 @@ export function statePlanOf(partition: PartitionInfo, view: StatePlanView): Stat
   );
   const obsoleteBytes = bloated.reduce((sum, { stateBytes }) => sum + stateBytes!, 0);
   if (obsoleteBytes === 0 || obsoleteBytes < OBSOLETE_RATIO_MIN * (liveBytes ?? 0)) return null;
-  // A merged segment has the seal time of its last input, which would delay time-based deletion of earlier messages.
+  // A merged segment has the seal time of its last input, which would delay time-based deletion of
+  // earlier messages.
   const merges = !isCompacted(partition.topic) && retentionOf(partition.topic).ms === null;
   const groups = groupsOf(partition, { bloated: new Set(bloated), merges });
   // Wait until the leader has unfolded the range.
@@ -59,7 +67,9 @@ export function statePlanOf(partition: PartitionInfo, view: StatePlanView): Stat
   };
 }
 
-/** Returns the segments to rewrite, oldest first. Those in one group are adjacent and may be merged. */
+/**
+ * Returns the segments to rewrite, oldest first. Those in one group are adjacent and may be merged.
+ */
 function groupsOf(
   { aborted, segments }: PartitionInfo,
   { bloated, merges }: { bloated: ReadonlySet<SegmentInfo>; merges: boolean },
@@ -71,9 +81,11 @@ function groupsOf(
   for (let index = segments.length - 2; index >= 0; index--) {
     const segment = segments[index]!;
     const isAdjacent = next === segments[index + 1];
-    // ⛔ QS3. A rewrite drops the list of aborted transactions, so first remove their messages from earlier segments.
+    // ⛔ QS3. A rewrite drops the list of aborted transactions, so first remove their messages from
+    // earlier segments.
     const isNeeded = (bloated.has(segment) && segment.count! > 0) || endOf(segment) > neededFrom;
-    // Merge with an earlier small output. Otherwise each run would add another small segment to metadata.
+    // Merge with an earlier small output. Otherwise each run would add another small segment to
+    // metadata.
     const isMerged = merges && isAdjacent && segment.generation > 0 && next!.generation === 0 &&
       segment.replicas.length > 0 && segment.bytes! <= (next!.stateBytes ?? 0);
     if (

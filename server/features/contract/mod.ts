@@ -46,9 +46,15 @@ export interface Feature<Calls extends object = object> {
   readonly endpoints: readonly Endpoints[];
   readonly metrics: Metrics;
   start?(): void;
-  /** Called once, when the cluster has registered this start of the node. Local metadata is current by then. */
+  /**
+   * Called once, when the cluster has registered this start of the node. Local metadata is current
+   * by then.
+   */
   onRegistered?(): void;
-  /** Called after each applied metadata command. `null` means that a snapshot has replaced the state. */
+  /**
+   * Called after each applied metadata command. `null` means that a snapshot has replaced the
+   * state.
+   */
   metadataChanged?(change: Change | null): void;
   /** Called periodically to delete expired state. */
   expire?(): Promise<unknown>;
@@ -95,7 +101,10 @@ export interface BaseContext extends NodeComponents {
   /** Whether clients need no login. */
   readonly isOpen: () => boolean;
   readonly isDiskFull: () => boolean;
-  /** Measures the data file system. Reusable space in data files counts as free. Returns `null` if unknown. */
+  /**
+   * Measures the data file system. Reusable space in data files counts as free. Returns `null` if
+   * unknown.
+   */
   readonly measure: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
 }
 
@@ -141,7 +150,10 @@ export interface FeatureBroker {
 
 /** The changes to mirrored topics, which clients can't make. */
 export interface MirroredTopics {
-  /** Creates a copy, or adds partitions to one that has `from`. Does nothing if its count is different. */
+  /**
+   * Creates a copy, or adds partitions to one that has `from`. Does nothing if its count is
+   * different.
+   */
   addMirrored(
     topic: string,
     copy: {

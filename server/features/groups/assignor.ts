@@ -11,7 +11,10 @@ export interface SubscribedTopic {
   readonly partitions: number;
 }
 
-/** Identifies a partition by topic id and index. The partitions of a re-created topic have different ids. */
+/**
+ * Identifies a partition by topic id and index. The partitions of a re-created topic have different
+ * ids.
+ */
 export type PartitionId = string;
 
 /** Returns the id of a topic's partition. */
@@ -28,9 +31,10 @@ export function parsePartitionId(partition: PartitionId): { topicId: string; ind
 /**
  * The assignment strategy:
  *
- * - `uniform`: balances the total number of partitions per member, across all topics. Members keep their partitions
- *   as long as the assignment stays balanced.
- * - `range`: cuts each topic into ranges, so topics with the same partition count are co-partitioned.
+ * - `uniform`: balances the total number of partitions per member, across all topics. Members keep
+ *   their partitions as long as the assignment stays balanced.
+ * - `range`: cuts each topic into ranges, so topics with the same partition count are
+ *   co-partitioned.
  */
 export type Assignor = "uniform" | "range";
 /** The supported assignors. The first is the default. */
@@ -41,7 +45,10 @@ export interface Subscriber {
   readonly id: string;
   /** Set for a static member. Unlike `id`, it survives a restart. */
   readonly instanceId?: string | null;
-  /** Members with the same subscription should pass the same array, so that they are processed together. */
+  /**
+   * Members with the same subscription should pass the same array, so that they are processed
+   * together.
+   */
   readonly topics: readonly SubscribedTopic[];
   /** The member's current assignment. */
   readonly partitions: Iterable<PartitionId>;
@@ -58,7 +65,10 @@ interface Pool {
   readonly assignments: Map<string, PartitionId[]>;
 }
 
-/** Returns each member's assignment. Every partition of a subscribed topic is assigned to exactly one member. */
+/**
+ * Returns each member's assignment. Every partition of a subscribed topic is assigned to exactly
+ * one member.
+ */
 export function assignPartitions(
   subscribers: readonly Subscriber[],
   assignor: Assignor,
@@ -66,7 +76,10 @@ export function assignPartitions(
   return assignor === "range" ? assignRanges(subscribers) : assignUniformly(subscribers);
 }
 
-/** Ignores the current owners. They may differ between topics, which would split a join (KAFKA-16944). */
+/**
+ * Ignores the current owners. They may differ between topics, which would split a join
+ * (KAFKA-16944).
+ */
 function assignRanges(subscribers: readonly Subscriber[]): Map<string, Set<PartitionId>> {
   const keyOf = ({ id, instanceId }: Subscriber) => instanceId ?? id;
   const members = subscribers.toSorted((a, b) => keyOf(a) < keyOf(b) ? -1 : 1);
@@ -165,8 +178,8 @@ function withAssignments(
 }
 
 /**
- * Returns each member's target number of partitions from the pool, filling up the least loaded members first.
- * `otherLoad` returns the number of partitions that a member has in other pools.
+ * Returns each member's target number of partitions from the pool, filling up the least loaded
+ * members first. `otherLoad` returns the number of partitions that a member has in other pools.
  */
 function quotasOf(
   { members, partitions, assignments }: Pool,
@@ -194,7 +207,9 @@ function quotasOf(
   return quotas;
 }
 
-/** Reassigns partitions so that each member has its quota. Returns `null` if no change is needed. */
+/**
+ * Reassigns partitions so that each member has its quota. Returns `null` if no change is needed.
+ */
 function rebalancePool(
   { members, partitions, assignments }: Pool,
   quotas: ReadonlyMap<string, number>,

@@ -1,6 +1,6 @@
 /**
- * A consumer group that uses Kafka's classic protocol (KIP-62, 345, 394), as a pure state machine. The members agree on
- * an assignment in a rebalance, which has a join phase and a sync phase:
+ * A consumer group that uses Kafka's classic protocol (KIP-62, 345, 394), as a pure state machine.
+ * The members agree on an assignment in a rebalance, which has a join phase and a sync phase:
  *
  * | state | meaning | ends when |
  * | ----- | ------- | --------- |
@@ -9,7 +9,8 @@
  * | `syncing` | a new generation has started, and the group leader assigns partitions | the assignment is durable |
  * | `stable` | members send heartbeats and commit offsets | a member joins or leaves, or its session expires |
  *
- * Cooperative rebalancing (KIP-429) needs no coordinator support: clients implement it in their member metadata.
+ * Cooperative rebalancing (KIP-429) needs no coordinator support: clients implement it in their
+ * member metadata.
  *
  * @module
  */
@@ -44,9 +45,15 @@ import type { RebalanceReason } from "./rebalance_log.ts";
 
 /** Maximum number of assignment protocols per member. Real clients list only a few. */
 const PROTOCOLS_MAX = 100;
-/** Maximum size of the metadata of all members, in bytes. The group leader receives it in one response. */
+/**
+ * Maximum size of the metadata of all members, in bytes. The group leader receives it in one
+ * response.
+ */
 export const METADATA_BYTES_MAX = 32 * 1024 * 1024;
-/** Memory that joins reserve for the assignments, relative to the members' own. A full group can then still sync. */
+/**
+ * Memory that joins reserve for the assignments, relative to the members' own. A full group can
+ * then still sync.
+ */
 const ASSIGNMENT_FRACTION = 1 / 8;
 /** Memory per decoded protocol or assignment, excluding its content, in bytes. */
 export const ELEMENT_BYTES = 200;
@@ -59,11 +66,17 @@ export interface Protocol {
   readonly metadata: Uint8Array;
 }
 
-/** The memory of a request that waits for other members. The group copies any bytes that it retains at once. */
+/**
+ * The memory of a request that waits for other members. The group copies any bytes that it retains
+ * at once.
+ */
 export interface HeldRequest {
   /** Size of the decoded request, excluding its binary fields. */
   readonly bytes: number;
-  /** Releases the session's reservations and frees the request's buffer. Its binary fields are empty afterwards. */
+  /**
+   * Releases the session's reservations and frees the request's buffer. Its binary fields are empty
+   * afterwards.
+   */
   readonly onCharged: () => void;
 }
 
@@ -78,7 +91,9 @@ export interface JoinRequest extends Omit<ClassicRequest, "generation"> {
   readonly protocolType: string;
   /** The supported protocols, in order of preference. */
   readonly protocols: readonly Protocol[];
-  /** Whether the client handles `MEMBER_ID_REQUIRED` by rejoining with the assigned id (KIP-394). */
+  /**
+   * Whether the client handles `MEMBER_ID_REQUIRED` by rejoining with the assigned id (KIP-394).
+   */
   readonly supportsMemberIdRequired: boolean;
   /** Whether the client supports {@link Joined.skipAssignment}. */
   readonly canSkipAssignment: boolean;
@@ -127,7 +142,10 @@ export interface MigratingMember extends Readonly<MemberInfo>, Pick<ClassicReque
 }
 
 interface Member extends MemberInfo {
-  /** The member's epoch before a downgrade. It counts as the member's generation until the join phase ends. */
+  /**
+   * The member's epoch before a downgrade. It counts as the member's generation until the join
+   * phase ends.
+   */
   formerEpoch: number | null;
   /** The filter of the last JoinGroup or Heartbeat, for an upgrade. */
   isVisible: ClassicRequest["isVisible"];
@@ -148,7 +166,10 @@ interface Member extends MemberInfo {
 
 const EMPTY = new Uint8Array(0);
 
-/** Owns the membership of one classic group. The coordinator calls it. Rejected requests throw {@link GroupError}. */
+/**
+ * Owns the membership of one classic group. The coordinator calls it. Rejected requests throw
+ * {@link GroupError}.
+ */
 export class ClassicGroup implements Group {
   readonly kind = "classic";
   readonly id: string;
@@ -160,12 +181,17 @@ export class ClassicGroup implements Group {
   readonly #current: RebalanceResult;
   /** Deadline of the current rebalance phase. */
   #phaseEndsMs = Infinity;
-  /** State of the initial rebalance delay, if any: the time left, and whether a member joined since the last check. */
+  /**
+   * State of the initial rebalance delay, if any: the time left, and whether a member joined since
+   * the last check.
+   */
   #initial: { leftMs: number; hasNew: boolean } | null = null;
   /** The generation whose assignment is being persisted, or -1. */
   #savingGeneration = -1;
 
-  /** @param generation The last generation of the consumer protocol group that this group replaces. */
+  /**
+   * @param generation The last generation of the consumer protocol group that this group replaces.
+   */
   constructor(deps: ClassicGroupDeps, generation: number = 0) {
     this.id = deps.groupId;
     this.#deps = deps;
@@ -173,7 +199,10 @@ export class ClassicGroup implements Group {
     this.#current = { generation, protocolType: "", protocol: "", leader: "" };
   }
 
-  /** Restores the group from its persisted state. Members continue without a rebalance if it has their metadata. */
+  /**
+   * Restores the group from its persisted state. Members continue without a rebalance if it has
+   * their metadata.
+   */
   static restore(deps: ClassicGroupDeps, record: SavedClassic, nowMs: number): ClassicGroup {
     const group = new ClassicGroup(deps);
     const { generation, leader, members, protocol: name, protocolType } = record;
@@ -216,7 +245,10 @@ export class ClassicGroup implements Group {
     return group;
   }
 
-  /** Returns the members for an upgrade. @throws {GroupError} until all have sent their metadata to this coordinator. */
+  /**
+   * Returns the members for an upgrade.
+   * @throws {GroupError} until all have sent their metadata to this coordinator.
+   */
   exportMembers(): MigratingMember[] {
     const members = [...this.#members.values()];
     if (members.some(({ lacksMetadata }) => lacksMetadata)) {
@@ -407,7 +439,10 @@ export class ClassicGroup implements Group {
     this.#removeAll(({ isSyncPending }) => isSyncPending, "rebalanceTimeout", nowMs);
   }
 
-  /** Delays the first rebalance, so that members that start at about the same time join in a single rebalance. */
+  /**
+   * Delays the first rebalance, so that members that start at about the same time join in a single
+   * rebalance.
+   */
   #startInitialDelay(nowMs: number): void {
     const initial = this.#initial!;
     const delayMs = Math.min(this.#deps.initialDelayMs(), initial.leftMs);
@@ -444,7 +479,8 @@ export class ClassicGroup implements Group {
     this.#members.add(member);
     const formerLeader = this.#current.leader;
     if (this.#current.leader === old.id) this.#current.leader = member.id;
-    // The old instance would have rejoined after its revocation. Without that, those partitions get no owner (KIP-429).
+    // The old instance would have rejoined after its revocation. Without that, those partitions get
+    // no owner (KIP-429).
     const wasRevoking = this.#current.protocolType === CONSUMER &&
       revokesPartitions(old.assignment, this.#metadataOf(old));
     if (
@@ -456,8 +492,9 @@ export class ClassicGroup implements Group {
     this.#deps.save(this.record, (_, error) => {
       if (error !== null) return reply(toPersistError(error));
       const joined = this.#joinResponse(member);
-      // If an older client learned that it is the leader, it would compute an assignment, which a stable group ignores.
-      // To prevent that, the response names the previous member id as the leader.
+      // If an older client learned that it is the leader, it would compute an assignment, which a
+      // stable group ignores. To prevent that, the response names the previous member id as the
+      // leader.
       reply(
         request.canSkipAssignment
           ? { ...joined, skipAssignment: this.#current.leader === member.id }
@@ -479,7 +516,8 @@ export class ClassicGroup implements Group {
     member.sessionTimeoutMs = request.sessionTimeoutMs;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
-    // An unchanged request is a retry after a lost response. But a leader that rejoins triggers a rebalance.
+    // An unchanged request is a retry after a lost response. But a leader that rejoins triggers a
+    // rebalance.
     const isRetry = isSame &&
       (this.#state === "syncing" ||
         (this.#state === "stable" && member.id !== this.#current.leader));
@@ -552,7 +590,9 @@ export class ClassicGroup implements Group {
     this.#deps.save(this.record, () => {});
   }
 
-  /** Members receive the assignment only after it is durable, because the next coordinator needs it. */
+  /**
+   * Members receive the assignment only after it is durable, because the next coordinator needs it.
+   */
   #assign(assignments: SyncRequest["assignments"]): void {
     const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]));
     const lengthBytes = assignments.reduce((sum, { assignment }) => sum + assignment.length, 0);
@@ -622,7 +662,10 @@ export class ClassicGroup implements Group {
     throw new GroupError("illegalGeneration", text);
   }
 
-  /** Checks the group's size limits. `member` is the existing member, if any: its metadata may grow on a rejoin. */
+  /**
+   * Checks the group's size limits. `member` is the existing member, if any: its metadata may grow
+   * on a rejoin.
+   */
   #requireCapacity({ protocols }: JoinRequest, member?: Member): void {
     const members = member === undefined ? this.#members.size + this.#issuedMemberIds.size : 0;
     const otherBytes = this.#lengthBytes - (member === undefined ? 0 : lengthOf(member.protocols));
@@ -654,7 +697,10 @@ export class ClassicGroup implements Group {
     return this.#members.values().reduce((sum, member) => sum + bytesOf(member), 0);
   }
 
-  /** Checks that the joining member has the group's protocol type and a protocol that all members support. */
+  /**
+   * Checks that the joining member has the group's protocol type and a protocol that all members
+   * support.
+   */
   #validateProtocols({ protocolType, protocols }: JoinRequest): void {
     const hasMembers = this.#members.size > 0;
     const hasValidType = protocolType !== "" &&
@@ -750,7 +796,10 @@ function memberFrom(
   };
 }
 
-/** Whether the member has a pending request. A waiting member can't send heartbeats, so its session doesn't expire. */
+/**
+ * Whether the member has a pending request. A waiting member can't send heartbeats, so its session
+ * doesn't expire.
+ */
 function isWaiting({ joining, syncing }: Member): boolean {
   return joining !== null || syncing !== null;
 }
@@ -770,7 +819,10 @@ export function validateSessionTimeout({ sessionTimeoutMs }: JoinRequest): void 
   throw new GroupError("invalidSessionTimeout", text);
 }
 
-/** Makes consecutive protocols with equal metadata share it. Clients send the same subscription for each assignor. */
+/**
+ * Makes consecutive protocols with equal metadata share it. Clients send the same subscription for
+ * each assignor.
+ */
 function shareMetadata(protocols: readonly Protocol[]): Protocol[] {
   let shared: Uint8Array = EMPTY;
   return protocols.map(({ metadata, name }) => {
@@ -788,7 +840,10 @@ function copyProtocols(protocols: readonly Protocol[]): Protocol[] {
   }));
 }
 
-/** Returns the memory that a classic group charges for a member's protocols and its assignment, in bytes. */
+/**
+ * Returns the memory that a classic group charges for a member's protocols and its assignment, in
+ * bytes.
+ */
 export function classicChargeOf(protocols: readonly Protocol[]): number {
   const bytes = lengthOf(shareMetadata(protocols));
   return bytes + Math.ceil(ASSIGNMENT_FRACTION * (bytes + MEMBER_BYTES));

@@ -1,17 +1,22 @@
 /**
- * A consumer group that uses the consumer protocol (KIP-848), as a pure state machine. The coordinator computes the
- * target assignment. Each member converges to it through its heartbeats, without a group-wide barrier:
+ * A consumer group that uses the consumer protocol (KIP-848), as a pure state machine. The
+ * coordinator computes the target assignment. Each member converges to it through its heartbeats,
+ * without a group-wide barrier:
  *
- * 1. A join, a leave or a subscription change updates the target assignment and increments the group epoch.
- * 2. The next heartbeat response tells a member which partitions to revoke. The member stays in its epoch.
+ * 1. A join, a leave or a subscription change updates the target assignment and increments the
+ *    group epoch.
+ * 2. The next heartbeat response tells a member which partitions to revoke. The member stays in its
+ *    epoch.
  * 3. Once the member has revoked them, it advances to the group epoch.
- * 4. A member in the group epoch receives its new partitions as soon as their previous owners have revoked them.
+ * 4. A member in the group epoch receives its new partitions as soon as their previous owners have
+ *    revoked them.
  *
- * A partition has at most one owner, and only the owner commits offsets for it. So a member receives a partition only
- * after the change of ownership is durable, because the next coordinator must enforce it, too.
+ * A partition has at most one owner, and only the owner commits offsets for it. So a member
+ * receives a partition only after the change of ownership is durable, because the next coordinator
+ * must enforce it, too.
  *
- * Clients that don't use Kafka's wire protocol follow the same steps. So do members that use the classic protocol, whose
- * requests `protocol_migration.ts` translates.
+ * Clients that don't use Kafka's wire protocol follow the same steps. So do members that use the
+ * classic protocol, whose requests `protocol_migration.ts` translates.
  *
  * @module
  */
@@ -66,14 +71,21 @@ import {
   Subscription,
 } from "./subscriptions.ts";
 
-/** Heartbeat interval of a member that waits for other members to revoke partitions, in milliseconds. */
+/**
+ * Heartbeat interval of a member that waits for other members to revoke partitions, in
+ * milliseconds.
+ */
 const WAITING_HEARTBEAT_MS = 500;
-/** The timing of members that use HTTP. A service that restarts after a crash waits for its old session to expire. */
+/**
+ * The timing of members that use HTTP. A service that restarts after a crash waits for its old
+ * session to expire.
+ */
 const HTTP_MEMBER = { heartbeatMs: 1000, sessionMs: 10_000 } as const;
 
 /**
- * Minimum interval between two assignments: `msPerMember` for each member beyond `fromMembers`. Computing the
- * assignment of a large group is expensive, so a burst of joins must not trigger one computation per member.
+ * Minimum interval between two assignments: `msPerMember` for each member beyond `fromMembers`.
+ * Computing the assignment of a large group is expensive, so a burst of joins must not trigger one
+ * computation per member.
  */
 const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
 
@@ -85,13 +97,16 @@ export interface GroupTopics {
   /** Increases whenever the results of the other methods may have changed. */
   readonly version: number;
   find(name: string): SubscribedTopic | undefined;
-  /** Returns the names of the topics that match a regular expression, or `null` if it isn't resolved yet. */
+  /**
+   * Returns the names of the topics that match a regular expression, or `null` if it isn't resolved
+   * yet.
+   */
   matching(pattern: string): readonly string[] | null;
 }
 
 /**
- * The persisted state of a consumer protocol group. It excludes the target assignment, which the next coordinator
- * recomputes.
+ * The persisted state of a consumer protocol group. It excludes the target assignment, which the
+ * next coordinator recomputes.
  */
 export interface SavedConsumers {
   readonly kind: "consumer";
@@ -126,12 +141,16 @@ interface Member extends MemberInfo {
   hasLongSession?: boolean;
   /** Members with equal subscriptions share the object. */
   subscription: Subscription;
-  /** See {@link ConsumerHeartbeat}. `null` until the member sends a heartbeat to this coordinator. */
+  /**
+   * See {@link ConsumerHeartbeat}. `null` until the member sends a heartbeat to this coordinator.
+   */
   isVisible: TopicFilter | null;
   /** The existing topics that match the subscription. */
   topics: readonly SubscribedTopic[];
   assignor: string;
-  /** The member epoch. It is {@link STATIC_LEAVE_EPOCH} while a static member has left temporarily. */
+  /**
+   * The member epoch. It is {@link STATIC_LEAVE_EPOCH} while a static member has left temporarily.
+   */
   epoch: number;
   /** The partitions that the member owns, each with the epoch in which it was assigned. */
   readonly partitions: Map<PartitionId, number>;
@@ -144,11 +163,17 @@ interface Member extends MemberInfo {
   /** The assignment in the last response, or `null` if unknown. */
   lastSent: ReadonlySet<PartitionId> | null;
   expiresMs: number;
-  /** Deadline for revoking partitions, or for a classic member to rejoin or sync. A member that misses it is removed. */
+  /**
+   * Deadline for revoking partitions, or for a classic member to rejoin or sync. A member that
+   * misses it is removed.
+   */
   revokeByMs: number;
 }
 
-/** Owns the members and the assignment of one group. The coordinator calls it. Rejections throw {@link GroupError}. */
+/**
+ * Owns the members and the assignment of one group. The coordinator calls it. Rejections throw
+ * {@link GroupError}.
+ */
 export class ConsumerGroup implements Group {
   readonly kind = "consumer";
   readonly protocolType = CONSUMER;
@@ -232,7 +257,10 @@ export class ConsumerGroup implements Group {
     return this.isUnused && !this.#wasUsed;
   }
 
-  /** A lower bound for the next timeout. Heartbeats don't update it, so a tick may find nothing to do. */
+  /**
+   * A lower bound for the next timeout. Heartbeats don't update it, so a tick may find nothing to
+   * do.
+   */
   get deadlineMs(): number {
     return this.#deadlineMs;
   }
@@ -304,7 +332,10 @@ export class ConsumerGroup implements Group {
     };
   }
 
-  /** Handles a heartbeat, which may also join or leave the group. Responds once the resulting state is durable. */
+  /**
+   * Handles a heartbeat, which may also join or leave the group. Responds once the resulting state
+   * is durable.
+   */
   heartbeat(request: ConsumerHeartbeat, reply: Reply<HeartbeatResult>, nowMs: number): void {
     const { classic = null, epoch } = request;
     if (classic === null) validateHeartbeat(request);
@@ -316,9 +347,11 @@ export class ConsumerGroup implements Group {
       return this.#whenSaved((error) => reply(error ?? response));
     }
     const member = epoch === JOIN_EPOCH ? this.#join(request) : this.#members.mustFind(request);
-    // A forwarded join may arrive again much later. It must not revoke what the member has received since.
+    // A forwarded join may arrive again much later. It must not revoke what the member has received
+    // since.
     const isCurrent = epoch === JOIN_EPOCH ? !member.isHttp : this.#validateEpoch(member, request);
-    // Each JoinGroup is persisted, because the next coordinator accepts only a classic member's exact epoch.
+    // Each JoinGroup is persisted, because the next coordinator accepts only a classic member's
+    // exact epoch.
     if (classic !== null || member.classic !== null) {
       member.classic = classic;
       if (!member.isRevoking) member.revokeByMs = Infinity;
@@ -336,10 +369,14 @@ export class ConsumerGroup implements Group {
     this.#whenSaved((error) => reply(error ?? response));
   }
 
-  /** Renews a classic member's session. @throws {GroupError} `rebalancing` if it must rejoin to make progress. */
+  /**
+   * Renews a classic member's session.
+   * @throws {GroupError} `rebalancing` if it must rejoin to make progress.
+   */
   heartbeatClassic(request: ClassicRequest, nowMs: number): void {
     const member = this.#renewClassic(request, nowMs);
-    // An eager member stops consuming whenever it rejoins, so it waits until all its new partitions are free.
+    // An eager member stops consuming whenever it rejoins, so it waits until all its new partitions
+    // are free.
     const isFree = (partition: PartitionId) => (this.#owners.get(partition) ?? member) === member;
     const canAdvance = member.isWaiting && member.target.values().every(isFree);
     if (member.epoch === this.#epoch && !canAdvance) return;
@@ -355,7 +392,8 @@ export class ConsumerGroup implements Group {
   ): void {
     const member = this.#renewClassic(request, nowMs);
     if (!member.isRevoking) member.revokeByMs = Infinity;
-    // A cooperative member stays in its epoch, and learns from the assignment which partitions to revoke.
+    // A cooperative member stays in its epoch, and learns from the assignment which partitions to
+    // revoke.
     if (member.epoch < this.#epoch && !member.isRevoking) {
       this.#startRebalanceTimeout(member, nowMs);
       throw rebalancing();
@@ -364,7 +402,10 @@ export class ConsumerGroup implements Group {
     this.#whenSaved((error) => reply(error ?? partitions));
   }
 
-  /** @throws {GroupError} unless the sender is a classic member, and its generation is its current epoch. */
+  /**
+   * @throws {GroupError} unless the sender is a classic member, and its generation is its current
+   * epoch.
+   */
   requireClassicDetails(request: MemberOfGeneration): ClassicDetails {
     const { classic, epoch, id } = this.#members.mustFind(request);
     const name = `member ${id} of group ${this.id}`;
@@ -404,8 +445,9 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * With its current epoch, a member may commit for any partition, as in Kafka. With an older one, it must have owned
-   * the partition continuously since then, because the partition may have moved to another member and back.
+   * With its current epoch, a member may commit for any partition, as in Kafka. With an older one,
+   * it must have owned the partition continuously since then, because the partition may have moved
+   * to another member and back.
    *
    * @throws {GroupError}
    */
@@ -450,7 +492,8 @@ export class ConsumerGroup implements Group {
     const info = { ...request, id, rebalanceTimeoutMs: request.rebalanceTimeoutMs ?? 0 };
     const replaced = this.#members.withInstanceId(instanceId);
     if (replaced !== undefined && replaced.id !== id) {
-      // In the classic protocol, a static member doesn't leave when it stops. Its next instance fences it (KIP-345).
+      // In the classic protocol, a static member doesn't leave when it stops. Its next instance
+      // fences it (KIP-345).
       const mayFence = replaced.classic !== null || request.classic !== undefined;
       if (mayFence || replaced.epoch === STATIC_LEAVE_EPOCH) return this.#replace(replaced, info);
       const text = `instance id ${instanceId} is in use by another member of group ${this.id}`;
@@ -492,9 +535,9 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * Validates the epoch, and returns whether the member received the last response. A lost response is sent again.
-   * After a lost response, the request may omit partitions that the member never learned about. Those partitions must
-   * not count as revoked.
+   * Validates the epoch, and returns whether the member received the last response. A lost response
+   * is sent again. After a lost response, the request may omit partitions that the member never
+   * learned about. Those partitions must not count as revoked.
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
     if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
@@ -505,7 +548,8 @@ export class ConsumerGroup implements Group {
       if (!isRetry) throw this.#fencedEpochError(member, epoch);
       return false;
     }
-    // Accept a newer epoch from the previous coordinator, which persisted epochs only when partition ownership changed.
+    // Accept a newer epoch from the previous coordinator, which persisted epochs only when
+    // partition ownership changed.
     member.epoch = epoch;
     return true;
   }
@@ -540,7 +584,9 @@ export class ConsumerGroup implements Group {
     if (hasAclChange || this.#topicsVersion !== this.#deps.topics.version) this.#isOutdated = true;
   }
 
-  /** Applies the request to `current`. If a member has an equal subscription, returns that object. */
+  /**
+   * Applies the request to `current`. If a member has an equal subscription, returns that object.
+   */
   #requestedSubscription(
     { pattern, topics }: ConsumerHeartbeat,
     current: Subscription,
@@ -583,8 +629,9 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * ⛔ A classic member consumes by topic name, so it continues in a re-created topic. The names of deleted topics are
-   * unknown here. So until it rejoins, it holds the free partitions with the same indexes in all its topics.
+   * ⛔ A classic member consumes by topic name, so it continues in a re-created topic. The names of
+   * deleted topics are unknown here. So until it rejoins, it holds the free partitions with the
+   * same indexes in all its topics.
    */
   #holdRecreatedPartitions(member: Member): void {
     const topicIds = new Set(member.topics.map(({ id }) => id));
@@ -603,8 +650,9 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * Returns a filter that matches only the topics in which the member owns partitions. ⛔ After a coordinator failover,
-   * a member's ACLs are unknown until its next heartbeat, so its pattern must not match any other topic.
+   * Returns a filter that matches only the topics in which the member owns partitions. ⛔ After a
+   * coordinator failover, a member's ACLs are unknown until its next heartbeat, so its pattern must
+   * not match any other topic.
    */
   #ownedFilter({ partitions }: Member): TopicFilter {
     const ids = new Set([...partitions.keys()].map((id) => parsePartitionId(id).topicId));
@@ -614,7 +662,8 @@ export class ConsumerGroup implements Group {
   /** Recomputes the target assignment, and increments the group epoch if it has changed. */
   #maybeUpdateTarget(nowMs: number): void {
     if (nowMs < this.#nextAssignmentMs) return;
-    // Wait until all patterns are resolved. Otherwise a coordinator failover would revoke the matching topics.
+    // Wait until all patterns are resolved. Otherwise a coordinator failover would revoke the
+    // matching topics.
     if ([...this.#patterns].some((pattern) => this.#deps.topics.matching(pattern) === null)) {
       return;
     }
@@ -670,7 +719,10 @@ export class ConsumerGroup implements Group {
     this.#deadlineMs = Math.min(this.#deadlineMs, member.expiresMs);
   }
 
-  /** Validates a classic member's request, renews its session, and brings the target assignment up to date. */
+  /**
+   * Validates a classic member's request, renews its session, and brings the target assignment up
+   * to date.
+   */
   #renewClassic(request: ClassicRequest, nowMs: number): Member {
     this.requireClassicDetails(request);
     const member = this.#members.mustFind(request);
@@ -797,7 +849,10 @@ export class ConsumerGroup implements Group {
     this.#save();
   }
 
-  /** Persists the group. At most one write is in flight, and it covers all changes since the previous one. */
+  /**
+   * Persists the group. At most one write is in flight, and it covers all changes since the
+   * previous one.
+   */
   #save(): void {
     if (this.#isSaving) return;
     this.#isSaving = true;

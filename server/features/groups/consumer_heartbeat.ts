@@ -29,9 +29,15 @@ export interface ConsumerHeartbeat extends MemberIdentity {
   readonly assignor: string | null;
   /** The partitions that the member currently owns. */
   readonly owned: readonly PartitionId[] | null;
-  /** Restricts a pattern, or a classic member's topics, to those that the user may describe. Default: all topics. */
+  /**
+   * Restricts a pattern, or a classic member's topics, to those that the user may describe.
+   * Default: all topics.
+   */
   readonly isVisible?: TopicFilter | undefined;
-  /** Whether the member uses HTTP. Any node forwards its heartbeats, and its session is shorter by default. */
+  /**
+   * Whether the member uses HTTP. Any node forwards its heartbeats, and its session is shorter by
+   * default.
+   */
   readonly isHttp?: boolean;
   /** Whether a member that uses HTTP declines the shorter session. */
   readonly hasLongSession?: boolean;

@@ -1,6 +1,6 @@
 /**
- * The group coordinator. It runs on the node that owns the offsets topic (coordination/segment_owner.ts), and appends
- * offset commits and group state to that topic.
+ * The group coordinator. It runs on the node that owns the offsets topic
+ * (coordination/segment_owner.ts), and appends offset commits and group state to that topic.
  *
  * @module
  */
@@ -92,9 +92,15 @@ import type { GroupApi, ListedGroup } from "./group_api.ts";
 import { GroupExpiry } from "./group_expiry.ts";
 import type { LagProbe } from "./offsets/lag_probe.ts";
 
-/** Target size of a `reportMembers` response, in JSON characters. No more groups are added once it is reached. */
+/**
+ * Target size of a `reportMembers` response, in JSON characters. No more groups are added once it
+ * is reached.
+ */
 const REPORTED_CHARS = 256 * 1024;
-/** Interval at which the coordinator checks its ownership while members have pending requests, in milliseconds. */
+/**
+ * Interval at which the coordinator checks its ownership while members have pending requests, in
+ * milliseconds.
+ */
 const CHECK_MS = 1000;
 
 /** Quota accounting for the tombstones that the coordinator writes. */
@@ -138,13 +144,16 @@ export interface MemberCommit {
 }
 
 /**
- * Owns all groups while this node is the coordinator. The broker and `GroupCalls` call it. Calls fail with
- * {@link NotLeaderError} on other nodes. A `segment` parameter restricts a call to that segment of the offsets topic;
- * `null` accepts any.
+ * Owns all groups while this node is the coordinator. The broker and `GroupCalls` call it. Calls
+ * fail with {@link NotLeaderError} on other nodes. A `segment` parameter restricts a call to that
+ * segment of the offsets topic; `null` accepts any.
  */
 export class GroupCoordinator implements GroupApi {
   readonly #deps: GroupCoordinatorDeps;
-  /** The groups with members. An empty group is only in the offset table, once its state is persisted. */
+  /**
+   * The groups with members. An empty group is only in the offset table, once its state is
+   * persisted.
+   */
   readonly #groups: Map<string, LoadedGroup> = new Map();
   readonly #topics: TopicCatalog;
   readonly quotas: GroupQuotas;
@@ -264,7 +273,8 @@ export class GroupCoordinator implements GroupApi {
 
   sync(groupId: string, request: SyncRequest): Promise<Synced> {
     const loaded = this.#groups.get(groupId)?.group;
-    // The leader's request waits for no member, so it keeps its reservations, and a full share can't reject its buffer.
+    // The leader's request waits for no member, so it keeps its reservations, and a full share
+    // can't reject its buffer.
     const isLeader = loaded?.kind === "classic" && loaded.leader === request.memberId;
     const held = isLeader ? undefined : request.held &&
       { ...request.held, bytes: request.held.bytes + request.assignments.length * ELEMENT_BYTES };
@@ -291,10 +301,14 @@ export class GroupCoordinator implements GroupApi {
     return requireKind("classic", group);
   }
 
-  /** Converts a classic group for a joining member of the consumer protocol. @throws {GroupError} */
+  /**
+   * Converts a classic group for a joining member of the consumer protocol.
+   * @throws {GroupError}
+   */
   #upgrade(group: ClassicGroup, joining: ConsumerHeartbeat): ConsumerGroup {
     if (joining.epoch !== JOIN_EPOCH) {
-      // The group was downgraded without this member. It may rejoin, unless another instance has fenced it.
+      // The group was downgraded without this member. It may rejoin, unless another instance has
+      // fenced it.
       group.mustContain(joining);
       throw unknownMember(group.id, joining.memberId);
     }
@@ -336,8 +350,8 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Prepares a transactional offset commit. Returns a commit or an error per offset, and the group's owner. Checks that
-   * the owner's memory quota has capacity for the commits.
+   * Prepares a transactional offset commit. Returns a commit or an error per offset, and the
+   * group's owner. Checks that the owner's memory quota has capacity for the commits.
    */
   async prepareCommits(
     groupId: string,
@@ -353,8 +367,8 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Validates the member of a transactional offset commit, as for a plain commit. Returns an error or `null` per
-   * commit. Call it as the owner of the log. @throws {GroupError}
+   * Validates the member of a transactional offset commit, as for a plain commit. Returns an error
+   * or `null` per commit. Call it as the owner of the log. @throws {GroupError}
    */
   validateTransactionalCommit(
     groupId: string,
@@ -364,7 +378,8 @@ export class GroupCoordinator implements GroupApi {
     try {
       return this.#commitErrorsOf({ groupId, member }, commits, this.#deps.clock.nowMs());
     } catch (error) {
-      // Accept a member of the current generation that awaits its assignment: producers treat this error as fatal.
+      // Accept a member of the current generation that awaits its assignment: producers treat this
+      // error as fatal.
       if (error instanceof GroupError && error.problem === "rebalancing") return [];
       throw error;
     }
@@ -379,7 +394,10 @@ export class GroupCoordinator implements GroupApi {
     return Promise.all(offsets.map((each) => commitOf(each, context).catch((error) => error)));
   }
 
-  /** Commits offsets atomically on behalf of a non-member. @throws {GroupError} if the group has members. */
+  /**
+   * Commits offsets atomically on behalf of a non-member.
+   * @throws {GroupError} if the group has members.
+   */
   async commitAsNonMember(
     segment: number | null,
     groupId: string,
@@ -392,7 +410,10 @@ export class GroupCoordinator implements GroupApi {
     if (error !== null) throw error;
   }
 
-  /** Serves a forwarded commit. @throws {GroupError} if any offset is fenced. The others are then committed. */
+  /**
+   * Serves a forwarded commit.
+   * @throws {GroupError} if any offset is fenced. The others are then committed.
+   */
   async commitAsMember(
     segment: number | null,
     request: MemberCommit,
@@ -403,7 +424,10 @@ export class GroupCoordinator implements GroupApi {
     }
   }
 
-  /** Commits offsets for a topic that an import is about to create. The group may have members, as none can own it. */
+  /**
+   * Commits offsets for a topic that an import is about to create. The group may have members, as
+   * none can own it.
+   */
   importOffsets(
     segment: number | null,
     groupId: string,
@@ -469,7 +493,10 @@ export class GroupCoordinator implements GroupApi {
     return this.log.serve(() => this.#find(groupId)?.group.mustBeMember(member));
   }
 
-  /** Like `SegmentOwner.serve()`, but passes the group's owner to `task`, and reports rejections at a limit. */
+  /**
+   * Like `SegmentOwner.serve()`, but passes the group's owner to `task`, and reports rejections at
+   * a limit.
+   */
   #serveGroup<T>(
     groupId: string,
     caller: string,
@@ -484,8 +511,8 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Reports the members of one group or, if `groupId` is `null`, of one page of loaded groups after the name `after`.
-   * Groups that never had members are omitted.
+   * Reports the members of one group or, if `groupId` is `null`, of one page of loaded groups after
+   * the name `after`. Groups that never had members are omitted.
    */
   reportMembers(
     segment: number | null,
@@ -578,8 +605,8 @@ export class GroupCoordinator implements GroupApi {
       if (loaded !== undefined) {
         commits.push({ partition: GROUP_STATE, groupId, ...DELETED });
       }
-      // Remove the group from memory first, so that a later join creates a new group whose state follows the
-      // tombstone. Otherwise the member would wait in a deleted group.
+      // Remove the group from memory first, so that a later join creates a new group whose state
+      // follows the tombstone. Otherwise the member would wait in a deleted group.
       this.#removeGroup(groupId);
       await this.writer.appendCommits(commits, TOMBSTONES);
     }, segment);
@@ -629,7 +656,9 @@ export class GroupCoordinator implements GroupApi {
     this.quotas.release(loaded);
   }
 
-  /** Unloads all groups. Pending requests fail, so that their members rediscover the coordinator. */
+  /**
+   * Unloads all groups. Pending requests fail, so that their members rediscover the coordinator.
+   */
   stop(): void {
     this.log.release();
   }
@@ -648,7 +677,10 @@ export class GroupCoordinator implements GroupApi {
     });
   }
 
-  /** Passes a request to its group and resolves with the response. `mayCreate` allows creating a missing group. */
+  /**
+   * Passes a request to its group and resolves with the response. `mayCreate` allows creating a
+   * missing group.
+   */
   #dispatch<T>(
     { caller = "", groupId, hasQueue = false, held, kind, mayCreate = false }: {
       groupId: string;
@@ -686,7 +718,10 @@ export class GroupCoordinator implements GroupApi {
     );
   }
 
-  /** Returns a loaded group, or a copy of an empty one. The copy rejects all requests of members, so it never changes. */
+  /**
+   * Returns a loaded group, or a copy of an empty one. The copy rejects all requests of members, so
+   * it never changes.
+   */
   #find(groupId: string): LoadedGroup | undefined {
     // A stored group with members is loaded, unless its tombstone is in flight.
     return this.#groups.get(groupId) ??
@@ -721,7 +756,9 @@ export class GroupCoordinator implements GroupApi {
     throw new GroupError("unknownMember", `group ${groupId} not found`);
   }
 
-  /** Returns the group, creating it if necessary. An empty group is converted to the requested kind. */
+  /**
+   * Returns the group, creating it if necessary. An empty group is converted to the requested kind.
+   */
   #findOrCreate(groupId: string, kind: GroupKind, owner: string): LoadedGroup {
     const loaded = this.#find(groupId);
     if (loaded !== undefined && !this.#groups.has(groupId)) this.#addGroup(loaded);
@@ -786,12 +823,15 @@ export class GroupCoordinator implements GroupApi {
     this.#afterChange(entry);
   }
 
-  /** Writes only if the group is still the instance that this coordinator loaded, created or converted. */
+  /**
+   * Writes only if the group is still the instance that this coordinator loaded, created or
+   * converted.
+   */
   async #saveNow(entry: LoadedGroup | undefined, state: string): Promise<void> {
     if (entry === undefined) throw this.log.notOwnerError();
     const { group, group: { id: groupId }, quotaOwner } = entry;
-    // Heartbeats are never throttled, so throttle the writes that they cause. A consumer protocol group has at most one
-    // write in flight, so the delay can't reorder its writes.
+    // Heartbeats are never throttled, so throttle the writes that they cause. A consumer protocol
+    // group has at most one write in flight, so the delay can't reorder its writes.
     const wait = group.kind === "consumer" &&
       this.#deps.storageQuotas.admit(quotaOwner, "state", "finish");
     if (wait) await wait;
@@ -809,7 +849,10 @@ export class GroupCoordinator implements GroupApi {
     return Math.max(0, Math.round(this.#deps.clock.wallMs()));
   }
 
-  /** Unloads an unused group, downgrades one that has only classic members, and schedules the next tick. */
+  /**
+   * Unloads an unused group, downgrades one that has only classic members, and schedules the next
+   * tick.
+   */
   #afterChange(entry: LoadedGroup): void {
     const { clock } = this.#deps;
     const { group } = entry;

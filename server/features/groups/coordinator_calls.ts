@@ -17,7 +17,9 @@ import {
 } from "../../rpc/mod.ts";
 import { GroupError, type GroupProblem } from "./group_error.ts";
 
-/** The segment of the offsets topic that the callee must lead, followed by the method's arguments. */
+/**
+ * The segment of the offsets topic that the callee must lead, followed by the method's arguments.
+ */
 type Request<Args extends unknown[]> = [segment: number, ...Args];
 
 /** The endpoint of a method declared with {@link coordinatorRpc}. */

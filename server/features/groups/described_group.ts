@@ -11,7 +11,10 @@ import { assignedPartitions, type TopicPartitions } from "./embedded_protocol.ts
 /** The group type: classic protocol, consumer protocol (KIP-848), or share group (KIP-932). */
 export type GroupKind = "classic" | "consumer" | "share";
 
-/** A group's state. `reconciling` means that members of a `consumer` group are converging to the target assignment. */
+/**
+ * A group's state. `reconciling` means that members of a `consumer` group are converging to the
+ * target assignment.
+ */
 export type GroupState = ClassicState | "reconciling";
 
 /** A member with its assignment. */
@@ -67,7 +70,10 @@ export interface DescribedShare {
 /** The description of a group of any kind, including its members. */
 export type DescribedGroup = DescribedClassic | DescribedConsumers | DescribedShare;
 
-/** The protocol type of classic consumer groups. Groups of other types assign resources other than partitions. */
+/**
+ * The protocol type of classic consumer groups. Groups of other types assign resources other than
+ * partitions.
+ */
 export const CONSUMER = "consumer";
 
 /** The member attributes that all group protocols share. */

@@ -1,6 +1,6 @@
 /**
- * The subscriptions and assignments that classic consumers embed in JoinGroup and SyncGroup. The formats are Kafka's
- * `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`.
+ * The subscriptions and assignments that classic consumers embed in JoinGroup and SyncGroup. The
+ * formats are Kafka's `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`.
  *
  * | bytes | subscription | assignment |
  * | ----- | ------------ | ---------- |
@@ -22,13 +22,18 @@ const NO_USER_DATA = -1;
 /** Maximum number of topics and partitions that one JoinGroup decodes. Decoding blocks the node. */
 export const JOIN_ELEMENTS_MAX = 100_000;
 
-/** Partition indexes grouped by topic. Full partition names would make an RPC ten times as large. */
+/**
+ * Partition indexes grouped by topic. Full partition names would make an RPC ten times as large.
+ */
 export type TopicPartitions = readonly (readonly [topic: string, partitions: readonly number[]])[];
 
 /** A decoded subscription. */
 export interface EmbeddedSubscription {
   readonly topics: readonly string[];
-  /** The partitions that a cooperative member keeps while it rejoins (KIP-429). An eager member keeps none. */
+  /**
+   * The partitions that a cooperative member keeps while it rejoins (KIP-429). An eager member
+   * keeps none.
+   */
   readonly owned: TopicPartitions;
 }
 
@@ -43,7 +48,10 @@ export interface DecodingBudget {
   elementsLeft: number;
 }
 
-/** Returns an assignment's partitions, or none if they are malformed. A classic group relays any bytes. */
+/**
+ * Returns an assignment's partitions, or none if they are malformed. A classic group relays any
+ * bytes.
+ */
 export function assignedPartitions(assignment: Uint8Array): TopicPartitions {
   return decode(new Reader(assignment), (reader) => reader.partitions()) ?? [];
 }
@@ -66,7 +74,10 @@ export function decodeSubscription(
   });
 }
 
-/** Returns `null` if the assignment is malformed, or exceeds the budget. No bytes mean that the leader assigned nothing. */
+/**
+ * Returns `null` if the assignment is malformed, or exceeds the budget. No bytes mean that the
+ * leader assigned nothing.
+ */
 export function decodeAssignment(
   bytes: Uint8Array,
   budget?: DecodingBudget,
@@ -78,7 +89,10 @@ export function decodeAssignment(
   });
 }
 
-/** Whether the assignment lacks a partition that the subscription owns. False if either can't be decoded. */
+/**
+ * Whether the assignment lacks a partition that the subscription owns. False if either can't be
+ * decoded.
+ */
 export function revokesPartitions(assignment: Uint8Array, subscription: Uint8Array): boolean {
   const budget = { elementsLeft: JOIN_ELEMENTS_MAX };
   const owned = decodeSubscription(subscription, budget)?.owned;

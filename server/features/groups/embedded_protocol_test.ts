@@ -12,7 +12,8 @@ Deno.test("assignedPartitions() decodes a Java consumer's assignment, and ignore
 });
 
 Deno.test("assignedPartitions() rejects a negative name length, which would loop", () => {
-  // 1000 topics. The second name has length -10, so each further topic would start where the first one ends.
+  // 1000 topics. The second name has length -10, so each further topic would start where the first
+  // one ends.
   const logs = [0, 4, ...new TextEncoder().encode("logs"), 0, 0, 0, 1, 0, 0, 0, 7];
   const assignment = Uint8Array.of(0, 3, 0, 0, 0x03, 0xe8, ...logs, 0xff, 0xf6);
   assert.deepEqual(assignedPartitions(assignment), []);

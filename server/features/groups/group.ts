@@ -31,12 +31,14 @@ export interface MemberIdentity {
   readonly instanceId: string | null;
 }
 
-/** A member's identity and generation. The generation is -1 for a client without group management. */
+/**
+ * A member's identity and generation. The generation is -1 for a client without group management.
+ */
 export interface MemberOfGeneration extends MemberIdentity {
   readonly generation: number;
   /**
-   * Whether the member uses HTTP. Any node forwards its commits, so they may arrive out of order. They therefore only
-   * advance offsets, and only in partitions that the member owns.
+   * Whether the member uses HTTP. Any node forwards its commits, so they may arrive out of order.
+   * They therefore only advance offsets, and only in partitions that the member owns.
    */
   readonly isHttp?: boolean;
 }
@@ -48,12 +50,18 @@ export function infoOf(
   return { id, instanceId, clientId, clientHost, rebalanceTimeoutMs };
 }
 
-/** Returns whether a user may describe a topic. Filters are compared by identity: changed ACLs need a new filter. */
+/**
+ * Returns whether a user may describe a topic. Filters are compared by identity: changed ACLs need
+ * a new filter.
+ */
 export type TopicFilter = (topic: string) => boolean;
 
 /** A request of a classic member. */
 export interface ClassicRequest extends MemberOfGeneration {
-  /** Restricts the topics that the coordinator assigns in a consumer protocol group. Default: all topics. */
+  /**
+   * Restricts the topics that the coordinator assigns in a consumer protocol group. Default: all
+   * topics.
+   */
   readonly isVisible?: TopicFilter | undefined;
 }
 
@@ -67,14 +75,19 @@ export type SaveCallback = (nowMs: number, error: unknown) => void;
 export interface GroupDeps<Saved> {
   readonly groupId: string;
   readonly newId: () => string;
-  /** Called before the members' memory use changes to `bytes`. @throws {GroupError} if that exceeds the quota. */
+  /**
+   * Called before the members' memory use changes to `bytes`.
+   * @throws {GroupError} if that exceeds the quota.
+   */
   readonly onResize: (bytes: number) => void;
   readonly onRebalance: RebalanceListener;
   /** Persists the state, then calls `done`. */
   readonly save: (state: Saved, done: SaveCallback) => void;
 }
 
-/** The operations that all groups support. Each kind of group adds the requests of its own protocol. */
+/**
+ * The operations that all groups support. Each kind of group adds the requests of its own protocol.
+ */
 export interface Group {
   readonly id: string;
   readonly kind: GroupKind;
@@ -96,14 +109,21 @@ export interface Group {
   /** Removes a member. The instance id is sufficient to identify a static member. */
   leave(member: MemberIdentity, nowMs: number): void;
   /**
-   * Allows offset commits only from members of the current generation, or from any client while the group is empty.
+   * Allows offset commits only from members of the current generation, or from any client while the
+   * group is empty.
    *
    * @throws {GroupError}
    */
   validateCommit(member: MemberOfGeneration, nowMs: number): void;
-  /** Checks that the member may commit for the partition, if the coordinator tracks ownership. @throws {GroupError} */
+  /**
+   * Checks that the member may commit for the partition, if the coordinator tracks ownership.
+   * @throws {GroupError}
+   */
   validateOwnership(member: MemberOfGeneration, partition: PartitionId): void;
-  /** Checks that an offset fetch comes from a member with a current epoch, if the protocol requires it. */
+  /**
+   * Checks that an offset fetch comes from a member with a current epoch, if the protocol requires
+   * it.
+   */
   mustBeMember(member: MemberOfGeneration): void;
   /** Handles expired timeouts. */
   tick(nowMs: number): void;
@@ -129,7 +149,9 @@ export function memberLimit(
   };
 }
 
-/** A group's members by id, in join order. Modify it only through {@link add} and {@link remove}. */
+/**
+ * A group's members by id, in join order. Modify it only through {@link add} and {@link remove}.
+ */
 export class GroupMembers<
   Member extends { readonly id: string; readonly instanceId: string | null },
 > extends Map<string, Member> {
@@ -157,7 +179,10 @@ export class GroupMembers<
     return instanceId === null ? undefined : this.#instances.get(instanceId);
   }
 
-  /** @throws {GroupError} `unknownMember`, or `fencedInstance` if another member has the instance id. */
+  /**
+   * @throws {GroupError} `unknownMember`, or `fencedInstance` if another member has the instance
+   * id.
+   */
   mustFind({ instanceId, memberId }: MemberIdentity): Member {
     const instance = this.withInstanceId(instanceId);
     if (instance !== undefined && instance.id !== memberId) {
@@ -176,7 +201,9 @@ export class GroupMembers<
     throw unknownMember(this.#groupId, memberId);
   }
 
-  /** Like {@link mustFind}, for LeaveGroup, in which a static member may send only its instance id. */
+  /**
+   * Like {@link mustFind}, for LeaveGroup, in which a static member may send only its instance id.
+   */
   requireLeavingMember({ instanceId, memberId }: MemberIdentity): Member {
     const id = memberId === "" ? this.withInstanceId(instanceId)?.id ?? "" : memberId;
     return this.mustFind({ memberId: id, instanceId });
@@ -200,7 +227,10 @@ export function mostFrequent(names: Iterable<string>): string | undefined {
   return [...votes].sort(([, a], [, b]) => b.length - a.length)[0]?.[0];
 }
 
-/** The identity of a client outside the group, such as an admin tool or a consumer with manual assignment. */
+/**
+ * The identity of a client outside the group, such as an admin tool or a consumer with manual
+ * assignment.
+ */
 export const NON_MEMBER: MemberOfGeneration = { generation: -1, memberId: "", instanceId: null };
 
 /** Whether the identity is {@link NON_MEMBER}. Any negative generation qualifies. */

@@ -43,8 +43,9 @@ export interface GroupApi {
   /**
    * Commits offsets. Resolves with an error or `null` per offset when all are durable.
    *
-   * A non-member's commit is forwarded to the coordinator, because librdkafka's tools retry the same node forever.
-   * ⛔ A commit that was addressed to this coordinator is never forwarded (coordination/segment_owner.ts).
+   * A non-member's commit is forwarded to the coordinator, because librdkafka's tools retry the
+   * same node forever. ⛔ A commit that was addressed to this coordinator is never forwarded
+   * (coordination/segment_owner.ts).
    */
   commit(
     groupId: string,
@@ -52,7 +53,10 @@ export interface GroupApi {
     offsets: readonly OffsetToCommit[],
     caller?: string,
   ): Promise<(unknown | null)[]>;
-  /** Returns a group's committed offsets for the given partitions, or for all if `null`. Works on any node. */
+  /**
+   * Returns a group's committed offsets for the given partitions, or for all if `null`. Works on
+   * any node.
+   */
   fetchOffsets(
     groupId: string,
     partitions: readonly string[] | null,

@@ -31,7 +31,10 @@ import { type MembersReport, notEmptyMessage } from "./member_report.ts";
 import type { FeatureBroker } from "../contract/mod.ts";
 import { storeMirroredOffsets } from "./mirrored_offsets.ts";
 
-/** Declares an RPC for the named coordinator method. The method's first parameter must be the segment. */
+/**
+ * Declares an RPC for the named coordinator method. The method's first parameter must be the
+ * segment.
+ */
 function groupRpc<Name extends keyof GroupCoordinator>(options: { isIdempotent: boolean }) {
   type Deps = GroupCoordinator[Name] extends
     (segment: never, ...args: infer Args) => Promise<infer Response> ? [Args, Response] : never;
@@ -92,7 +95,9 @@ export interface GroupCallsDeps
   readonly broker: () => Pick<FeatureBroker, "listOffsets">;
 }
 
-/** The client side of the group RPCs. The broker calls it for administrative operations on groups. */
+/**
+ * The client side of the group RPCs. The broker calls it for administrative operations on groups.
+ */
 export class GroupCalls implements Forwarding {
   readonly #deps: GroupCallsDeps;
   readonly #rpc: ReturnType<typeof serveGroups>;
@@ -112,7 +117,10 @@ export class GroupCalls implements Forwarding {
     });
   }
 
-  /** Commits offsets for several partitions atomically. It doesn't check that the offsets are in range. */
+  /**
+   * Commits offsets for several partitions atomically. It doesn't check that the offsets are in
+   * range.
+   */
   async commitGroupOffsets(
     group: string,
     commits: readonly OffsetCommit[],
@@ -169,7 +177,10 @@ export class GroupCalls implements Forwarding {
     return this.#call(this.#rpc.describe, group).catch(ifUnknown(null));
   }
 
-  /** Deletes committed offsets, except for subscribed topics. Returns an error or `null` per partition. */
+  /**
+   * Deletes committed offsets, except for subscribed topics. Returns an error or `null` per
+   * partition.
+   */
   async deleteOffsets(
     group: string,
     partitions: readonly string[],
@@ -197,8 +208,8 @@ export class GroupCalls implements Forwarding {
   }
 
   /**
-   * Atomically resets a group's offsets in one or all partitions of a topic: to the start, the end, an offset or a
-   * timestamp, or by a distance. Returns the changes, also for a dry run.
+   * Atomically resets a group's offsets in one or all partitions of a topic: to the start, the end,
+   * an offset or a timestamp, or by a distance. Returns the changes, also for a dry run.
    * A new group is charged to the memory quota of `owner`.
    *
    * @throws {GroupError} if the group has members.
@@ -215,14 +226,16 @@ export class GroupCalls implements Forwarding {
     if (typeof to === "object" && "offset" in to && requested.length > 1) {
       throw new PartitionRequiredError(topic, requested.length);
     }
-    // A dry run checks this too, so that it doesn't report changes that the real reset would reject.
+    // A dry run checks this too, so that it doesn't report changes that the real reset would
+    // reject.
     const [members] = await this.members(group);
     if (members !== undefined && members.members.length > 0) {
       throw new GroupError("groupNotEmpty", notEmptyMessage(members));
     }
     const previousOffsets = await committedOffsets.fetchOffsets(group, null);
     if (typeof to === "object" && "shiftBy" in to && requested.length > 1) {
-      // A first commit near the log start would make a consumer with `auto.offset.reset=latest` replay everything.
+      // A first commit near the log start would make a consumer with `auto.offset.reset=latest`
+      // replay everything.
       requested = requested.filter(({ name }) => previousOffsets.has(name));
       if (requested.length === 0) {
         throw new PartitionRequiredError(topic, info.topic.partitions.length);
@@ -233,7 +246,8 @@ export class GroupCalls implements Forwarding {
       (each) => this.#findOffset(each, { to, from: previousOffsets.get(each.name)?.offset ?? 0 }),
       LOOKUP_LIMIT,
     );
-    // Offsets that Kafka clients committed expire once the group is empty. Offsets that replace them must expire too.
+    // Offsets that Kafka clients committed expire once the group is empty. Offsets that replace
+    // them must expire too.
     const isKafka = members !== undefined ||
       [...previousOffsets.values()].some(({ commitMetadata }) => commitMetadata !== null);
     const committedMs = Math.max(0, Math.round(clock.wallMs()));

@@ -6,13 +6,18 @@
 
 import { NotLeaderError, RejectedError } from "../../common/mod.ts";
 
-/** The reason for a {@link GroupError}. Each maps to a Kafka error code (protocols/kafka/apis/error_table.ts). */
+/**
+ * The reason for a {@link GroupError}. Each maps to a Kafka error code
+ * (protocols/kafka/apis/error_table.ts).
+ */
 export type GroupProblem =
   /** The coordinator is temporarily unavailable. The client retries. */
   | "unavailable"
   | "invalidGroup"
   | "invalidSessionTimeout"
-  /** The group has a different protocol type, or no assignment protocol is common to all members. */
+  /**
+   * The group has a different protocol type, or no assignment protocol is common to all members.
+   */
   | "inconsistentProtocol"
   /** The member was assigned an id, and must rejoin with it (KIP-394). */
   | "memberIdRequired"

@@ -1,6 +1,7 @@
 /**
- * Deletes idle groups, and the offsets of deleted topics. As in Kafka (KIP-211), an offset expires when both its commit
- * and the departure of the group's last member are older than `offsets.retention.minutes`.
+ * Deletes idle groups, and the offsets of deleted topics. As in Kafka (KIP-211), an offset expires
+ * when both its commit and the departure of the group's last member are older than
+ * `offsets.retention.minutes`.
  *
  * @module
  */
@@ -29,13 +30,18 @@ export interface GroupExpiryDeps {
   readonly table: OffsetTable;
   readonly writer: OffsetWriter;
   readonly retentionMs: () => number;
-  /** Returns the wall-clock time since which a loaded group is empty: `Infinity` if it isn't, 0 if it isn't loaded. */
+  /**
+   * Returns the wall-clock time since which a loaded group is empty: `Infinity` if it isn't, 0 if
+   * it isn't loaded.
+   */
   readonly emptySinceMs: (groupId: string) => number;
   /** Called when the tombstone of a group's state is appended. */
   readonly onExpired: (groupId: string) => void;
 }
 
-/** Expires records for the group coordinator. Offsets that were committed over HTTP don't expire. */
+/**
+ * Expires records for the group coordinator. Offsets that were committed over HTTP don't expire.
+ */
 export class GroupExpiry {
   readonly #deps: GroupExpiryDeps;
   readonly #sweep: Sweep;

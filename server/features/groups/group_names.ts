@@ -7,8 +7,9 @@
 import { GroupError } from "./group_error.ts";
 
 /**
- * Maximum length of a group, member, topic or protocol name, in characters. ⛔ A record with a name above 64 KiB can't
- * be decoded. It would make the offsets topic unreadable, and all groups and committed offsets would be lost.
+ * Maximum length of a group, member, topic or protocol name, in characters. ⛔ A record with a name
+ * above 64 KiB can't be decoded. It would make the offsets topic unreadable, and all groups and
+ * committed offsets would be lost.
  */
 export const NAME_CHARS_MAX = 1000;
 

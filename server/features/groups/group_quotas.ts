@@ -1,9 +1,10 @@
 /**
- * Memory quotas for groups and committed offsets. `--memory` reserves a budget for groups, and each user that owns
- * groups gets a fair share of that budget. When it is full, new groups are rejected and existing groups continue.
+ * Memory quotas for groups and committed offsets. `--memory` reserves a budget for groups, and each
+ * user that owns groups gets a fair share of that budget. When it is full, new groups are rejected
+ * and existing groups continue.
  *
- * The offset table accounts for committed data. This module adds the groups in the coordinator's memory and the
- * writes in flight.
+ * The offset table accounts for committed data. This module adds the groups in the coordinator's
+ * memory and the writes in flight.
  *
  * Rule Y4 is defined in docs/internals/memory.md.
  *
@@ -21,13 +22,15 @@ import { GroupError } from "./group_error.ts";
 import { isUserName } from "../../common/mod.ts";
 
 /**
- * Coordinator memory per group, excluding member metadata, in bytes. Measured as the growth of the process, including
- * garbage.
+ * Coordinator memory per group, excluding member metadata, in bytes. Measured as the growth of the
+ * process, including garbage.
  */
 export const GROUP_BYTES = 9000;
 /** Coordinator memory per assigned partition of a consumer protocol group, in bytes. */
 const PARTITION_BYTES = 100;
-/** A waiting request up to this many bytes is not charged. The connection limit bounds their total. */
+/**
+ * A waiting request up to this many bytes is not charged. The connection limit bounds their total.
+ */
 const UNCHARGED_BYTES_MAX = 4096;
 /** Rate limit for log lines about rejections: one per user and minute. */
 const LOG_LIMIT = { intervalMs: 60_000, keysMax: 10 };
@@ -41,14 +44,22 @@ const LIMIT_NAMES: Readonly<Record<MemoryPurpose, string>> = {
   activate: "group members",
 };
 
-/** The memory that is charged for a loaded group, in addition to {@link GROUP_BYTES} and the offset table. */
+/**
+ * The memory that is charged for a loaded group, in addition to {@link GROUP_BYTES} and the offset
+ * table.
+ */
 export interface GroupCharge {
   /** The user whose memory quota the group is charged to. */
   owner: string;
   memberBytes: number;
-  /** Memory for the assignment of a consumer protocol group, which the coordinator computes itself. */
+  /**
+   * Memory for the assignment of a consumer protocol group, which the coordinator computes itself.
+   */
   assignmentBytes?: number;
-  /** Whether the group was stored when it was loaded. It then uses active memory, which is never all taken. */
+  /**
+   * Whether the group was stored when it was loaded. It then uses active memory, which is never all
+   * taken.
+   */
   readonly wasStored: boolean;
 }
 
@@ -62,7 +73,10 @@ export interface GroupQuotasDeps {
   readonly liveOwnerOf: (name: string) => string | undefined;
 }
 
-/** Charges group memory to its owners, and reports rejections. The group coordinator owns and calls it. */
+/**
+ * Charges group memory to its owners, and reports rejections. The group coordinator owns and calls
+ * it.
+ */
 export class GroupQuotas {
   readonly #deps: GroupQuotasDeps;
   readonly #shares: StateShares;
@@ -94,8 +108,8 @@ export class GroupQuotas {
   }
 
   /**
-   * Returns the user that a group is charged to: its creator, or `caller` for a new group. A group that belongs to a
-   * removed user or to `anonymous` passes to the next user that accesses it.
+   * Returns the user that a group is charged to: its creator, or `caller` for a new group. A group
+   * that belongs to a removed user or to `anonymous` passes to the next user that accesses it.
    */
   ownerOf(name: string, caller: string): string {
     const { committedOffsets, liveOwnerOf } = this.#deps;
@@ -104,7 +118,10 @@ export class GroupQuotas {
     return isUnowned && caller !== "" ? caller : owner;
   }
 
-  /** Whether the owner is a user that no longer exists. An external identity has ACLs without being a user. */
+  /**
+   * Whether the owner is a user that no longer exists. An external identity has ACLs without being
+   * a user.
+   */
   #isRemoved(owner: string): boolean {
     const { users } = this.#deps.metadata.state;
     return isUserName(owner) && !users.byName.has(owner) && !users.acls.has(owner);
@@ -136,7 +153,10 @@ export class GroupQuotas {
       : "create";
   }
 
-  /** Checks that a group may be loaded. A share group that has a queue isn't new. @throws {GroupError} */
+  /**
+   * Checks that a group may be loaded. A share group that has a queue isn't new.
+   * @throws {GroupError}
+   */
   admit(groupId: string, { hasQueue, owner }: { hasQueue: boolean; owner: string }): void {
     const isStored = this.#purposeOf(groupId) === "extend";
     this.#requireCapacity(
@@ -176,7 +196,10 @@ export class GroupQuotas {
     group.memberBytes = memberBytes;
   }
 
-  /** Charges an assignment regardless of the limits. Otherwise small joins could allocate unlimited memory. */
+  /**
+   * Charges an assignment regardless of the limits. Otherwise small joins could allocate unlimited
+   * memory.
+   */
   onAssigned(group: GroupCharge, { members }: SavedConsumers): void {
     this.release(group);
     group.assignmentBytes = PARTITION_BYTES *
@@ -185,8 +208,9 @@ export class GroupQuotas {
   }
 
   /**
-   * Takes over the accounting for a request until `handle` settles. Y6: a request that waits for other members must hold
-   * none of the session's reservations, because the requests of those members need the same memory.
+   * Takes over the accounting for a request until `handle` settles. Y6: a request that waits for
+   * other members must hold none of the session's reservations, because the requests of those
+   * members need the same memory.
    *
    * @throws {GroupError}
    */
@@ -224,7 +248,10 @@ export class GroupQuotas {
     }
   }
 
-  /** Counts and logs a request that a limit has rejected, because most Kafka responses carry only an error code. */
+  /**
+   * Counts and logs a request that a limit has rejected, because most Kafka responses carry only an
+   * error code.
+   */
   onFailed(error: unknown, { caller, groupId }: { caller: string; groupId: string }): void {
     if (!(error instanceof GroupError && ["full", "tooLarge"].includes(error.problem))) return;
     const { clock, logger } = this.#deps;

@@ -19,7 +19,10 @@ type GroupOf<Kind extends GroupKind> = Extract<AnyGroup, { readonly kind: Kind }
 /** A group with its memory charge, its writes in flight and its timer. */
 export interface LoadedGroup extends GroupCharge {
   readonly group: AnyGroup;
-  /** The user whose storage quota pays for the group's state records: the sender of its last request. */
+  /**
+   * The user whose storage quota pays for the group's state records: the sender of its last
+   * request.
+   */
   quotaOwner: string;
   /** Wall-clock time at which the group was created or last persisted. */
   savedMs: number;

@@ -1,6 +1,6 @@
 /**
- * The membership reports that the coordinator sends to other nodes. They are encoded as JSON, so later versions may add
- * keys.
+ * The membership reports that the coordinator sends to other nodes. They are encoded as JSON, so
+ * later versions may add keys.
  *
  * @module
  */
@@ -10,15 +10,18 @@ import type { DescribedGroup } from "./described_group.ts";
 import type { TopicPartitions } from "./embedded_protocol.ts";
 
 /**
- * Maximum size of one group's members in a report, in characters of JSON. The UTF-8 encoding is at most three times
- * as large, which still fits into one RPC.
+ * Maximum size of one group's members in a report, in characters of JSON. The UTF-8 encoding is at
+ * most three times as large, which still fits into one RPC.
  */
 const MEMBERS_CHARS_MAX = 4 * 1024 * 1024;
 
 /** Maximum number of members listed in an error message. */
 const LISTED_MAX = 5;
 
-/** A group's state and members, without committed offsets. The member list of a very large group may be truncated. */
+/**
+ * A group's state and members, without committed offsets. The member list of a very large group may
+ * be truncated.
+ */
 export interface MembersReport extends Pick<GroupReport, "assignor" | "group" | "type" | "state"> {
   readonly members: readonly MemberReport[];
 }
@@ -51,7 +54,10 @@ export function membersReport(
   };
 }
 
-/** Drops the members that don't fit into one RPC. `chars` is the JSON length of the resulting report. */
+/**
+ * Drops the members that don't fit into one RPC. `chars` is the JSON length of the resulting
+ * report.
+ */
 export function truncateReport(report: MembersReport): { report: MembersReport; chars: number } {
   let chars = JSON.stringify({ ...report, members: [] }).length;
   const members = report.members.filter((member) => {
@@ -63,7 +69,10 @@ export function truncateReport(report: MembersReport): { report: MembersReport; 
   return { report: { ...report, members }, chars };
 }
 
-/** Returns the error message for an operation that requires an empty group. It lists the active members. */
+/**
+ * Returns the error message for an operation that requires an empty group. It lists the active
+ * members.
+ */
 export function notEmptyMessage({ group, members }: MembersReport): string {
   const labels = members.slice(0, LISTED_MAX).map(({ clientId, host }) => `${clientId} at ${host}`);
   const omitted = members.length - labels.length;

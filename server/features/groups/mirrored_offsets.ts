@@ -1,5 +1,6 @@
 /**
- * Stores the offsets that a mirror copies from its source. docs/internals/mirror.md defines rule MR9.
+ * Stores the offsets that a mirror copies from its source. docs/internals/mirror.md defines rule
+ * MR9.
  *
  * @module
  */
@@ -23,7 +24,10 @@ export function isMirrored({ commitMetadata }: StoredOffset): boolean {
   return commitMetadata?.isMirrored ?? false;
 }
 
-/** Returns a group's offsets by partition, without those of deleted topics. Those of replaced copies count (MR14). */
+/**
+ * Returns a group's offsets by partition, without those of deleted topics. Those of replaced copies
+ * count (MR14).
+ */
 function currentOffsetsOf(
   group: StoredGroup | undefined,
   routes: Partitions,
@@ -72,7 +76,10 @@ export class MirroredGroup {
   }
 }
 
-/** Commits copied offsets of one group on the coordinator, except in topics that are promoted or where it has moved. */
+/**
+ * Commits copied offsets of one group on the coordinator, except in topics that are promoted or
+ * where it has moved.
+ */
 export function storeMirroredOffsets(
   coordinator: GroupCoordinator,
   { commits, groupId, routes, segment, table }: {

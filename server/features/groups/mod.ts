@@ -1,9 +1,10 @@
 /**
- * Consumer groups. `classic_group.ts` implements Kafka's classic protocol, `consumer_group.ts` the consumer protocol
- * (KIP-848), and `share_group.ts` the membership of share groups (KIP-932). `coordinator.ts` serves all groups on the
- * leader of the offsets topic, and `group_calls.ts` calls it from any node. `offsets/` stores committed offsets, and
- * `coordination/` elects the coordinator. `protocol_migration.ts` lets a group have classic and KIP-848 members.
- * Uses `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
+ * Consumer groups. `classic_group.ts` implements Kafka's classic protocol, `consumer_group.ts` the
+ * consumer protocol (KIP-848), and `share_group.ts` the membership of share groups (KIP-932).
+ * `coordinator.ts` serves all groups on the leader of the offsets topic, and `group_calls.ts` calls
+ * it from any node. `offsets/` stores committed offsets, and `coordination/` elects the
+ * coordinator. `protocol_migration.ts` lets a group have classic and KIP-848 members. Uses
+ * `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
  *
  * @module
  */

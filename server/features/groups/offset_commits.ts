@@ -24,7 +24,10 @@ export interface OffsetToCommit extends Omit<CommitMetadata, "committedMs"> {
   readonly topicId?: string | undefined;
   /** Whether the offset never expires. Such an offset is stored without commit metadata. */
   readonly isPermanent?: boolean;
-  /** Set on the first offset of a later chunk of a large request. The earlier chunks are already committed. */
+  /**
+   * Set on the first offset of a later chunk of a large request. The earlier chunks are already
+   * committed.
+   */
   readonly isContinuation?: boolean;
 }
 
@@ -52,8 +55,8 @@ export async function commitOf(
     throw new GroupError("metadataTooLarge", text);
   }
   const commit = { groupId, partition: { topicEpoch, name } };
-  // Accept a negative offset as "no offset". KafkaJS commits such an offset after an out-of-range error, and crashes
-  // if the commit fails.
+  // Accept a negative offset as "no offset". KafkaJS commits such an offset after an out-of-range
+  // error, and crashes if the commit fails.
   if (offset < 0) return { ...commit, ...DELETED };
   const epoch = leaderEpoch < 0 ? defaultCommitEpochOf(info) : leaderEpoch;
   const commitMetadata = { leaderEpoch: epoch, metadata, committedMs };

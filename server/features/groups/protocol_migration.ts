@@ -1,8 +1,9 @@
 /**
  * Online migration between the classic protocol and the consumer protocol (KIP-848). Pure.
  *
- * A group is a {@link ConsumerGroup} while at least one member uses the consumer protocol. {@link upgradeGroup} and
- * {@link downgradeGroup} convert it. In between, {@link ClassicAdapter} translates the requests of classic members:
+ * A group is a {@link ConsumerGroup} while at least one member uses the consumer protocol.
+ * {@link upgradeGroup} and {@link downgradeGroup} convert it. In between, {@link ClassicAdapter}
+ * translates the requests of classic members:
  *
  * | request | meaning in the consumer protocol |
  * | ------- | -------------------------------- |
@@ -53,19 +54,31 @@ import { type ClassicRequest, generationIn, infoOf, type Reply, withGeneration }
 import { GroupError, rebalancing, unknownMember } from "./group_error.ts";
 import { NAME_CHARS_MAX } from "./group_names.ts";
 
-/** Maximum total length of a member's assignor names. The group's record contains them for each member. */
+/**
+ * Maximum total length of a member's assignor names. The group's record contains them for each
+ * member.
+ */
 const PROTOCOL_NAMES_CHARS_MAX = 200;
 
 /** Maximum length of an issued member id: a client id, a UUID and an epoch. */
 const MEMBER_ID_CHARS_MAX = NAME_CHARS_MAX + 50;
 
-/** Maximum number of topics and partitions that a join, or the upgrade of a group, decodes. Both block the node. */
+/**
+ * Maximum number of topics and partitions that a join, or the upgrade of a group, decodes. Both
+ * block the node.
+ */
 const ELEMENTS_MAX = { join: JOIN_ELEMENTS_MAX, upgrade: 400_000 };
 
-/** The assignor of Kafka Streams. It needs user data, but a group has none before its first assignment. */
+/**
+ * The assignor of Kafka Streams. It needs user data, but a group has none before its first
+ * assignment.
+ */
 const STREAMS_ASSIGNOR = "stream";
 
-/** Assignors that need no user data in assignments. librdkafka copies the subscription's user data there. */
+/**
+ * Assignors that need no user data in assignments. librdkafka copies the subscription's user data
+ * there.
+ */
 const STICKY_ASSIGNORS: readonly string[] = ["sticky", "cooperative-sticky"];
 
 /** Dependencies of a group that may change its protocol. */
@@ -77,10 +90,12 @@ export type MigrationDeps = ClassicGroupDeps & ConsumerGroupDeps & {
 export type ClassicProtocol = Pick<ClassicGroup, "heartbeat" | "join" | "sync">;
 
 /**
- * Converts a classic group, so that the sender of `joining` can join it. Members keep their partitions, and their
- * generation becomes their epoch. The group epoch is newer, so they all rejoin.
+ * Converts a classic group, so that the sender of `joining` can join it. Members keep their
+ * partitions, and their generation becomes their epoch. The group epoch is newer, so they all
+ * rejoin.
  *
- * @throws {GroupError} if the group can't be converted, or has no room for the new member. It is then unchanged.
+ * @throws {GroupError} if the group can't be converted, or has no room for the new member. It is
+ * then unchanged.
  */
 export function upgradeGroup(
   group: ClassicGroup,
@@ -92,8 +107,8 @@ export function upgradeGroup(
   const budget = { elementsLeft: ELEMENTS_MAX.upgrade };
   const decoded = group.exportMembers().map((member) => decodeMember(member, { budget, group }));
 
-  // A cooperative member consumes a partition until it has revoked it. Meanwhile the partition is in no assignment,
-  // but still in that member's subscription.
+  // A cooperative member consumes a partition until it has revoked it. Meanwhile the partition is
+  // in no assignment, but still in that member's subscription.
   const owners = new Map<PartitionId, MigratingMember>();
   for (const { assigned, member } of decoded) {
     for (const partition of idsOf(assigned, deps.topics)) owners.getOrInsert(partition, member);
@@ -120,8 +135,9 @@ export function upgradeGroup(
 }
 
 /**
- * Converts a group that has only classic members, and starts a rebalance, which elects a leader. Nothing is persisted
- * until that rebalance ends. After a failover, the next coordinator repeats the conversion.
+ * Converts a group that has only classic members, and starts a rebalance, which elects a leader.
+ * Nothing is persisted until that rebalance ends. After a failover, the next coordinator repeats
+ * the conversion.
  */
 export function downgradeGroup(
   group: ConsumerGroup,
@@ -143,7 +159,10 @@ export function downgradeGroup(
   return downgraded;
 }
 
-/** Serves the classic members of a consumer protocol group. It has no state. The coordinator calls it. */
+/**
+ * Serves the classic members of a consumer protocol group. It has no state. The coordinator calls
+ * it.
+ */
 export class ClassicAdapter implements ClassicProtocol {
   readonly #group: ConsumerGroup;
   readonly #deps: MigrationDeps;
@@ -189,7 +208,8 @@ export class ClassicAdapter implements ClassicProtocol {
 
   sync(request: SyncRequest, reply: Reply<Synced>, nowMs: number): void {
     const { protocols } = this.#group.requireClassicDetails(request);
-    // A member that joined before the conversion names the protocol that the classic group selected.
+    // A member that joined before the conversion names the protocol that the classic group
+    // selected.
     const protocol = request.protocol ?? protocols[0]!;
     if ((request.protocolType ?? CONSUMER) !== CONSUMER || !protocols.includes(protocol)) {
       throw this.#inconsistentProtocol(`the member joined with ${protocols.join(", ")}`);
@@ -220,8 +240,9 @@ export class ClassicAdapter implements ClassicProtocol {
   /**
    * Returns the id with which the member joins.
    *
-   * A cooperative member must learn that it was removed. Otherwise it could get a partition back, and continue at
-   * its old position. So an unknown member that owns partitions needs an id from the current group epoch.
+   * A cooperative member must learn that it was removed. Otherwise it could get a partition back,
+   * and continue at its old position. So an unknown member that owns partitions needs an id from
+   * the current group epoch.
    */
   #requireMemberId(request: JoinRequest, owned: TopicPartitions): string {
     const { clientId, instanceId, memberId } = request;
@@ -264,13 +285,16 @@ function decodeMember(
     const reason = `it uses the custom assignor ${assignor}. Change to a default one first`;
     throw notConvertible(group, reason);
   }
-  // The target assignment would reveal a topic that the member may not describe. Its current partitions aren't
-  // filtered, because the filter of an expired login matches nothing.
+  // The target assignment would reveal a topic that the member may not describe. Its current
+  // partitions aren't filtered, because the filter of an expired login matches nothing.
   const topics = subscription.topics.filter((topic) => member.isVisible?.(topic) ?? true);
   return { member, topics, owned: subscription.owned, assigned: assignment.partitions };
 }
 
-/** Decodes the first protocol's subscription, as Kafka does. Returns `null` if it is missing, malformed or too large. */
+/**
+ * Decodes the first protocol's subscription, as Kafka does. Returns `null` if it is missing,
+ * malformed or too large.
+ */
 function subscriptionOf(
   [first]: readonly Protocol[],
   budget: DecodingBudget,

@@ -1,5 +1,6 @@
 /**
- * Records why groups rebalanced. It omits the reasons that clients send (KIP-800), because they can name topics.
+ * Records why groups rebalanced. It omits the reasons that clients send (KIP-800), because they can
+ * name topics.
  *
  * @module
  */
@@ -40,7 +41,9 @@ export interface RebalanceEvent {
   readonly host: string | null;
 }
 
-/** Holds the events that this node saw as the coordinator. They remain when the coordinator moves. */
+/**
+ * Holds the events that this node saw as the coordinator. They remain when the coordinator moves.
+ */
 export class RebalanceLog {
   readonly #wallMs: () => number;
   readonly #events = new BoundedMap<string, readonly RebalanceEvent[]>(GROUPS_MAX);

@@ -1,7 +1,8 @@
 /**
- * The membership of a share group (KIP-932). Its members consume the queues that have the group's name (`../queues/`).
- * The assignment only spreads members over partitions. It isn't exclusive, and no member waits for another, so nothing
- * is persisted. Members rejoin after a coordinator failover.
+ * The membership of a share group (KIP-932). Its members consume the queues that have the group's
+ * name (`../queues/`). The assignment only spreads members over partitions. It isn't exclusive, and
+ * no member waits for another, so nothing is persisted. Members rejoin after a coordinator
+ * failover.
  *
  * @module
  */
@@ -21,7 +22,10 @@ import {
 } from "./group.ts";
 import { GroupError } from "./group_error.ts";
 
-/** A ShareGroupHeartbeat request. The epoch is 0 to join, -1 to leave, and otherwise the last one received. */
+/**
+ * A ShareGroupHeartbeat request. The epoch is 0 to join, -1 to leave, and otherwise the last one
+ * received.
+ */
 export interface ShareHeartbeat extends Pick<MemberInfo, "clientHost" | "clientId"> {
   readonly memberId: string;
   readonly epoch: number;
@@ -46,7 +50,10 @@ export interface ShareHeartbeatResult {
 interface Member extends MemberInfo {
   topics: readonly string[];
   epoch: number;
-  /** The previous epoch is also accepted, because the response with the current one may have been lost. */
+  /**
+   * The previous epoch is also accepted, because the response with the current one may have been
+   * lost.
+   */
   previousEpoch: number;
   /** A fingerprint of the last assignment that was sent to the member. */
   fingerprint: string | null;
@@ -62,7 +69,10 @@ export class ShareGroup implements Group {
   generation = 0;
   readonly #deps: Pick<GroupDeps<never>, "groupId" | "onResize"> & { topics: GroupTopics };
   readonly #members: GroupMembers<Member>;
-  /** For each topic, the index of each member among its subscribers. `null` if it must be recomputed. */
+  /**
+   * For each topic, the index of each member among its subscribers. `null` if it must be
+   * recomputed.
+   */
   #indexes: Map<string, Map<Member, number>> | null = null;
   #bytes = 0;
 
@@ -188,7 +198,10 @@ export class ShareGroup implements Group {
     return all;
   }
 
-  /** Assigns every `stride`-th partition, starting at `first`. If members outnumber partitions, they share them. */
+  /**
+   * Assigns every `stride`-th partition, starting at `first`. If members outnumber partitions, they
+   * share them.
+   */
   #slicesOf(member: Member): { topic: SubscribedTopic; first: number; stride: number }[] {
     return [...new Set(member.topics)].flatMap((name) => {
       const topic = this.#deps.topics.find(name);

@@ -1,6 +1,7 @@
 /**
- * Counts the records that were deleted before a group consumed them. A committed offset below the log start offset
- * reveals such a loss, but the next commit may overwrite that offset before metrics are scraped.
+ * Counts the records that were deleted before a group consumed them. A committed offset below the
+ * log start offset reveals such a loss, but the next commit may overwrite that offset before
+ * metrics are scraped.
  *
  * @module
  */
@@ -26,7 +27,10 @@ export class SkippedRecords {
     return this.#counts.get(`${topic} ${group}`) ?? 0;
   }
 
-  /** Call this before the commits are written. Returns a function that updates the counts once they are durable. */
+  /**
+   * Call this before the commits are written. Returns a function that updates the counts once they
+   * are durable.
+   */
   prepare(commits: readonly OffsetCommit[]): () => void {
     const { committedOffsets, routes } = this.#deps;
     const gaps = commits.flatMap(({ groupId: group, offset, partition }) => {
@@ -34,7 +38,8 @@ export class SkippedRecords {
       if (info === undefined || offset === null) return [];
       const startOffset = logStartOffsetOf(info);
       const committed = committedOffsets.table.offsetOf(partition, group)?.offset ?? startOffset;
-      // A consumer that commits an offset below the log start offset has read the records before it.
+      // A consumer that commits an offset below the log start offset has read the records before
+      // it.
       if (committed >= startOffset || offset < startOffset) return [];
       return { group, topic: info.topic.name, count: startOffset - committed };
     });

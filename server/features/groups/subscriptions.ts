@@ -1,19 +1,28 @@
 /**
- * The subscriptions of a consumer protocol group (KIP-848). Members with equal subscriptions share one object, and the
- * group's record contains it once. Pure.
+ * The subscriptions of a consumer protocol group (KIP-848). Members with equal subscriptions share
+ * one object, and the group's record contains it once. Pure.
  *
  * @module
  */
 
 import { GroupError } from "./group_error.ts";
 
-/** Maximum length of the subscriptions in a group's record. An oversized record would block the offsets topic. */
+/**
+ * Maximum length of the subscriptions in a group's record. An oversized record would block the
+ * offsets topic.
+ */
 const STORED_CHARS_MAX = 1024 * 1024;
 
-/** Maximum size of the subscriptions in a group's description, which repeats them. It must fit in one RPC. */
+/**
+ * Maximum size of the subscriptions in a group's description, which repeats them. It must fit in
+ * one RPC.
+ */
 const DESCRIBED_BYTES_MAX = 12 * 1024 * 1024;
 
-/** The part of a description that is charged to the group. It bounds a response that describes all groups. */
+/**
+ * The part of a description that is charged to the group. It bounds a response that describes all
+ * groups.
+ */
 const DESCRIBED_CHARGE_RATIO = 1 / 4;
 
 const ENCODER = new TextEncoder();
@@ -23,7 +32,10 @@ export interface SavedSubscription {
   readonly topics: readonly string[];
   /** A regular expression for additional topics, or "" for none. */
   readonly pattern: string;
-  /** The index of an earlier member with the same subscription. If it is set, the other fields are empty. */
+  /**
+   * The index of an earlier member with the same subscription. If it is set, the other fields are
+   * empty.
+   */
   readonly subscriptionOf?: number;
 }
 
@@ -62,7 +74,10 @@ export function encodeSubscriptions(
   });
 }
 
-/** Decodes one subscription per member. Equal ones become one object, also if the record repeats them. */
+/**
+ * Decodes one subscription per member. Equal ones become one object, also if the record repeats
+ * them.
+ */
 export function decodeSubscriptions(saved: readonly SavedSubscription[]): Subscription[] {
   const distinct = new Map<string, Subscription>();
   const own = saved.map(({ pattern, topics }) =>

@@ -1,9 +1,10 @@
 /**
  * Resolves group subscriptions to topics, by name or by regular expression.
  *
- * A client's regular expression must not block the node. RE2 runs in time linear in the input and the expression,
- * whose size is bounded. Each name is matched once, and matching yields to the event loop every few milliseconds. Only
- * matching names are cached per expression, because there may be 1,000 expressions and 100,000 topics.
+ * A client's regular expression must not block the node. RE2 runs in time linear in the input and
+ * the expression, whose size is bounded. Each name is matched once, and matching yields to the
+ * event loop every few milliseconds. Only matching names are cached per expression, because there
+ * may be 1,000 expressions and 100,000 topics.
  *
  * @module
  */
@@ -28,18 +29,21 @@ import type { GroupTopics } from "./consumer_group.ts";
 import { GroupError } from "./group_error.ts";
 
 /**
- * Maximum number of instructions in a compiled expression, about one per character. The worst expression of this size
- * takes 100 ms for its first match.
+ * Maximum number of instructions in a compiled expression, about one per character. The worst
+ * expression of this size takes 100 ms for its first match.
  */
 const PATTERN_SIZE_MAX = 500;
 /**
- * Maximum result of {@link compileCostOf}. RE2 reports the size of an expression only after compiling it, and
- * compiling `(…){1000}` takes seconds.
+ * Maximum result of {@link compileCostOf}. RE2 reports the size of an expression only after
+ * compiling it, and compiling `(…){1000}` takes seconds.
  */
 const PATTERN_WORK_MAX = 5000;
 /** Cost of a Unicode class such as `\pL`, in characters. Such a class has hundreds of ranges. */
 const CLASS_CHARS = 100;
-/** Maximum number of expressions per node. Each counts toward the quota of the user that first used it. */
+/**
+ * Maximum number of expressions per node. Each counts toward the quota of the user that first used
+ * it.
+ */
 const PATTERNS_MAX = 1000;
 /** An expression can be evicted after it has been unused for this many milliseconds. */
 const PATTERN_IDLE_MS = 10 * 60_000;
@@ -62,7 +66,10 @@ interface Pattern {
   usedMs: number;
 }
 
-/** Owns the compiled subscription patterns and caches their matches. The coordinator and its groups call it. */
+/**
+ * Owns the compiled subscription patterns and caches their matches. The coordinator and its groups
+ * call it.
+ */
 export class TopicCatalog implements GroupTopics {
   readonly #source: TopicSource;
   readonly #idOf: (topic: TopicInfo) => string;
@@ -74,7 +81,10 @@ export class TopicCatalog implements GroupTopics {
     version: -1,
     names: new Map(),
   };
-  /** The sequence number of each topic, assigned when it is first seen. The map iterates in that order. */
+  /**
+   * The sequence number of each topic, assigned when it is first seen. The map iterates in that
+   * order.
+   */
   readonly #numbers: Map<string, number> = new Map();
   #numberedVersion = -1;
   #lastNumber = 0;
@@ -137,7 +147,10 @@ export class TopicCatalog implements GroupTopics {
     return topic === undefined ? null : partitionName(topic, index);
   }
 
-  /** Returns the matches as of the last {@link prepare}, or `null` if the pattern was never prepared. */
+  /**
+   * Returns the matches as of the last {@link prepare}, or `null` if the pattern was never
+   * prepared.
+   */
   matching(pattern: string): readonly string[] | null {
     return this.#patterns.get(pattern)?.matching ?? null;
   }
@@ -146,7 +159,8 @@ export class TopicCatalog implements GroupTopics {
    * Updates the matches of these expressions. Returns `undefined` if they are already current.
    *
    * @param caller The requesting user. Default: none.
-   * @throws {GroupError} if an expression is invalid or too large, or the caller has too many expressions.
+   * @throws {GroupError} if an expression is invalid or too large, or the caller has too many
+   * expressions.
    */
   prepare(patterns: Iterable<string>, caller: string = ""): Promise<void> | undefined {
     const outdated: Pattern[] = [];
@@ -223,7 +237,10 @@ export class TopicCatalog implements GroupTopics {
   }
 }
 
-/** Estimates the cost of compiling the expression, in literal characters. It never underestimates by much. */
+/**
+ * Estimates the cost of compiling the expression, in literal characters. It never underestimates by
+ * much.
+ */
 function compileCostOf(text: string): number {
   let chars = text.length + CLASS_CHARS * text.split(/\\p/i).length - CLASS_CHARS;
   let copies = 1;
@@ -236,7 +253,10 @@ function compileCostOf(text: string): number {
   return chars * copies;
 }
 
-/** Compiles a client's regular expression. @throws {GroupError} if it is invalid or too expensive to compile. */
+/**
+ * Compiles a client's regular expression.
+ * @throws {GroupError} if it is invalid or too expensive to compile.
+ */
 export function compilePattern(text: string): RE2JS {
   const hint = "subscribe by topic name, or use a shorter expression";
   const tooLarge = new GroupError(

@@ -1,5 +1,6 @@
 /**
- * Follows the source's ACLs until the first promotion, and compares them with this cluster's afterwards (MR15, MR16).
+ * Follows the source's ACLs until the first promotion, and compares them with this cluster's
+ * afterwards (MR15, MR16).
  *
  * @module
  */
@@ -32,7 +33,10 @@ import { coversName, type MirroredAcls, mirroredAclsOf, SourceRights } from "./m
 import type { SourceAcl } from "./source.ts";
 import type { MirrorSession } from "./mirror_session.ts";
 
-/** Maximum number of differences of one kind that get their commands. The others are listed by principal. */
+/**
+ * Maximum number of differences of one kind that get their commands. The others are listed by
+ * principal.
+ */
 const DETAILED_MAX = 100;
 /** Maximum number of suggested ACLs that replace one pattern. */
 const REPLACEMENTS_MAX = 50;
@@ -72,7 +76,10 @@ interface Difference extends Grant {
   readonly type: keyof typeof DIFFERENCES;
 }
 
-/** One reading of a source's ACLs. The Raft leader runs it periodically, and each caller that creates a copy. */
+/**
+ * One reading of a source's ACLs. The Raft leader runs it periodically, and each caller that
+ * creates a copy.
+ */
 export class AclSync {
   readonly #context: MirrorContext;
   readonly #clusterId: string;
@@ -115,7 +122,10 @@ export class AclSync {
     this.#rights = acls && new SourceRights(acls);
   }
 
-  /** ⛔ MR16. Returns the reason for each topic that a withdrawn ACL would open. Their copies must not begin. */
+  /**
+   * ⛔ MR16. Returns the reason for each topic that a withdrawn ACL would open. Their copies must
+   * not begin.
+   */
   async exposed(
     topics: readonly string[],
     planned: readonly Narrowing[] = [],
@@ -138,8 +148,8 @@ export class AclSync {
   }
 
   /**
-   * Returns the changes that keep withdrawn ACLs from opening these new topics. Each ACL is replaced with one for every
-   * existing topic that it covers, so no running client loses access.
+   * Returns the changes that keep withdrawn ACLs from opening these new topics. Each ACL is
+   * replaced with one for every existing topic that it covers, so no running client loses access.
    */
   async narrowings(added: readonly string[]): Promise<Narrowing[]> {
     const { clock: { scheduler }, metadata } = this.#context;
@@ -154,7 +164,8 @@ export class AclSync {
           acl,
           [...metadata.state.topics.keys()].filter((name) => !isInternal(name)),
         );
-        // An ACL that already opens a copy needs the operator's decision, and keeps failing `check`.
+        // An ACL that already opens a copy needs the operator's decision, and keeps failing
+        // `check`.
         if ((await this.#exposedBy(grant, this.#copies)).length > 0) return;
         const add = [
           ...existing.map((name) => ({ ...acl, name, isPrefix: false })),
@@ -174,7 +185,10 @@ export class AclSync {
     return narrowings;
   }
 
-  /** Returns the withdrawn ACLs that allow reading these topics. A right to write may only be fenced for the switch. */
+  /**
+   * Returns the withdrawn ACLs that allow reading these topics. A right to write may only be fenced
+   * for the switch.
+   */
   async readersOf(topics: readonly string[]): Promise<string[]> {
     const texts: string[] = [];
     await this.#context.clock.scheduler.forEach(this.#withdrawn(), async ({ acl, user }) => {
@@ -332,7 +346,10 @@ export class AclSync {
     });
   }
 
-  /** A revoked pattern is replaced first: on the promoted topics, and on the copies where the source still grants it. */
+  /**
+   * A revoked pattern is replaced first: on the promoted topics, and on the copies where the source
+   * still grants it.
+   */
   #adviceFor({ acl, type, user }: Difference): string {
     // ⛔ The CLI would take such a name for a prefix.
     if (!acl.isPrefix && acl.name.endsWith("*")) {

@@ -55,7 +55,9 @@ export function addressOf(
   return { bootstrap: spec.bootstrap, configFile: spec.configFile, clusterId };
 }
 
-/** Returns a mirror's copies. An excluded one is read-only too, but no longer follows the source. */
+/**
+ * Returns a mirror's copies. An excluded one is read-only too, but no longer follows the source.
+ */
 export function copiesOf(
   state: MetadataState,
   spec: MirrorSpec,
@@ -81,7 +83,10 @@ export function partitionsOf(
   }));
 }
 
-/** Whether the source has deleted and re-created a topic. An old source has no ids, and gets them by an upgrade. */
+/**
+ * Whether the source has deleted and re-created a topic. An old source has no ids, and gets them by
+ * an upgrade.
+ */
 export function isRecreated({ sourceId }: { sourceId: string }, { id }: SourceTopic): boolean {
   return sourceId !== "" && id !== "" && id !== sourceId;
 }
@@ -104,7 +109,10 @@ export function explain(error: string): string {
   return isUnknownTopic(error) ? `${error}: the source no longer has this topic` : error;
 }
 
-/** Ends a sentence with all names, which may be a stranger's input. Only a view shortens it (`shortenList`). */
+/**
+ * Ends a sentence with all names, which may be a stranger's input. Only a view shortens it
+ * (`shortenList`).
+ */
 export function listing(
   sentence: string,
   all: Iterable<string>,

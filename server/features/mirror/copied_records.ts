@@ -8,9 +8,10 @@
  * | messages in format v0 or v1 | a batch with the same messages and codec |
  * | an aborted batch, a marker, or nothing | a gap record |
  *
- * A gap at the end closes with a marker, because a Kafka consumer advances only by batches. A fetch sends it only if
- * the consumer needs it to reach the end (MR13). The leader epoch field of a stored batch has -2 minus the source's
- * epoch. No other writer stores a value below -1, and reads overwrite it.
+ * A gap at the end closes with a marker, because a Kafka consumer advances only by batches. A fetch
+ * sends it only if the consumer needs it to reach the end (MR13). The leader epoch field of a
+ * stored batch has -2 minus the source's epoch. No other writer stores a value below -1, and reads
+ * overwrite it.
  *
  * @module
  */
@@ -40,7 +41,10 @@ import {
 import { addGap } from "../compaction/cleaner.ts";
 import type { SourceRecords } from "./source.ts";
 
-/** Positions of the fields that all of Kafka's message formats share. The length counts the bytes after it. */
+/**
+ * Positions of the fields that all of Kafka's message formats share. The length counts the bytes
+ * after it.
+ */
 const LENGTH_AT = 8;
 const LENGTH_END = 12;
 const MAGIC_AT = 16;
@@ -95,7 +99,8 @@ export class CopiedRecords {
   }
 
   /**
-   * Adds a partition's batches, and modifies their bytes. It ends before an unreadable one, unless told to skip those.
+   * Adds a partition's batches, and modifies their bytes. It ends before an unreadable one, unless
+   * told to skip those.
    *
    * @throws {MalformedError} if no Kafka broker would send this.
    */
@@ -122,7 +127,8 @@ export class CopiedRecords {
         if (!(error instanceof RecordBatchError)) throw error;
         this.unreadable ??= `the batch at offset ${offset} can't be copied: ${error.message}`;
         if (!skipsUnreadable) return;
-        // Skip one offset, because the batch's length may be corrupt too. The gap before the next batch covers the rest.
+        // Skip one offset, because the batch's length may be corrupt too. The gap before the next
+        // batch covers the rest.
         this.skipTo(Math.max(offset, this.end.offset) + 1);
       }
     }
@@ -211,7 +217,9 @@ export class CopiedRecords {
   }
 }
 
-/** Tracks the aborted transactions in one response, as a `read_committed` consumer does (KIP-98). */
+/**
+ * Tracks the aborted transactions in one response, as a `read_committed` consumer does (KIP-98).
+ */
 class AbortFilter {
   /** The transactions that have not begun yet, latest first. */
   readonly #later: SourceRecords["aborted"][number][];
@@ -248,7 +256,10 @@ export function* wholeBatchesIn(records: Uint8Array): Generator<Uint8Array> {
   }
 }
 
-/** Like {@link wholeBatchesIn}, but converts old formats. A message that has a `problem` is yielded as it is. */
+/**
+ * Like {@link wholeBatchesIn}, but converts old formats. A message that has a `problem` is yielded
+ * as it is.
+ */
 export async function* currentBatchesIn(
   records: Uint8Array,
   { crc32c, decompression }: Pick<CopyDeps, "crc32c" | "decompression">,

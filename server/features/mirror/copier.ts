@@ -1,6 +1,6 @@
 /**
- * One node's part of a mirror. A partition is copied by the leader of its open segment, so the work is spread, moves
- * and fails over as leadership does, and no append is forwarded.
+ * One node's part of a mirror. A partition is copied by the leader of its open segment, so the work
+ * is spread, moves and fails over as leadership does, and no append is forwarded.
  *
  * @module
  */
@@ -15,12 +15,21 @@ import { PartitionCopy } from "./partition_copy.ts";
 import type { Source } from "./source.ts";
 import { sleep } from "../../../world/mod.ts";
 
-/** Bounds of the interval between requests for the source's metadata, in milliseconds. It grows during a failure. */
+/**
+ * Bounds of the interval between requests for the source's metadata, in milliseconds. It grows
+ * during a failure.
+ */
 const METADATA_MS = { min: 100, failing: 2000, max: 10_000 } as const;
-/** Maximum number of concurrent passes that read the ends of copies. One slow read doesn't delay later partitions. */
+/**
+ * Maximum number of concurrent passes that read the ends of copies. One slow read doesn't delay
+ * later partitions.
+ */
 const LOADS_MAX = 4;
 
-/** Maximum wait for the fetches that verify all copies, and the interval of its checks, in milliseconds. */
+/**
+ * Maximum wait for the fetches that verify all copies, and the interval of its checks, in
+ * milliseconds.
+ */
 const VERIFY_MS = { max: 2000, step: 25 } as const;
 
 /** What a leader knows about one of its copies. */
@@ -29,7 +38,10 @@ export interface CopyReport {
   readonly topicEpoch: number;
   /** The high watermark. */
   readonly offset: number;
-  /** When the copy was last known to be a part of the source's log, relative to the request. It may be negative. */
+  /**
+   * When the copy was last known to be a part of the source's log, relative to the request. It may
+   * be negative.
+   */
   readonly verifiedAfterMs: number | null;
   /** Whether it is neither stopped nor failing. */
   readonly isFetching: boolean;
@@ -37,7 +49,10 @@ export interface CopyReport {
   readonly isCompared: boolean;
 }
 
-/** Owns the copies of the partitions that this node leads, and one fetcher for each of their source brokers. */
+/**
+ * Owns the copies of the partitions that this node leads, and one fetcher for each of their source
+ * brokers.
+ */
 export class Copier {
   readonly copies: Map<string, PartitionCopy> = new Map();
   readonly rate: CopyRate;
@@ -110,7 +125,10 @@ export class Copier {
     }
   }
 
-  /** ⛔ MR8. Reports all copies. It first waits briefly for the source to accept a fetch that is sent after this call. */
+  /**
+   * ⛔ MR8. Reports all copies. It first waits briefly for the source to accept a fetch that is sent
+   * after this call.
+   */
   async verify(compared: readonly string[]): Promise<CopyReport[]> {
     const { clock } = this.#deps.context;
     const startMs = clock.nowMs();

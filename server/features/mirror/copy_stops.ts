@@ -1,6 +1,7 @@
 /**
- * Decides whether the copy of a partition may continue after the source has lost records (rule MR4 in
- * docs/internals/mirror.md). The decision is a {@link MirrorStop} in metadata, so it survives a change of leader.
+ * Decides whether the copy of a partition may continue after the source has lost records (rule MR4
+ * in docs/internals/mirror.md). The decision is a {@link MirrorStop} in metadata, so it survives a
+ * change of leader.
  *
  * @module
  */
@@ -18,7 +19,10 @@ import type { MirrorContext } from "./context.ts";
  */
 export type StopState = "running" | "stopped" | "skipping" | "firstCopy";
 
-/** A backlog is copied from its oldest records, which the source's retention deletes next. That needs no operator. */
+/**
+ * A backlog is copied from its oldest records, which the source's retention deletes next. That
+ * needs no operator.
+ */
 const FIRST_COPY = {
   cause: "deleted",
   text: FIRST_COPY_CODE,
@@ -32,13 +36,18 @@ export interface StoppableCopy {
   fail(error: string): void;
 }
 
-/** Owns the {@link StopState} of one partition, and proposes its changes. `PartitionCopy` calls it. */
+/**
+ * Owns the {@link StopState} of one partition, and proposes its changes. `PartitionCopy` calls it.
+ */
 export class CopyStops {
   readonly #context: MirrorContext;
   readonly #copy: StoppableCopy;
   /** ⛔ MR4. A stop that is not in metadata yet. It already applies. */
   #unsaved: MirrorStop | null = null;
-  /** The offset at which the current skip has caught up, or `Infinity`. The skip ends when that offset is committed. */
+  /**
+   * The offset at which the current skip has caught up, or `Infinity`. The skip ends when that
+   * offset is committed.
+   */
   #skipEndOffset = Infinity;
   #isProposing = false;
 
@@ -65,7 +74,10 @@ export class CopyStops {
     return this.#unsaved !== null || this.#isSkipComplete;
   }
 
-  /** ⛔ MR4. A complete skip must end without another fetch, because a pause or an outage may come first. */
+  /**
+   * ⛔ MR4. A complete skip must end without another fetch, because a pause or an outage may come
+   * first.
+   */
   get #isSkipComplete(): boolean {
     return this.#copy.segment.highWatermark >= this.#skipEndOffset && this.#isSkipping;
   }
@@ -84,14 +96,20 @@ export class CopyStops {
     if (this.state === "running") this.#unsaved = { ...FIRST_COPY, index: this.#copy.info.index };
   }
 
-  /** Ends a skip that has caught up. `isAtEnd` is whether the copy has reached the source's `lastStableOffset`. */
+  /**
+   * Ends a skip that has caught up. `isAtEnd` is whether the copy has reached the source's
+   * `lastStableOffset`.
+   */
   onFetched({ isAtEnd, lastStableOffset }: { isAtEnd: boolean; lastStableOffset: number }): void {
     if (!this.#isSkipping) this.#skipEndOffset = Infinity;
     else if (isAtEnd && this.#skipEndOffset === Infinity) this.#skipEndOffset = lastStableOffset;
     if (this.#isSkipComplete) void this.#propose(null);
   }
 
-  /** ⛔ MR4. Stops the copy, unless losses with this cause are being skipped. `text` describes the loss. */
+  /**
+   * ⛔ MR4. Stops the copy, unless losses with this cause are being skipped. `text` describes the
+   * loss.
+   */
   onLoss(cause: MirrorStop["cause"], text: string): "skip" | "stop" {
     const { current: stop, state } = this;
     if (state === "stopped") return "stop";

@@ -1,5 +1,6 @@
 /**
- * Finds the records that only the source has after a promotion. An operator saves them before a failback deletes them.
+ * Finds the records that only the source has after a promotion. An operator saves them before a
+ * failback deletes them.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import type { MirrorProblem } from "./mirror_api.ts";
 import type { MirrorSession } from "./mirror_session.ts";
 import { TopicSync } from "./topic_sync.ts";
 
-/** Names all such records, and the partitions that can't be compared. @throws if the source can't be reached. */
+/**
+ * Names all such records, and the partitions that can't be compared.
+ * @throws if the source can't be reached.
+ */
 export async function findDivergence(session: MirrorSession): Promise<MirrorProblem[]> {
   const { context, source, spec } = session;
   const mirror = context.metadata.state.mirrors.get(spec.name);

@@ -1,5 +1,6 @@
 /**
- * Fetches the partitions that this node leads from one broker of the source, and appends their records.
+ * Fetches the partitions that this node leads from one broker of the source, and appends their
+ * records.
  *
  * @module
  */
@@ -24,19 +25,33 @@ import type { CopyRate } from "./copy_rate.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { OrError, Source, SourcePartition, SourceRecords } from "./source.ts";
 
-/** Duration of a long poll, in milliseconds. A partition that this node takes over waits for its end. */
+/**
+ * Duration of a long poll, in milliseconds. A partition that this node takes over waits for its
+ * end.
+ */
 const WAIT_MS = 250;
-/** Minimum duration of a round that leaves no backlog, in milliseconds. It bounds the cost of small fetches. */
+/**
+ * Minimum duration of a round that leaves no backlog, in milliseconds. It bounds the cost of small
+ * fetches.
+ */
 const ROUND_MS = { min: 20, perPartition: 0.1 } as const;
-/** Maximum size of a response: in bytes, and as a fraction of the memory pool. Its first batch may exceed both. */
+/**
+ * Maximum size of a response: in bytes, and as a fraction of the memory pool. Its first batch may
+ * exceed both.
+ */
 const RESPONSE_MAX = { bytes: 8 * 1024 * 1024, fraction: 1 / 8 } as const;
-/** A slow link gets responses of this duration, because all of the broker's partitions and their groups wait for each. */
+/**
+ * A slow link gets responses of this duration, because all of the broker's partitions and their
+ * groups wait for each.
+ */
 const TRANSFER = { ms: 2000, bytesMin: 64 * 1024 } as const;
 /** Maximum number of partitions in a fetch. Further ones take turns. */
 const PARTITIONS_MAX = 5000;
 /** Maximum number of uncommitted appends per partition. */
 const PENDING_MAX = 2;
-/** Interval at which the source's end of a paused or stopped partition is queried, in milliseconds. */
+/**
+ * Interval at which the source's end of a paused or stopped partition is queried, in milliseconds.
+ */
 const PROBE_INTERVAL_MS = 2000;
 const MEMORY_TIMEOUT_MS = 30_000;
 
@@ -60,7 +75,10 @@ interface Requested {
   readonly offset: number;
 }
 
-/** Owns the requests to one broker. The `Copier` calls {@link round} for as long as that broker leads any partition. */
+/**
+ * Owns the requests to one broker. The `Copier` calls {@link round} for as long as that broker
+ * leads any partition.
+ */
 export class Fetcher {
   readonly #deps: FetcherDeps;
   /** The appends of the last round. They commit during the next fetch. */
@@ -297,7 +315,10 @@ export class Fetcher {
   }
 }
 
-/** A broker may cut off any batch but the first of its response (KIP-74). Otherwise a copy would never advance. */
+/**
+ * A broker may cut off any batch but the first of its response (KIP-74). Otherwise a copy would
+ * never advance.
+ */
 function requireWholeBatch(results: readonly OrError<SourceRecords>[]): void {
   const all = results.flatMap((each) =>
     each.error === null && each.records.length > 0 ? [each.records] : []
@@ -312,12 +333,18 @@ function canFetch({ pendingAppends, phase, segment }: PartitionCopy): boolean {
   return needsRecords && pendingAppends < PENDING_MAX && segment.writer.isActiveLeader;
 }
 
-/** Whether a response still applies. The source's leader may have changed, or an append may have failed. */
+/**
+ * Whether a response still applies. The source's leader may have changed, or an append may have
+ * failed.
+ */
 function isCurrent({ copy, from, source }: Requested): boolean {
   return copy.source === source && copy.end === from;
 }
 
-/** Yields the results that still apply. Records the errors in their partitions, except the expected ones. */
+/**
+ * Yields the results that still apply. Records the errors in their partitions, except the expected
+ * ones.
+ */
 function* successes<Result>(
   all: readonly Requested[],
   results: readonly OrError<Result>[],

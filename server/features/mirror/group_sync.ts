@@ -1,6 +1,6 @@
 /**
- * Copies the committed offsets of the source's groups, and then compares both sides. The Raft leader runs one pass at a
- * time.
+ * Copies the committed offsets of the source's groups, and then compares both sides. The Raft
+ * leader runs one pass at a time.
  *
  * @module
  */
@@ -27,7 +27,10 @@ import type { ReadCommit } from "./unverified_commits.ts";
 const GROUPS_PER_STEP = 2000;
 const RESET = "walrus cli groups reset GROUP TOPIC --to TARGET";
 
-/** How a group's offsets here can differ from its final ones in the source. An obstacle prevents an orderly promotion. */
+/**
+ * How a group's offsets here can differ from its final ones in the source. An obstacle prevents an
+ * orderly promotion.
+ */
 export const GROUP_FINDINGS = {
   missing: {
     isObstacle: true,
@@ -64,7 +67,10 @@ export const GROUP_FINDINGS = {
   share: { isObstacle: false, text: "share groups and queues are not mirrored" },
 } as const;
 
-/** ⛔ MR11. What to report if the source may omit groups from its list. They would skip their unread messages here. */
+/**
+ * ⛔ MR11. What to report if the source may omit groups from its list. They would skip their unread
+ * messages here.
+ */
 export const HIDDEN_GROUPS = {
   all: null,
   unlessDenied: {
@@ -129,7 +135,10 @@ export class GroupSync {
     return this;
   }
 
-  /** Finds the groups that still consume the topics. Applications may share a group id, so it asks for the members. */
+  /**
+   * Finds the groups that still consume the topics. Applications may share a group id, so it asks
+   * for the members.
+   */
   async findConsumers(): Promise<void> {
     await forEachConcurrently([...this.#unread], async ([group, topics]) => {
       const consumed = await this.#session.source.consumedTopics(group);
@@ -138,8 +147,9 @@ export class GroupSync {
   }
 
   /**
-   * Renews the copied offsets, and raises those that the copy's start has passed. It needs no source. Returns the
-   * groups, and the partitions in which they may have an offset that was not copied.
+   * Renews the copied offsets, and raises those that the copy's start has passed. It needs no
+   * source. Returns the groups, and the partitions in which they may have an offset that was not
+   * copied.
    */
   async keepValid(): Promise<{ groups: string[]; uncovered: string[] }> {
     const groups = await this.#groupsWithCopies();
@@ -247,12 +257,15 @@ export class GroupSync {
     });
   }
 
-  /** ⛔ MR8. Returns the offset that is closest to the source's, and makes no consumer skip a record. */
+  /**
+   * ⛔ MR8. Returns the offset that is closest to the source's, and makes no consumer skip a record.
+   */
   #safeOffset(
     read: ReadCommit,
     { groupId, info, old }: { groupId: string; info: PartitionInfo; old: number | undefined },
   ): number | null {
-    // A rewind needs no verification. Nor does the copy's start, which keeps a consumer from resetting to the end.
+    // A rewind needs no verification. Nor does the copy's start, which keeps a consumer from
+    // resetting to the end.
     const unverified = Math.min(read.offset ?? Infinity, old ?? 0);
     const copy = this.#copyOf(info);
     if (copy === undefined || (read.offset === unverified && unverified <= copy.offset)) {
@@ -265,7 +278,10 @@ export class GroupSync {
     return Math.min(verified.offset, read.offset, copy.offset);
   }
 
-  /** Returns the commit that stores an offset, unless it is stored already. The defaults are the stored values. */
+  /**
+   * Returns the commit that stores an offset, unless it is stored already. The defaults are the
+   * stored values.
+   */
   #changeOf(
     info: PartitionInfo,
     { groupId, local, ...wanted }: {

@@ -1,6 +1,6 @@
 /**
- * Compares the last messages of a copy with the source's. Topic ids and leader epochs don't reveal every replaced log:
- * Kafka before 2.8 has no ids, and a re-created topic starts at the same epoch.
+ * Compares the last messages of a copy with the source's. Topic ids and leader epochs don't reveal
+ * every replaced log: Kafka before 2.8 has no ids, and a re-created topic starts at the same epoch.
  *
  * @module
  */
@@ -12,7 +12,10 @@ import { BatchReader, intactBatchHeader, RecordBatchError } from "../../records/
 import type { MirrorContext } from "./context.ts";
 import { currentBatchesIn } from "./copied_records.ts";
 
-/** Maximum number of compared messages, from the end of the last batch. Thousands of partitions may hold theirs. */
+/**
+ * Maximum number of compared messages, from the end of the last batch. Thousands of partitions may
+ * hold theirs.
+ */
 const MESSAGES_MAX = 32;
 /** Maximum number of gap records that the search for the last batch passes. */
 const GAPS_MAX = 1000;
@@ -26,7 +29,10 @@ export interface LastMessages {
   readonly digests: ReadonlyMap<number, number>;
 }
 
-/** ⛔ MR14. Returns the recorded last message of a replaced copy, until the refill at `endOffset` has passed it. */
+/**
+ * ⛔ MR14. Returns the recorded last message of a replaced copy, until the refill at `endOffset` has
+ * passed it.
+ */
 export function replacedLastMessageOf(info: PartitionInfo, endOffset: number): LastMessages | null {
   const last = info.topic.recopy?.lastMessages[info.index];
   if (!last || endOffset >= commonEndOf(info)) return null;
@@ -62,8 +68,8 @@ export async function readLastMessages(
 }
 
 /**
- * Returns an offset at which the source has another record, or `null`. Compaction may have removed any message, so a
- * missing one is no difference.
+ * Returns an offset at which the source has another record, or `null`. Compaction may have removed
+ * any message, so a missing one is no difference.
  *
  * @param records The source's response to a fetch at or before `last.lastOffset`.
  */
@@ -85,7 +91,10 @@ export async function findDifference(
   return null;
 }
 
-/** Returns the checksums of the messages that end at `lastOffset`. An unreadable batch has fewer, or none. */
+/**
+ * Returns the checksums of the messages that end at `lastOffset`. An unreadable batch has fewer, or
+ * none.
+ */
 async function digestsOf(
   batch: Uint8Array,
   options: Deps & { baseOffset: number; lastOffset: number },
@@ -115,7 +124,8 @@ function digestOf({ bytes, fieldsAt, recordEnd, timestampMs }: BatchReader, crc3
 }
 
 /**
- * Owns the knowledge of whether a copy is a part of the source's log. A `PartitionCopy` appends only while it is.
+ * Owns the knowledge of whether a copy is a part of the source's log. A `PartitionCopy` appends
+ * only while it is.
  *
  * | state | next step |
  * | ----- | --------- |
@@ -130,7 +140,9 @@ export class LogComparison {
     | { readonly name: "matched"; readonly endOffset: number } = { name: "due" };
   /** Whether the source had time to re-create the topic unnoticed, since the last match. */
   #wasUnobserved = false;
-  /** Whether the last match took a whole response. A repetition would keep the copy from advancing. */
+  /**
+   * Whether the last match took a whole response. A repetition would keep the copy from advancing.
+   */
   #wasStarved = false;
 
   get isMatched(): boolean {
@@ -148,7 +160,9 @@ export class LogComparison {
     if (this.isMatched) this.state = { name: "due" };
   }
 
-  /** With `mustAppendFirst`, a gap between fetches starts no new comparison until the next append. */
+  /**
+   * With `mustAppendFirst`, a gap between fetches starts no new comparison until the next append.
+   */
   becomeMatched(endOffset: number, { mustAppendFirst }: { mustAppendFirst: boolean }): void {
     this.state = { name: "matched", endOffset };
     this.#wasUnobserved = false;
@@ -159,7 +173,10 @@ export class LogComparison {
     this.#wasStarved = false;
   }
 
-  /** An idle partition is compared only when it has new records. On a slow link, each fetch would repeat its batch. */
+  /**
+   * An idle partition is compared only when it has new records. On a slow link, each fetch would
+   * repeat its batch.
+   */
   onResponse({ isBehind, wasUnobserved }: { isBehind: boolean; wasUnobserved: boolean }): void {
     this.#wasUnobserved ||= wasUnobserved;
     if (this.#wasUnobserved && isBehind && !this.#wasStarved) this.request();

@@ -43,7 +43,9 @@ import { Recopy } from "./recopy.ts";
 
 const NAME = /^\w[\w.-]{0,63}$/;
 const TEXT_CHARS_MAX = 8192;
-/** Time for which `start` waits for its topics, in milliseconds. The Raft leader creates the rest. */
+/**
+ * Time for which `start` waits for its topics, in milliseconds. The Raft leader creates the rest.
+ */
 const CREATION_MS_MAX = 10_000;
 
 /** Implements {@link Mirrors}, which documents the calls. */
@@ -220,7 +222,10 @@ export class MirrorAdmin implements Mirrors {
     throw new UnavailableError("nothing was promoted, because the Raft leader has changed: retry");
   }
 
-  /** ⛔ MR14. Consumers may be ahead of a replaced copy. Only a promotion records the end that they go back to. */
+  /**
+   * ⛔ MR14. Consumers may be ahead of a replaced copy. Only a promotion records the end that they
+   * go back to.
+   */
   async #promoteRecopied(mirror: string): Promise<void> {
     const { metadata, routes } = this.#context;
     const copies = this.#topicsOf(mirror, null).filter(({ partitions }) =>

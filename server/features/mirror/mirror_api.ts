@@ -1,5 +1,6 @@
 /**
- * The calls with which an operator manages mirrors, and their reports. Only a superuser may call them.
+ * The calls with which an operator manages mirrors, and their reports. Only a superuser may call
+ * them.
  *
  * @module
  */
@@ -40,7 +41,10 @@ export interface MirrorLag {
 
 /** Something that stands still. */
 export interface MirrorProblem {
-  /** `stopped` and `diverged` need an operator, `failing` is retried, and `waiting` is no fault of the mirror. */
+  /**
+   * `stopped` and `diverged` need an operator, `failing` is retried, and `waiting` is no fault of
+   * the mirror.
+   */
   readonly kind: "stopped" | "diverged" | "failing" | "waiting";
   readonly text: string;
   /** All partitions, topics or groups that the text ends with. */
@@ -91,21 +95,36 @@ export interface Promotion {
   readonly warnings: readonly string[];
 }
 
-/** Manages mirrors. A call throws `RejectedError` with advice if its arguments or the source are at fault. */
+/**
+ * Manages mirrors. A call throws `RejectedError` with advice if its arguments or the source are at
+ * fault.
+ */
 export interface Mirrors {
   /** Checks that each node reaches the source, and changes nothing. */
   plan(spec: MirrorSpec): Promise<MirrorPlan>;
-  /** Like {@link plan}, and then starts the mirror. If it exists for the same source cluster, replaces its spec. */
+  /**
+   * Like {@link plan}, and then starts the mirror. If it exists for the same source cluster,
+   * replaces its spec.
+   */
   start(spec: MirrorSpec): Promise<MirrorPlan>;
   list(): Promise<MirrorStatus[]>;
   pause(name: string): Promise<void>;
   /** Ends a pause. */
   resume(name: string): Promise<void>;
-  /** Lets the stopped partitions of these topics, or of all, continue without the records that can't be copied. */
+  /**
+   * Lets the stopped partitions of these topics, or of all, continue without the records that can't
+   * be copied.
+   */
   skip(name: string, topics: readonly string[] | null): Promise<{ partitions: number }>;
-  /** Empties these copies, and keeps their groups' offsets. Deletes those that are excluded, or gone in the source. */
+  /**
+   * Empties these copies, and keeps their groups' offsets. Deletes those that are excluded, or gone
+   * in the source.
+   */
   recopy(name: string, topics: readonly string[]): Promise<void>;
-  /** Makes copies writable. After an error, all of them are promoted or none, and the call can be repeated. */
+  /**
+   * Makes copies writable. After an error, all of them are promoted or none, and the call can be
+   * repeated.
+   */
   promote(request: PromotionRequest): Promise<Promotion>;
   /** `keep` makes the mirrored topics writable. `null` is rejected if there are any. */
   remove(name: string, topics: "keep" | "delete" | null): Promise<void>;

@@ -31,7 +31,10 @@ export interface LocalMirrors {
   readonly progress: () => NodeProgress[];
   /** Waits briefly for the next fetches. */
   readonly copies: (request: CopiesRequest) => Promise<CopyReport[]>;
-  /** Applies current metadata, and waits for the earlier appends. Returns the segments in which they are committed. */
+  /**
+   * Applies current metadata, and waits for the earlier appends. Returns the segments in which they
+   * are committed.
+   */
   readonly drain: () => Promise<SegmentKey[]>;
 }
 

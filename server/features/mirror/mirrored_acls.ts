@@ -40,7 +40,10 @@ const PARTS_OF_ALL: readonly Operation[] = [...BASIC_OPERATIONS, "alterConfigs"]
 const LITERAL = 3;
 const PREFIXED = 4;
 const ALLOW = 3;
-/** Above this number of deny rules for a user, each is taken to cover all. It bounds the comparisons. */
+/**
+ * Above this number of deny rules for a user, each is taken to cover all. It bounds the
+ * comparisons.
+ */
 const DENIES_MAX = 100;
 
 /** The ACLs that can be copied by user, and the principals of the others by reason. */
@@ -93,7 +96,10 @@ export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
   return result;
 }
 
-/** Evaluates a source's rules for single topics. A pattern that can't be copied may still apply to most of them. */
+/**
+ * Evaluates a source's rules for single topics. A pattern that can't be copied may still apply to
+ * most of them.
+ */
 export class SourceRights {
   /** The rules for topics, by the name or prefix in their pattern. */
   readonly #rules: Map<string, SourceAcl[]>;
@@ -103,7 +109,10 @@ export class SourceRights {
     this.#rules = Map.groupBy(rules, (rule) => patternOf(rule).name);
   }
 
-  /** Returns the parts of an ACL that the source grants to the user on this topic, as ACLs for that topic. */
+  /**
+   * Returns the parts of an ACL that the source grants to the user on this topic, as ACLs for that
+   * topic.
+   */
   granted(acl: AclBinding, { topic, user }: { topic: string; user: string }): AclBinding[] {
     const principal = `User:${user}`;
     const rules = Array.from({ length: topic.length + 1 }, (_, end) => topic.slice(0, end))
@@ -138,7 +147,10 @@ function partsOf(acl: AclBinding): AclBinding[] {
   return acl.operation === "all" ? PARTS_OF_ALL.map((operation) => ({ ...acl, operation })) : [acl];
 }
 
-/** Whether a deny rule names an operation that the ACL allows here. An unknown operation counts as all. */
+/**
+ * Whether a deny rule names an operation that the ACL allows here. An unknown operation counts as
+ * all.
+ */
 function deniesAny(rule: SourceAcl, acl: AclBinding): boolean {
   const denied = OPERATIONS.find((each) => OPERATION_CODES[each] === rule.operation) ?? "all";
   return denied === "all" || operationsAllowedBy(acl).includes(denied);

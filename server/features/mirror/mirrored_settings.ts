@@ -7,13 +7,16 @@
 import { InvalidSettingError, parseSettings, type SettingChanges } from "../../common/mod.ts";
 import { isLocalSetting, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 
-/** The settings that decide what a topic accepts and retains. They are copied even if the source uses its default. */
+/**
+ * The settings that decide what a topic accepts and retains. They are copied even if the source
+ * uses its default.
+ */
 const EFFECTIVE =
   /^(cleanup\.policy|(delete\.)?retention\..+|m..\.compaction\.lag\.ms|min\.cleanable\.dirty\.ratio|max\.message\.bytes|message\.timestamp\.(type|(before|after)\.max\.ms))$/;
 
 /**
- * Returns a value or `null` for each setting that a mirror follows. `omitted` lists the source's settings that are
- * not copied, as `name=value`.
+ * Returns a value or `null` for each setting that a mirror follows. `omitted` lists the source's
+ * settings that are not copied, as `name=value`.
  *
  * @throws {InvalidSettingError} if the copy would retain other messages than the source.
  */
@@ -43,7 +46,10 @@ export function mirroredSettingsOf(
   return { settings, omitted };
 }
 
-/** Before Kafka 3.6, one setting limits timestamps in both directions. Until 4.0, it is their default (KIP-937). */
+/**
+ * Before Kafka 3.6, one setting limits timestamps in both directions. Until 4.0, it is their
+ * default (KIP-937).
+ */
 function withTimestampLimits(values: Record<string, string>): Record<string, string> {
   const { "message.timestamp.difference.max.ms": difference, ...rest } = values;
   if (difference === undefined) return values;

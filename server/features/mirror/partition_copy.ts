@@ -1,6 +1,6 @@
 /**
- * The copy of one partition, while this node leads its open segment. All durable state is in the log and in metadata.
- * The rules MR4 and MR14 are in docs/internals/mirror.md.
+ * The copy of one partition, while this node leads its open segment. All durable state is in the
+ * log and in metadata. The rules MR4 and MR14 are in docs/internals/mirror.md.
  *
  * @module
  */
@@ -28,17 +28,27 @@ import {
 import type { MirrorLag } from "./mirror_api.ts";
 import type { SourcePartition, SourceRecords, SourceTopic } from "./source.ts";
 
-/** Minimum interval between two changes of the log start offset, in milliseconds. Each is a metadata command. */
+/**
+ * Minimum interval between two changes of the log start offset, in milliseconds. Each is a metadata
+ * command.
+ */
 const TRIM_INTERVAL_MS = 5000;
-/** An uninterrupted first copy may take this long, even if `delete.retention.ms` is shorter. The dry run says so. */
+/**
+ * An uninterrupted first copy may take this long, even if `delete.retention.ms` is shorter. The dry
+ * run says so.
+ */
 export const FIRST_COPY_MS: number = 3600 * 1000;
-/** Time in which a source can neither remove a tombstone, nor re-create and refill a topic, in milliseconds. */
+/**
+ * Time in which a source can neither remove a tombstone, nor re-create and refill a topic, in
+ * milliseconds.
+ */
 const UNOBSERVED_MS_MAX = 1500;
 /** Time for which a response shows the source's current end, in milliseconds. */
 const FRESH_MS = 5000;
 
 /**
- * What a copy does next. It passes the phases in this order, and skips each one whose result is still valid.
+ * What a copy does next. It passes the phases in this order, and skips each one whose result is
+ * still valid.
  *
  * | phase | step | repeated after |
  * | ----- | ---- | -------------- |
@@ -49,8 +59,9 @@ const FRESH_MS = 5000;
  * | `comparing` | fetches the same messages from the source | the same |
  * | `copying` | fetches at the copy's end, and appends | |
  *
- * Any step may find that the source has lost records. The copy is then `stopped` until `mirror skip`, or until
- * `mirror recopy` if the source was truncated or re-created. A first copy skips deleted records (`copy_stops.ts`).
+ * Any step may find that the source has lost records. The copy is then `stopped` until
+ * `mirror skip`, or until `mirror recopy` if the source was truncated or re-created. A first copy
+ * skips deleted records (`copy_stops.ts`).
  */
 export type CopyPhase =
   | "readingEnd"
@@ -71,7 +82,8 @@ const PHASE_OF_COMPARISON = {
  * Whether this node has fetched the partition:
  *
  * - `unfetched`: no response has had records, or has shown that the copy is complete.
- * - `new`: the same, and the local partition was never written. It may begin at any offset of the source.
+ * - `new`: the same, and the local partition was never written. It may begin at any offset of the
+ *   source.
  * - `fetched`: all later times.
  */
 type FetchHistory = "unfetched" | "new" | "fetched";
@@ -87,8 +99,9 @@ export interface CopyRequest {
 }
 
 /**
- * Owns the position and the {@link CopyPhase} of one copy. The `Copier` calls {@link maintain} and {@link onMetadata}.
- * For each response, a `Fetcher` calls {@link verifyResponse}, {@link append} and {@link onFetched}, in this order.
+ * Owns the position and the {@link CopyPhase} of one copy. The `Copier` calls {@link maintain} and
+ * {@link onMetadata}. For each response, a `Fetcher` calls {@link verifyResponse}, {@link append}
+ * and {@link onFetched}, in this order.
  */
 export class PartitionCopy {
   readonly segment: OpenSegment;
@@ -102,20 +115,29 @@ export class PartitionCopy {
   #source: SourcePartition | null = null;
   /** The source's leader epoch in which {@link end} was last found to be a part of its log. */
   #validEpoch: number | null = null;
-  /** When the last request was sent whose response showed that the copy is a part of the source's log. */
+  /**
+   * When the last request was sent whose response showed that the copy is a part of the source's
+   * log.
+   */
   verifiedMs = -Infinity;
 
   // The detection of losses.
   #history: FetchHistory = "unfetched";
   /** Whether a pause, a restart or a lasting failure has interrupted the copy. */
   #wasInterrupted: boolean;
-  /** Wall-clock time up to which the source's tombstones are copied, or their possible loss is reported. */
+  /**
+   * Wall-clock time up to which the source's tombstones are copied, or their possible loss is
+   * reported.
+   */
   #tombstonesMs = 0;
 
   // Scheduling.
   /** Number of appends that are not committed yet. */
   pendingAppends = 0;
-  /** When the copy last had its turn. Fetches list the earliest first, so a full response starves no partition. */
+  /**
+   * When the copy last had its turn. Fetches list the earliest first, so a full response starves no
+   * partition.
+   */
   servedMs = 0;
   #trimmedMs = -Infinity;
   #isReadingLog = false;
@@ -169,12 +191,18 @@ export class PartitionCopy {
     return PHASE_OF_COMPARISON[this.comparison.state.name];
   }
 
-  /** The end of the accepted appends, or `null` until it is read from the log. Each change creates a new object. */
+  /**
+   * The end of the accepted appends, or `null` until it is read from the log. Each change creates a
+   * new object.
+   */
   get end(): CopyEnd | null {
     return this.#end;
   }
 
-  /** The partition and its leader in the source, or `null` until they are found. Each change creates a new object. */
+  /**
+   * The partition and its leader in the source, or `null` until they are found. Each change creates
+   * a new object.
+   */
   get source(): SourcePartition | null {
     return this.#source;
   }
@@ -203,7 +231,10 @@ export class PartitionCopy {
     return this.comparison.isMatchedAt(this.segment.highWatermark);
   }
 
-  /** The offset of the next fetch. A source that is shorter than the copy is asked for the end, which it must reject. */
+  /**
+   * The offset of the next fetch. A source that is shorter than the copy is asked for the end,
+   * which it must reject.
+   */
   get fetchOffset(): number {
     const { state } = this.comparison;
     const { offset } = this.#end!;
@@ -229,7 +260,10 @@ export class PartitionCopy {
     return this.info.topic.mirror?.createdMs ?? 0;
   }
 
-  /** Saves a changed stop, or reads the end and the last messages from the log. Call it periodically. It never rejects. */
+  /**
+   * Saves a changed stop, or reads the end and the last messages from the log. Call it
+   * periodically. It never rejects.
+   */
   async maintain(): Promise<void> {
     if (this.#stops.needsSave) return await this.#stops.save();
     if (!this.#needsLogRead || this.#isReadingLog || this.pendingAppends > 0) return;
@@ -264,7 +298,10 @@ export class PartitionCopy {
     this.comparison.request();
   }
 
-  /** ⛔ MR4. Checks a response before its records are appended. Returns whether they continue the copy. */
+  /**
+   * ⛔ MR4. Checks a response before its records are appended. Returns whether they continue the
+   * copy.
+   */
   async verifyResponse(
     { highWatermark, lastStableOffset, records }: SourceRecords,
     request: CopyRequest,
@@ -273,7 +310,8 @@ export class PartitionCopy {
     const end = this.#end!;
     const isOutdated = () => this.#end !== end || this.#source !== source;
     const isBehind = lastStableOffset > end.offset;
-    // A full response omits batches, except for its first partition. There, compaction has left none.
+    // A full response omits batches, except for its first partition. There, compaction has left
+    // none.
     const isAnswered = !wholeBatchesIn(records).next().done ||
       (request.isFirst && isCompacted(this.info.topic));
     if (state.name === "fetching" && request.offset === state.last.lastOffset && isAnswered) {
@@ -290,7 +328,8 @@ export class PartitionCopy {
     } else {
       comparison.onResponse({ isBehind, wasUnobserved: this.#wasUnobserved(request.answeredMs) });
     }
-    // ⛔ MR14. After `mirror recopy`, the source must still have the last message of the former copy.
+    // ⛔ MR14. After `mirror recopy`, the source must still have the last message of the former
+    // copy.
     const replaced = replacedLastMessageOf(this.info, end.offset);
     if (replaced !== null) {
       const offset = await findDifference(this.#context, { last: replaced, records });
@@ -352,18 +391,26 @@ export class PartitionCopy {
     this.#source = { topic: topic.name, topicId: topic.id, index, leader, leaderEpoch };
   }
 
-  /** The end that the source must still have. After `mirror recopy`, it may be beyond the copy's end. */
+  /**
+   * The end that the source must still have. After `mirror recopy`, it may be beyond the copy's
+   * end.
+   */
   get #requiredEnd(): ReturnType<typeof requiredEndOf> {
     return requiredEndOf(this.info, this.#end!);
   }
 
-  /** The epoch whose end in the source shows whether it still has all that was copied, or -1 if there is none. */
+  /**
+   * The epoch whose end in the source shows whether it still has all that was copied, or -1 if
+   * there is none.
+   */
   get epochToValidate(): number {
     const { epoch } = this.#requiredEnd;
     return epoch >= 0 ? epoch : this.#validEpoch ?? -1;
   }
 
-  /** ⛔ MR4. Receives the end of {@link epochToValidate} from the source's current leader (KIP-320). */
+  /**
+   * ⛔ MR4. Receives the end of {@link epochToValidate} from the source's current leader (KIP-320).
+   */
   onEpochEnd({ endOffset, epoch }: { epoch: number; endOffset: number }): void {
     const end = this.#requiredEnd;
     const { leaderEpoch } = this.#source!;
@@ -391,7 +438,10 @@ export class PartitionCopy {
     );
   }
 
-  /** Receives the source's range after it has rejected the copy's end. Returns whether to skip to its start. */
+  /**
+   * Receives the source's range after it has rejected the copy's end. Returns whether to skip to
+   * its start.
+   */
   onOutOfRange(
     { highWatermark, logStartOffset }: { logStartOffset: number; highWatermark: number },
   ): boolean {
@@ -445,7 +495,8 @@ export class PartitionCopy {
     if (isAtEnd) {
       this.#tombstonesMs = clock.wallMs() - (clock.nowMs() - this.verifiedMs);
     } else {
-      // Start a comparison now if one is due. Otherwise the next response would be fetched, and then discarded.
+      // Start a comparison now if one is due. Otherwise the next response would be fetched, and
+      // then discarded.
       const wasUnobserved = this.#wasUnobserved(clock.nowMs());
       this.comparison.onResponse({ isBehind: true, wasUnobserved });
     }
@@ -488,8 +539,8 @@ export class PartitionCopy {
   }
 
   /**
-   * After an interruption, the source may have removed a tombstone whose key the copy still has. Reports that as a
-   * loss, which may stop the copy. Returns whether to append.
+   * After an interruption, the source may have removed a tombstone whose key the copy still has.
+   * Reports that as a loss, which may stop the copy. Returns whether to append.
    */
   #checkTombstoneLoss({ offset, timestampMs }: CopyEnd): boolean {
     const { info } = this;
@@ -501,7 +552,8 @@ export class PartitionCopy {
     const isFirstCopy = this.#stops.state === "firstCopy" && !this.#wasInterrupted;
     const lagMsMax = Math.max(retentionMs, isFirstCopy ? FIRST_COPY_MS : UNOBSERVED_MS_MAX);
     if (wallMs - copiedMs <= lagMsMax) return true;
-    // Report it once. Otherwise this stop and that of an unreadable batch would replace each other forever.
+    // Report it once. Otherwise this stop and that of an unreadable batch would replace each other
+    // forever.
     if (!this.isStopped) this.#tombstonesMs = wallMs;
     const text = "the copy is more than delete.retention.ms behind, " +
       `so it may miss tombstones after offset ${offset - 1}`;

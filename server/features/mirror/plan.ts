@@ -1,5 +1,6 @@
 /**
- * The dry run: what a mirror would copy, and what would be different afterwards. It changes nothing.
+ * The dry run: what a mirror would copy, and what would be different afterwards. It changes
+ * nothing.
  *
  * @module
  */
@@ -45,7 +46,10 @@ const ALWAYS_DIFFERENT = [
   "The copies have this cluster's default replication factor. They follow the source's start offsets. Retention applies only after a promotion, and counts from the time of the copy.",
 ];
 
-/** Examines the source. @throws {RejectedError | UnavailableError} if it can't be mirrored at all. */
+/**
+ * Examines the source.
+ * @throws {RejectedError | UnavailableError} if it can't be mirrored at all.
+ */
 export async function planOf(
   context: MirrorContext,
   { isDryRun, source, spec }: { source: Source; spec: MirrorSpec; isDryRun: boolean },
@@ -205,7 +209,10 @@ interface Selection {
   readonly topics: readonly string[];
 }
 
-/** ⛔ MR16. An operator who selects further topics also narrows the ACLs for them. All other exposed topics wait. */
+/**
+ * ⛔ MR16. An operator who selects further topics also narrows the ACLs for them. All other exposed
+ * topics wait.
+ */
 async function exposureOf(
   context: MirrorContext,
   selection: Selection,
@@ -235,7 +242,8 @@ async function aclDifferences(
         acl.resource === resource && operationsAllowedBy(acl).includes(operation)
       ),
     );
-  // The mirror's own user reads all topics and describes all groups, so only other operations show a gap.
+  // The mirror's own user reads all topics and describes all groups, so only other operations show
+  // a gap.
   const isWritable = coverageFor("topic", "write");
   const isReadable = coverageFor("topic", "read");
   const isJoinable = coverageFor("group", "read");
@@ -269,7 +277,10 @@ async function aclDifferences(
   ];
 }
 
-/** Returns a test for the names that any of the ACLs matches. It needs one lookup for each length of a prefix. */
+/**
+ * Returns a test for the names that any of the ACLs matches. It needs one lookup for each length of
+ * a prefix.
+ */
 function coverageOf(acls: readonly AclBinding[]): (name: string) => boolean {
   const literals = new Set(acls.map(({ name }) => name));
   const prefixes = new Set(acls.filter(({ isPrefix }) => isPrefix).map(({ name }) => name));

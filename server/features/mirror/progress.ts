@@ -1,5 +1,6 @@
 /**
- * Reports how far a mirror is, and what stands still. Each node reports the partitions that it leads.
+ * Reports how far a mirror is, and what stands still. Each node reports the partitions that it
+ * leads.
  *
  * @module
  */
@@ -100,7 +101,8 @@ function problemOf(
   const topic = info.topic.name;
   const recopy = commandOf(name, `recopy ${topic}`);
   if (stop?.isSkipping === false) {
-    // Skipping a tombstone would keep a deleted key forever, while the source still has all current values.
+    // Skipping a tombstone would keep a deleted key forever, while the source still has all current
+    // values.
     const advice = stop.cause === "compacted"
       ? `Raise delete.retention.ms in the source if a copy takes longer, and run: ${recopy}`
       : !isSkippable(stop)

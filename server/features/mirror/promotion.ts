@@ -1,5 +1,6 @@
 /**
- * Makes mirrored topics writable, with one metadata command. The Raft leader runs it, between its group syncs.
+ * Makes mirrored topics writable, with one metadata command. The Raft leader runs it, between its
+ * group syncs.
  *
  * @module
  */
@@ -20,11 +21,17 @@ import { AclSync } from "./acl_sync.ts";
 
 /** Time for which the source must stand still, in milliseconds. */
 const QUIET_MS = 2000;
-/** Time limits of the checks, in milliseconds. A forced promotion doesn't wait long for a source that is down. */
+/**
+ * Time limits of the checks, in milliseconds. A forced promotion doesn't wait long for a source
+ * that is down.
+ */
 const CHECKS_MS = { forced: 6000, normal: 30_000 } as const;
 /** Time limit for the local offsets in a forced promotion, in milliseconds. */
 const OFFSETS_MS_MAX = 10_000;
-/** Time for which a promotion waits for the partitions' leaders, and the pause between its requests, in milliseconds. */
+/**
+ * Time for which a promotion waits for the partitions' leaders, and the pause between its requests,
+ * in milliseconds.
+ */
 const DRAIN_MS = { max: 10_000, pause: 100 } as const;
 
 const UNKNOWN_GROUPS =
@@ -163,8 +170,8 @@ export class Promoter {
   }
 
   /**
-   * ⛔ MR11. Returns whether all copies have the source's ends and last batches. A copy must reach its end by `untilMs`.
-   * Only its comparison may take longer, as on a slow link.
+   * ⛔ MR11. Returns whether all copies have the source's ends and last batches. A copy must reach
+   * its end by `untilMs`. Only its comparison may take longer, as on a slow link.
    */
   async #compareCopies(ends: ReadonlyMap<string, number>, untilMs: number): Promise<boolean> {
     const { context: { clock }, nodes, spec } = this.#session;
@@ -299,7 +306,10 @@ export class Promoter {
     ];
   }
 
-  /** Keeps groups from skipping messages as far as possible without the source. Returns the warnings. */
+  /**
+   * Keeps groups from skipping messages as far as possible without the source. Returns the
+   * warnings.
+   */
   async #keepOffsetsValid(): Promise<string[]> {
     const sync = this.#groupSync();
     let texts = ["the offsets of groups can't be read in this cluster: run walrus cli check"];
@@ -351,7 +361,10 @@ export class Promoter {
     await metadata.propose({ kind: "promoteTopics", mirror, topics, isAll: names === null });
   }
 
-  /** ⛔ MR7. Waits until each segment that was open at the promotion is drained by its leader, or sealed. */
+  /**
+   * ⛔ MR7. Waits until each segment that was open at the promotion is drained by its leader, or
+   * sealed.
+   */
   async #drain(topics: readonly string[]): Promise<void> {
     const { context: { clock, metadata, routes }, nodes } = this.#session;
     const untilMs = clock.nowMs() + DRAIN_MS.max;

@@ -1,5 +1,6 @@
 /**
- * Replaces copies by empty ones, which the mirror fills again. docs/internals/mirror.md defines rule MR14.
+ * Replaces copies by empty ones, which the mirror fills again. docs/internals/mirror.md defines
+ * rule MR14.
  *
  * @module
  */
@@ -37,7 +38,10 @@ import {
 } from "./log_comparison.ts";
 import { AclSync } from "./acl_sync.ts";
 
-/** The end of a partition that is still a part of the source's log, or `null` if the source may have other records. */
+/**
+ * The end of a partition that is still a part of the source's log, or `null` if the source may have
+ * other records.
+ */
 type CommonEnd = { offset: number; epoch: number; last?: MessageDigest | undefined } | null;
 
 /** One `recopy` call. The `MirrorAdmin` of any node runs it. */
@@ -174,7 +178,10 @@ export class Recopy {
     });
   }
 
-  /** Compares the last messages. Nothing else reveals a replaced log in a source without topic ids or epochs. */
+  /**
+   * Compares the last messages. Nothing else reveals a replaced log in a source without topic ids
+   * or epochs.
+   */
   async #mayDiffer(
     source: SourcePartition,
     { copy, last }: { copy: TopicInfo; last: LastMessages },

@@ -1,5 +1,6 @@
 /**
- * A mirror on one node: its client of the source, its copier and, on the Raft leader, the periodic syncs.
+ * A mirror on one node: its client of the source, its copier and, on the Raft leader, the periodic
+ * syncs.
  *
  * @module
  */
@@ -20,7 +21,9 @@ import type { MirrorNodes } from "./mirror_nodes.ts";
 import type { MirrorSession } from "./mirror_session.ts";
 import { AclSync } from "./acl_sync.ts";
 
-/** Pauses between the syncs, in milliseconds. A sync that takes long is followed by a longer one. */
+/**
+ * Pauses between the syncs, in milliseconds. A sync that takes long is followed by a longer one.
+ */
 const SYNC_MS = {
   topics: 2000,
   settings: 10_000,
@@ -48,7 +51,10 @@ const GROUP_PROBLEMS: Partial<Record<GroupFinding, Omit<MirrorProblem, "names" |
 
 /** One of the Raft leader's periodic tasks. */
 class Sync {
-  /** The findings of the last complete run. They outlast the source, so that a forced promotion can name them. */
+  /**
+   * The findings of the last complete run. They outlast the source, so that a forced promotion can
+   * name them.
+   */
   problems: readonly (MirrorProblem & { forMs?: number })[] = [];
   /** Why the last run was incomplete. */
   failure: MirrorProblem | null = null;
@@ -63,7 +69,10 @@ class Sync {
   ) {}
 }
 
-/** Owns all that a node runs for one spec of a mirror. The feature replaces it when the spec changes. */
+/**
+ * Owns all that a node runs for one spec of a mirror. The feature replaces it when the spec
+ * changes.
+ */
 export class RunningMirror implements MirrorSession {
   readonly spec: MirrorSpec;
   readonly clusterId: string;

@@ -1,5 +1,6 @@
 /**
- * The cluster that a mirror reads. `protocols/kafka/client/` implements it. ⛔ MR5: it has no call that writes.
+ * The cluster that a mirror reads. `protocols/kafka/client/` implements it. ⛔ MR5: it has no call
+ * that writes.
  *
  * @module
  */
@@ -8,7 +9,10 @@
 export interface SourceAddress {
   /** `host:port` of one or more brokers, separated by commas. */
   readonly bootstrap: string;
-  /** Absolute path of a Kafka client's properties file on each node, or "". It is read for each new connection. */
+  /**
+   * Absolute path of a Kafka client's properties file on each node, or "". It is read for each new
+   * connection.
+   */
   readonly configFile: string;
   /** ⛔ A broker of another cluster is refused. "" accepts any. */
   readonly clusterId: string;
@@ -23,7 +27,10 @@ export interface SourceTopic {
   /** "" before Kafka 2.8. */
   readonly id: string;
   readonly isInternal: boolean;
-  /** Kafka's name of the error, such as `TOPIC_AUTHORIZATION_FAILED`. All `error` fields below are the same. */
+  /**
+   * Kafka's name of the error, such as `TOPIC_AUTHORIZATION_FAILED`. All `error` fields below are
+   * the same.
+   */
   readonly error: string | null;
   /** By index. -1 means that there is no leader, or that the source has no epochs. */
   readonly partitions: readonly { readonly leader: number; readonly leaderEpoch: number }[];
@@ -49,7 +56,9 @@ export interface SourceFetch {
   readonly maxBytes: number;
   readonly partitionMaxBytes: number;
   readonly waitMs: number;
-  /** Returns the buffer for a response of this size. If it throws, the fetch fails with that error. */
+  /**
+   * Returns the buffer for a response of this size. If it throws, the fetch fails with that error.
+   */
   readonly allocate: (lengthBytes: number) => Promise<Uint8Array>;
 }
 
@@ -92,13 +101,17 @@ export interface SourceAcl {
 }
 
 /**
- * A client of the source. Every call has a timeout, and calls may overlap. Results are in the order of the arguments.
- * A call throws `UnavailableError` if the source can't be reached, or `RejectedError` if an operator must act.
+ * A client of the source. Every call has a timeout, and calls may overlap. Results are in the order
+ * of the arguments. A call throws `UnavailableError` if the source can't be reached, or
+ * `RejectedError` if an operator must act.
  */
 export interface Source {
   /** Describes these topics, or all that the user may see. It creates none. */
   metadata(topics: readonly string[] | null): Promise<{ clusterId: string; topics: SourceTopic[] }>;
-  /** Returns the effective settings of topics. `explicit` names those that are not Kafka's built-in default. */
+  /**
+   * Returns the effective settings of topics. `explicit` names those that are not Kafka's built-in
+   * default.
+   */
   settings(
     topics: readonly string[],
   ): Promise<OrError<{ values: Record<string, string>; explicit: string[] }>[]>;
@@ -106,7 +119,10 @@ export interface Source {
     partitions: readonly SourcePartition[],
     which: "logStartOffset" | "lastStableOffset" | "highWatermark",
   ): Promise<OrError<{ offset: number }>[]>;
-  /** Returns the newest epoch up to `epoch`, and its end (KIP-320). Both are -1 if the source doesn't know. */
+  /**
+   * Returns the newest epoch up to `epoch`, and its end (KIP-320). Both are -1 if the source
+   * doesn't know.
+   */
   epochEnds(
     partitions: readonly { readonly source: SourcePartition; readonly epoch: number }[],
   ): Promise<OrError<{ epoch: number; endOffset: number }>[]>;
@@ -118,9 +134,15 @@ export interface Source {
   groups(): Promise<SourceGroup[]>;
   /** Returns which groups {@link groups} lists. */
   groupVisibility(): Promise<"all" | "unlessDenied" | "some">;
-  /** Returns the topics that the members of a listed group consume, or `null` if that is unknown, as in a rebalance. */
+  /**
+   * Returns the topics that the members of a listed group consume, or `null` if that is unknown, as
+   * in a rebalance.
+   */
   consumedTopics(group: string): Promise<string[] | null>;
-  /** Returns all committed offsets of groups. `isStable` is false if an open transaction has newer ones, which are omitted. */
+  /**
+   * Returns all committed offsets of groups. `isStable` is false if an open transaction has newer
+   * ones, which are omitted.
+   */
   commits(
     groups: readonly string[],
   ): Promise<OrError<{ commits: SourceCommit[]; isStable: boolean }>[]>;

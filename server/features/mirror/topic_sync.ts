@@ -1,5 +1,6 @@
 /**
- * Creates the copies of a source's topics, and follows their partition counts and settings. The Raft leader runs it.
+ * Creates the copies of a source's topics, and follows their partition counts and settings. The
+ * Raft leader runs it.
  *
  * @module
  */
@@ -46,7 +47,10 @@ export class TopicSync {
     this.#spec = spec;
   }
 
-  /** Returns the topics that the mirror copies or should copy. @throws {RejectedError} if a pattern is invalid. */
+  /**
+   * Returns the topics that the mirror copies or should copy.
+   * @throws {RejectedError} if a pattern is invalid.
+   */
   select(topics: readonly SourceTopic[]): SourceTopic[] {
     const isSelected = selectorOf(this.#spec);
     const isExcluded = excluderOf(this.#spec);
@@ -99,7 +103,10 @@ export class TopicSync {
     return this.#context.metadata.state.topics.get(name)?.partitions.length ?? 0;
   }
 
-  /** ⛔ MR16. Skips the new topics that a withdrawn ACL would open. It reads the ACLs after the topics were listed. */
+  /**
+   * ⛔ MR16. Skips the new topics that a withdrawn ACL would open. It reads the ACLs after the
+   * topics were listed.
+   */
   async #withoutExposed(topics: readonly SourceTopic[]): Promise<readonly SourceTopic[]> {
     const clusterId = this.#context.metadata.state.mirrors.get(this.#spec.name)?.clusterId;
     const names = topics.filter((topic) => this.#countOf(topic) === 0).map(({ name }) => name);

@@ -1,6 +1,6 @@
 /**
- * Holds the source's committed offsets until their partitions are verified (MR8). On a slow link, that takes several
- * passes over the groups.
+ * Holds the source's committed offsets until their partitions are verified (MR8). On a slow link,
+ * that takes several passes over the groups.
  *
  * @module
  */
@@ -31,7 +31,10 @@ export class UnverifiedCommits {
     this.#chars = 0;
   }
 
-  /** Returns the newest commit that was read before the copy was verified: `read`, an earlier one, or `null`. */
+  /**
+   * Returns the newest commit that was read before the copy was verified: `read`, an earlier one,
+   * or `null`.
+   */
   verified(
     read: ReadCommit,
     { copy, group }: { copy: CopyState; group: string },

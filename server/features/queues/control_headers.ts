@@ -1,13 +1,15 @@
 /**
- * Control headers: the message headers that affect how a queue delivers a message. This module is pure.
+ * Control headers: the message headers that affect how a queue delivers a message. This module is
+ * pure.
  *
  * | header | written by | effect |
  * | ------ | ---------- | ------ |
  * | `walrus-deliver-after` | producers | no queue delivers the message before that time |
  * | `__dlq.queue` | the server | only the named queue delivers the message |
  *
- * HTTP and the text protocol validate `walrus-deliver-after` on write. Kafka batches are stored without decompression,
- * so the queue validates the header when it reads the message. Both paths use the same parser.
+ * HTTP and the text protocol validate `walrus-deliver-after` on write. Kafka batches are stored
+ * without decompression, so the queue validates the header when it reads the message. Both paths
+ * use the same parser.
  *
  * Rule O2 is defined in docs/internals/queue-rules.md.
  *
@@ -16,17 +18,23 @@
 
 import { DELAY_MS_MAX } from "./queue_settings.ts";
 
-/** Header with the earliest delivery time: milliseconds since the Unix epoch, or ISO 8601 with a UTC offset. */
+/**
+ * Header with the earliest delivery time: milliseconds since the Unix epoch, or ISO 8601 with a UTC
+ * offset.
+ */
 export const DELIVER_AFTER = "walrus-deliver-after";
 
 /**
- * The first header of a redriven copy of a message. Its value is the only queue that delivers the copy.
- * ⛔ O2: the header is honored only in a batch that the server wrote (producer epoch `SERVER_EPOCH`), because workers
- * may copy a message's headers to other topics.
+ * The first header of a redriven copy of a message. Its value is the only queue that delivers the
+ * copy. ⛔ O2: the header is honored only in a batch that the server wrote (producer epoch
+ * `SERVER_EPOCH`), because workers may copy a message's headers to other topics.
  */
 export const TARGET_QUEUE_HEADER = "__dlq.queue";
 
-/** Minimum nonzero timestamp (September 2001). A smaller number is probably in seconds, or a duration. */
+/**
+ * Minimum nonzero timestamp (September 2001). A smaller number is probably in seconds, or a
+ * duration.
+ */
 const EPOCH_MS_MIN = 1e12;
 /** Maximum length of the header value, in bytes. It may include a time zone name. */
 const TIME_BYTES_MAX = 80;
@@ -45,8 +53,8 @@ export function isForOtherQueue([, , name, value]: Fields, queue: string): boole
 }
 
 /**
- * Returns the latest `walrus-deliver-after` of a message in milliseconds since the Unix epoch, or 0 if it has none.
- * Returns an error message if any value is invalid.
+ * Returns the latest `walrus-deliver-after` of a message in milliseconds since the Unix epoch, or 0
+ * if it has none. Returns an error message if any value is invalid.
  *
  * @param dateMs The current wall-clock time. A value more than a year later is invalid.
  */
@@ -64,7 +72,10 @@ export function deliverAfterIn(fields: Fields, dateMs: number): number | string 
   return latestMs;
 }
 
-/** Returns the error message for the first invalid header, or `null`. For `dateMs`, see {@link deliverAfterIn}. */
+/**
+ * Returns the error message for the first invalid header, or `null`. For `dateMs`, see
+ * {@link deliverAfterIn}.
+ */
 export function problemWithHeaders(
   headers: readonly { readonly name: string; readonly value: Uint8Array | null }[],
   dateMs: number,
@@ -92,7 +103,10 @@ function parseDeliverAfter(value: Uint8Array, dateMs: number): number | string {
     `expected milliseconds since the Unix epoch, or ISO 8601 such as 2027-01-31T08:00:00Z`;
 }
 
-/** Parses an RFC 9557 timestamp, a superset of RFC 3339, and rounds it up to milliseconds. `NaN` if invalid. */
+/**
+ * Parses an RFC 9557 timestamp, a superset of RFC 3339, and rounds it up to milliseconds. `NaN` if
+ * invalid.
+ */
 function isoMs(text: string): number {
   // Reject most invalid values without the cost of an exception.
   if (!/^\d{4}.*[T ].*[Z+-]/i.test(text)) return NaN;

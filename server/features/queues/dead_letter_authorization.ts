@@ -14,8 +14,9 @@ import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { NodeContext } from "../contract/mod.ts";
 
 /**
- * ⛔ A user that set the dead-letter topic or enabled copying must be authorized to read the source topic. Each check
- * passes only if an ACL exists, so revoking an ACL or removing a user can never turn a denial into an approval.
+ * ⛔ A user that set the dead-letter topic or enabled copying must be authorized to read the source
+ * topic. Each check passes only if an ACL exists, so revoking an ACL or removing a user can never
+ * turn a denial into an approval.
  *
  * @throws {RejectedError}
  */

@@ -1,5 +1,6 @@
 /**
- * Memory-bounded reads for dead-lettering and redrive. The work runs in steps, which share one memory pool per node.
+ * Memory-bounded reads for dead-lettering and redrive. The work runs in steps, which share one
+ * memory pool per node.
  *
  * @module
  */
@@ -14,7 +15,9 @@ const STEP_BYTES = 1024 * 1024;
 
 /** Initial memory reservation of a step, in bytes. */
 const FIRST_RESERVATION_BYTES = 1024 * 1024;
-/** Number of in-memory copies of a message: in the read buffer, in its new batch, and in the append. */
+/**
+ * Number of in-memory copies of a message: in the read buffer, in its new batch, and in the append.
+ */
 const COPIES_PER_MESSAGE = 3;
 
 /** Aborts a step that has exceeded its memory reservation. */
@@ -25,11 +28,13 @@ class StepTooLargeError extends Error {
 }
 
 /**
- * Runs a step that reads messages and appends copies of them, with memory from the node's dead-letter pool.
+ * Runs a step that reads messages and appends copies of them, with memory from the node's
+ * dead-letter pool.
  *
- * A tiny batch may decompress to 16 MiB, so the size is known only after the read. If the pool has too little free
- * memory, the step drops its data, waits for enough memory, and restarts. So `step` must have no side effects before
- * its last read, and must not resolve while an append is in flight.
+ * A tiny batch may decompress to 16 MiB, so the size is known only after the read. If the pool has
+ * too little free memory, the step drops its data, waits for enough memory, and restarts. So `step`
+ * must have no side effects before its last read, and must not resolve while an append is in
+ * flight.
  */
 export async function withDeadLetterMemory<T>(
   routes: Routes,
@@ -59,14 +64,20 @@ export async function withDeadLetterMemory<T>(
   }
 }
 
-/** Performs the reads of one step. Messages are views, so every buffer stays in memory until the step ends. */
+/**
+ * Performs the reads of one step. Messages are views, so every buffer stays in memory until the
+ * step ends.
+ */
 export class DeadLetterReads {
   readonly #routes: Routes;
   readonly #onGrowth: (bytes: number) => void;
   #readBytes = 0;
   #decompressedBytes = 0;
 
-  /** @param onGrowth Receives the total buffer size whenever a buffer is added. It may throw to abort the step. */
+  /**
+   * @param onGrowth Receives the total buffer size whenever a buffer is added. It may throw to
+   * abort the step.
+   */
   constructor(routes: Routes, onGrowth: (bytes: number) => void) {
     this.#routes = routes;
     this.#onGrowth = onGrowth;
@@ -83,8 +94,9 @@ export class DeadLetterReads {
   }
 
   /**
-   * Reads the messages for a prefix of `offsets`, which must be ascending. Only batches with a requested offset are
-   * decompressed, each at most once. An offset below `end` without a message was deleted or is unreadable.
+   * Reads the messages for a prefix of `offsets`, which must be ascending. Only batches with a
+   * requested offset are decompressed, each at most once. An offset below `end` without a message
+   * was deleted or is unreadable.
    */
   async read(
     partition: string,

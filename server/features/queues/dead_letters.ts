@@ -1,9 +1,10 @@
 /**
- * Writes dead letters to the dead-letter topic, and reads them back for a redrive. Dead letters carry the headers of
- * KIP-1191, and all go to the topic's first partition.
+ * Writes dead letters to the dead-letter topic, and reads them back for a redrive. Dead letters
+ * carry the headers of KIP-1191, and all go to the topic's first partition.
  *
- * The work is done in steps of bounded memory (`dead_letter_reads.ts`). Its input is a list of runs: ranges of
- * consecutive messages in the same state. An archiving run has failed permanently, and awaits its dead letters.
+ * The work is done in steps of bounded memory (`dead_letter_reads.ts`). Its input is a list of
+ * runs: ranges of consecutive messages in the same state. An archiving run has failed permanently,
+ * and awaits its dead letters.
  *
  * @module
  */
@@ -48,7 +49,10 @@ const STEP_DEAD_LETTERS_MAX = 512;
 const STEP_READS_MAX = 32;
 /** Messages at most this many offsets apart are fetched in one read. */
 const READ_GAP_OFFSETS_MAX = 256;
-/** Minimum retention that a dead-letter topic inherits, in milliseconds. Operators need time to notice a failure. */
+/**
+ * Minimum retention that a dead-letter topic inherits, in milliseconds. Operators need time to
+ * notice a failure.
+ */
 const RETENTION_MS_MIN = 14 * 86_400_000;
 /** Value of the `omitted` header, for a dead letter that must not contain a copy of its message. */
 const OMIT_REASON = "the source topic has backup.enable=false, and this topic is backed up";
@@ -77,7 +81,10 @@ export interface LocatedDeadLetter {
   readonly deadLetterOffset: number;
 }
 
-/** A decoded dead letter. `copy` has the original key, value and headers, or is `null` if it has none of them. */
+/**
+ * A decoded dead letter. `copy` has the original key, value and headers, or is `null` if it has
+ * none of them.
+ */
 export interface FoundDeadLetter extends LocatedDeadLetter {
   /** The partition of the original message. */
   readonly partition: number;
@@ -93,22 +100,28 @@ export interface SentDeadLetter extends LocatedDeadLetter {
   readonly run: Run;
 }
 
-/** A message to dead-letter. `message` is `null` if copying is disabled or the message was deleted. */
+/**
+ * A message to dead-letter. `message` is `null` if copying is disabled or the message was deleted.
+ */
 interface DeadMessage {
   readonly run: Run;
   readonly offset: number;
   readonly message: Message | null;
 }
 
-/** A dead letter that is ready to append. `isCopy` is true if the batch contains a copy of the message. */
+/**
+ * A dead letter that is ready to append. `isCopy` is true if the batch contains a copy of the
+ * message.
+ */
 interface EncodedDeadLetter extends Omit<DeadMessage, "message"> {
   readonly batch: Uint8Array;
   readonly isCopy: boolean;
 }
 
 /**
- * Writes dead letters for the first messages of the archiving `runs`, which are in offset order. Resolves when they are
- * committed. The result is empty if the quota owner has exceeded its quota in the meantime.
+ * Writes dead letters for the first messages of the archiving `runs`, which are in offset order.
+ * Resolves when they are committed. The result is empty if the quota owner has exceeded its quota
+ * in the meantime.
  */
 export async function sendDeadLetters(
   deps: DeadLetterDeps,
@@ -121,8 +134,8 @@ export async function sendDeadLetters(
   const info = await deps.routes.mustFindPartition(partitionName(queue.topic, index));
   const target = await ensureDeadLetterTopic(deps, topic, { queue, source: info.topic });
   const wantsCopy = settings.valueOf(GROUP_SETTINGS.copiesMessage);
-  // ⛔ Don't copy a message from a topic that is excluded from backup into a topic that is backed up. Otherwise any
-  // worker could cause the message to be uploaded by rejecting it.
+  // ⛔ Don't copy a message from a topic that is excluded from backup into a topic that is backed
+  // up. Otherwise any worker could cause the message to be uploaded by rejecting it.
   const isOmitted = wantsCopy && !isBackedUp(info.topic) && isBackedUp(target);
   const isCopied = wantsCopy && !isOmitted;
   const appends = deps.broker().openAppends();
@@ -135,7 +148,8 @@ export async function sendDeadLetters(
   const send = ({ batch, isCopy, offset, run }: EncodedDeadLetter): Promise<SentDeadLetter> => {
     return appends.append(topic, batch).then(
       (deadLetterOffset) => ({ run, offset, deadLetterOffset }),
-      // If the topic permanently rejects the copy, write the headers only. They still locate the message.
+      // If the topic permanently rejects the copy, write the headers only. They still locate the
+      // message.
       (error) =>
         isCopy && isPermanentRejection(error)
           ? send(encode({ run, offset, message: null }))
@@ -151,7 +165,8 @@ export async function sendDeadLetters(
     }
     const afterRead = decompression.maybeYieldAfterCopy(reads.decompressedBytes);
     if (afterRead !== undefined) await afterRead;
-    // Check and charge the quota without an `await` in between. Otherwise all partitions could pass at once.
+    // Check and charge the quota without an `await` in between. Otherwise all partitions could pass
+    // at once.
     if (copyDelayMs(deps, quotaOwner) > 0) return [];
     const deadLetters = dead.map(encode);
     const encodedBytes = deadLetters.reduce((sum, { batch }) => sum + batch.length, 0);
@@ -162,7 +177,10 @@ export async function sendDeadLetters(
   return { topic, deadLetters: await withDeadLetterMemory(deps.routes, { quotaOwner, step }) };
 }
 
-/** Returns how long the user's quota delays further dead letters and redriven copies, in milliseconds. */
+/**
+ * Returns how long the user's quota delays further dead letters and redriven copies, in
+ * milliseconds.
+ */
 export function copyDelayMs({ storageQuotas }: DeadLetterDeps, quotaOwner: string): number {
   return storageQuotas.delayMs(quotaOwner, "copies");
 }
@@ -181,7 +199,10 @@ function firstMessagesOf(runs: readonly Run[]): DeadMessage[] {
   return dead;
 }
 
-/** Reads the messages for as many leading elements of `dead` as fit into one step, and returns those elements. */
+/**
+ * Reads the messages for as many leading elements of `dead` as fit into one step, and returns those
+ * elements.
+ */
 async function loadMessages(
   reads: DeadLetterReads,
   partition: PartitionInfo,
@@ -207,20 +228,27 @@ async function loadMessages(
   return found;
 }
 
-/** Like `Promise.all()`, but waits for all promises even after a failure, because pending ones still use memory. */
+/**
+ * Like `Promise.all()`, but waits for all promises even after a failure, because pending ones still
+ * use memory.
+ */
 export async function allOf<T>(promises: readonly Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(promises);
   return await Promise.all(promises);
 }
 
-/** Checks that the topic accepts dead letters. Creates it if necessary, charged to the queue's owner. */
+/**
+ * Checks that the topic accepts dead letters. Creates it if necessary, charged to the queue's
+ * owner.
+ */
 async function ensureDeadLetterTopic(
   { broker, metadata, settings: defaults }: DeadLetterDeps,
   topic: string,
   { queue, source }: { queue: QueueInfo; source: TopicInfo },
 ): Promise<{ settings: SettingValues }> {
   const { acceptsDeadLetters } = TOPIC_SETTINGS;
-  // Only the default topic inherits retention. A custom one may also serve sources that need longer retention.
+  // Only the default topic inherits retention. A custom one may also serve sources that need longer
+  // retention.
   const retentionMs = topic === defaultDeadLetterTopicOf(queue) ? retentionOf(source).ms : null;
   // A dead letter may outlive its original, so it must not have fewer replicas.
   const replicas = metadata.state.replicasFor(source.replicationFactor);
@@ -258,14 +286,15 @@ function deadLetterOf(
     ...isOmitted && { omitted: OMIT_REASON },
   }).map(([name, value]) => ({ name: HEADER_PREFIX + name, value: ENCODER.encode(`${value}`) }));
   const { headers = [], key = null, value = null } = copied ?? {};
-  // ⛔ The id includes the time of the failure. A redriven message may fail again, and that must not be deduplicated.
+  // ⛔ The id includes the time of the failure. A redriven message may fail again, and that must not
+  // be deduplicated.
   const id = `letter ${queue.id} ${index} ${offset} ${run.dateMs}`;
   return idempotentBatchOf(deps, id, { key, value, headers: [...dlqHeaders, ...headers] });
 }
 
 /**
- * Appends a dead letter's copy to the source partition, for this queue only. Resolves with true when it is committed,
- * or with false if the topic permanently rejects it.
+ * Appends a dead letter's copy to the source partition, for this queue only. Resolves with true
+ * when it is committed, or with false if the topic permanently rejects it.
  */
 export async function appendRedrivenCopy(
   deps: DeadLetterDeps,
@@ -292,7 +321,10 @@ function isPermanentRejection(error: unknown): boolean {
   return errorCodeOf(error) === "tooLarge" || error instanceof RecordBatchError;
 }
 
-/** Encodes a one-message batch. The producer id is derived from `id`, so a retry by the next leader is deduplicated. */
+/**
+ * Encodes a one-message batch. The producer id is derived from `id`, so a retry by the next leader
+ * is deduplicated.
+ */
 function idempotentBatchOf(
   { clock, crc32c }: DeadLetterDeps,
   id: string,
@@ -306,7 +338,8 @@ function idempotentBatchOf(
 }
 
 /**
- * Reads dead letters from `offset`, and returns those of the given queue. `end` is the offset for the next read.
+ * Reads dead letters from `offset`, and returns those of the given queue. `end` is the offset for
+ * the next read.
  *
  * @param source `index` selects a source partition, or all if `null`.
  */

@@ -1,7 +1,8 @@
 /**
- * The encoding of a delay list, which is an on-disk index of a queue's delayed messages (`delay_lists.ts`). A list is
- * split into parts, and each part is one control record. Numbers are varints, as in `queue_record.ts`. Entries are
- * sorted by {@link compareKeys}, and each has these fields:
+ * The encoding of a delay list, which is an on-disk index of a queue's delayed messages
+ * (`delay_lists.ts`). A list is split into parts, and each part is one control record. Numbers are
+ * varints, as in `queue_record.ts`. Entries are sorted by {@link compareKeys}, and each has these
+ * fields:
  *
  * | field | meaning |
  * | ----- | ------- |
@@ -41,7 +42,10 @@ export class PartReader implements ListEntry {
     this.#reader = new ByteReader(part);
   }
 
-  /** Advances to the first message at or after `key`. Returns false if there is none. @throws {MalformedError} */
+  /**
+   * Advances to the first message at or after `key`. Returns false if there is none.
+   * @throws {MalformedError}
+   */
   seek(key: ListKey): boolean {
     while (this.first === this.end || compareKeys(this, key) < 0) {
       if (this.dateMs === key.dateMs && this.first < key.first && key.first < this.end) {

@@ -1,7 +1,8 @@
 /**
- * I/O for delay lists on the partition leader. A delay list is an on-disk index of a queue's delayed messages, split
- * into parts (`delay_lists.ts`). This module reads a part when its messages are due, moves those messages back into
- * the queue's in-memory offset ranges (runs), and merges lists.
+ * I/O for delay lists on the partition leader. A delay list is an on-disk index of a queue's
+ * delayed messages, split into parts (`delay_lists.ts`). This module reads a part when its messages
+ * are due, moves those messages back into the queue's in-memory offset ranges (runs), and merges
+ * lists.
  *
  * @module
  */
@@ -21,7 +22,10 @@ import { DelayLists, LIST_BOUNDS, mergeLists } from "./delay_lists.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, StoredList } from "./queue_types.ts";
 
-/** Maximum time that workers keep polling while a part is read or a list is written, in milliseconds. */
+/**
+ * Maximum time that workers keep polling while a part is read or a list is written, in
+ * milliseconds.
+ */
 const BUSY_MS_MAX = 200;
 /** Backoff after a failed read or merge. */
 const BACKOFF = new Backoff({ minMs: 10, maxMs: 1000 });
@@ -32,7 +36,10 @@ interface CachedPart {
   readonly reader: PartReader | null;
 }
 
-/** Owns the node's cache of delay list parts, and serializes merges. All queues on the node share it. */
+/**
+ * Owns the node's cache of delay list parts, and serializes merges. All queues on the node share
+ * it.
+ */
 export class DelayListCache {
   readonly bounds: ListBounds;
   /** Runs one merge at a time. */
@@ -73,7 +80,10 @@ export class DelayListReader {
   #busyUntilMs = 0;
   #isClosed = false;
 
-  /** @param options `onChange` is called when {@link advance} has more work, or when the runs have capacity again. */
+  /**
+   * @param options `onChange` is called when {@link advance} has more work, or when the runs have
+   * capacity again.
+   */
   constructor(
     partition: PartitionQueues,
     options: { queue: string; state: QueueState; onChange: () => void },
@@ -95,7 +105,10 @@ export class DelayListReader {
     return isAwaited && nowMs < this.#busyUntilMs;
   }
 
-  /** Whether the next state record should move delayed runs to a list. Never when the disk is almost full. */
+  /**
+   * Whether the next state record should move delayed runs to a list. Never when the disk is almost
+   * full.
+   */
   needsList(at: CurrentTime): boolean {
     return this.#lists.needsList(at) && this.#partition.hasDiskSpace();
   }
@@ -112,7 +125,10 @@ export class DelayListReader {
     this.#partition.deps.clock.soon(this.#onChange);
   }
 
-  /** Moves due messages into runs and starts merges. Returns the maximum time until the next call, in milliseconds. */
+  /**
+   * Moves due messages into runs and starts merges. Returns the maximum time until the next call,
+   * in milliseconds.
+   */
   advance(at: CurrentTime): number {
     const lists = this.#lists;
     const { stored } = this.#state;
@@ -205,7 +221,10 @@ export class DelayListReader {
     this.#isMerging = false;
   }
 
-  /** Rewrites the lists in segments up to `lastSegment` into the open segment. Resolves when that is committed. */
+  /**
+   * Rewrites the lists in segments up to `lastSegment` into the open segment. Resolves when that is
+   * committed.
+   */
   async carry(lastSegment: number): Promise<void> {
     const partition = this.#partition;
     const oldest = () =>

@@ -2,9 +2,10 @@
  * Delay lists keep the delayed messages of one queue and partition in the log instead of in memory
  * (docs/internals/queues.md). This module is pure.
  *
- * A delay list is an immutable sequence of control records, called parts (`delay_list_part.ts`), sorted by due time.
- * The queue's state record has the location of each list. One watermark, `mark`, covers all lists: entries below it
- * have been moved back into runs, the in-memory ranges of pending messages (`queue_state.ts`).
+ * A delay list is an immutable sequence of control records, called parts (`delay_list_part.ts`),
+ * sorted by due time. The queue's state record has the location of each list. One watermark,
+ * `mark`, covers all lists: entries below it have been moved back into runs, the in-memory ranges
+ * of pending messages (`queue_state.ts`).
  *
  * ```text
  *         too many delayed runs          8 lists of similar size
@@ -23,13 +24,16 @@ import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
 import { assertContained } from "../contract/mod.ts";
 
-/** Maximum number of messages in the lists of one queue and partition. Further delayed messages stay in runs. */
+/**
+ * Maximum number of messages in the lists of one queue and partition. Further delayed messages stay
+ * in runs.
+ */
 export const DELAYED_MAX = 16_000_000;
 /** Maximum number of lists per queue and partition. */
 export const LISTS_MAX = 128;
 /**
- * Maximum number of remaining parts in a list that is merged. The merged list must fit into one append, because
- * frequent segment rolls could keep interrupting a longer write.
+ * Maximum number of remaining parts in a list that is merged. The merged list must fit into one
+ * append, because frequent segment rolls could keep interrupting a longer write.
  */
 const MERGED_PARTS_MAX = 96;
 
@@ -39,7 +43,10 @@ export const LIST_BOUNDS: ListBounds = { runsDelayed: 256, partBytes: 16 * 1024,
 /** The watermark of a queue without lists. */
 export const NO_MARK: ListKey = { dateMs: 0, first: 0 };
 
-/** Moves messages between the runs and the delay lists of a {@link QueueState}. `DelayListReader` calls it. */
+/**
+ * Moves messages between the runs and the delay lists of a {@link QueueState}. `DelayListReader`
+ * calls it.
+ */
 export class DelayLists {
   readonly #state: QueueState;
   readonly #bounds: ListBounds;
@@ -64,10 +71,14 @@ export class DelayLists {
     return delayed > runsDelayed && remainingIn(lists) + delayed <= DELAYED_MAX;
   }
 
-  /** Moves the delayed runs to a new list. ⛔ This is atomic, so a state record contains each message exactly once. */
+  /**
+   * Moves the delayed runs to a new list. ⛔ This is atomic, so a state record contains each message
+   * exactly once.
+   */
   addList(at: CurrentTime): void {
     const { stored } = this.#state;
-    // ⛔ If the clock has gone backwards, a due time may be below the watermark. That message would never be delivered.
+    // ⛔ If the clock has gone backwards, a due time may be below the watermark. That message would
+    // never be delivered.
     const earliestMs = stored.mark.dateMs + 1;
     const entries = this.#state.removeDelayed(at)
       .map((run) => run.dateMs < earliestMs ? { ...run, dateMs: earliestMs } : run);
@@ -96,7 +107,10 @@ export class DelayLists {
     });
   }
 
-  /** The list with the smallest head. ⛔ Pull from this list first, or the watermark would skip its message. */
+  /**
+   * The list with the smallest head. ⛔ Pull from this list first, or the watermark would skip its
+   * message.
+   */
   get next(): StoredList | undefined {
     let next: StoredList | undefined;
     for (const list of this.#state.stored.lists) {
@@ -106,8 +120,8 @@ export class DelayLists {
   }
 
   /**
-   * Number of messages to move from the lists into runs now. It is 0 until the previously moved messages have been
-   * delivered, so that messages are delivered in due-time order.
+   * Number of messages to move from the lists into runs now. It is 0 until the previously moved
+   * messages have been delivered, so that messages are delivered in due-time order.
    */
   get pullCount(): number {
     const state = this.#state;
@@ -119,8 +133,8 @@ export class DelayLists {
   }
 
   /**
-   * Advances the {@link next} list, whose head is due, by one step. Either moves up to `count` messages into runs, or
-   * only updates the head. Returns the number of messages moved.
+   * Advances the {@link next} list, whose head is due, by one step. Either moves up to `count`
+   * messages into runs, or only updates the head. Returns the number of messages moved.
    *
    * @param reader A reader for the list's current part, or `null` if that part is lost.
    */
@@ -170,8 +184,8 @@ export class DelayLists {
   }
 
   /**
-   * Replaces `sources` with their merged list. The merged list still contains messages that were pulled during the
-   * merge. The watermark applies to it too, so they are not delivered again.
+   * Replaces `sources` with their merged list. The merged list still contains messages that were
+   * pulled during the merge. The watermark applies to it too, so they are not delivered again.
    */
   replace(sources: readonly StoredList[], merged: PartsWriter): void {
     const { stored } = this.#state;
@@ -183,7 +197,10 @@ export class DelayLists {
     this.#add(merged, left);
   }
 
-  /** Counts the messages in lists. A list's messages are counted as due only when all of them are due. */
+  /**
+   * Counts the messages in lists. A list's messages are counted as due only when all of them are
+   * due.
+   */
   counts({ dateMs }: CurrentTime): { due: number; delayed: number } {
     const { lists } = this.#state.stored;
     const due = remainingIn(lists.filter(({ lastMs }) => lastMs <= dateMs));

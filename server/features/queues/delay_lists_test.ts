@@ -70,7 +70,8 @@ class Both {
     for (const list of this.state.stored.lists) {
       if (list.unsaved !== null) list.position = this.#log.push(...list.unsaved) - list.parts;
     }
-    // Decode as if nothing were due yet. A run that is stored as due stays due when the clock goes backwards.
+    // Decode as if nothing were due yet. A run that is stored as due stays due when the clock goes
+    // backwards.
     const at = { nowMs: 0, dateMs: 0 };
     this.state = new QueueState(
       decodeQueues(encodeQueues([[1, this.state.stored]], at), at).get(1)!,

@@ -1,9 +1,10 @@
 /**
- * Limits the size of a delivery, which is the set of messages in one take or ShareFetch response. This module is pure.
+ * Limits the size of a delivery, which is the set of messages in one take or ShareFetch response.
+ * This module is pure.
  *
- * A poison message that crashes its worker uses up an attempt of every message in the delivery. So deliveries shrink as
- * attempts run out. The last attempt is delivered alone (rule Q18 in docs/internals/queue-rules.md). Kafka does the
- * same since 4.2 (KAFKA-17541).
+ * A poison message that crashes its worker uses up an attempt of every message in the delivery. So
+ * deliveries shrink as attempts run out. The last attempt is delivered alone (rule Q18 in
+ * docs/internals/queue-rules.md). Kafka does the same since 4.2 (KAFKA-17541).
  *
  * @module
  */
@@ -14,17 +15,24 @@ import type { QueuePolicy, Run, Span } from "./queue_types.ts";
 export const DELIVERY_UNLIMITED = 1_000_000_000;
 
 /**
- * Number of graceful share session closes that don't count as a delivery attempt of a message. Later closes count,
- * because a consumer also closes gracefully when processing throws, and such a message must be dead-lettered.
+ * Number of graceful share session closes that don't count as a delivery attempt of a message.
+ * Later closes count, because a consumer also closes gracefully when processing throws, and such a
+ * message must be dead-lettered.
  */
 export const FREE_CLOSES_MAX = 6;
 
-/** Each failed attempt divides the limit by this factor. The last four retries allow 512, 64, 8 and 1 messages. */
+/**
+ * Each failed attempt divides the limit by this factor. The last four retries allow 512, 64, 8 and
+ * 1 messages.
+ */
 const SHRINK_FACTOR = 8;
 /** After this many graceful closes, a message is delivered alone. */
 const ISOLATE_AFTER_CLOSES = 4;
 
-/** Returns the maximum size of a delivery that contains these messages. A first attempt is never limited. */
+/**
+ * Returns the maximum size of a delivery that contains these messages. A first attempt is never
+ * limited.
+ */
 export function deliveryMaxOf({ attempts, closes = 0 }: Run, { maxAttempts }: QueuePolicy): number {
   if (attempts === 0 && closes === 0) return DELIVERY_UNLIMITED;
   const steps = Math.min(
@@ -40,7 +48,10 @@ export interface Delivery {
   count: number;
   /** Number of messages added so far. */
   delivered: number;
-  /** Remaining size in bytes. Only the first batch may exceed it, because clients disconnect on oversized responses. */
+  /**
+   * Remaining size in bytes. Only the first batch may exceed it, because clients disconnect on
+   * oversized responses.
+   */
   bytesMax: number;
 }
 

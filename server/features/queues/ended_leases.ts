@@ -1,9 +1,10 @@
 /**
- * The outcomes of recent leases in one queue and partition. `QueueState` uses them to validate late and duplicate
- * acknowledgements. They exist only in the leader's memory. This module is pure.
+ * The outcomes of recent leases in one queue and partition. `QueueState` uses them to validate late
+ * and duplicate acknowledgements. They exist only in the leader's memory. This module is pure.
  *
- * An accept within the lease is not recorded, so the common case uses no memory. A completed message without an entry
- * is therefore assumed to be accepted, unless it lies in a range that may have been dead-lettered.
+ * An accept within the lease is not recorded, so the common case uses no memory. A completed
+ * message without an entry is therefore assumed to be accepted, unless it lies in a range that may
+ * have been dead-lettered.
  *
  * @module
  */
@@ -11,27 +12,44 @@
 import type { Span } from "./queue_types.ts";
 import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
 
-/** Maximum entries in each of the two lists. The oldest entry is evicted at this limit, or earlier if memory is low. */
+/**
+ * Maximum entries in each of the two lists. The oldest entry is evicted at this limit, or earlier
+ * if memory is low.
+ */
 const SPANS_MAX = 512;
 
-/** How a lease ended: by the holder's action, by expiry or session close (`lapse`), or by an operator (`revoke`). */
+/**
+ * How a lease ended: by the holder's action, by expiry or session close (`lapse`), or by an
+ * operator (`revoke`).
+ */
 export type LeaseEnding = "accept" | "release" | "return" | "reject" | "lapse" | "revoke";
 
-/** One lease holder's history for a range of messages. It is valid until {@link EndedLeases} next changes. */
+/**
+ * One lease holder's history for a range of messages. It is valid until {@link EndedLeases} next
+ * changes.
+ */
 export interface LeaseHistory {
-  /** Returns how the holder's last lease on the message ended; `undefined` for a timely accept, or if unknown. */
+  /**
+   * Returns how the holder's last lease on the message ended; `undefined` for a timely accept, or
+   * if unknown.
+   */
   endingOf(offset: number): LeaseEnding | undefined;
   mayBeDeadLettered(offset: number): boolean;
 }
 
-/** Records the ended leases and dead-lettered messages of a queue. Its `QueueState` owns and calls it. */
+/**
+ * Records the ended leases and dead-lettered messages of a queue. Its `QueueState` owns and calls
+ * it.
+ */
 export class EndedLeases {
   /** The memory limit. `LeaderQueue` sets it. */
   allowance: SpanAllowance | null = null;
   /** Ended leases, oldest first. */
   readonly #spans: { first: number; end: number; holder: string; ending: LeaseEnding }[] = [];
   readonly #deadLettered: Span[] = [];
-  /** Messages before this offset may have been dead-lettered without an entry in `#deadLettered`. */
+  /**
+   * Messages before this offset may have been dead-lettered without an entry in `#deadLettered`.
+   */
   #unknownBefore: number;
   /** No message at or after this offset is dead-lettered or has an entry. */
   #trackedEnd: number;
@@ -97,7 +115,10 @@ export class EndedLeases {
     };
   }
 
-  /** Clears the lease history. Dead-lettered messages stay recorded, because they can still be redriven. */
+  /**
+   * Clears the lease history. Dead-lettered messages stay recorded, because they can still be
+   * redriven.
+   */
   clear(): void {
     this.#spans.length = 0;
     this.#account();

@@ -15,7 +15,10 @@ import { QueueMeter } from "./queue_metrics.ts";
 import { serveQueues } from "./queue_rpc.ts";
 import { Queues } from "./queues.ts";
 
-/** Fraction of the queue memory that caches the on-disk index of delayed messages. Pending messages get the rest. */
+/**
+ * Fraction of the queue memory that caches the on-disk index of delayed messages. Pending messages
+ * get the rest.
+ */
 const DELAY_LIST_FRACTION = 0.125;
 
 type QueuesNeeds = Pick<

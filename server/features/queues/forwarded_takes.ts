@@ -1,10 +1,12 @@
 /**
- * Forwards take requests, with which workers acquire messages, to other nodes. Cancels them if the response is lost.
+ * Forwards take requests, with which workers acquire messages, to other nodes. Cancels them if the
+ * response is lost.
  *
- * A response is lost if the connection breaks or the requesting node stops waiting. A lost response must not count as
- * a delivery attempt (rule Q19 in docs/internals/queue-rules.md). So each forwarded request has an id, which is stored
- * in its leases. The requesting node cancels the id, and the leader releases the messages. If the cancellation is lost
- * too, the messages are redelivered when their leases expire.
+ * A response is lost if the connection breaks or the requesting node stops waiting. A lost response
+ * must not count as a delivery attempt (rule Q19 in docs/internals/queue-rules.md). So each
+ * forwarded request has an id, which is stored in its leases. The requesting node cancels the id,
+ * and the leader releases the messages. If the cancellation is lost too, the messages are
+ * redelivered when their leases expire.
  *
  * @module
  */
@@ -29,7 +31,10 @@ import type { LeaderQueues } from "./leader_queues.ts";
 import type { AcquiredMessages, LocallyAcquired, LocalTakeRequest } from "./queue_messages.ts";
 import type { AcquiredSpan } from "./queue_state.ts";
 
-/** Maximum number of served requests that a leader tracks per node, and of queued cancellations per leader. */
+/**
+ * Maximum number of served requests that a leader tracks per node, and of queued cancellations per
+ * leader.
+ */
 const TAKES_MAX = 1024;
 /** Retry interval of a cancellation, in milliseconds. */
 const RETRY_MS = 500;
@@ -74,7 +79,10 @@ export interface ForwardedTakesDeps {
   readonly topicOf: (queueId: number) => string | undefined;
 }
 
-/** Tracks the take requests that this node has forwarded or served. `Queues` and other nodes call it. */
+/**
+ * Tracks the take requests that this node has forwarded or served. `Queues` and other nodes call
+ * it.
+ */
 export class ForwardedTakes {
   readonly #deps: ForwardedTakesDeps;
   /** Makes the ids unique across nodes and restarts. */

@@ -1,11 +1,12 @@
 /**
- * Finds the gaps ahead of a queue, so that `available` and `lostTotal` count messages instead of offsets. A gap is a
- * range of offsets with nothing to deliver: transaction markers, aborted messages, messages removed by compaction, and
- * messages redriven for another queue.
+ * Finds the gaps ahead of a queue, so that `available` and `lostTotal` count messages instead of
+ * offsets. A gap is a range of offsets with nothing to deliver: transaction markers, aborted
+ * messages, messages removed by compaction, and messages redriven for another queue.
  *
- * Gaps can only be found in the log, so the scanner reads ahead. It runs when statistics are requested. It also runs
- * when a queue with a backlog is idle, so that the loss is counted exactly if retention deletes that backlog. Unscanned
- * offsets count as messages, so counts are never too low.
+ * Gaps can only be found in the log, so the scanner reads ahead. It runs when statistics are
+ * requested. It also runs when a queue with a backlog is idle, so that the loss is counted exactly
+ * if retention deletes that backlog. Unscanned offsets count as messages, so counts are never too
+ * low.
  *
  * Rule Q22 is defined in docs/internals/queue-rules.md.
  *
@@ -22,15 +23,23 @@ import type { QueueState } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
 import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
 
-/** The scan window ends at this many message bytes or this many gaps, or earlier if memory is low. */
+/**
+ * The scan window ends at this many message bytes or this many gaps, or earlier if memory is low.
+ */
 const WINDOW_BYTES_MAX = 8 * READ_BYTES_MAX;
 const GAPS_MAX = 8192;
-/** Combined read rate of a node's scanners, in bytes per millisecond, and their burst size, in bytes. */
+/**
+ * Combined read rate of a node's scanners, in bytes per millisecond, and their burst size, in
+ * bytes.
+ */
 const BYTES_PER_MS = 4096;
 const BURST_BYTES = 4 * WINDOW_BYTES_MAX;
 /** Minimum charge for a read, in bytes. */
 const READ_COST_BYTES_MIN = 8192;
-/** A report may read this many trailing offsets despite the rate limit, to determine whether the queue is empty. */
+/**
+ * A report may read this many trailing offsets despite the rate limit, to determine whether the
+ * queue is empty.
+ */
 const TAIL_OFFSETS_MAX = 64;
 /** Maximum time that a slow read blocks the next one, in milliseconds. */
 const READ_WAIT_MS_MAX = 200;
@@ -51,8 +60,8 @@ export class ScanLimiter {
   }
 
   /**
-   * Runs `read`, which returns its size in bytes. Skips it and returns false unless more than `reserveBytes` of the
-   * burst remain.
+   * Runs `read`, which returns its size in bytes. Skips it and returns false unless more than
+   * `reserveBytes` of the burst remain.
    */
   run(read: () => Promise<number>, reserveBytes: number): Promise<boolean> {
     const previous = this.#lastRead;
@@ -103,7 +112,10 @@ export class GapScanner {
     this.#timer?.cancel();
   }
 
-  /** Counts the messages in a span that the queue hasn't read yet. Beyond the scan window, this is an upper bound. */
+  /**
+   * Counts the messages in a span that the queue hasn't read yet. Beyond the scan window, this is
+   * an upper bound.
+   */
   messagesIn({ end, first }: Span): number {
     let count = Math.max(0, end - first);
     if (count === 0) return 0;
@@ -113,7 +125,10 @@ export class GapScanner {
     return count;
   }
 
-  /** Schedules a scan for when the queue is idle. Call it when the partition has new data or the queue has advanced. */
+  /**
+   * Schedules a scan for when the queue is idle. Call it when the partition has new data or the
+   * queue has advanced.
+   */
   schedule(afterMs: number = IDLE_MS): void {
     if (this.#timer !== null || this.#isClosed) return;
     const { stored } = this.#queue.state;
@@ -125,7 +140,10 @@ export class GapScanner {
     });
   }
 
-  /** Scans the window and advances the queue past a leading gap. Returns whether it completed. Never rejects. */
+  /**
+   * Scans the window and advances the queue past a leading gap. Returns whether it completed. Never
+   * rejects.
+   */
   scan({ isForReport }: { isForReport: boolean }): Promise<boolean> {
     const { name, deps: { scanJob } } = this.#partition;
     return this.#scanning ??= this.#scan(isForReport).catch((error) => {
@@ -165,7 +183,10 @@ export class GapScanner {
     return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= this.#updateGapLimit();
   }
 
-  /** Reports the number of gaps to the memory allowance. Returns the maximum number of gaps to track. */
+  /**
+   * Reports the number of gaps to the memory allowance. Returns the maximum number of gaps to
+   * track.
+   */
   #updateGapLimit(): number {
     const { length } = this.#gaps;
     return Math.min(GAPS_MAX, Math.max(SPANS_MIN, length + this.#queue.allowance.hold(length)));
@@ -214,7 +235,8 @@ export class GapScanner {
   }
 
   #add({ end, first, messages, sizeBytes, unreadable }: ReadSpan): void {
-    // Q22: unreadable messages are not gaps. A take request counts them as lost; a gap would hide the loss.
+    // Q22: unreadable messages are not gaps. A take request counts them as lost; a gap would hide
+    // the loss.
     const found = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
     const gapsMax = this.#updateGapLimit();
     let after = first;

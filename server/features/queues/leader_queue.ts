@@ -1,9 +1,10 @@
 /**
- * The leader side of one queue in one partition: serves workers, expires leases, and writes dead letters.
+ * The leader side of one queue in one partition: serves workers, expires leases, and writes dead
+ * letters.
  *
- * Pending messages are tracked as runs, which are ranges of consecutive offsets in the same state (`queue_state.ts`).
- * An archiving run has failed permanently, and awaits its dead letters. Rule O1 is defined in
- * docs/internals/queue-rules.md.
+ * Pending messages are tracked as runs, which are ranges of consecutive offsets in the same state
+ * (`queue_state.ts`). An archiving run has failed permanently, and awaits its dead letters. Rule O1
+ * is defined in docs/internals/queue-rules.md.
  *
  * @module
  */
@@ -54,7 +55,10 @@ import { SpanAllowance } from "./span_memory.ts";
 
 /** Maximum number of reads per take request, so that other requests aren't starved. */
 const READS_MAX = 32;
-/** Minimum offsets to read after a read found nothing to deliver. Many delayed or aborted messages may follow. */
+/**
+ * Minimum offsets to read after a read found nothing to deliver. Many delayed or aborted messages
+ * may follow.
+ */
 const SKIPPED_OFFSETS = 1024;
 /** Maximum timer interval while messages are delayed, in milliseconds. The wall clock may jump. */
 const TIMER_MS_MAX = 10_000;
@@ -68,7 +72,10 @@ const INVALID_REPORT_MS = 3_600_000;
 const CLOCK_SKEW_MS_MAX = 60_000;
 /** Maximum time that a report waits for the gap scan, in milliseconds. */
 const SCAN_WAIT_MS_MAX = 1000;
-/** Maximum number of late or duplicate acknowledgements per request, as in HTTP. Each one scans the ended leases. */
+/**
+ * Maximum number of late or duplicate acknowledgements per request, as in HTTP. Each one scans the
+ * ended leases.
+ */
 const LATE_SPANS_MAX = 1000;
 /** Maximum number of workers in a report. */
 const WORKERS_MAX = 100;
@@ -80,11 +87,14 @@ const NO_QUOTA_OWNERS: ReadonlyMap<number, string> = new Map();
 type TimedTakeRequest = AcquireRequest & { readonly deadlineMs: number };
 
 /**
- * Owns the state, timers, delay lists and gap scanner of one queue in one partition. `LeaderQueues` calls it. A call
- * that throws `NotLeaderError` or `SegmentClosedError` had no effect.
+ * Owns the state, timers, delay lists and gap scanner of one queue in one partition. `LeaderQueues`
+ * calls it. A call that throws `NotLeaderError` or `SegmentClosedError` had no effect.
  */
 export class LeaderQueue {
-  /** The user whose quota is charged for the queue's writes: the last caller, or initially the queue's owner. */
+  /**
+   * The user whose quota is charged for the queue's writes: the last caller, or initially the
+   * queue's owner.
+   */
   quotaOwner: string;
   readonly lists: DelayListReader;
   readonly gaps: GapScanner;
@@ -100,9 +110,14 @@ export class LeaderQueue {
   /** No lease expires before this time. */
   #expiresMs = 0;
   #isDeadLettering = false;
-  /** Archiving runs whose state is committed. Retrying their dead letters needs no new state record. */
+  /**
+   * Archiving runs whose state is committed. Retrying their dead letters needs no new state record.
+   */
   #committedArchiving: ReadonlySet<Run> = NO_RUNS;
-  /** The user to charge for each archiving run, keyed by failure time: the {@link quotaOwner} when the run failed. */
+  /**
+   * The user to charge for each archiving run, keyed by failure time: the {@link quotaOwner} when
+   * the run failed.
+   */
   #deadLetterQuotaOwners: ReadonlyMap<number, string> = NO_QUOTA_OWNERS;
   /** The error that currently prevents writing dead letters, or `null`. */
   #problem: string | null = null;
@@ -190,7 +205,10 @@ export class LeaderQueue {
     return all;
   }
 
-  /** Acquires the messages of one read. Returns `null` if there is nothing to read, or the next batch doesn't fit. */
+  /**
+   * Acquires the messages of one read. Returns `null` if there is nothing to read, or the next
+   * batch doesn't fit.
+   */
   async #takeOneRead(request: TimedTakeRequest, offsets: number): Promise<AcquiredMessages | null> {
     const partition = this.#partition;
     const state = this.#state;
@@ -210,7 +228,8 @@ export class LeaderQueue {
       dateMs: before.dateMs,
       queue: this.#info.name,
     });
-    // The requesting node stops waiting at the deadline. Messages acquired later would be stuck until lease expiry.
+    // The requesting node stops waiting at the deadline. Messages acquired later would be stuck
+    // until lease expiry.
     if (!reading || !await withLimit(partition.deps.clock, leftMs, reading)) {
       throw new UnavailableError(`timed out reading ${partition.name}`);
     }
@@ -265,9 +284,9 @@ export class LeaderQueue {
   }
 
   /**
-   * ⛔ O1: a message with an invalid `walrus-deliver-after` is never delivered automatically. It is dead-lettered. If
-   * the queue has no dead-letter topic, dead-lettering would drop the message, so it is held until an operator releases
-   * or rejects it.
+   * ⛔ O1: a message with an invalid `walrus-deliver-after` is never delivered automatically. It is
+   * dead-lettered. If the queue has no dead-letter topic, dead-lettering would drop the message, so
+   * it is held until an operator releases or rejects it.
    */
   #handleInvalid({ invalid }: ReadSpan, at: CurrentTime): void {
     const state = this.#state;
@@ -284,10 +303,11 @@ export class LeaderQueue {
   }
 
   /**
-   * Applies acknowledgements, and returns whether each one was valid. Resolves only when they are committed. A
-   * duplicate also waits, because the original may not be committed yet.
+   * Applies acknowledgements, and returns whether each one was valid. Resolves only when they are
+   * committed. A duplicate also waits, because the original may not be committed yet.
    *
-   * @param options `isAllOrNothing` rejects all acknowledgements if one is invalid, as Kafka clients expect.
+   * @param options `isAllOrNothing` rejects all acknowledgements if one is invalid, as Kafka
+   * clients expect.
    */
   async acknowledge(
     acks: readonly Acknowledgement[],
@@ -328,8 +348,8 @@ export class LeaderQueue {
   }
 
   /**
-   * See {@link QueueState.cancelTake}. This also works during a segment roll, because an unresponsive node causes
-   * both lost responses and segment rolls.
+   * See {@link QueueState.cancelTake}. This also works during a segment roll, because an
+   * unresponsive node causes both lost responses and segment rolls.
    */
   async cancelTake(takeId: string): Promise<void> {
     if (!this.#state.cancelTake(takeId)) return;
@@ -349,7 +369,10 @@ export class LeaderQueue {
     return messages;
   }
 
-  /** Releases or rejects a pending message for an operator. Resolves when committed, or with false if not pending. */
+  /**
+   * Releases or rejects a pending message for an operator. Resolves when committed, or with false
+   * if not pending.
+   */
   async decide(offset: number, action: "release" | "reject"): Promise<boolean> {
     // The operator may have listed the message on a previous leader.
     if (offset >= this.#state.stored.next) await this.unfinished();
@@ -360,7 +383,10 @@ export class LeaderQueue {
     return true;
   }
 
-  /** Discards all pending messages and continues at `offset`. Returns that offset, clamped to the partition's range. */
+  /**
+   * Discards all pending messages and continues at `offset`. Returns that offset, clamped to the
+   * partition's range.
+   */
   async reset(offset: number): Promise<number> {
     const { end, first } = this.#partition.readableRange(this.#settings);
     const next = Math.max(first, Math.min(offset, end));
@@ -410,7 +436,10 @@ export class LeaderQueue {
     this.#state.pendingMax = pendingCount + pendingMessageMemory.capacityFor(owner, pendingCount);
   }
 
-  /** Updates memory accounting, timers and dead-lettering after the runs have changed, and wakes workers. */
+  /**
+   * Updates memory accounting, timers and dead-lettering after the runs have changed, and wakes
+   * workers.
+   */
   #onRunsChanged(at: CurrentTime): void {
     this.#updateMemoryUsage();
     const { runs } = this.#state.stored;
@@ -464,7 +493,10 @@ export class LeaderQueue {
     if (!this.#isDeadLettering) this.#deadLetterAll();
   }
 
-  /** Writes all dead letters, retrying indefinitely. A message stays in its run until its dead letter is committed. */
+  /**
+   * Writes all dead letters, retrying indefinitely. A message stays in its run until its dead
+   * letter is committed.
+   */
   async #deadLetterAll(): Promise<void> {
     const { clock, deadLetterJob, random } = this.#partition.deps;
     const subject = `${this.#partition.name}, queue ${this.#info.name}`;
@@ -488,7 +520,10 @@ export class LeaderQueue {
     this.#problem = null;
   }
 
-  /** Writes one step of dead letters. Returns the throttle time in milliseconds, or `null` if none are left. */
+  /**
+   * Writes one step of dead letters. Returns the throttle time in milliseconds, or `null` if none
+   * are left.
+   */
   async #deadLetterStep(): Promise<number | null> {
     const partition = this.#partition;
     const state = this.#state;
@@ -498,7 +533,8 @@ export class LeaderQueue {
       archiving,
       ({ dateMs }) => this.#deadLetterQuotaOwners.get(dateMs) ?? this.quotaOwner,
     );
-    // Commit the failure time first. It is part of the dead letter's id, with which the next leader deduplicates.
+    // Commit the failure time first. It is part of the dead letter's id, with which the next leader
+    // deduplicates.
     if (!archiving.every((run) => this.#committedArchiving.has(run))) await partition.commit();
     this.#committedArchiving = new Set(archiving);
     const settings = this.#settings;
@@ -534,12 +570,18 @@ export class LeaderQueue {
     return 0;
   }
 
-  /** Redrives as many dead letters as possible within a short time limit. Resolves when that is committed. */
+  /**
+   * Redrives as many dead letters as possible within a short time limit. Resolves when that is
+   * committed.
+   */
   redriveMessages({ mayAppend }: { mayAppend: boolean }): Promise<RedriveResult> {
     return this.#redrive(mayAppend, (redrive) => redrive.all());
   }
 
-  /** Redrives the dead letter at one offset of the dead-letter topic. Resolves when that is committed. */
+  /**
+   * Redrives the dead letter at one offset of the dead-letter topic. Resolves when that is
+   * committed.
+   */
   redriveSingle(
     { offset, topic }: { topic: string; offset: number },
     { mayAppend }: { mayAppend: boolean },
@@ -552,7 +594,10 @@ export class LeaderQueue {
     return this.#redrive(false, (redrive) => redrive.discard(only));
   }
 
-  /** Stops counting the dead letters that a trim, retention or a deletion has removed. The next report retries. */
+  /**
+   * Stops counting the dead letters that a trim, retention or a deletion has removed. The next
+   * report retries.
+   */
   #maybeRecount(): Promise<void> | null {
     const stale = this.#state.stored.deadLetterRanges.find(({ from, topic }) => {
       const partition = this.#partition.deps.routes.partitionNow(topic);
@@ -578,7 +623,10 @@ export class LeaderQueue {
     return result;
   }
 
-  /** @param options `mayRead` allows log reads, which give an exact count and the oldest message's timestamp. */
+  /**
+   * @param options `mayRead` allows log reads, which give an exact count and the oldest message's
+   * timestamp.
+   */
   async report({ mayRead }: { mayRead: boolean }): Promise<PartitionQueueReport> {
     const partition = this.#partition;
     const state = this.#state;

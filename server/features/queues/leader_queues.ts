@@ -1,6 +1,6 @@
 /**
- * The queues of all partitions that this node leads. Each queue tracks which partitions may have messages available,
- * so the cost of a take request doesn't depend on the number of partitions.
+ * The queues of all partitions that this node leads. Each queue tracks which partitions may have
+ * messages available, so the cost of a take request doesn't depend on the number of partitions.
  *
  * @module
  */
@@ -39,26 +39,40 @@ import { QueueReads } from "./queue_reads.ts";
 import { emptyReport } from "./queue_reports.ts";
 import { QueueSettings } from "./queue_settings.ts";
 
-/** Maximum number of partitions that a take request visits, and that a report queries concurrently. */
+/**
+ * Maximum number of partitions that a take request visits, and that a report queries concurrently.
+ */
 const VISITS_MAX = 128;
-/** Time limit for a take request to visit further partitions or to wait for one to open, in milliseconds. */
+/**
+ * Time limit for a take request to visit further partitions or to wait for one to open, in
+ * milliseconds.
+ */
 const TAKE_MS = 200;
-/** Time limit for a report to open further queues, in milliseconds. Remaining partitions count as unavailable. */
+/**
+ * Time limit for a report to open further queues, in milliseconds. Remaining partitions count as
+ * unavailable.
+ */
 const REPORT_MS = 0.7 * REQUEST_TIMEOUT_MS;
 /**
- * Limits on the log reads that give a report exact counts and the oldest timestamp: their duration in milliseconds, and
- * the number of partitions read concurrently on the node. Results are cached, so the next report covers more of them.
+ * Limits on the log reads that give a report exact counts and the oldest timestamp: their duration
+ * in milliseconds, and the number of partitions read concurrently on the node. Results are cached,
+ * so the next report covers more of them.
  */
 const REPORT_READS_MS = 1000;
 const REPORTS_READING_MAX = 2 * VISITS_MAX;
-/** Time for which a queue's background job must keep failing before it is reported, in milliseconds. */
+/**
+ * Time for which a queue's background job must keep failing before it is reported, in milliseconds.
+ */
 const GRACE_MS = 15_000;
 const NO_SETTINGS: Readonly<SettingValues> = {};
 
 /** The partitions in which a queue may have messages available, least recently visited first. */
 class ReadyPartitions {
   readonly partitions: Set<PartitionInfo["name"]> = new Set();
-  /** Partitions whose next message must go into a smaller response. They are visited first, to prevent starvation. */
+  /**
+   * Partitions whose next message must go into a smaller response. They are visited first, to
+   * prevent starvation.
+   */
   readonly deferred: Set<PartitionInfo["name"]> = new Set();
   version = 0;
   readonly waiting: Set<() => void> = new Set();
@@ -74,11 +88,16 @@ class ReadyPartitions {
   }
 }
 
-/** Owns the queue state of all partitions that this node leads, loaded lazily. `Queues` and the queue RPCs call it. */
+/**
+ * Owns the queue state of all partitions that this node leads, loaded lazily. `Queues` and the
+ * queue RPCs call it.
+ */
 export class LeaderQueues {
   /** Number of messages that queues on this node have lost. See `StoredQueue.lost`. */
   lost = 0;
-  /** Redeliveries on this node since it started, by queue id. A leader change doesn't reset them. */
+  /**
+   * Redeliveries on this node since it started, by queue id. A leader change doesn't reset them.
+   */
   readonly redeliveries: Map<number, number> = new Map();
   readonly #deps: QueueDeps;
   readonly #partitions: Map<string, PartitionQueues> = new Map();
@@ -176,19 +195,26 @@ export class LeaderQueues {
     if (this.#partitions.size > 0) this.#partitions.get(partition)?.onNewData();
   }
 
-  /** Opens all queues of the partition. Once a queue has a state record, it counts messages lost to retention. */
+  /**
+   * Opens all queues of the partition. Once a queue has a state record, it counts messages lost to
+   * retention.
+   */
   #openAll(name: string): void {
     const { clock, metadata } = this.#deps;
     for (const info of metadata.state.queues.of(topicOfPartition(name)).values()) {
       this.#ready.get(info.id)?.add(name);
-      // Defer, because the calling segment writer is not reentrant. If this fails, the next take request retries.
+      // Defer, because the calling segment writer is not reentrant. If this fails, the next take
+      // request retries.
       clock.soon(() => {
         void this.#partitionOf(name)?.open(info).catch(() => {});
       });
     }
   }
 
-  /** Returns whether this node leads the partition and it never had a message. If so, tracks it in `#empty`. */
+  /**
+   * Returns whether this node leads the partition and it never had a message. If so, tracks it in
+   * `#empty`.
+   */
   #trackIfEmpty(name: string): boolean {
     const segment = this.#deps.routes.segments.leaderSegment(name);
     if (segment?.highWatermark !== 0 || !segment.writer.isActiveLeader) return false;
@@ -196,7 +222,10 @@ export class LeaderQueues {
     return true;
   }
 
-  /** Whether the queue needs neither memory nor a state record in the partition until its first message arrives. */
+  /**
+   * Whether the queue needs neither memory nor a state record in the partition until its first
+   * message arrives.
+   */
   #isIdle(info: QueueInfo, { index, name }: PartitionInfo): boolean {
     const startsAtFirst = info.fromMs === 0 || index >= info.partitions;
     if (!startsAtFirst && !this.#partitions.get(name)?.hasBegun(info.id)) return false;
@@ -208,7 +237,10 @@ export class LeaderQueues {
     this.#partitions.get(partition)?.handOver();
   }
 
-  /** Called by compaction. See {@link PartitionQueues.carryLists}. @throws {NotLeaderError | UnavailableError} */
+  /**
+   * Called by compaction. See {@link PartitionQueues.carryLists}.
+   * @throws {NotLeaderError | UnavailableError}
+   */
   async carryLists(name: string, lastSegment: number): Promise<void> {
     if (!this.#hasQueues(name)) return;
     const partition = this.#partitionOf(name);
@@ -221,7 +253,10 @@ export class LeaderQueues {
     await this.#partitions.get(name)?.saveLoaded();
   }
 
-  /** Called by compaction. See {@link PartitionQueues.liveBytes}. Returns `null` if the topic has no queues. */
+  /**
+   * Called by compaction. See {@link PartitionQueues.liveBytes}. Returns `null` if the topic has no
+   * queues.
+   */
   liveBytesOf(name: string): number | null {
     return this.#hasQueues(name) ? this.#partitionOf(name)?.liveBytes() ?? Infinity : null;
   }
@@ -240,7 +275,10 @@ export class LeaderQueues {
     for (const ready of this.#ready.values()) ready.wake();
   }
 
-  /** Calls `wake` when the queue's local version differs from `version`. Returns a function that cancels the wait. */
+  /**
+   * Calls `wake` when the queue's local version differs from `version`. Returns a function that
+   * cancels the wait.
+   */
   onWork({ id, version }: { id: number; version: number }, wake: () => void): () => void {
     const ready = this.#ready.get(id);
     if (ready?.version === version) ready.waiting.add(wake);
@@ -275,7 +313,8 @@ export class LeaderQueues {
       }
       visited.add(name);
       deferred.delete(name);
-      // Move the partition to the back immediately. Otherwise concurrent workers would all visit the same partitions.
+      // Move the partition to the back immediately. Otherwise concurrent workers would all visit
+      // the same partitions.
       ready.partitions.delete(name);
       ready.partitions.add(name);
       let mayHaveMore = true;
@@ -293,10 +332,12 @@ export class LeaderQueues {
         }
         mayHaveMore = queue?.hasWork() ?? false;
         isPartial ||= mayHaveMore;
-        // The next batch doesn't fit. Stop, because reads from other partitions would probably be wasted too.
+        // The next batch doesn't fit. Stop, because reads from other partitions would probably be
+        // wasted too.
         if (mayHaveMore && delivery.delivered > 0) delivery.bytesMax = 0;
         if (mayHaveMore && queue!.isDeferred) deferred.add(name);
-        // Stop here. The deferred message goes only to an idle worker, and more messages would keep this worker busy.
+        // Stop here. The deferred message goes only to an idle worker, and more messages would keep
+        // this worker busy.
         isDeferred = request.isBusy === true && deferred.has(name);
         if (isDeferred) break;
       } catch (error) {
@@ -334,7 +375,10 @@ export class LeaderQueues {
     return partition;
   }
 
-  /** Opens a queue with a timeout, so that a partition with unreadable state doesn't block the others. */
+  /**
+   * Opens a queue with a timeout, so that a partition with unreadable state doesn't block the
+   * others.
+   */
   async #openWithTimeout(partition: PartitionQueues, info: QueueInfo): Promise<LeaderQueue> {
     if (!partition.isOpening(info.id)) {
       await withLimit(this.#deps.clock, TAKE_MS, partition.open(info));
@@ -344,7 +388,10 @@ export class LeaderQueues {
     throw new UnavailableError(`the queue state of ${partition.name} is still loading`);
   }
 
-  /** Applies a change and resolves when it is committed. Returns `null`, with no effect, if this node isn't leader. */
+  /**
+   * Applies a change and resolves when it is committed. Returns `null`, with no effect, if this
+   * node isn't leader.
+   */
   async change<Result>(
     { id, partition: name, quotaOwner }: QueueTarget,
     apply: (queue: LeaderQueue) => Result | Promise<Result>,
@@ -363,7 +410,10 @@ export class LeaderQueues {
     }
   }
 
-  /** Reports the queues in all partitions that this node leads. Partitions that time out are omitted. */
+  /**
+   * Reports the queues in all partitions that this node leads. Partitions that time out are
+   * omitted.
+   */
   async report(ids: readonly number[]): Promise<PartitionQueueReport[]> {
     const { clock, metadata } = this.#deps;
     const infos: QueueInfo[] = [];
@@ -412,7 +462,10 @@ export class LeaderQueues {
     return await queue.report({ mayRead }).finally(() => this.#readers--);
   }
 
-  /** Finds a queue, and refreshes metadata if the requesting node's may be newer. @throws {UnknownQueueError} */
+  /**
+   * Finds a queue, and refreshes metadata if the requesting node's may be newer.
+   * @throws {UnknownQueueError}
+   */
   async #mustFind(id: number): Promise<QueueInfo> {
     const { metadata, routes } = this.#deps;
     if (id > metadata.state.queues.lastId) {

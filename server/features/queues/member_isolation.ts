@@ -1,17 +1,22 @@
 /**
- * Ensures that a share group member processes a message's last delivery attempt with no other message in flight.
+ * Ensures that a share group member processes a message's last delivery attempt with no other
+ * message in flight.
  *
- * A response with only that message (`delivery.ts`) is not sufficient. Kafka clients fetch from all nodes concurrently,
- * and prefetch while the application is still processing. A crash uses up an attempt of all those messages.
+ * A response with only that message (`delivery.ts`) is not sufficient. Kafka clients fetch from all
+ * nodes concurrently, and prefetch while the application is still processing. A crash uses up an
+ * attempt of all those messages.
  *
- * A member receives a last attempt only while it holds no message from any node, and receives nothing else until it
- * acknowledges that attempt (rule Q23 in docs/internals/queue-rules.md).
+ * A member receives a last attempt only while it holds no message from any node, and receives
+ * nothing else until it acknowledges that attempt (rule Q23 in docs/internals/queue-rules.md).
  *
- * Each node counts the messages that it has delivered to a member. Nodes coordinate only for last attempts:
+ * Each node counts the messages that it has delivered to a member. Nodes coordinate only for last
+ * attempts:
  *
  * 1. Node A acquires a last attempt, and sends a claim on the member to all other nodes.
- * 2. Each node pauses its deliveries to the member, and responds whether the member holds messages from it.
- * 3. If the member holds none, A delivers the message. Otherwise A releases it, and claims again on later fetches.
+ * 2. Each node pauses its deliveries to the member, and responds whether the member holds messages
+ *    from it.
+ * 3. If the member holds none, A delivers the message. Otherwise A releases it, and claims again on
+ *    later fetches.
  * 4. On each fetch, the other nodes check with A whether its claim has ended.
  *
  * An unresponsive node is treated as having no messages and no claims.
@@ -27,11 +32,17 @@ import { countOf } from "./delivery.ts";
 import type { AcquiredMessages } from "./queue_messages.ts";
 import type { Acknowledgement } from "./queue_state.ts";
 
-/** Maximum number of members that a node tracks: twice its share session limit. Eviction is in LRU order. */
+/**
+ * Maximum number of members that a node tracks: twice its share session limit. Eviction is in LRU
+ * order.
+ */
 const MEMBERS_MAX = 4000;
 /** RPC timeout, in milliseconds. */
 const CALL_MS_MAX = 1000;
-/** A claim without a delivery is ignored after this many milliseconds: the member may no longer fetch from its node. */
+/**
+ * A claim without a delivery is ignored after this many milliseconds: the member may no longer
+ * fetch from its node.
+ */
 const CLAIM_WAIT_MS_MAX = 1000;
 
 /** The status of a member on one node. */
@@ -40,7 +51,10 @@ interface MemberStatus {
   readonly isBusy: boolean;
   /** Whether the member holds a last attempt. */
   readonly isIsolated: boolean;
-  /** Whether the node has a last attempt for the member, and is waiting for it to be idle on all nodes. */
+  /**
+   * Whether the node has a last attempt for the member, and is waiting for it to be idle on all
+   * nodes.
+   */
   readonly isClaimed: boolean;
 }
 
@@ -53,7 +67,10 @@ const ISOLATION_RPC = defineService("isolation", {
 
 interface Member {
   session: string | undefined;
-  /** Number of unacknowledged messages. It is valid until `untilMs`, when the last of their leases expires. */
+  /**
+   * Number of unacknowledged messages. It is valid until `untilMs`, when the last of their leases
+   * expires.
+   */
   held: number;
   untilMs: number;
   /** The last attempt that the member holds, if any. */
@@ -76,9 +93,14 @@ export interface MemberFetch<R extends Round> {
   readonly holder: string;
   readonly session: string | undefined;
   readonly leaseMs: number;
-  /** Acquires messages. With `isBusy`, the member holds other messages and must not receive a last attempt. */
+  /**
+   * Acquires messages. With `isBusy`, the member holds other messages and must not receive a last
+   * attempt.
+   */
   take(options: { isBusy: boolean }): Promise<R>;
-  /** Releases undelivered messages. It must report them to {@link MemberIsolation.onAcknowledged}. */
+  /**
+   * Releases undelivered messages. It must report them to {@link MemberIsolation.onAcknowledged}.
+   */
   giveBack(acquired: R["acquired"]): Promise<void>;
 }
 
@@ -89,7 +111,10 @@ export interface MemberIsolationDeps {
   readonly liveNodes: () => number[];
 }
 
-/** Owns the node's per-member message counts and claims. `Queues` calls it for share fetches and acknowledgements. */
+/**
+ * Owns the node's per-member message counts and claims. `Queues` calls it for share fetches and
+ * acknowledgements.
+ */
 export class MemberIsolation {
   readonly #deps: MemberIsolationDeps;
   /** Members that hold messages or have claims, keyed by queue and lease holder. */
@@ -109,7 +134,10 @@ export class MemberIsolation {
     },
   });
 
-  /** Acquires messages that are safe to deliver. Returns `null` if the member must first acknowledge others. */
+  /**
+   * Acquires messages that are safe to deliver. Returns `null` if the member must first acknowledge
+   * others.
+   */
   async take<R extends Round>(request: MemberFetch<R>): Promise<R | null> {
     const key = keyOf(request.queue, request.holder);
     const tracked = this.#find(key);
@@ -129,7 +157,8 @@ export class MemberIsolation {
     member.session = request.session;
     member.untilMs = this.#deps.clock.nowMs() + request.leaseMs;
     for (const { spans } of round.acquired) member.held += countOf(spans);
-    // A claim may have arrived during the acquisition. The claiming node was told that the member is idle here.
+    // A claim may have arrived during the acquisition. The claiming node was told that the member
+    // is idle here.
     let mayDeliver = member.claims.size === 0;
     if (mayDeliver && first.deliveryMax === 1) {
       const { partition, spans, topic } = first;
@@ -142,7 +171,10 @@ export class MemberIsolation {
     return null;
   }
 
-  /** Records one holder's acknowledgements. The holder is done with those messages, even if the request fails. */
+  /**
+   * Records one holder's acknowledgements. The holder is done with those messages, even if the
+   * request fails.
+   */
   onAcknowledged(
     { partition, queue, topic }: { queue: string; topic: string; partition: number },
     { leaseMs, acks }: { acks: readonly Acknowledgement[]; leaseMs: () => number },
@@ -167,7 +199,10 @@ export class MemberIsolation {
     }
   }
 
-  /** Pauses the other nodes' deliveries to the member. Returns true if it holds no messages from them. */
+  /**
+   * Pauses the other nodes' deliveries to the member. Returns true if it holds no messages from
+   * them.
+   */
   async #claim(key: string): Promise<boolean> {
     const { liveNodes, routes } = this.#deps;
     const others = liveNodes().filter((node) => node !== routes.nodeId);
@@ -187,7 +222,8 @@ export class MemberIsolation {
       // If two nodes have claimed the member, the one with the lower id goes first.
       const goesFirst = member.isClaimed && routes.nodeId < node;
       if (isIsolated || (isClaimed && !goesFirst && nowMs < claim.untilMs)) return;
-      // Keep a claim that the same node has made since the query. The response says nothing about that claim.
+      // Keep a claim that the same node has made since the query. The response says nothing about
+      // that claim.
       if (member.claims.get(node) === claim) member.claims.delete(node);
     }));
     return member.claims.size > 0;

@@ -1,17 +1,24 @@
 /**
- * Queues (KIP-932): workers acquire individual messages of a topic under a lease, and acknowledge each one.
+ * Queues (KIP-932): workers acquire individual messages of a topic under a lease, and acknowledge
+ * each one.
  *
- * - API, on any node: `queues.ts`. It calls partition leaders through `queue_rpc.ts` and `forwarded_takes.ts`, with the
- *   types in `queue_messages.ts`. `member_isolation.ts` isolates last attempts in share group members.
- * - Leader side: `leader_queues.ts` covers the node, `partition_queues.ts` one partition, and `leader_queue.ts` one
- *   queue in it. `queue_reads.ts` reads messages, and `gap_scanner.ts` finds offsets without messages.
- * - State machine: `queue_state.ts`, with `delivery.ts` (delivery sizes) and `ended_leases.ts` (late acknowledgements).
- * - Persistence: `queue_record.ts` encodes state records, and `record_chain.ts` decides when to write a snapshot.
- * - Delayed messages: `delay_list*.ts` keep them in the log. `control_headers.ts` parses `walrus-deliver-after`.
- * - Dead letters: `dead_letter*.ts` write them, `pending_dead_letters.ts` lists them, and `redrive.ts` redrives them.
+ * - API, on any node: `queues.ts`. It calls partition leaders through `queue_rpc.ts` and
+ *   `forwarded_takes.ts`, with the types in `queue_messages.ts`. `member_isolation.ts` isolates
+ *   last attempts in share group members.
+ * - Leader side: `leader_queues.ts` covers the node, `partition_queues.ts` one partition, and
+ *   `leader_queue.ts` one queue in it. `queue_reads.ts` reads messages, and `gap_scanner.ts` finds
+ *   offsets without messages.
+ * - State machine: `queue_state.ts`, with `delivery.ts` (delivery sizes) and `ended_leases.ts`
+ *   (late acknowledgements).
+ * - Persistence: `queue_record.ts` encodes state records, and `record_chain.ts` decides when to
+ *   write a snapshot.
+ * - Delayed messages: `delay_list*.ts` keep them in the log. `control_headers.ts` parses
+ *   `walrus-deliver-after`.
+ * - Dead letters: `dead_letter*.ts` write them, `pending_dead_letters.ts` lists them, and
+ *   `redrive.ts` redrives them.
  * - Memory limits: `pending_message_memory.ts` and `span_memory.ts`.
- * - Administration: `queue_start.ts`, `queue_seek.ts`, `queue_settings.ts`, `queue_reports.ts`, `queue_metrics.ts`
- *   and `pending_messages.ts`.
+ * - Administration: `queue_start.ts`, `queue_seek.ts`, `queue_settings.ts`, `queue_reports.ts`,
+ *   `queue_metrics.ts` and `pending_messages.ts`.
  *
  * Uses `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
  *

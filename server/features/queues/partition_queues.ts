@@ -1,12 +1,13 @@
 /**
- * The queues of one partition that this node leads: their in-memory state, and the state records that persist it.
+ * The queues of one partition that this node leads: their in-memory state, and the state records
+ * that persist it.
  *
- * Memory is always ahead of the log, and each record contains all changes since the previous one. After a failed write,
- * the next record is a snapshot. The in-memory state is valid only while this process leads consecutive segments and
- * none of them may have lost data.
+ * Memory is always ahead of the log, and each record contains all changes since the previous one.
+ * After a failed write, the next record is a snapshot. The in-memory state is valid only while this
+ * process leads consecutive segments and none of them may have lost data.
  *
- * A "list" is a delay list, the on-disk index of delayed messages (`delay_lists.ts`). Rules Q13, QS1 and QS2 are
- * defined in docs/internals/queue-rules.md.
+ * A "list" is a delay list, the on-disk index of delayed messages (`delay_lists.ts`). Rules Q13,
+ * QS1 and QS2 are defined in docs/internals/queue-rules.md.
  *
  * @module
  */
@@ -49,17 +50,26 @@ import { assertContained } from "../contract/mod.ts";
 
 /** Backoff after a failed write of a state record. */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
-/** Maximum time that a caller waits for a commit, in milliseconds. It is below the caller's own request timeout. */
+/**
+ * Maximum time that a caller waits for a commit, in milliseconds. It is below the caller's own
+ * request timeout.
+ */
 const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
 
-/** Maximum clock skew that is added to a delay, in milliseconds. It limits the effect of a badly wrong clock. */
+/**
+ * Maximum clock skew that is added to a delay, in milliseconds. It limits the effect of a badly
+ * wrong clock.
+ */
 const CLOCK_UNCERTAINTY_MS_MAX = 1000;
 
 /** Dependencies that all queues on a node share. */
 export interface QueueDeps extends DeadLetterDeps {
   readonly random: Random;
   readonly logger: Logger;
-  /** Returns the earlier and the later of local time and cluster time, in milliseconds since the Unix epoch. */
+  /**
+   * Returns the earlier and the later of local time and cluster time, in milliseconds since the
+   * Unix epoch.
+   */
   readonly dates: () => { readonly earliestMs: number; readonly latestMs: number };
   readonly deadLetterJob: BackgroundJob;
   readonly delayJob: BackgroundJob;
@@ -78,12 +88,18 @@ export interface QueueDeps extends DeadLetterDeps {
   readonly onWork: (id: number, partition: string) => void;
 }
 
-/** Owns and persists the state of all queues in one partition. `LeaderQueues` creates it on first use. */
+/**
+ * Owns and persists the state of all queues in one partition. `LeaderQueues` creates it on first
+ * use.
+ */
 export class PartitionQueues {
   readonly name: string;
   readonly index: number;
   readonly deps: QueueDeps;
-  /** The user that requested the last change. It is charged for a state record in which no queue has changed. */
+  /**
+   * The user that requested the last change. It is charged for a state record in which no queue has
+   * changed.
+   */
   lastCaller = "";
   readonly #nodeEpoch: string;
   readonly #topicEpoch: number;
@@ -114,7 +130,10 @@ export class PartitionQueues {
     this.#segment = open.number;
   }
 
-  /** Handles a metadata change of the partition or its queues. Returns false if that has closed this instance. */
+  /**
+   * Handles a metadata change of the partition or its queues. Returns false if that has closed this
+   * instance.
+   */
   follow(): boolean {
     const { metadata: { state }, routes } = this.deps;
     const partition = state.partitions.get(this.name);
@@ -138,9 +157,11 @@ export class PartitionQueues {
   #dropDeleted(): void {
     const { byId, lastId } = this.deps.metadata.state.queues;
     for (const id of this.#states?.keys() ?? []) {
-      // ⛔ After a restart, local metadata may be older than the log. An id above `lastId` is new, not deleted.
+      // ⛔ After a restart, local metadata may be older than the log. An id above `lastId` is new,
+      // not deleted.
       if (id > lastId || byId.has(id)) continue;
-      // Write a new state record, because the last one pins the segments that contain the queue's delay lists.
+      // Write a new state record, because the last one pins the segments that contain the queue's
+      // delay lists.
       if (this.#states!.get(id)!.stored.lists.length > 0) this.changed();
       this.#states!.delete(id);
       this.#initializedIds.delete(id);
@@ -183,7 +204,8 @@ export class PartitionQueues {
   readonly #clockUncertaintyMs = (): number => Math.min(this.skewMs, CLOCK_UNCERTAINTY_MS_MAX);
 
   /**
-   * Returns the open segment. No message may be delivered once it is closed, because a new leader may exist.
+   * Returns the open segment. No message may be delivered once it is closed, because a new leader
+   * may exist.
    *
    * @throws {NotLeaderError | SegmentClosedError}
    */
@@ -283,17 +305,20 @@ export class PartitionQueues {
     // A concurrent call may have initialized the queue.
     const state = this.#states!.get(info.id) ??
       (imported?.length ? new QueueState(decodeStartState(imported)) : QueueState.at(start));
-    // Write a state record. Without one, the next leader wouldn't count the messages that retention deletes.
+    // Write a state record. Without one, the next leader wouldn't count the messages that retention
+    // deletes.
     if (fromMs === 0 && !this.#states!.has(info.id)) this.changed();
     this.#states!.set(info.id, state);
-    // ⛔ Commit the start offset. Otherwise the next leader would pick a later offset, and skip the messages in between.
+    // ⛔ Commit the start offset. Otherwise the next leader would pick a later offset, and skip the
+    // messages in between.
     if (fromMs !== 0) await this.commit();
     return state;
   }
 
   /**
-   * Rewrites the delay lists in segments up to `lastSegment`, so that those segments can be compacted. ⛔ Q13: resolves
-   * only when the open segment has a committed state record that references no list in those segments.
+   * Rewrites the delay lists in segments up to `lastSegment`, so that those segments can be
+   * compacted. ⛔ Q13: resolves only when the open segment has a committed state record that
+   * references no list in those segments.
    */
   async carryLists(lastSegment: number): Promise<void> {
     if (this.#states === null) await this.#loadOnce();
@@ -313,7 +338,10 @@ export class PartitionQueues {
     );
   }
 
-  /** Returns an upper bound for the bytes that {@link carryLists} writes, or Infinity while the state is loading. */
+  /**
+   * Returns an upper bound for the bytes that {@link carryLists} writes, or Infinity while the
+   * state is loading.
+   */
   liveBytes(): number {
     if (this.#states === null) {
       // Compaction retries on its next check. A load error is reported to workers.
@@ -340,8 +368,9 @@ export class PartitionQueues {
   }
 
   /**
-   * ⛔ A restore, or the loss of the open segment, can revive a state record whose lists have since been rewritten and
-   * compacted away. The messages still exist, so the queue rewinds to its oldest pending message.
+   * ⛔ A restore, or the loss of the open segment, can revive a state record whose lists have since
+   * been rewritten and compacted away. The messages still exist, so the queue rewinds to its oldest
+   * pending message.
    */
   #rewindIfListIsMissing(state: QueueState): void {
     const partition = this.deps.routes.partitionNow(this.name);
@@ -364,8 +393,8 @@ export class PartitionQueues {
   }
 
   /**
-   * Restarts all queues after their state was lost. ⛔ They start at the log start offset, because starting at `latest`
-   * would skip the backlog.
+   * Restarts all queues after their state was lost. ⛔ They start at the log start offset, because
+   * starting at `latest` would skip the backlog.
    */
   #reinitialize(): void {
     const { first } = this.readableRange();
@@ -399,7 +428,10 @@ export class PartitionQueues {
     if (this.#states !== null) await this.commit();
   }
 
-  /** Persists leases before the segment closes. Otherwise every restart would redeliver in-flight messages. */
+  /**
+   * Persists leases before the segment closes. Otherwise every restart would redeliver in-flight
+   * messages.
+   */
   handOver(): void {
     const changed = [...this.#states?.values() ?? []].filter((state) => state.persistLeases());
     if (changed.length > 0) this.#pendingWrite();
@@ -413,7 +445,10 @@ export class PartitionQueues {
     return this.#nextWrite;
   }
 
-  /** Writes state records until no change is left. At most one is in flight, and it covers all earlier changes. */
+  /**
+   * Writes state records until no change is left. At most one is in flight, and it covers all
+   * earlier changes.
+   */
   async #writeAll(): Promise<void> {
     this.#isWriting = true;
     await undefined; // batch all synchronous changes of the current request
@@ -433,7 +468,8 @@ export class PartitionQueues {
       const { number, queues } = this.requireLeader();
       const at = this.now();
       for (const queue of this.#queues.values()) queue.lists.beforeRecord(at);
-      // ⛔ A list and the first record that references it are appended atomically. A retry includes the list again.
+      // ⛔ A list and the first record that references it are appended atomically. A retry includes
+      // the list again.
       const lists = this.#lists();
       const unsaved = lists.filter((list) => list.unsaved !== null);
       const parts: Uint8Array[] = [];
@@ -475,8 +511,8 @@ export class PartitionQueues {
     { at, listsFrom, parts }: { at: CurrentTime; parts: Uint8Array[]; listsFrom: number | null },
   ): Promise<void> {
     const location = log.nextLocation(parts.length);
-    // ⛔ QS1: a delta must directly follow the record that it is based on. That record is missing in a new segment and
-    // after a failed append, so a snapshot is written in those cases.
+    // ⛔ QS1: a delta must directly follow the record that it is based on. That record is missing in
+    // a new segment and after a failed append, so a snapshot is written in those cases.
     const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
     this.#lastRecord = null;
     const { bytes, costs, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });

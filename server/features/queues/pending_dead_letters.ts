@@ -15,7 +15,10 @@ import { isPending } from "./redrive.ts";
 
 /** Maximum number of dead letters per page. */
 const PAGE_DEAD_LETTERS_MAX = 50;
-/** Maximum number of reads per page. A shared dead-letter topic may contain mostly records of other queues. */
+/**
+ * Maximum number of reads per page. A shared dead-letter topic may contain mostly records of other
+ * queues.
+ */
 const PAGE_READS_MAX = 16;
 
 /** A dead letter that has not been redriven. */
@@ -40,7 +43,10 @@ export interface DeadLetterSearch {
   readonly quotaOwner: string;
 }
 
-/** Reads one page, starting at offset `from` of the dead-letter topic. `report` identifies the pending dead letters. */
+/**
+ * Reads one page, starting at offset `from` of the dead-letter topic. `report` identifies the
+ * pending dead letters.
+ */
 export async function listPendingDeadLetters(
   routes: Routes,
   { from, quotaOwner, queue, report, topic }: DeadLetterSearch & {
@@ -73,7 +79,10 @@ export async function listPendingDeadLetters(
   return { topic, deadLetters, next: offset < range.end ? offset : null };
 }
 
-/** Returns the source partition of the dead letter at `offset`, or `null` if the queue has no dead letter there. */
+/**
+ * Returns the source partition of the dead letter at `offset`, or `null` if the queue has no dead
+ * letter there.
+ */
 export async function partitionOfDeadLetter(
   routes: Routes,
   search: DeadLetterSearch & { offset: number },

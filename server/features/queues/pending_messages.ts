@@ -20,11 +20,11 @@ const READS_MAX = 4;
 const DECODER = new TextDecoder();
 
 /**
- * Returns the first available, delayed and acquired messages. Omits delayed messages that were moved to disk
- * (`delay_lists.ts`).
+ * Returns the first available, delayed and acquired messages. Omits delayed messages that were
+ * moved to disk (`delay_lists.ts`).
  *
- * New messages are added to the queue's in-memory state, so that the operator can release or reject them. That doesn't
- * affect delivery.
+ * New messages are added to the queue's in-memory state, so that the operator can release or reject
+ * them. That doesn't affect delivery.
  */
 export async function pendingMessages(
   partition: PartitionQueues,
@@ -39,7 +39,8 @@ export async function pendingMessages(
     if (end <= first) break;
     const range = { first, end, queue, bytesMax: READ_BYTES_MAX, dateMs: at.dateMs };
     const request = { ...range, aheadEnd: end, hasBatch: false, isUncommitted };
-    // Reference records only inside callbacks. A local variable would retain a large message during the next read.
+    // Reference records only inside callbacks. A local variable would retain a large message during
+    // the next read.
     const isAdded = await reads.read(state, name, request).then((read) => {
       read.release();
       if (read.unreadable.length > 0) return false; // a take request counts these as lost

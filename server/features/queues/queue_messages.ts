@@ -1,5 +1,6 @@
 /**
- * The request and response types of `queue_rpc.ts` and `forwarded_takes.ts`. They identify a queue by its id.
+ * The request and response types of `queue_rpc.ts` and `forwarded_takes.ts`. They identify a queue
+ * by its id.
  *
  * @module
  */
@@ -16,9 +17,15 @@ export interface AcquireRequest
     Pick<Lease, "holder" | "isPortable" | "session" | "takeId" | "worker"> {
   /** The lease duration, or `null` for the queue's setting. */
   readonly leaseMs: number | null;
-  /** Whether the worker still holds other messages. If so, it receives no message that must be delivered alone. */
+  /**
+   * Whether the worker still holds other messages. If so, it receives no message that must be
+   * delivered alone.
+   */
   readonly isBusy?: boolean | undefined;
-  /** Lets the caller borrow the read buffer if the leader is local. The caller must call `release` to return it. */
+  /**
+   * Lets the caller borrow the read buffer if the leader is local. The caller must call `release`
+   * to return it.
+   */
   readonly onBorrowed?: ((release: () => void) => void) | undefined;
 }
 
@@ -31,7 +38,9 @@ export interface AcquiredMessages extends StoredRecords {
   readonly spans: readonly AcquiredSpan[];
   /** The size that counts toward the request's `bytesMax`. */
   readonly sizeBytes: number;
-  /** Maximum number of messages in the whole response that contains these messages (`delivery.ts`). */
+  /**
+   * Maximum number of messages in the whole response that contains these messages (`delivery.ts`).
+   */
   readonly deliveryMax: number;
   /** Whether the message must be delivered alone, and its previous lease may have expired. */
   readonly isAfterExpiry: boolean;
@@ -53,7 +62,10 @@ export interface LocallyAcquired {
   readonly version: number;
   /** Whether the node stopped before it had checked everything, so that the caller should retry. */
   readonly isPartial: boolean;
-  /** Whether the node stopped at a message that a busy worker must not receive. See {@link AcquireRequest.isBusy}. */
+  /**
+   * Whether the node stopped at a message that a busy worker must not receive. See
+   * {@link AcquireRequest.isBusy}.
+   */
   readonly isDeferred: boolean;
   /** The error of a partition that currently can't deliver, or `null`. */
   readonly problem: string | null;
@@ -69,7 +81,10 @@ export interface RedriveResult {
   readonly remaining: number;
 }
 
-/** The result of redriving one dead letter. `deleted`: see {@link RedriveResult}. `unknown`: it is not pending. */
+/**
+ * The result of redriving one dead letter. `deleted`: see {@link RedriveResult}. `unknown`: it is
+ * not pending.
+ */
 export type RedriveOutcome = "done" | "deleted" | "unknown";
 
 /** A message that has not been accepted or dead-lettered yet. */
@@ -116,7 +131,10 @@ export interface QueueNumbers {
   readonly oldestMs: number | null;
   /** Whether delivery of new messages has stopped because too many are delayed or archiving. */
   readonly isFull: boolean;
-  /** A problem that blocks dead letters, or makes delayed messages late or lost. `null` if there is none. */
+  /**
+   * A problem that blocks dead letters, or makes delayed messages late or lost. `null` if there is
+   * none.
+   */
   readonly problem: string | null;
   /** The kinds of all current faults. */
   readonly blockedBy: readonly typeof BLOCKED_REASONS[number][];

@@ -1,5 +1,6 @@
 /**
- * Queue metrics for the partitions that this node leads. Sum them over all nodes for a queue's totals.
+ * Queue metrics for the partitions that this node leads. Sum them over all nodes for a queue's
+ * totals.
  *
  * @module
  */
@@ -20,10 +21,16 @@ import { DELAYED_MAX } from "./delay_lists.ts";
 import { BLOCKED_REASONS } from "./queue_messages.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
 
-/** Cache lifetime of the statistics, and maximum time that a caller waits for a refresh, in milliseconds. */
+/**
+ * Cache lifetime of the statistics, and maximum time that a caller waits for a refresh, in
+ * milliseconds.
+ */
 const AGE_MS_MAX = 5000;
 const WAIT_MS_MAX = 200;
-/** Maximum number of queues in the metrics. Blocked and nearly full queues come first, then the largest backlogs. */
+/**
+ * Maximum number of queues in the metrics. Blocked and nearly full queues come first, then the
+ * largest backlogs.
+ */
 const ROWS_MAX = 1000;
 
 /** The statistics of a queue in the partitions that one node leads. */

@@ -31,7 +31,10 @@ export const HELD_DATE_MS = 253_402_300_799_000;
 const REMAINDER_BYTES_MAX = 2 * READ_BYTES_MAX;
 /** Maximum age of a cached remainder, in milliseconds. Compaction may remove its messages. */
 const REMAINDER_AGE_MS_MAX = 2000;
-/** Maximum number of borrowed read buffers. Each response that a slow client hasn't read pins a 1 MB buffer. */
+/**
+ * Maximum number of borrowed read buffers. Each response that a slow client hasn't read pins a 1 MB
+ * buffer.
+ */
 const BORROWED_MAX = 16;
 /** Minimum size to borrow, in bytes. Smaller results are copied. */
 const BORROWED_BYTES_MIN = 64 * 1024;
@@ -55,8 +58,9 @@ export interface ReadSpan extends Span, StoredRecords {
   readonly invalid: readonly { readonly offset: number; readonly problem: string }[];
   readonly leaderEpoch: number;
   /**
-   * Returns a span's records without copying, except the last one, which the next worker may also need. The caller may
-   * modify them until it calls `release`. Returns `undefined` if the caller must copy the records instead.
+   * Returns a span's records without copying, except the last one, which the next worker may also
+   * need. The caller may modify them until it calls `release`. Returns `undefined` if the caller
+   * must copy the records instead.
    */
   readonly lend: (
     span: Span,
@@ -96,7 +100,10 @@ interface Remainder extends StoredRecords {
   readonly readMs: number;
 }
 
-/** Cached remainders, by queue. A read takes its remainder out of the cache, so it isn't evicted while in use. */
+/**
+ * Cached remainders, by queue. A read takes its remainder out of the cache, so it isn't evicted
+ * while in use.
+ */
 const QUEUE_REMAINDERS: RangeKind<Remainder> = {
   isRemote: false,
   expiryMs: 1000,
@@ -105,9 +112,10 @@ const QUEUE_REMAINDERS: RangeKind<Remainder> = {
 };
 
 /**
- * Reads the log for all queues on a node. One read costs as much as delivering hundreds of messages, but a worker may
- * request a single message. So this class reads ahead, and serves the next worker from the remainder in the read cache.
- * If the cache is full, it reads only the requested messages.
+ * Reads the log for all queues on a node. One read costs as much as delivering hundreds of
+ * messages, but a worker may request a single message. So this class reads ahead, and serves the
+ * next worker from the remainder in the read cache. If the cache is full, it reads only the
+ * requested messages.
  */
 export class QueueReads {
   readonly #routes: Routes;
@@ -123,7 +131,8 @@ export class QueueReads {
   /**
    * Reads a prefix of the requested span, which must start before the end of the queue.
    *
-   * @param queue The cache key. It identifies one queue in this partition while this node is the leader.
+   * @param queue The cache key. It identifies one queue in this partition while this node is the
+   * leader.
    * @param request `aheadEnd` is the end offset for read-ahead.
    */
   async read(
@@ -182,7 +191,8 @@ export class QueueReads {
         unread = { ...unread, bytes: bytes.subarray(last), firstOffset: lastOffset };
         return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
       },
-      // Don't cache a read that spans offsets lost in a restore, because a remainder doesn't record those offsets.
+      // Don't cache a read that spans offsets lost in a restore, because a remainder doesn't record
+      // those offsets.
       release: () => {
         if (readsAhead && lost.length === 0 && !isLarge) {
           cache.put(QUEUE_REMAINDERS, { key: queue, value: unread, priority: "prefetch" });
@@ -202,7 +212,10 @@ export class QueueReads {
     return true;
   }
 
-  /** Removes the queue's cached remainder, and returns it from the first requested offset. `null` on a cache miss. */
+  /**
+   * Removes the queue's cached remainder, and returns it from the first requested offset. `null` on
+   * a cache miss.
+   */
   #remainderAt(queue: object, { first: offset, isUncommitted }: RequestedSpan): Remainder | null {
     const { cache } = this.#routes;
     const cached = cache.find(QUEUE_REMAINDERS, queue);
@@ -282,7 +295,10 @@ function spanOf(
   };
 }
 
-/** Locates the records that overlap the span: the start of the first, and the start and end of the last. */
+/**
+ * Locates the records that overlap the span: the start of the first, and the start and end of the
+ * last.
+ */
 function boundsOf({ bytes, firstOffset }: StoredRecords, span: Span) {
   const reader = new RecordReader(bytes);
   const bounds = { start: 0, startOffset: firstOffset, last: 0, lastOffset: firstOffset, end: 0 };
@@ -304,8 +320,9 @@ export function recordsWith(records: StoredRecords, span: Span): StoredRecords {
 }
 
 /**
- * Like {@link recordsWith}, but copies only the span's messages from a large batch, because `PUT` requests are combined
- * into batches of up to a megabyte. Not for Kafka clients, which receive batches as they were produced.
+ * Like {@link recordsWith}, but copies only the span's messages from a large batch, because `PUT`
+ * requests are combined into batches of up to a megabyte. Not for Kafka clients, which receive
+ * batches as they were produced.
  */
 export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c): StoredRecords {
   const reader = new RecordReader(records.bytes);
@@ -331,7 +348,10 @@ export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c)
   }
 }
 
-/** Reads the first message at or after `offset`, even an unstable or aborted one, which a queue may have delivered. */
+/**
+ * Reads the first message at or after `offset`, even an unstable or aborted one, which a queue may
+ * have delivered.
+ */
 export async function readMessage(
   routes: Routes,
   partition: string,
@@ -344,7 +364,10 @@ export async function readMessage(
   return reader.next() ? reader.message() : undefined;
 }
 
-/** Returns a copy of the log records with up to `count` messages from `offset`, including unstable and aborted ones. */
+/**
+ * Returns a copy of the log records with up to `count` messages from `offset`, including unstable
+ * and aborted ones.
+ */
 export async function readRecords(
   routes: Routes,
   partition: string,

@@ -1,9 +1,11 @@
 /**
- * The format of state records, the control records that persist a partition's queues. Each is a delta from the previous
- * record. A snapshot is a delta from the empty state, so a snapshot and its deltas can be concatenated and decoded.
+ * The format of state records, the control records that persist a partition's queues. Each is a
+ * delta from the previous record. A snapshot is a delta from the empty state, so a snapshot and its
+ * deltas can be concatenated and decoded.
  *
- * A run is a range of consecutive messages in the same state (`queue_state.ts`). A delay list is an on-disk index of
- * delayed messages (`delay_lists.ts`). A splice is an edit that replaces some of the previous record's runs.
+ * A run is a range of consecutive messages in the same state (`queue_state.ts`). A delay list is an
+ * on-disk index of delayed messages (`delay_lists.ts`). A splice is an edit that replaces some of
+ * the previous record's runs.
  *
  * Numbers are unsigned LEB128 varints. Each changed queue has these fields:
  *
@@ -24,7 +26,8 @@
  * | 8 | kinds 2 and 3: string | lease holder, or failure cause |
  * | 8 | kind 2: string | worker name |
  *
- * A run whose lease is not persistent is written as due, so the next leader redelivers its messages.
+ * A run whose lease is not persistent is written as due, so the next leader redelivers its
+ * messages.
  *
  * @module
  */
@@ -44,7 +47,10 @@ const ACQUIRED = 2;
 const ARCHIVING = 3;
 /** The fields of section 1, in order. */
 const TOTALS = ["next", "retried", "dead", "lost"] as const;
-/** Maximum number of failure causes, and of worker names, per queue in a record. Further runs get an empty string. */
+/**
+ * Maximum number of failure causes, and of worker names, per queue in a record. Further runs get an
+ * empty string.
+ */
 const TEXTS_MAX = 64;
 
 /** The field values of a section, in order. */
@@ -98,7 +104,10 @@ function listFieldsOf({ lists, mark }: StoredQueue): Fields {
   return fields;
 }
 
-/** Drops non-persistent leases and merges adjacent due runs, so that an acquisition changes at most one stored run. */
+/**
+ * Drops non-persistent leases and merges adjacent due runs, so that an acquisition changes at most
+ * one stored run.
+ */
 function storedRunsOf(runs: readonly Run[]): Run[] {
   const stored: Run[] = [];
   for (let index = 0; index < runs.length; index++) {
@@ -120,7 +129,10 @@ function kindOf({ cause, dateMs, lease }: Run): number {
   return cause !== null ? ARCHIVING : dateMs > 0 ? DELAYED : DUE;
 }
 
-/** Whether two runs have the same encoding. It must compare every field that {@link writeRun} writes. */
+/**
+ * Whether two runs have the same encoding. It must compare every field that {@link writeRun}
+ * writes.
+ */
 function isSameRun(a: Run, b: Run): boolean {
   if (a === b) return true;
   const kind = kindOf(a);
@@ -147,7 +159,10 @@ export function encodeQueues(
 
 const NO_TIME: CurrentTime = { nowMs: 0, dateMs: 0 };
 
-/** Encodes an element of `QueueInfo.startStates`: a snapshot of one queue without leases, with the id 0. */
+/**
+ * Encodes an element of `QueueInfo.startStates`: a snapshot of one queue without leases, with the
+ * id 0.
+ */
 export function encodeStartState(queue: StoredQueue): Uint8Array {
   return encodeQueues([[0, queue]], NO_TIME);
 }
@@ -163,7 +178,10 @@ export function writeDeletion(writer: ByteWriter, id: number): void {
   writer.u8(0);
 }
 
-/** Writes the delta between two images of a queue, if any. Without `before`, writes the complete state. */
+/**
+ * Writes the delta between two images of a queue, if any. Without `before`, writes the complete
+ * state.
+ */
 export function writeChanges(
   writer: ByteWriter,
   { after, at, before = NO_IMAGE, id }: {
@@ -257,7 +275,10 @@ function writeRun(
   if (kind === ARCHIVING) writer.string(texts.causes++ < TEXTS_MAX ? run.cause! : "");
 }
 
-/** Decodes a snapshot and applies the deltas that are concatenated to it. @throws {MalformedError} */
+/**
+ * Decodes a snapshot and applies the deltas that are concatenated to it.
+ * @throws {MalformedError}
+ */
 export function decodeQueues(bytes: Uint8Array, at: CurrentTime): Map<number, StoredQueue> {
   const reader = new ByteReader(bytes);
   const queues = new Map<number, StoredQueue>();

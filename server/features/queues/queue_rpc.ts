@@ -18,7 +18,10 @@ import type { LeaderQueues } from "./leader_queues.ts";
 import type { PartitionQueueReport, QueueTarget } from "./queue_messages.ts";
 
 type ChangeRequest<Args> = QueueTarget & { readonly args: Args };
-/** The response, sent once the change is committed. `null` means that the node isn't the leader and did nothing. */
+/**
+ * The response, sent once the change is committed. `null` means that the node isn't the leader and
+ * did nothing.
+ */
 type ChangeResponse<Result> = { result: Result } | null;
 
 /** The endpoint of a method that changes a queue in one partition. */

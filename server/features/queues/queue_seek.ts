@@ -15,7 +15,10 @@ import { routeOffsetAt, type Routes } from "../../partitions/mod.ts";
 import type { PartitionQueueReport } from "./queue_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
 
-/** The target of a seek. `timeMs` selects the first message at or after that Unix time, in milliseconds. */
+/**
+ * The target of a seek. `timeMs` selects the first message at or after that Unix time, in
+ * milliseconds.
+ */
 export type SeekTarget = "earliest" | "latest" | { readonly offset: number } | {
   readonly timeMs: number;
 };
@@ -31,7 +34,8 @@ export interface SeekChange {
 /**
  * Returns the report of one partition, or of all partitions if `index` is `null`.
  *
- * @throws {UnavailableError} if a report is missing. Failing early makes a partially applied operation unlikely.
+ * @throws {UnavailableError} if a report is missing. Failing early makes a partially applied
+ * operation unlikely.
  */
 export function requireReports(
   { partitions, topic, unavailable }: QueueReport,

@@ -1,6 +1,7 @@
 /**
- * Group settings: those of queues (Kafka's share groups), and two for consumer groups. They are stored by group name.
- * The defaults are Kafka's, except that four of them differ for a queue that was created over HTTP.
+ * Group settings: those of queues (Kafka's share groups), and two for consumer groups. They are
+ * stored by group name. The defaults are Kafka's, except that four of them differ for a queue that
+ * was created over HTTP.
  *
  * @module
  */
@@ -33,7 +34,9 @@ export const LEASE_MS_MAX: number = 12 * 3_600_000;
 /** Maximum delivery delay, in milliseconds. */
 export const DELAY_MS_MAX: number = 366 * 86_400_000;
 
-/** Relative jitter of the backoff, so that messages that fail together are not redelivered together. */
+/**
+ * Relative jitter of the backoff, so that messages that fail together are not redelivered together.
+ */
 const JITTER = 0.2;
 const DURATION =
   /^by_duration:P(?:(\d{1,5})D)?(?:T(?:(\d{1,7})H)?(?:(\d{1,9})M)?(?:(\d{1,10}(?:\.\d{1,9})?)S)?)?$/i;
@@ -219,7 +222,10 @@ export class QueueSettings implements QueuePolicy {
     return ms * (1 + JITTER * (this.#random.nextU32() / 2 ** 31 - 1));
   }
 
-  /** Returns the start time of a queue created at `dateMs`: 0 for earliest, `null` for latest. See `createQueue`. */
+  /**
+   * Returns the start time of a queue created at `dateMs`: 0 for earliest, `null` for latest. See
+   * `createQueue`.
+   */
   fromMs(dateMs: number): number | null {
     const start = this.valueOf(GROUP_SETTINGS.start);
     if (start === "earliest" || start === "latest") return start === "earliest" ? 0 : null;

@@ -1,9 +1,11 @@
 /**
- * The state machine of one queue in one partition. It is pure: the time and the settings are passed in.
+ * The state machine of one queue in one partition. It is pure: the time and the settings are passed
+ * in.
  *
- * The queue has read all offsets before `next`. Pending messages are stored as runs of consecutive offsets in the same
- * state, and all other offsets before `next` are complete. So a message that takes hours is one run, and doesn't block
- * later messages (docs/internals/queues.md). Large numbers of delayed messages move to `delay_lists.ts`.
+ * The queue has read all offsets before `next`. Pending messages are stored as runs of consecutive
+ * offsets in the same state, and all other offsets before `next` are complete. So a message that
+ * takes hours is one run, and doesn't block later messages (docs/internals/queues.md). Large
+ * numbers of delayed messages move to `delay_lists.ts`.
  *
  * ```text
  *           acquire                 accept
@@ -13,8 +15,9 @@
  *  release, or lease expiry               its dead letter is committed
  * ```
  *
- * A worker can return a message that it hasn't started to process, which doesn't count as a delivery attempt. An
- * acknowledgement after lease expiry is valid as long as the message is still waiting.
+ * A worker can return a message that it hasn't started to process, which doesn't count as a
+ * delivery attempt. An acknowledgement after lease expiry is valid as long as the message is still
+ * waiting.
  *
  * Rules O8, Q19, Q20 and Q21 are defined in docs/internals/queue-rules.md.
  *
@@ -35,28 +38,46 @@ import type {
 } from "./queue_types.ts";
 import type { SpanAllowance } from "./span_memory.ts";
 
-/** Maximum number of messages in runs, excluding acquired ones. At this limit the queue reads no new messages. */
+/**
+ * Maximum number of messages in runs, excluding acquired ones. At this limit the queue reads no new
+ * messages.
+ */
 export const WAITING_MAX = 4000;
 
-/** Maximum number of offsets in the late or duplicate acknowledgements of one request. Each is checked separately. */
+/**
+ * Maximum number of offsets in the late or duplicate acknowledgements of one request. Each is
+ * checked separately.
+ */
 export const LATE_OFFSETS_MAX = 8000;
 
-/** Maximum number of dead-letter topics that a queue can redrive from. It tracks the most recently used ones. */
+/**
+ * Maximum number of dead-letter topics that a queue can redrive from. It tracks the most recently
+ * used ones.
+ */
 const DEAD_LETTER_TOPICS_MAX = 8;
 
 /** Due messages at most this many offsets apart are fetched in one read. */
 const READ_GAP_OFFSETS_MAX = 32;
 
-/** Limits for {@link QueueState.overdueRuns}: the number of messages, and their remaining backoff in milliseconds. */
+/**
+ * Limits for {@link QueueState.overdueRuns}: the number of messages, and their remaining backoff in
+ * milliseconds.
+ */
 const OVERDUE_MAX = WAITING_MAX / 2;
 const OVERDUE_DELAY_MS_MAX = 120_000;
 
-/** Returns the wall-clock time after `ms`. It adds the clock uncertainty, so the next leader never delivers early. */
+/**
+ * Returns the wall-clock time after `ms`. It adds the clock uncertainty, so the next leader never
+ * delivers early.
+ */
 export function wallTimeAfter({ dateMs, clockUncertaintyMs }: CurrentTime, ms: number): number {
   return Math.ceil(dateMs + (clockUncertaintyMs?.() ?? 0) + ms);
 }
 
-/** Consecutive messages in the log with the same `walrus-deliver-after`. `dateMs` is 0 if they have none. */
+/**
+ * Consecutive messages in the log with the same `walrus-deliver-after`. `dateMs` is 0 if they have
+ * none.
+ */
 export interface FoundMessages extends Span {
   readonly dateMs: number;
 }
@@ -69,9 +90,15 @@ export interface AcquiredSpan extends Span {
 /** A worker's acknowledgement of a range of messages. */
 export interface Acknowledgement extends Span {
   readonly holder: string;
-  /** `return` releases messages that the worker hasn't started to process, without counting an attempt. */
+  /**
+   * `return` releases messages that the worker hasn't started to process, without counting an
+   * attempt.
+   */
   readonly action: "accept" | "release" | "return" | "reject" | "renew";
-  /** For `release` and `return`, a delay that overrides the backoff. For `renew`, the new lease duration from now. */
+  /**
+   * For `release` and `return`, a delay that overrides the backoff. For `renew`, the new lease
+   * duration from now.
+   */
   readonly ms?: number | undefined;
   /** The failure reason to put in the dead letter. */
   readonly reason?: string | undefined;
@@ -95,7 +122,10 @@ export interface StoredQueue {
   lists: StoredList[];
   /** The watermark of the delay lists. Entries before this key have been moved into runs. */
   mark: ListKey;
-  /** Cumulative counts: `retried` for redeliveries, `dead` for messages that were rejected or ran out of attempts. */
+  /**
+   * Cumulative counts: `retried` for redeliveries, `dead` for messages that were rejected or ran
+   * out of attempts.
+   */
   retried: number;
   dead: number;
   /** Cumulative count of messages that were deleted or unreadable before they were acknowledged. */
@@ -111,7 +141,9 @@ export class QueueState {
   /** Called with the number of messages that failed and will be delivered again. */
   onRedelivery: ((count: number) => void) | null = null;
   readonly stored: StoredQueue;
-  /** Maximum number of messages in runs that the node's memory allows (`pending_message_memory.ts`). */
+  /**
+   * Maximum number of messages in runs that the node's memory allows (`pending_message_memory.ts`).
+   */
   pendingMax: number = Infinity;
   /** Number of messages in all runs, and in acquired runs. */
   #pending = 0;
@@ -132,7 +164,9 @@ export class QueueState {
     for (const run of stored.runs) this.#count(run, 1);
   }
 
-  /** J2: whether a message's previous lease expired, or may have done so under an earlier leader. */
+  /**
+   * J2: whether a message's previous lease expired, or may have done so under an earlier leader.
+   */
   isAfterExpiry(offset: number): boolean {
     if (this.runAt(offset)?.expiredLease !== undefined) return true;
     const ending = this.#ended.lastFailureOf(offset);
@@ -179,7 +213,10 @@ export class QueueState {
     return Math.max(0, Math.min(WAITING_MAX - this.unacquired, this.pendingMax - this.#pending));
   }
 
-  /** Whether the last {@link take} stopped at a message that needs a smaller delivery. The next call starts there. */
+  /**
+   * Whether the last {@link take} stopped at a message that needs a smaller delivery. The next call
+   * starts there.
+   */
   get isDeferred(): boolean {
     return this.#isDeferred;
   }
@@ -196,8 +233,9 @@ export class QueueState {
   }
 
   /**
-   * Returns the next span to read for a worker, or `null` if nothing is available. It alternates between due and new
-   * messages, so that neither kind is starved. `end` is the partition's readable end offset.
+   * Returns the next span to read for a worker, or `null` if nothing is available. It alternates
+   * between due and new messages, so that neither kind is starved. `end` is the partition's
+   * readable end offset.
    */
   nextToRead(end: number, at: CurrentTime, policy: QueuePolicy): Span | null {
     if (this.#acquired >= policy.acquiredMax) return null;
@@ -223,9 +261,10 @@ export class QueueState {
   /**
    * Acquires up to `count` of the messages that were read.
    *
-   * @param read All messages in a span of the log, in order. Offsets in the span without a message are completed.
-   * @param wanted `delivered` is the number of messages already in the delivery. `isBusy` means that the worker holds
-   * messages from other deliveries.
+   * @param read All messages in a span of the log, in order. Offsets in the span without a message
+   * are completed.
+   * @param wanted `delivered` is the number of messages already in the delivery. `isBusy` means
+   * that the worker holds messages from other deliveries.
    */
   take(
     read: Span & { readonly messages: readonly FoundMessages[] },
@@ -257,7 +296,8 @@ export class QueueState {
       this.#change({ first, end }, acquireRun);
       after = end;
     }
-    // ⛔ `next` advances past a message only when it is added to the runs, and never past offsets that weren't read.
+    // ⛔ `next` advances past a message only when it is added to the runs, and never past offsets
+    // that weren't read.
     if (stored.next < read.first) return acquired;
     for (const found of read.messages) {
       if (found.end <= stored.next) continue;
@@ -280,7 +320,10 @@ export class QueueState {
     return acquired;
   }
 
-  /** Returns the size limit that these messages impose on their delivery. Call it directly after {@link take}. */
+  /**
+   * Returns the size limit that these messages impose on their delivery. Call it directly after
+   * {@link take}.
+   */
   deliveryMaxFor(acquired: readonly AcquiredSpan[], policy: QueuePolicy): number {
     let max = DELIVERY_UNLIMITED;
     for (const { first } of acquired) {
@@ -300,7 +343,10 @@ export class QueueState {
     return first < end;
   }
 
-  /** Whether an acknowledgement is valid: timely, late or duplicate. A late one costs time linear in its offsets. */
+  /**
+   * Whether an acknowledgement is valid: timely, late or duplicate. A late one costs time linear in
+   * its offsets.
+   */
   isValid(acks: Acknowledgement, policy: QueuePolicy): boolean {
     if (this.holds(acks)) return true;
     if (acks.first >= acks.end || acks.end - acks.first > LATE_OFFSETS_MAX) return false;
@@ -319,15 +365,16 @@ export class QueueState {
     { action, holder }: Acknowledgement,
     { history, offset, run }: { history: LeaseHistory; offset: number; run: Run | undefined },
   ): boolean {
-    // Q20: a late acknowledgement is valid only while the message is waiting. If it is not waiting, another worker
-    // has acquired it, or it may have been dead-lettered.
+    // Q20: a late acknowledgement is valid only while the message is waiting. If it is not waiting,
+    // another worker has acquired it, or it may have been dead-lettered.
     const isFree = run !== undefined && isWaiting(run);
     if (isFree && run.expiredLease?.holder === holder) return true;
     const ending = history.endingOf(offset);
     if (action !== "accept") return ending === action;
     if (run !== undefined) return isFree && ending === "lapse";
     if (ending !== undefined) return ending === "accept";
-    // Q21: a message without a run may be new, in a delay list, or dead-lettered. Those can still be delivered.
+    // Q21: a message without a run may be new, in a delay list, or dead-lettered. Those can still
+    // be delivered.
     const { lists, next } = this.stored;
     const maybeInList = lists.some(({ lowestOffset }) => lowestOffset <= offset);
     return offset < next && !maybeInList && !history.mayBeDeadLettered(offset);
@@ -340,7 +387,8 @@ export class QueueState {
     this.#change(acks, (run) => {
       const isLate = run.lease?.holder !== holder;
       if (!isLate && action === "accept") {
-        // With delay lists, always record the accept. Without an entry, a duplicate would be rejected (Q21).
+        // With delay lists, always record the accept. Without an entry, a duplicate would be
+        // rejected (Q21).
         if (this.stored.lists.length > 0) this.#ended.add(run, { holder, ending: "accept" });
         else this.#ended.accepted(run, holder);
         return [];
@@ -384,7 +432,10 @@ export class QueueState {
     return true;
   }
 
-  /** Releases or rejects a message for an operator, without a lease. Returns false if it has no run or is archiving. */
+  /**
+   * Releases or rejects a message for an operator, without a lease. Returns false if it has no run
+   * or is archiving.
+   */
   decide(
     offset: number,
     action: "release" | "reject",
@@ -404,7 +455,10 @@ export class QueueState {
     return true;
   }
 
-  /** Adds newly read messages to the runs without acquiring them, if there is capacity for all of them. */
+  /**
+   * Adds newly read messages to the runs without acquiring them, if there is capacity for all of
+   * them.
+   */
   pass(read: Span & { readonly messages: readonly FoundMessages[] }): void {
     const { stored } = this;
     const count = read.messages.reduce((sum, { end, first }) => sum + end - first, 0);
@@ -413,7 +467,10 @@ export class QueueState {
     stored.next = read.end;
   }
 
-  /** Ends expired leases, and all leases of the given holder or session. Returns whether there were any. */
+  /**
+   * Ends expired leases, and all leases of the given holder or session. Returns whether there were
+   * any.
+   */
   expire(at: CurrentTime, policy: QueuePolicy, holder?: string): boolean {
     if (this.#acquired === 0) return false;
     const isOver = ({ lease }: Run) =>
@@ -430,8 +487,8 @@ export class QueueState {
   /**
    * Releases the messages of a gracefully closed share session. Returns whether there were any.
    *
-   * Q19: the protocol doesn't report which messages were processed. So after {@link FREE_CLOSES_MAX} closes, each
-   * further close counts as a delivery attempt of the message.
+   * Q19: the protocol doesn't report which messages were processed. So after
+   * {@link FREE_CLOSES_MAX} closes, each further close counts as a delivery attempt of the message.
    */
   closeSession(session: string, now: { at: CurrentTime; policy: QueuePolicy }): boolean {
     const acquiredBefore = this.#acquired;
@@ -445,7 +502,10 @@ export class QueueState {
     return this.#acquired < acquiredBefore;
   }
 
-  /** Releases the messages of a take request whose response was lost. Returns whether there were any. */
+  /**
+   * Releases the messages of a take request whose response was lost. Returns whether there were
+   * any.
+   */
   cancelTake(takeId: string): boolean {
     const acquiredBefore = this.#acquired;
     this.#change(
@@ -464,7 +524,10 @@ export class QueueState {
     }));
   }
 
-  /** Records a failed attempt. Every started attempt counts. Otherwise a poison message is redelivered forever. */
+  /**
+   * Records a failed attempt. Every started attempt counts. Otherwise a poison message is
+   * redelivered forever.
+   */
   #failAttempt(
     run: Run,
     { at, cause, isLast, ms, policy }: {
@@ -488,7 +551,10 @@ export class QueueState {
     return policy.hasDeadLetters ? [{ ...failed, dateMs: Math.ceil(at.dateMs), cause }] : [];
   }
 
-  /** Marks all portable leases as persistent before a leader change. Returns whether any lease changed. */
+  /**
+   * Marks all portable leases as persistent before a leader change. Returns whether any lease
+   * changed.
+   */
   persistLeases(): boolean {
     let isChanged = false;
     this.#change({ first: 0, end: Infinity }, (run) => {
@@ -499,7 +565,9 @@ export class QueueState {
     return isChanged;
   }
 
-  /** Returns the time until the next lease expires or message is due, in milliseconds, or Infinity. */
+  /**
+   * Returns the time until the next lease expires or message is due, in milliseconds, or Infinity.
+   */
   msUntilChange({ dateMs, nowMs }: CurrentTime): number {
     let ms = Infinity;
     for (const run of this.stored.runs) {
@@ -510,9 +578,11 @@ export class QueueState {
   }
 
   /**
-   * Advances to the partition's new log start offset. Returns the number of unacknowledged messages that were lost.
+   * Advances to the partition's new log start offset. Returns the number of unacknowledged messages
+   * that were lost.
    *
-   * @param newMessageCount Number of messages between `next` and `firstOffset`. Default: one per offset.
+   * @param newMessageCount Number of messages between `next` and `firstOffset`. Default: one per
+   * offset.
    */
   skipTo(
     firstOffset: number,
@@ -527,7 +597,10 @@ export class QueueState {
     return stored.lost - before;
   }
 
-  /** Removes the waiting messages in a span that no longer exists. Counts them as lost, and returns their number. */
+  /**
+   * Removes the waiting messages in a span that no longer exists. Counts them as lost, and returns
+   * their number.
+   */
   loseWaiting(span: Span): number {
     const { stored } = this;
     const before = stored.lost;
@@ -539,15 +612,18 @@ export class QueueState {
     return stored.lost - before;
   }
 
-  /** Returns the run that contains the offset, or `undefined` if the message is complete, new or in a delay list. */
+  /**
+   * Returns the run that contains the offset, or `undefined` if the message is complete, new or in
+   * a delay list.
+   */
   runAt(offset: number): Run | undefined {
     const run = this.stored.runs[this.#indexOf(offset)];
     return run !== undefined && run.first <= offset ? run : undefined;
   }
 
   /**
-   * Returns the runs that are in backoff after a lease expiry. They stay in memory, because a late acknowledgement
-   * couldn't find them in a delay list.
+   * Returns the runs that are in backoff after a lease expiry. They stay in memory, because a late
+   * acknowledgement couldn't find them in a delay list.
    */
   overdueRuns({ dateMs }: CurrentTime): Run[] {
     let count = 0;
@@ -561,8 +637,8 @@ export class QueueState {
   }
 
   /**
-   * Removes and returns the delayed runs, for a new delay list. All other runs stay, because a list is immutable and
-   * would redeliver a message that a worker accepts later.
+   * Removes and returns the delayed runs, for a new delay list. All other runs stay, because a list
+   * is immutable and would redeliver a message that a worker accepts later.
    */
   removeDelayed(at: CurrentTime): Run[] {
     const delayed: Run[] = [];
@@ -577,7 +653,10 @@ export class QueueState {
     return delayed;
   }
 
-  /** Adds a run from a delay list. Skips offsets that are already present, which a repeated redrive can cause. */
+  /**
+   * Adds a run from a delay list. Skips offsets that are already present, which a repeated redrive
+   * can cause.
+   */
   admit(run: Run): void {
     for (let { first } = run; first < run.end;) {
       const index = this.#indexOf(first);
@@ -588,14 +667,20 @@ export class QueueState {
     }
   }
 
-  /** Drops all available and delayed messages before `end`. O8: acquired and archiving messages are not affected. */
+  /**
+   * Drops all available and delayed messages before `end`. O8: acquired and archiving messages are
+   * not affected.
+   */
   purge(end: number): void {
     this.#change({ first: 0, end: Infinity }, (run) => isWaiting(run) ? [] : [run]);
     const next = Math.max(this.stored.next, end);
     Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
   }
 
-  /** Discards all runs and delay lists, and continues at `next`. Earlier archiving messages are still dead-lettered. */
+  /**
+   * Discards all runs and delay lists, and continues at `next`. Earlier archiving messages are
+   * still dead-lettered.
+   */
   reset(next: number): void {
     this.#ended.clear(); // ⛔ Q20: a late accept must not complete a replayed message
     this.#change({ first: 0, end: next }, (run) => run.cause === null ? [] : [run]);
@@ -631,8 +716,9 @@ export class QueueState {
   }
 
   /**
-   * Makes a completed message available again, with its delivery count reset. Returns "later" if there is no capacity
-   * or the message is still archiving. ⛔ An archiving message is about to be completed, which would undo the redrive.
+   * Makes a completed message available again, with its delivery count reset. Returns "later" if
+   * there is no capacity or the message is still archiving. ⛔ An archiving message is about to be
+   * completed, which would undo the redrive.
    */
   restore(offset: number): "done" | "needless" | "later" {
     const run = this.runAt(offset);

@@ -12,13 +12,18 @@ export interface Span {
 
 /** A worker's time-limited lock on messages. */
 export interface Lease {
-  /** The token that is required to acknowledge: part of the receipt, or the id of a share group member. */
+  /**
+   * The token that is required to acknowledge: part of the receipt, or the id of a share group
+   * member.
+   */
   readonly holder: string;
   /** The worker's name, for reports. */
   readonly worker: string;
   /** The share session that acquired the messages. A member has one session per node. */
   readonly session?: string | undefined;
-  /** The id of the forwarded take request, for cancellation (`forwarded_takes.ts`). Not persisted. */
+  /**
+   * The id of the forwarded take request, for cancellation (`forwarded_takes.ts`). Not persisted.
+   */
   readonly takeId?: string | undefined;
   /** Expiry time, on the monotonic clock. */
   readonly untilMs: number;
@@ -29,13 +34,16 @@ export interface Lease {
 }
 
 /**
- * Consecutive pending messages in the same state. They are acquired if `lease` is set, archiving (about to be
- * dead-lettered) if `cause` is set, and otherwise waiting.
+ * Consecutive pending messages in the same state. They are acquired if `lease` is set, archiving
+ * (about to be dead-lettered) if `cause` is set, and otherwise waiting.
  */
 export interface Run extends Span {
   /** Number of completed delivery attempts. */
   readonly attempts: number;
-  /** For a waiting run, the due time, or 0 if it has no delay. For an archiving run, the time of the failure. */
+  /**
+   * For a waiting run, the due time, or 0 if it has no delay. For an archiving run, the time of the
+   * failure.
+   */
   readonly dateMs: number;
   readonly lease: Lease | null;
   readonly cause: string | null;
@@ -50,13 +58,19 @@ export interface QueuePolicy {
   readonly maxAttempts: number;
   /** Maximum number of messages that are acquired at the same time. */
   readonly acquiredMax: number;
-  /** Whether the queue has a dead-letter topic. Without one, a message that fails permanently is dropped. */
+  /**
+   * Whether the queue has a dead-letter topic. Without one, a message that fails permanently is
+   * dropped.
+   */
   readonly hasDeadLetters: boolean;
   /** Returns the backoff after the given number of attempts, in milliseconds. */
   delayMs(attempts: number): number;
 }
 
-/** The current time. Leases use the monotonic clock. Delays use wall-clock time, because they outlive the leader. */
+/**
+ * The current time. Leases use the monotonic clock. Delays use wall-clock time, because they
+ * outlive the leader.
+ */
 export interface CurrentTime {
   readonly nowMs: number;
   /** Lower bound of the wall-clock time, in milliseconds since the Unix epoch. */
@@ -71,7 +85,9 @@ export interface ListKey {
   readonly first: number;
 }
 
-/** The descriptor of a delay list, which is an on-disk index of delayed messages (`delay_lists.ts`). */
+/**
+ * The descriptor of a delay list, which is an on-disk index of delayed messages (`delay_lists.ts`).
+ */
 export interface StoredList {
   /** The location of part 0. */
   segment: number;

@@ -1,5 +1,6 @@
 /**
- * The queue API, `broker.queues`. It runs on any node, and routes requests to the partition leaders.
+ * The queue API, `broker.queues`. It runs on any node, and routes requests to the partition
+ * leaders.
  *
  * Rule Q19 is defined in docs/internals/queue-rules.md.
  *
@@ -58,19 +59,27 @@ import type { Acknowledgement } from "./queue_state.ts";
 
 /** Maximum length of a queue name, in characters. */
 export const QUEUE_NAME_CHARS_MAX = 255;
-/** Interval at which a long poll queries all leaders again, in milliseconds. Leadership may have moved. */
+/**
+ * Interval at which a long poll queries all leaders again, in milliseconds. Leadership may have
+ * moved.
+ */
 const RECHECK_MS = 2000;
-/** Time for which a take request without messages retries an unavailable partition, in milliseconds. */
+/**
+ * Time for which a take request without messages retries an unavailable partition, in milliseconds.
+ */
 const UNAVAILABLE_TIMEOUT_MS = REQUEST_TIMEOUT_MS;
 /** Backoff between those retries. */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
 /**
- * Retry delays for a member that must first acknowledge other messages, in milliseconds. The first delay covers
- * acknowledgements in the same request. After the last delay the fetch returns no messages, because the member's
- * further acknowledgements are queued behind it.
+ * Retry delays for a member that must first acknowledge other messages, in milliseconds. The first
+ * delay covers acknowledgements in the same request. After the last delay the fetch returns no
+ * messages, because the member's further acknowledgements are queued behind it.
  */
 const ISOLATION_WAITS_MS = [2, 50];
-/** Maximum wait for another node once a request has messages, in milliseconds. Their leases are already running. */
+/**
+ * Maximum wait for another node once a request has messages, in milliseconds. Their leases are
+ * already running.
+ */
 const FILL_WAIT_MS_MAX = 250;
 /** Maximum number of partitions that one call changes concurrently. */
 const PARTITION_LIMIT = { concurrency: 64 };
@@ -93,17 +102,25 @@ export interface QueuePartition extends QueueName {
   readonly partition: number;
 }
 
-/** A worker's request for messages. It creates a missing queue, unless {@link Queues.rejectionOf} forbids that. */
+/**
+ * A worker's request for messages. It creates a missing queue, unless {@link Queues.rejectionOf}
+ * forbids that.
+ */
 export interface TakeRequest
   extends Omit<AcquireRequest, "bytesMax" | "delivered" | "isBusy" | "takeId">, Owned {
   readonly queue: string;
-  /** Returns the response size limit. It is called again after each wait, because available memory changes. */
+  /**
+   * Returns the response size limit. It is called again after each wait, because available memory
+   * changes.
+   */
   readonly bytesMax: () => number;
   /** The topics to consume. `partitions` is `null` for all partitions. */
   readonly topics: readonly { topic: string; partitions: readonly number[] | null }[];
   /** Maximum time to wait if no message is available, in milliseconds. */
   readonly waitMs: number;
-  /** Any of these signals cancels the request. Messages that it has already acquired are released. */
+  /**
+   * Any of these signals cancels the request. Messages that it has already acquired are released.
+   */
   readonly signals: readonly AbortSignal[];
 }
 
@@ -136,7 +153,10 @@ export interface QueuesDeps
 
 /** Queue operations for workers and operators. */
 export interface QueueApi {
-  /** Returns the calling user, if it is authorized for queues with this name. Empty when authorization is off. */
+  /**
+   * Returns the calling user, if it is authorized for queues with this name. Empty when
+   * authorization is off.
+   */
   workerOf(queue: string): string;
   /** Returns a random 16-character lease holder, unique across all queues. */
   newLeaseHolder(): string;
@@ -148,43 +168,61 @@ export interface QueueApi {
    */
   take(request: TakeRequest): Promise<Taken[]>;
   /**
-   * Releases the messages of a {@link take} whose response will not be sent. Q19: no delivery attempt is counted.
-   * Never rejects: if a release fails, the message is redelivered when its lease expires.
+   * Releases the messages of a {@link take} whose response will not be sent. Q19: no delivery
+   * attempt is counted. Never rejects: if a release fails, the message is redelivered when its
+   * lease expires.
    */
   giveBack(
     request: Pick<TakeRequest, "holder" | "owner" | "queue">,
     acquired: readonly Taken[],
   ): Promise<void>;
-  /** Applies acknowledgements. Resolves when they are committed, with whether each one was valid. */
+  /**
+   * Applies acknowledgements. Resolves when they are committed, with whether each one was valid.
+   */
   acknowledge(
     target: QueuePartition,
     acks: readonly Acknowledgement[],
     options: { isAllOrNothing: boolean },
   ): Promise<boolean[]>;
-  /** Releases all leases of a share session. Each counts as an attempt, unless the member closed it (`isGraceful`). */
+  /**
+   * Releases all leases of a share session. Each counts as an attempt, unless the member closed it
+   * (`isGraceful`).
+   */
   releaseAll(
     target: QueuePartition,
     session: string,
     options?: { isGraceful?: boolean },
   ): Promise<void>;
-  /** Resets the queue to an offset, and clears the delivery state from there on. Returns the effective offset. */
+  /**
+   * Resets the queue to an offset, and clears the delivery state from there on. Returns the
+   * effective offset.
+   */
   reset(target: QueuePartition, offset: number): Promise<number>;
-  /** Redrives dead letters into this queue only. `mayAppend` means that the caller may write to the source topic. */
+  /**
+   * Redrives dead letters into this queue only. `mayAppend` means that the caller may write to the
+   * source topic.
+   */
   redriveMessages(name: QueueName, options?: { mayAppend?: boolean }): Promise<RedriveResult>;
   /** Redrives the dead letter at one offset of the queue's dead-letter topic. */
   redriveSingle(
     name: QueueName,
     options: { deadLetterOffset: number; mayAppend?: boolean },
   ): Promise<RedriveOutcome>;
-  /** Discards the dead letter at one offset of that topic, or all if it is `null`. Returns their number. */
+  /**
+   * Discards the dead letter at one offset of that topic, or all if it is `null`. Returns their
+   * number.
+   */
   discard(name: QueueName, deadLetterOffset: number | null): Promise<number>;
   /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
   deadLetters(name: QueueName, options: { from: number }): Promise<PendingDeadLetters>;
-  /** Drops all available and delayed messages, and returns their initial count. Acquired messages are not affected. */
+  /**
+   * Drops all available and delayed messages, and returns their initial count. Acquired messages
+   * are not affected.
+   */
   purge(name: QueueName): Promise<number>;
   /**
-   * Seeks in one partition, or in all if `partition` is `null`. Earlier messages are completed, later ones are
-   * delivered as new, and all leases end.
+   * Seeks in one partition, or in all if `partition` is `null`. Earlier messages are completed,
+   * later ones are delivered as new, and all leases end.
    *
    * @throws {OffsetOutOfRangeError | UnavailableError} if nothing was changed.
    * @throws {OutcomeUnknownError} if the seek may have been applied to some partitions.
@@ -193,21 +231,39 @@ export interface QueueApi {
     name: QueueName,
     options: { to: SeekTarget; partition: number | null; isDryRun: boolean },
   ): Promise<SeekChange[]>;
-  /** Lists the first available, delayed and acquired messages of one partition, or of the first few that have any. */
+  /**
+   * Lists the first available, delayed and acquired messages of one partition, or of the first few
+   * that have any.
+   */
   unfinished(name: QueueName, partition: number | null): Promise<PendingMessage[]>;
-  /** Releases or rejects a pending message, regardless of its lease. Returns false if it is no longer pending. */
+  /**
+   * Releases or rejects a pending message, regardless of its lease. Returns false if it is no
+   * longer pending.
+   */
   decide(target: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean>;
-  /** Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects Kafka's defaults. */
+  /**
+   * Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects
+   * Kafka's defaults.
+   */
   create(name: QueueName, options: { isShareGroup: boolean }): Promise<void>;
-  /** Returns why a take request may not auto-create the queue, by local metadata. `null` if it may, or it exists. */
+  /**
+   * Returns why a take request may not auto-create the queue, by local metadata. `null` if it may,
+   * or it exists.
+   */
   rejectionOf(request: QueueName, options: { isShareGroup: boolean }): string | null;
-  /** Returns the effective settings, by local metadata. `isShareGroup` selects the defaults for a missing queue. */
+  /**
+   * Returns the effective settings, by local metadata. `isShareGroup` selects the defaults for a
+   * missing queue.
+   */
   settings(name: QueueName, options: { isShareGroup: boolean }): QueueSettings;
   /** Returns the explicit settings of the queues with this name. */
   explicitSettings(name: string): Promise<Readonly<Record<string, string>>>;
   /** Returns the group names that have explicit settings. */
   configured(): Promise<string[]>;
-  /** Changes the settings of all queues with this name. `changes` is the result of `parseSettings()`. */
+  /**
+   * Changes the settings of all queues with this name. `changes` is the result of
+   * `parseSettings()`.
+   */
   configure(
     name: string,
     changes: Readonly<Record<string, string | null>>,
@@ -216,8 +272,8 @@ export interface QueueApi {
   /**
    * Deletes the queue, but not the topic's messages. Only {@link create} can re-create it.
    *
-   * @param options `withSettings` also deletes the settings, if this is the last queue with the name. `mayRejoin` lets
-   * a new member of the empty share group auto-create the queue.
+   * @param options `withSettings` also deletes the settings, if this is the last queue with the
+   * name. `mayRejoin` lets a new member of the empty share group auto-create the queue.
    */
   delete(
     name: QueueName,
@@ -228,7 +284,9 @@ export interface QueueApi {
   ): Promise<void>;
   /** Lists queues, optionally filtered by name or topic. The result is sorted by topic and name. */
   list(wanted?: Partial<QueueName>): Promise<QueueInfo[]>;
-  /** Collects the reports of these queues from their leaders. Queues that don't exist are omitted. */
+  /**
+   * Collects the reports of these queues from their leaders. Queues that don't exist are omitted.
+   */
   reports(names: readonly QueueName[]): Promise<QueueReport[]>;
 }
 
@@ -296,7 +354,10 @@ export class Queues implements QueueApi {
     }));
   }
 
-  /** {@link #takeOnce} for a share group member. Returns `null` if it must first acknowledge other messages. */
+  /**
+   * {@link #takeOnce} for a share group member. Returns `null` if it must first acknowledge other
+   * messages.
+   */
   async #takeShared(request: TakeRequest) {
     const { clock, isolation } = this.#deps;
     const { holder, queue, session } = request;
@@ -380,7 +441,10 @@ export class Queues implements QueueApi {
     return { ...round, problem };
   }
 
-  /** Acquires messages on one node. Returns `null` if the delivery already has messages and the node is too slow. */
+  /**
+   * Acquires messages on one node. Returns `null` if the delivery already has messages and the node
+   * is too slow.
+   */
   #takeAt(node: number, wanted: LocalTakeRequest): Promise<LocallyAcquired | null> {
     const { forwarded, isLive, leader, routes } = this.#deps;
     if (node === routes.nodeId) return leader.take(wanted);
@@ -539,7 +603,10 @@ export class Queues implements QueueApi {
     ));
   }
 
-  /** After a partial success, throws {@link OutcomeUnknownError}, because other errors imply that nothing changed. */
+  /**
+   * After a partial success, throws {@link OutcomeUnknownError}, because other errors imply that
+   * nothing changed.
+   */
   async #changeAll<T, R>(
     partitions: readonly T[],
     change: (partition: T) => Promise<R>,
@@ -601,8 +668,8 @@ export class Queues implements QueueApi {
     const info = this.#find(name) ??
       await this.#create(name, { isShareGroup, isExplicit: true });
     if (isShareGroup || info.fromMs !== null) return;
-    // ⛔ The caller expects all later messages to be delivered, so every leader must record its start offset now. A
-    // leader that does so later can only estimate the offset from timestamps.
+    // ⛔ The caller expects all later messages to be delivered, so every leader must record its
+    // start offset now. A leader that does so later can only estimate the offset from timestamps.
     const [report] = await this.#reportsOf([info]);
     if (report!.unavailable === 0) return;
     throw new UnavailableError(
@@ -657,7 +724,10 @@ export class Queues implements QueueApi {
     return info;
   }
 
-  /** Reserves capacity for a new queue. Returns a function to call when the proposal ends. @throws {LimitExceededError} */
+  /**
+   * Reserves capacity for a new queue. Returns a function to call when the proposal ends.
+   * @throws {LimitExceededError}
+   */
   #reserveCapacity(
     queue: { name: string; owner: string; topic: string; partitions: number },
   ): () => void {

@@ -1,8 +1,9 @@
 /**
- * Decides whether a partition's next state record is a snapshot or a delta, and how much each queue is charged for it
- * (docs/internals/queues.md). This module is pure.
+ * Decides whether a partition's next state record is a snapshot or a delta, and how much each queue
+ * is charged for it (docs/internals/queues.md). This module is pure.
  *
- * A *chain* is a snapshot and the deltas that follow it in one segment. A new leader reads the entire last chain.
+ * A *chain* is a snapshot and the deltas that follow it in one segment. A new leader reads the
+ * entire last chain.
  *
  * @module
  */
@@ -14,28 +15,42 @@ import type { CurrentTime } from "./queue_types.ts";
 
 /** Maximum number of deltas in a chain. Loading needs one read per delta. */
 export const CHAIN_RECORDS_MAX = 1024;
-/** A chain ends when its deltas reach this multiple of the snapshot size, or {@link CHAIN_BYTES_MAX}. */
+/**
+ * A chain ends when its deltas reach this multiple of the snapshot size, or
+ * {@link CHAIN_BYTES_MAX}.
+ */
 const CHANGES_PER_SNAPSHOT = 4;
 const CHAIN_BYTES_MAX = 1024 * 1024;
 /** Maximum log overhead of a control record, in bytes. */
 export const RECORD_OVERHEAD_BYTES = 64;
 
-/** The key in {@link QueuesRecord.costs} for a record in which no queue has changed. It is not a valid queue id. */
+/**
+ * The key in {@link QueuesRecord.costs} for a record in which no queue has changed. It is not a
+ * valid queue id.
+ */
 export const NO_QUEUE = 0;
 
 /** An encoded state record. */
 export interface QueuesRecord {
   readonly bytes: Uint8Array;
   readonly isSnapshot: boolean;
-  /** Bytes to charge, by queue id. Over time, the charges cover at least half of the bytes written. */
+  /**
+   * Bytes to charge, by queue id. Over time, the charges cover at least half of the bytes written.
+   */
   readonly costs: ReadonlyMap<number, number>;
 }
 
-/** Encodes a partition's state records. `PartitionQueues` owns it, and must append every record that it returns. */
+/**
+ * Encodes a partition's state records. `PartitionQueues` owns it, and must append every record that
+ * it returns.
+ */
 export class RecordChain {
   readonly #images: Map<number, QueueImage> = new Map();
   #snapshotBytes = 0;
-  /** Fraction of the next snapshot's size that was charged in advance, with the deltas. At 1, a snapshot is written. */
+  /**
+   * Fraction of the next snapshot's size that was charged in advance, with the deltas. At 1, a
+   * snapshot is written.
+   */
   #prepaidRatio = 0;
 
   /** Size of the last snapshot, in bytes. */
@@ -46,14 +61,16 @@ export class RecordChain {
   /**
    * Encodes the next record.
    *
-   * @param options.mayContinue Whether the open segment's last state record is the one that was last returned.
+   * @param options.mayContinue Whether the open segment's last state record is the one that was
+   * last returned.
    */
   next(
     queues: ReadonlyMap<number, { readonly stored: StoredQueue }>,
     { at, mayContinue }: { at: CurrentTime; mayContinue: boolean },
   ): QueuesRecord {
     const changes = this.#encodeChanges(queues, at);
-    // The snapshot for a new segment or leader was not charged in advance, so each queue is charged for its own bytes.
+    // The snapshot for a new segment or leader was not charged in advance, so each queue is charged
+    // for its own bytes.
     if (!mayContinue) return this.#encodeSnapshot(at);
     if (changes.costs.size === 0) changes.costs.set(NO_QUEUE, changes.bytes.length);
     const recordBytes = changes.bytes.length + RECORD_OVERHEAD_BYTES;

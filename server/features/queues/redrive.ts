@@ -1,8 +1,10 @@
 /**
- * Redrive on the partition leader: makes one or all dead-lettered messages available again, or discards them.
+ * Redrive on the partition leader: makes one or all dead-lettered messages available again, or
+ * discards them.
  *
- * The queue's state record tracks the pending dead letters: all from offset `from` on, except those in `redriven`. It
- * is updated atomically with the queue's pending messages, so each dead letter is redriven once.
+ * The queue's state record tracks the pending dead letters: all from offset `from` on, except those
+ * in `redriven`. It is updated atomically with the queue's pending messages, so each dead letter is
+ * redriven once.
  *
  * Rule O6 is defined in docs/internals/queue-rules.md.
  *
@@ -24,7 +26,10 @@ import type { PartitionQueues } from "./partition_queues.ts";
 import type { RedriveOutcome, RedriveResult } from "./queue_messages.ts";
 import type { DeadLetterRange, QueueState } from "./queue_state.ts";
 
-/** Maximum number of dead letters per partition that can be redriven individually while an older one is pending. */
+/**
+ * Maximum number of dead letters per partition that can be redriven individually while an older one
+ * is pending.
+ */
 export const REDRIVEN_MAX = 100;
 /** Time limit for reading dead letters in one call, in milliseconds. */
 const REDRIVE_MS = 500;
@@ -39,7 +44,9 @@ export function pendingCountOf(ranges: readonly DeadLetterRange[]): number {
   return ranges.reduce((sum, { count }) => sum + Math.max(count, 1), 0);
 }
 
-/** Executes one redrive request. `LeaderQueue` creates it, and commits the state record afterwards. */
+/**
+ * Executes one redrive request. `LeaderQueue` creates it, and commits the state record afterwards.
+ */
 export class Redrive {
   readonly #partition: PartitionQueues;
   readonly #state: QueueState;
@@ -47,7 +54,9 @@ export class Redrive {
   readonly #mayAppend: boolean;
   readonly #deadlineMs: number;
 
-  /** @param options `mayAppend` means that the caller is authorized to write to the source topic. */
+  /**
+   * @param options `mayAppend` means that the caller is authorized to write to the source topic.
+   */
   constructor(
     partition: PartitionQueues,
     options: { source: DeadLetterSource; state: QueueState; mayAppend: boolean },
@@ -90,7 +99,8 @@ export class Redrive {
   }
 
   /**
-   * Discards one dead letter, or all if `only` is `null`. Returns their number. They stay in their topic.
+   * Discards one dead letter, or all if `only` is `null`. Returns their number. They stay in their
+   * topic.
    *
    * @throws {RejectedError} if {@link REDRIVEN_MAX} is reached.
    */
@@ -108,8 +118,8 @@ export class Redrive {
   }
 
   /**
-   * Counts a range again after its start was deleted. What can't be read within the time limit still counts.
-   * Returns false if it is still unknown whether any dead letter is left.
+   * Counts a range again after its start was deleted. What can't be read within the time limit
+   * still counts. Returns false if it is still unknown whether any dead letter is left.
    */
   async recount(range: DeadLetterRange): Promise<boolean> {
     const found = { count: 0, first: Infinity, end: range.from, next: Infinity };
@@ -188,8 +198,8 @@ export class Redrive {
       if (outcome !== "needless") result[outcome === "done" ? "redriven" : "deleted"]++;
       count = Math.max(0, count - 1);
     }
-    // Dead letters may be duplicated or deleted, so `count` is unreliable. The redrive is complete only when it has
-    // read to the end of the dead-letter topic.
+    // Dead letters may be duplicated or deleted, so `count` is unreliable. The redrive is complete
+    // only when it has read to the end of the dead-letter topic.
     const isAtEnd = from >= next;
     if (isAtEnd) result.deleted += count;
     this.#replace(range, isAtEnd ? null : { ...range, from, count });
@@ -233,7 +243,10 @@ export class Redrive {
     });
   }
 
-  /** Returns the topic's state if this dead letter is pending. @throws {RejectedError} at {@link REDRIVEN_MAX}. */
+  /**
+   * Returns the topic's state if this dead letter is pending.
+   * @throws {RejectedError} at {@link REDRIVEN_MAX}.
+   */
   #pendingRangeOf(topic: string, deadLetterOffset: number): DeadLetterRange | undefined {
     const range = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
     if (range === undefined || !isPending(range, deadLetterOffset)) return undefined;
@@ -244,7 +257,9 @@ export class Redrive {
     );
   }
 
-  /** Advances `from` toward the first pending dead letter. Returns whether another read is needed. */
+  /**
+   * Advances `from` toward the first pending dead letter. Returns whether another read is needed.
+   */
   async #skipRedriven(reads: DeadLetterReads, topic: string): Promise<boolean> {
     const range = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
     if (range === undefined) return false;
@@ -255,7 +270,10 @@ export class Redrive {
     return deadLetters.length === 0 && from < stable;
   }
 
-  /** Reads once from `range.from`. `end` is where to continue, `next` the high watermark, and `stable` the LSO. */
+  /**
+   * Reads once from `range.from`. `end` is where to continue, `next` the high watermark, and
+   * `stable` the LSO.
+   */
   async #readPending(reads: DeadLetterReads, range: DeadLetterRange) {
     const { topic } = range;
     const empty = { logStartOffset: 0, highWatermark: 0, lastStableOffset: 0 };
@@ -275,8 +293,8 @@ export class Redrive {
   }
 
   /**
-   * Appends copies of the messages below `first`, the log start offset. Returns the dead letters whose copies were
-   * committed, or `null` if the caller's quota is exhausted.
+   * Appends copies of the messages below `first`, the log start offset. Returns the dead letters
+   * whose copies were committed, or `null` if the caller's quota is exhausted.
    */
   async #appendCopies(
     deadLetters: readonly FoundDeadLetter[],
@@ -310,7 +328,10 @@ export class Redrive {
     return copies.includes(deadLetter) ? "done" : "deleted";
   }
 
-  /** Replaces the state of a dead-letter topic. `next` is `null` if it has no pending dead letters left. */
+  /**
+   * Replaces the state of a dead-letter topic. `next` is `null` if it has no pending dead letters
+   * left.
+   */
   #replace(range: DeadLetterRange, next: DeadLetterRange | null): void {
     const { stored } = this.#state;
     const kept = next &&

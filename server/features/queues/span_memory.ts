@@ -1,7 +1,7 @@
 /**
- * Limits the memory for the auxiliary offset ranges (spans) of a node's queues: gaps (`gap_scanner.ts`) and ended
- * leases (`ended_leases.ts`). A queue works without these spans, only less precisely, so it tracks fewer of them when
- * memory is low.
+ * Limits the memory for the auxiliary offset ranges (spans) of a node's queues: gaps
+ * (`gap_scanner.ts`) and ended leases (`ended_leases.ts`). A queue works without these spans, only
+ * less precisely, so it tracks fewer of them when memory is low.
  *
  * @module
  */
@@ -13,7 +13,10 @@ export const SPAN_BYTES = 80;
 /** Number of spans that each list is guaranteed, regardless of other queues. */
 export const SPANS_MIN = 8;
 
-/** The spans that one queue holds in one partition. They are charged to its owner's fair share, which counts spans. */
+/**
+ * The spans that one queue holds in one partition. They are charged to its owner's fair share,
+ * which counts spans.
+ */
 export class SpanAllowance {
   #shares: Shares | null;
   readonly #owner: string;

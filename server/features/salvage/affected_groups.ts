@@ -1,6 +1,6 @@
 /**
- * Names the groups in a lost range of the offsets topic. Most bytes of a corrupt batch are usually intact. No checksum
- * vouches for them, so they serve only the report.
+ * Names the groups in a lost range of the offsets topic. Most bytes of a corrupt batch are usually
+ * intact. No checksum vouches for them, so they serve only the report.
  *
  * @module
  */
@@ -14,8 +14,9 @@ import type { CopiesDeps, Sealed } from "./copies.ts";
 const GROUPS_MAX = 500;
 
 /**
- * Returns the groups with a legible commit in a corrupt batch of the local replica. The list is a hint. It misses zeroed,
- * unreadable and compressed batches. A name may be garbled, or its group may have committed again.
+ * Returns the groups with a legible commit in a corrupt batch of the local replica. The list is a
+ * hint. It misses zeroed, unreadable and compressed batches. A name may be garbled, or its group
+ * may have committed again.
  */
 export async function affectedGroupsOf(
   { crc32c, metadata, store }: Pick<CopiesDeps, "crc32c" | "metadata" | "store">,
@@ -34,7 +35,8 @@ export async function affectedGroupsOf(
   const end = { baseOffset: segment.baseOffset, length: segment.length! };
   for (const { firstPosition: position } of log.damage) {
     if (position >= end.length) break;
-    // Both reads cover the same corrupt range. Count all its commits, and subtract those in intact batches.
+    // Both reads cover the same corrupt range. Count all its commits, and subtract those in intact
+    // batches.
     count((await log.readCorrupt(position)).bytes, 1);
     const { runs } = await readIntact(log, { ...end, crc32c, position });
     for (const { bytes } of runs) count(bytes, -1);

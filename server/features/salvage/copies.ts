@@ -67,7 +67,10 @@ export type CopiesDeps =
   & Pick<NodeContext, "crc32c" | "isLive" | "metadata" | "nodeId" | "peers" | "segments" | "store">
   & { readonly backup: SalvageBackup | null };
 
-/** Reads local and remote replicas and the backup for a salvage, and serves the local replicas to other nodes. */
+/**
+ * Reads local and remote replicas and the backup for a salvage, and serves the local replicas to
+ * other nodes.
+ */
 export class Copies {
   readonly endpoints: LocalEndpoints<typeof COPIES_RPC>;
   readonly #deps: CopiesDeps;
@@ -107,7 +110,10 @@ export class Copies {
     });
   }
 
-  /** Returns the nodes that may have a replica. ⛔ Only an operator's declaration excludes a node that is down. */
+  /**
+   * Returns the nodes that may have a replica. ⛔ Only an operator's declaration excludes a node
+   * that is down.
+   */
   holdersOf({ replicas }: SegmentInfo): number[] {
     const { isLive, metadata: { state } } = this.#deps;
     return replicas.filter((id) =>
@@ -147,7 +153,10 @@ export class Copies {
     return await hasState(stored, request).catch(() => true);
   }
 
-  /** Opens the replicas, followed by the backup. @throws {UnavailableError} if this node lacks the segment's bucket. */
+  /**
+   * Opens the replicas, followed by the backup.
+   * @throws {UnavailableError} if this node lacks the segment's bucket.
+   */
   open(sealed: Sealed): { copies: SegmentCopy[]; backup: BackupCopy | undefined } {
     const request = requestOf(sealed);
     const backup = this.#deps.backup?.open(sealed);

@@ -14,7 +14,10 @@ import type { Rebuilt } from "./rebuild.ts";
 
 /** Maximum number of ranges per list. The last lost range also spans those that are omitted. */
 const RANGES_MAX = 50;
-/** The latest time that a date with a four-digit year can express. Producers choose their timestamps. */
+/**
+ * The latest time that a date with a four-digit year can express. Producers choose their
+ * timestamps.
+ */
 const TIME_MS_MAX = Date.UTC(9999, 0);
 
 const UNVERIFIED =
@@ -22,16 +25,25 @@ const UNVERIFIED =
 
 /** What a salvage gives up. */
 export interface Loss {
-  /** ⛔ Identifies exactly this loss. An acceptance names it, so it never covers damage that is found later. */
+  /**
+   * ⛔ Identifies exactly this loss. An acceptance names it, so it never covers damage that is found
+   * later.
+   */
   readonly id: string;
   readonly lostOffsetCount: number;
   readonly lostControlCount: number;
   readonly lost: LostRange[];
-  /** ⛔ U3. Whether tail objects may replace the segment's object. Metadata has no digest of them, so they could be forged. */
+  /**
+   * ⛔ U3. Whether tail objects may replace the segment's object. Metadata has no digest of them, so
+   * they could be forged.
+   */
   readonly isUnverified: boolean;
   /** The offsets that a lost segment manifest has listed. Their messages are not lost. */
   readonly manifest: { firstOffset: number; endOffset: number } | null;
-  /** The offsets in which a producer's transactional messages are hidden, because their outcome is lost. */
+  /**
+   * The offsets in which a producer's transactional messages are hidden, because their outcome is
+   * lost.
+   */
   readonly hidden: { producerId: string; firstOffset: number; endOffset: number }[];
   /** The nodes whose replica has sectors that fail with read errors. */
   readonly unreadableOn?: number[];
@@ -46,7 +58,10 @@ export interface DamagedSegment extends Loss {
   readonly topic: string;
   readonly partition: number;
   readonly segment: number;
-  /** `examining`: the loss is not known yet. `lost`: an operator must accept it. `salvaging`: it is being rewritten. */
+  /**
+   * `examining`: the loss is not known yet. `lost`: an operator must accept it. `salvaging`: it is
+   * being rewritten.
+   */
   readonly state: "examining" | "lost" | "salvaging";
   /** Whether the examination waits for a disk that fails all reads. */
   readonly isUnreadable?: boolean;

@@ -1,6 +1,7 @@
 /**
- * Adds the salvage of damaged segments to a node. It rewrites a sealed segment that repair can't complete. An operator
- * must accept any loss, except that of unsynced records. The states are in `salvager.ts`.
+ * Adds the salvage of damaged segments to a node. It rewrites a sealed segment that repair can't
+ * complete. An operator must accept any loss, except that of unsynced records. The states are in
+ * `salvager.ts`.
  *
  * @module
  */
@@ -29,10 +30,16 @@ export type ReportedDamage = DamagedSegment & { readonly node: number };
 export interface SalvageFeature
   extends Feature<{ acceptLoss(damage: ReportedDamage): Promise<void> }> {
   readonly report: () => DamagedSegment[];
-  /** Called when a segment may have no complete copy. Examines all such segments, unless `target` is known as one. */
+  /**
+   * Called when a segment may have no complete copy. Examines all such segments, unless `target` is
+   * known as one.
+   */
   readonly requestPass: (target: SegmentTarget) => void;
   readonly isSalvaging: (partition: string) => boolean;
-  /** Returns the producer table that the examining node has rebuilt. `null` means unknown, never empty. */
+  /**
+   * Returns the producer table that the examining node has rebuilt. `null` means unknown, never
+   * empty.
+   */
   readonly producersOf: (target: SegmentTarget) => Promise<ProducerTable | null>;
 }
 

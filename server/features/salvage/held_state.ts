@@ -1,6 +1,6 @@
 /**
- * Saves the state that a partition's leader still holds in memory from a lost range: the coordinator's table, or the state
- * of queues. Rule D8 is defined in docs/internals/salvage.md.
+ * Saves the state that a partition's leader still holds in memory from a lost range: the
+ * coordinator's table, or the state of queues. Rule D8 is defined in docs/internals/salvage.md.
  *
  * @module
  */
@@ -78,7 +78,10 @@ export class HeldState {
     });
   }
 
-  /** Resolves when the state is durable. Returns `null` unless `log` has lost records of the offsets topic. */
+  /**
+   * Resolves when the state is durable. Returns `null` unless `log` has lost records of the offsets
+   * topic.
+   */
   async save(sealed: Sealed, log: PatchedLog): Promise<OffsetsOutcome | null> {
     const { partition, segment } = sealed;
     if (log.lostControlCount > 0 && partition.queuesSegment === segment.number) {
@@ -100,8 +103,8 @@ export class HeldState {
   }
 
   /**
-   * Announces the swap of a segment whose entries are `lost`. If the coordinator holds some of them, returns the end of
-   * the loss, for {@link saveAfterSwap}. Otherwise returns `null`.
+   * Announces the swap of a segment whose entries are `lost`. If the coordinator holds some of
+   * them, returns the end of the loss, for {@link saveAfterSwap}. Otherwise returns `null`.
    */
   async prepareSwap(swap: SegmentSwap, { lost }: PatchedLog): Promise<number | null> {
     const heldEnd = await callCoordinator(this.#deps.routes, this.endpoints.expectSalvage, [swap]);
@@ -109,8 +112,8 @@ export class HeldState {
   }
 
   /**
-   * Saves a table that ended inside the loss. ⛔ That is unsafe before the swap: the table can't read the newer intact
-   * records, and a newer lost record may still come back.
+   * Saves a table that ended inside the loss. ⛔ That is unsafe before the swap: the table can't
+   * read the newer intact records, and a newer lost record may still come back.
    */
   async saveAfterSwap(end: number): Promise<void> {
     const { metadata, routes } = this.#deps;
@@ -121,7 +124,10 @@ export class HeldState {
     await this.#saveDeletions(partition, end);
   }
 
-  /** The table doesn't remember deletions. A lost tombstone matters only if an older record of its key survives. */
+  /**
+   * The table doesn't remember deletions. A lost tombstone matters only if an older record of its
+   * key survives.
+   */
   async #saveDeletions(partition: PartitionInfo, end: number): Promise<void> {
     for (const entry of partition.segments.filter(({ baseOffset }) => baseOffset < end)) {
       for (const earlier of await segmentsIn(this.#deps, { partition, entry })) {
@@ -130,7 +136,10 @@ export class HeldState {
     }
   }
 
-  /** A coordinator that can't load the table hands over to the node that has read the most of the loss. */
+  /**
+   * A coordinator that can't load the table hands over to the node that has read the most of the
+   * loss.
+   */
   async #handleRewriteEntries(first: number, end: number): Promise<boolean> {
     const { isUsable, metadata: { state }, nodeId, offsetRewriter, peers, segments } = this.#deps;
     if (offsetRewriter.heldEnd >= end) {
@@ -162,7 +171,10 @@ export class HeldState {
     await routes.callLeader(partition, attempt, { isRead: true });
   }
 
-  /** Sends the keys of a segment's intact records to the coordinator, which deletes those that it doesn't have. */
+  /**
+   * Sends the keys of a segment's intact records to the coordinator, which deletes those that it
+   * doesn't have.
+   */
   async #rewriteTombstones(sealed: Sealed): Promise<void> {
     const { clock, crc32c, routes } = this.#deps;
     const log = new PatchedLog(sealed.segment, { ...this.#copies.open(sealed), crc32c });

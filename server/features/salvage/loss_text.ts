@@ -1,5 +1,6 @@
 /**
- * Formats a loss for the log, `check` and the CLI. The CLI loads this file at startup, so it imports only types.
+ * Formats a loss for the log, `check` and the CLI. The CLI loads this file at startup, so it
+ * imports only types.
  *
  * @module
  */

@@ -1,14 +1,18 @@
 /**
  * Salvage: the way out for a sealed segment that has no complete copy (docs/internals/salvage.md).
  *
- * - `salvager.ts` finds such segments, reports them, and rewrites them once an operator has accepted the loss.
- * - `copies.ts` reads the replicas and the backup. `patched_log.ts` merges their records, and fills the holes.
- * - `rebuild.ts` derives the segment's final state from that log. `transaction_replay.ts` does so for transactions.
+ * - `salvager.ts` finds such segments, reports them, and rewrites them once an operator has
+ *   accepted the loss.
+ * - `copies.ts` reads the replicas and the backup. `patched_log.ts` merges their records, and fills
+ *   the holes.
+ * - `rebuild.ts` derives the segment's final state from that log. `transaction_replay.ts` does so
+ *   for transactions.
  * - `held_state.ts` has leaders write the state again that they still hold from a lost range.
  * - `damage_report.ts` describes the loss. `affected_groups.ts` names its groups.
  * - `tail_report.ts` describes committed messages that a seal lacks.
  *
- * Uses `server/{metadata,records,partitions,replication}`, the offset table, and the log writer of compaction.
+ * Uses `server/{metadata,records,partitions,replication}`, the offset table, and the log writer of
+ * compaction.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Merges the damaged copies of a sealed segment into one log. Every record keeps its position and its offset, because
- * consumers and later segments refer to them. A range that no copy has becomes placeholders for its control records,
- * followed by a gap for its offsets.
+ * Merges the damaged copies of a sealed segment into one log. Every record keeps its position and
+ * its offset, because consumers and later segments refer to them. A range that no copy has becomes
+ * placeholders for its control records, followed by a gap for its offsets.
  *
  * @module
  */
@@ -35,7 +35,10 @@ export interface LostRange {
   readonly firstOffset: number;
   /** Exclusive. */
   endOffset: number;
-  /** The timestamps of the segment's messages before and after the range, or `null` if there is none. */
+  /**
+   * The timestamps of the segment's messages before and after the range, or `null` if there is
+   * none.
+   */
   readonly fromMs: number | null;
   untilMs: number | null;
 }
@@ -92,7 +95,10 @@ export class PatchedLog {
   readonly #crc32c: Crc32c;
   readonly #out = new RecordBatchBuilder();
 
-  /** @param options.copies In order of preference. A copy is read only where the earlier ones lack a record. */
+  /**
+   * @param options.copies In order of preference. A copy is read only where the earlier ones lack a
+   * record.
+   */
   constructor(segment: SegmentInfo, options: { copies: readonly SegmentCopy[]; crc32c: Crc32c }) {
     this.#segment = segment;
     this.#cursors = options.copies.map((copy) => new CopyCursor(copy));
@@ -132,7 +138,9 @@ export class PatchedLog {
     assertLocal(at.offset === end.offset, "a salvaged segment keeps its offsets");
   }
 
-  /** Returns the cursor with the first record at or after `position`, or `null` if no copy has one. */
+  /**
+   * Returns the cursor with the first record at or after `position`, or `null` if no copy has one.
+   */
   async #nearest(position: number): Promise<CopyCursor | null> {
     const length = this.#segment.length!;
     let nearest: CopyCursor | null = null;
@@ -173,7 +181,8 @@ export class PatchedLog {
         untilMs: null,
       });}
     if (end < count!) return addGap(this.#out, { gap: end - first, timestampMs });
-    // A Kafka consumer advances only by batches. Without this marker, it might never reach the end of the partition.
+    // A Kafka consumer advances only by batches. Without this marker, it might never reach the end
+    // of the partition.
     addGap(this.#out, { gap: end - first - 1, timestampMs });
     const marker = encodeMarker(
       {

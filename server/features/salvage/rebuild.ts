@@ -5,8 +5,9 @@
  * the patched log, with the sealed length │ aborted transactions │ producer table │ queue state │ last control record
  * ```
  *
- * Every reader of a sealed segment's state starts at its last control record. That record links only to the added
- * records, so no reader meets a placeholder, and none needs to know about the loss.
+ * Every reader of a sealed segment's state starts at its last control record. That record links
+ * only to the added records, so no reader meets a placeholder, and none needs to know about the
+ * loss.
  *
  * @module
  */
@@ -80,10 +81,12 @@ class QueueChain {
 }
 
 /**
- * Reads all copies of a segment, and passes the new log to `write`. Without `write`, it only determines the loss.
+ * Reads all copies of a segment, and passes the new log to `write`. Without `write`, it only
+ * determines the loss.
  *
- * @param sealed.unread The offsets in omitted earlier segments whose transactions may be aborted in this one, or open.
- * ⛔ Without a producer snapshot their producers are unknown, so all transactions in that range are hidden.
+ * @param sealed.unread The offsets in omitted earlier segments whose transactions may be aborted in
+ * this one, or open. ⛔ Without a producer snapshot their producers are unknown, so all transactions
+ * in that range are hidden.
  * @throws {Error} if a replica or the bucket doesn't respond.
  */
 export async function rebuildSegment(
@@ -190,7 +193,10 @@ interface Replayed extends Pick<Rebuilt, "isObjectDamaged" | "log"> {
   readonly isStartUnknown: boolean;
 }
 
-/** @param options.needs The kinds of state to take from earlier segments if this one has no intact snapshot. */
+/**
+ * @param options.needs The kinds of state to take from earlier segments if this one has no intact
+ * snapshot.
+ */
 async function replay(
   deps: RebuildDeps,
   sealed: Sealed,
@@ -227,7 +233,8 @@ async function replay(
     await write?.(chunk);
     await deps.pause();
   }
-  // A recovery that couldn't read the last control record has assumed that the segment contains both kinds of state.
+  // A recovery that couldn't read the last control record has assumed that the segment contains
+  // both kinds of state.
   await maybeInherit();
   if (needs.queuesAt && queues.parts.length === 0) {
     queues = (await replayEarlier(deps, sealed, "queuesAt"))?.queues ?? queues;
@@ -242,7 +249,10 @@ async function replay(
   };
 }
 
-/** Replays the newest earlier segment with this kind of state. Returns `null` if that segment no longer exists. */
+/**
+ * Replays the newest earlier segment with this kind of state. Returns `null` if that segment no
+ * longer exists.
+ */
 async function replayEarlier(
   deps: RebuildDeps,
   { partition, segment: later }: Sealed,
@@ -251,7 +261,8 @@ async function replayEarlier(
   for (const entry of partition.segments.filter(({ number }) => number < later.number).reverse()) {
     for (const segment of [...await segmentsIn(deps, { partition, entry })].reverse()) {
       if (segment.number >= later.number) continue;
-      // ⛔ Don't pass a segment whose control records are gone. They may have ended an older table's transactions.
+      // ⛔ Don't pass a segment whose control records are gone. They may have ended an older table's
+      // transactions.
       if (!hasControlRecords(segment) || isHole(segment)) return null;
       const sealed = { partition, segment };
       if (segment.length === segment.count || !await deps.copies.mayHaveState(sealed, kind)) {

@@ -1,5 +1,6 @@
 /**
- * Handles the sealed segments that repair can't complete. Its rules are defined in docs/internals/salvage.md.
+ * Handles the sealed segments that repair can't complete. Its rules are defined in
+ * docs/internals/salvage.md.
  *
  * ```text
  * suspect ─► examining ─► lost ─(an operator accepts)─► salvaging ─► replaced in metadata
@@ -7,7 +8,8 @@
  *                └─► unreadable, until the disk reads again
  * ```
  *
- * Nothing here is persisted. After a restart, the log store and metadata show the same damage again.
+ * Nothing here is persisted. After a restart, the log store and metadata show the same damage
+ * again.
  *
  * @module
  */
@@ -37,7 +39,10 @@ import { rebuildSegment, type Rebuilt, salvagedFieldsOf } from "./rebuild.ts";
 const PASS_MS = 1000;
 /** Backoff after a failure. An attempt may read a whole segment. */
 const BACKOFF = { stepMs: PASS_MS, doublingsMax: 6 };
-/** Time after which a segment is examined again, in milliseconds. It doubles. A disk or an object may have come back. */
+/**
+ * Time after which a segment is examined again, in milliseconds. It doubles. A disk or an object
+ * may have come back.
+ */
 const EXAMINE_EVERY_MS = { min: 30_000, max: 3_600_000 };
 /** Interval at which a disk that fails all reads is tried again, in milliseconds. */
 const UNREADABLE_EVERY_MS = 3000;
@@ -59,7 +64,10 @@ interface Suspect {
   examinations: number;
   /** See {@link Salvager.producersOf}. */
   producers: Uint8Array | null;
-  /** The result of {@link HeldState.prepareSwap}. While it is set, the suspect outlasts the swap, and is reported. */
+  /**
+   * The result of {@link HeldState.prepareSwap}. While it is set, the suspect outlasts the swap,
+   * and is reported.
+   */
   unsavedEnd: number | null;
 }
 
@@ -72,7 +80,10 @@ interface Examined {
   readonly offsets: OffsetsOutcome | null;
 }
 
-/** Examines, reports and rewrites the damaged segments that this node is responsible for, one at a time. */
+/**
+ * Examines, reports and rewrites the damaged segments that this node is responsible for, one at a
+ * time.
+ */
 export class Salvager {
   /** The partition that is being rewritten. */
   rewriting: string | null = null;
@@ -150,8 +161,9 @@ export class Salvager {
   }
 
   /**
-   * Returns the encoded producer table of a segment that waits for an operator, if no transaction is in doubt. Producers
-   * can then continue. That skips no message, and a retried batch is stored again only if the original is lost.
+   * Returns the encoded producer table of a segment that waits for an operator, if no transaction
+   * is in doubt. Producers can then continue. That skips no message, and a retried batch is stored
+   * again only if the original is lost.
    */
   producersOf(target: SegmentTarget): Uint8Array | null {
     return this.#suspects.get(logNameOf(target))?.producers ?? null;
@@ -194,7 +206,10 @@ export class Salvager {
     }
   }
 
-  /** Returns the local replicas and the objects that are unreadable, and the segments whose nodes are all lost. */
+  /**
+   * Returns the local replicas and the objects that are unreadable, and the segments whose nodes
+   * are all lost.
+   */
   async #findSuspects(): Promise<SegmentTarget[]> {
     const { backup, clock, isRaftLeader, metadata, segments } = this.#deps;
     const { declaredLost, partitions } = metadata.state;
@@ -250,7 +265,10 @@ export class Salvager {
     await this.#maybeSaveAfterSwap(suspect);
   }
 
-  /** D8. Completes the salvage of a segment whose loss the coordinator holds in part. Returns whether it did. */
+  /**
+   * D8. Completes the salvage of a segment whose loss the coordinator holds in part. Returns
+   * whether it did.
+   */
   async #maybeSaveAfterSwap(suspect: Suspect): Promise<boolean> {
     const { target, unsavedEnd } = suspect;
     if (unsavedEnd === null || !this.#deps.metadata.state.isGone(target)) return false;
@@ -259,7 +277,10 @@ export class Salvager {
     return true;
   }
 
-  /** Returns whether the suspect starts a folded range whose manifest is lost. Unfolds it once that is accepted. */
+  /**
+   * Returns whether the suspect starts a folded range whose manifest is lost. Unfolds it once that
+   * is accepted.
+   */
   async #advanceManifest(suspect: Suspect): Promise<boolean> {
     const { backup, metadata } = this.#deps;
     const { loss, state, target } = suspect;
@@ -284,8 +305,8 @@ export class Salvager {
   }
 
   /**
-   * D3. Whether the replicas are merely short, and the topic acknowledges records before they are synced. ⛔ Call it after
-   * the replicas were read, because only a read finds corruption.
+   * D3. Whether the replicas are merely short, and the topic acknowledges records before they are
+   * synced. ⛔ Call it after the replicas were read, because only a read finds corruption.
    */
   async #lacksOnlyUnsynced(sealed: Sealed): Promise<boolean> {
     const { partition: { topic }, segment: { generation, replicas } } = sealed;
@@ -298,7 +319,10 @@ export class Salvager {
       conditions.length === replicas.length;
   }
 
-  /** Returns a copy of the segment's metadata, also from a manifest, or `null` if this generation doesn't exist. */
+  /**
+   * Returns a copy of the segment's metadata, also from a manifest, or `null` if this generation
+   * doesn't exist.
+   */
   async #find(target: SegmentTarget): Promise<Sealed | null> {
     const partition = this.#deps.metadata.state.partitions.get(target.partition);
     const entry = partition &&
@@ -312,7 +336,10 @@ export class Salvager {
       : null;
   }
 
-  /** Reads all copies, and writes them to `log`. ⛔ D7. Returns `null` if a disk fails before or after that. */
+  /**
+   * Reads all copies, and writes them to `log`. ⛔ D7. Returns `null` if a disk fails before or
+   * after that.
+   */
   async #examine(suspect: Suspect, sealed: Sealed, log?: NewLog): Promise<Examined | null> {
     const before = await this.#copies.readFaultsOf(sealed);
     if (before.disk.length > 0) return this.#becomeUnreadable(suspect, before.disk);

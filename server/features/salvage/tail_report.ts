@@ -1,5 +1,6 @@
 /**
- * Describes the committed messages that a seal lacks, and that this node has kept (`kept_tails.ts`).
+ * Describes the committed messages that a seal lacks, and that this node has kept
+ * (`kept_tails.ts`).
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
  * Rebuilds a segment's producer table and its aborted transactions from a log with holes. Pure.
  *
- * A transaction ends with a control record and a marker, and either one shows the outcome. If a hole could contain both,
- * the transactions that were open before it are *in doubt*. ⛔ Their messages are hidden, unless an intact record or
- * the seal shows what became of them (rule D4 in docs/internals/salvage.md).
+ * A transaction ends with a control record and a marker, and either one shows the outcome. If a
+ * hole could contain both, the transactions that were open before it are *in doubt*. ⛔ Their
+ * messages are hidden, unless an intact record or the seal shows what became of them (rule D4 in
+ * docs/internals/salvage.md).
  *
  * @module
  */
@@ -24,18 +25,25 @@ import {
 
 /** The part of a transaction that precedes a hole. */
 interface Doubt extends AbortedRange, ProducerTransaction {
-  /** Whether an abort record may be missing. `unchecked` until the next intact control record tells. */
+  /**
+   * Whether an abort record may be missing. `unchecked` until the next intact control record tells.
+   */
   abort: "unchecked" | "possible" | "none";
   hasEnded: boolean;
 }
 
-/** What metadata says about the end of a segment. A recovery may have estimated the offsets too low. */
+/**
+ * What metadata says about the end of a segment. A recovery may have estimated the offsets too low.
+ */
 export interface SealedTransactions {
   /** See `AbortedIn`. `null` if no transaction was aborted in the segment. */
   readonly abortedFrom: number | null;
   /** The exact value at the end of the segment, or `undefined` if it is unknown. */
   readonly firstUnstableOffset: number | null | undefined;
-  /** A transaction that began before this offset is neither aborted in this or a later segment, nor still open. */
+  /**
+   * A transaction that began before this offset is neither aborted in this or a later segment, nor
+   * still open.
+   */
   readonly committedBefore: number;
 }
 
@@ -51,7 +59,9 @@ export class TransactionReplay {
   #lostFrom = Infinity;
   #isAfterPlaceholder = false;
 
-  /** Continues the replay of an earlier segment, because the first snapshot of this one may be lost. */
+  /**
+   * Continues the replay of an earlier segment, because the first snapshot of this one may be lost.
+   */
   inherit(
     earlier: TransactionReplay,
     { committedBefore }: Pick<SealedTransactions, "committedBefore">,
@@ -89,7 +99,8 @@ export class TransactionReplay {
   /**
    * Ends the replay. `aborted` includes `hidden`, and is ordered by the last offset.
    *
-   * @param options.mayLackHidden Whether the list of the transactions that an earlier salvage has hidden may be lost.
+   * @param options.mayLackHidden Whether the list of the transactions that an earlier salvage has
+   * hidden may be lost.
    */
   finish(
     sealed: SealedTransactions,
@@ -115,7 +126,10 @@ export class TransactionReplay {
     return { aborted: [...known, ...hidden].sort((a, b) => a.last - b.last), hidden };
   }
 
-  /** Closes the open transactions without their numbers, so that a producer's next batch can join again. */
+  /**
+   * Closes the open transactions without their numbers, so that a producer's next batch can join
+   * again.
+   */
   #doubtAll(offset: number): void {
     for (const doubt of this.#doubts) {
       if (!doubt.hasEnded && doubt.abort === "none") doubt.abort = "unchecked";
@@ -132,7 +146,8 @@ export class TransactionReplay {
   ): void {
     const { tableAt, transactions } = decodeControl(payload);
     const step = decodeStep(payload);
-    // Each control record links to the previous abort. One that lists many aborts links further back.
+    // Each control record links to the previous abort. One that lists many aborts links further
+    // back.
     const { beforeAt = transactions.abortsAt, ranges = [] } = step?.aborts ?? {};
     const isAbortLost = ranges.length > 1 || (beforeAt ?? -1) >= this.#lostFrom;
     for (const doubt of this.#doubts) {

@@ -1,8 +1,9 @@
 /**
  * Deletes transactional ids that have been idle for `transactional.id.expiration.ms`.
  *
- * Each idempotency key of an HTTP request has its own id, so a high rate would fill any share within that time. When
- * these ids use a third of their limit, the oldest ones expire early, until a quarter is left.
+ * Each idempotency key of an HTTP request has its own id, so a high rate would fill any share
+ * within that time. When these ids use a third of their limit, the oldest ones expire early, until
+ * a quarter is left.
  *
  * @module
  */
@@ -21,7 +22,10 @@ import { assertContained } from "../contract/mod.ts";
 
 /** Minimum time to retain the id of an HTTP request, with its idempotency key, in milliseconds. */
 const RESERVED_RETENTION_MS_MIN = 60_000;
-/** Delay of a new idempotency key when its share is full, in milliseconds. It is below the request timeout. */
+/**
+ * Delay of a new idempotency key when its share is full, in milliseconds. It is below the request
+ * timeout.
+ */
 const RESERVED_DELAY_MS_MAX = 2000;
 const EARLY_EXPIRY = { startsAt: 1 / 3, endsAt: 1 / 4 } as const;
 
@@ -78,7 +82,10 @@ export class IdExpiry {
     });
   }
 
-  /** Slows down an owner whose idempotency keys arrive faster than they expire, so that its share doesn't fill up. */
+  /**
+   * Slows down an owner whose idempotency keys arrive faster than they expire, so that its share
+   * doesn't fill up.
+   */
   keyDelayMs(share: string): number {
     return Math.floor(RESERVED_DELAY_MS_MAX * Math.max(0, 2 * this.#usedFraction(share) - 1) ** 3);
   }

@@ -1,6 +1,7 @@
 /**
- * The coordinator's view of the transactional ids, which reflects committed records only. An id is loaded while it has
- * a transaction, and until the completion is persisted. Any other id is read from the offset table.
+ * The coordinator's view of the transactional ids, which reflects committed records only. An id is
+ * loaded while it has a transaction, and until the completion is persisted. Any other id is read
+ * from the offset table.
  *
  * @module
  */
@@ -17,11 +18,17 @@ export interface IdTableDeps {
   readonly openTransactionsMax?: number;
 }
 
-/** Holds the loaded ids of one period as coordinator, and charges their memory. The transaction coordinator owns it. */
+/**
+ * Holds the loaded ids of one period as coordinator, and charges their memory. The transaction
+ * coordinator owns it.
+ */
 export class IdTable {
   readonly shares: StateShares;
   readonly openShares: OpenTransactionShares;
-  /** See `CommittedOffsets.lostEnd`. It is the value at the load, because a later loss doesn't affect the table. */
+  /**
+   * See `CommittedOffsets.lostEnd`. It is the value at the load, because a later loss doesn't
+   * affect the table.
+   */
   lostEnd = 0;
   readonly #table: CommittedOffsets["table"];
   /** Each with the memory that is charged to its owner. */
@@ -84,7 +91,10 @@ export class IdTable {
     for (const name of this.#loaded.keys()) this.unload(name);
   }
 
-  /** Whether the owner's share has capacity for the change from `before` to `id`. A transaction can always complete. */
+  /**
+   * Whether the owner's share has capacity for the change from `before` to `id`. A transaction can
+   * always complete.
+   */
   hasCapacityFor(id: TransactionalId, before: TransactionalId | undefined): boolean {
     const { saved: { state }, share } = id;
     const bytes = this.growthBy(id);

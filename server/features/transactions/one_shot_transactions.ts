@@ -1,6 +1,7 @@
 /**
- * One-shot transactions, which arrive in a single request (docs/internals/transactions.md). The receiving node acts as
- * a KIP-890 producer: it initializes an id, adds the group's offsets, appends the batches, and commits.
+ * One-shot transactions, which arrive in a single request (docs/internals/transactions.md). The
+ * receiving node acts as a KIP-890 producer: it initializes an id, adds the group's offsets,
+ * appends the batches, and commits.
  *
  * | request | transactional id |
  * | ------- | ---------------- |
@@ -24,9 +25,15 @@ import { type Clock, sleep } from "../../../world/mod.ts";
 import type { TransactionCalls } from "./transaction_calls.ts";
 import type { Producer } from "./transaction_api.ts";
 
-/** Transaction timeout, in milliseconds. If the node crashes, `read_committed` consumers are blocked for this long. */
+/**
+ * Transaction timeout, in milliseconds. If the node crashes, `read_committed` consumers are blocked
+ * for this long.
+ */
 const TIMEOUT_MS = 15_000;
-/** Timeout and poll interval while another transaction has a pending commit for the same offset, in milliseconds. */
+/**
+ * Timeout and poll interval while another transaction has a pending commit for the same offset, in
+ * milliseconds.
+ */
 const PENDING_WAIT_MS = 2000;
 const PENDING_CHECK_MS = 50;
 /** The codes of transient errors, after which a retry may succeed. */
@@ -44,7 +51,9 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([
 /** A conditional update of a group's committed offset in one partition. */
 export interface OffsetCommitChange {
   readonly partition: string;
-  /** The id of the topic that the offsets refer to, or `null` for the current topic with this name. */
+  /**
+   * The id of the topic that the offsets refer to, or `null` for the current topic with this name.
+   */
   readonly topicId: string | null;
   /** The expected committed offset, or `null` if the group must have none. */
   readonly from: number | null;
@@ -68,7 +77,9 @@ export interface OneShotTransaction {
       readonly positions: readonly OffsetCommitChange[];
     }
     | null;
-  /** Builds the result from the base offset of each batch. It must not exceed `RESULT_BYTES_MAX`. */
+  /**
+   * Builds the result from the base offset of each batch. It must not exceed `RESULT_BYTES_MAX`.
+   */
   readonly resultOf: (offsets: readonly number[]) => string;
   readonly owner?: string;
 }
@@ -86,7 +97,10 @@ export interface OneShotTransactionsDeps {
   readonly endOf: (partition: string, topicId: string | null) => Promise<number>;
 }
 
-/** Runs one-shot transactions, and owns the node's pool of reusable transactional ids. The HTTP API calls it. */
+/**
+ * Runs one-shot transactions, and owns the node's pool of reusable transactional ids. The HTTP API
+ * calls it.
+ */
 export class OneShotTransactions {
   readonly #deps: OneShotTransactionsDeps;
   /** The numbers of the unused ids for requests without a key. */
@@ -98,11 +112,13 @@ export class OneShotTransactions {
   }
 
   /**
-   * Commits the transaction atomically and returns its result. If its key was already committed, returns the stored
-   * result and writes nothing.
+   * Commits the transaction atomically and returns its result. If its key was already committed,
+   * returns the stored result and writes nothing.
    *
-   * @throws {OffsetMismatchError} if the group's committed offset isn't the expected one. No message was appended.
-   * @throws {OutcomeUnknownError} if the transaction may have committed. Any other error means that it did not.
+   * @throws {OffsetMismatchError} if the group's committed offset isn't the expected one. No
+   * message was appended.
+   * @throws {OutcomeUnknownError} if the transaction may have committed. Any other error means that
+   * it did not.
    */
   async commit(transaction: OneShotTransaction): Promise<string> {
     const { key, owner = "" } = transaction;
@@ -110,8 +126,8 @@ export class OneShotTransactions {
     if (key !== null) return await this.#commit(`$http/${user}/${key}`, transaction);
     const number = this.#freeNumbers.pop() ?? ++this.#lastNumber;
     const result = await this.#commit(`$node/${user}/${this.#deps.nodeId}/${number}`, transaction);
-    // Reuse the id only after a success. After a failure, its transaction may be stuck on a partition without a
-    // quorum, and would block the next request that uses the id.
+    // Reuse the id only after a success. After a failure, its transaction may be stuck on a
+    // partition without a quorum, and would block the next request that uses the id.
     this.#freeNumbers.push(number);
     return result;
   }
@@ -133,7 +149,8 @@ export class OneShotTransactions {
       await this.#addOffsetCommits(producer, transaction);
       result = transaction.resultOf(await this.#append(producer, transaction));
     } catch (error) {
-      // If the abort fails, the transaction times out. It can't be committed, because only this call has the epoch.
+      // If the abort fails, the transaction times out. It can't be committed, because only this
+      // call has the epoch.
       await calls.end(producer, { isCommit: false }).catch(() => {});
       throw toAbortError(error);
     }
@@ -141,7 +158,8 @@ export class OneShotTransactions {
       await calls.end(producer, { isCommit: true, isAwaited: true, ...key !== null && { result } });
       return result;
     } catch (error) {
-      // The outcome is unknown for any error, because it may come from a retry after the first attempt committed.
+      // The outcome is unknown for any error, because it may come from a retry after the first
+      // attempt committed.
       throw new OutcomeUnknownError(
         `the transaction may or may not have committed (${wireMessage(error)}): ` +
           "retry only if the request has an Idempotency-Key",
@@ -149,7 +167,10 @@ export class OneShotTransactions {
     }
   }
 
-  /** Runs before the appends. If the offset check fails, even `read_uncommitted` consumers see no messages. */
+  /**
+   * Runs before the appends. If the offset check fails, even `read_uncommitted` consumers see no
+   * messages.
+   */
   async #addOffsetCommits(
     producer: Producer,
     { group, owner = "" }: OneShotTransaction,
@@ -185,7 +206,10 @@ export class OneShotTransactions {
   }
 }
 
-/** Maps a transient error before the commit to a retriable error. A retry is safe, because all appends are aborted. */
+/**
+ * Maps a transient error before the commit to a retriable error. A retry is safe, because all
+ * appends are aborted.
+ */
 function toAbortError(error: unknown): unknown {
   if (!TRANSIENT_CODES.has(errorCodeOf(error))) return error;
   const reason = (error as Error).message;

@@ -1,6 +1,6 @@
 /**
- * Divides each partition's limit on open transactions into fair shares per user. The coordinator enforces them, because
- * a partition leader doesn't track which user a producer belongs to.
+ * Divides each partition's limit on open transactions into fair shares per user. The coordinator
+ * enforces them, because a partition leader doesn't track which user a producer belongs to.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import { OPEN_TRANSACTIONS_MAX } from "../../replication/mod.ts";
 import { highestUse, type LimitUse } from "../../metrics/mod.ts";
 import type { TransactionalId } from "./transactional_id.ts";
 
-/** Counts transactions per partition and user, from when a partition is added until all markers are written. */
+/**
+ * Counts transactions per partition and user, from when a partition is added until all markers are
+ * written.
+ */
 export class OpenTransactionShares {
   readonly #max: number;
   readonly #byPartition: Map<string, Shares> = new Map();
@@ -29,7 +32,10 @@ export class OpenTransactionShares {
     );
   }
 
-  /** @throws {UnavailableError} if the owner's fair share is full in one of the partitions. Producers retry. */
+  /**
+   * @throws {UnavailableError} if the owner's fair share is full in one of the partitions.
+   * Producers retry.
+   */
   requireCapacity(
     { name, saved: { owner } }: TransactionalId,
     added: Iterable<PartitionWithEpoch>,

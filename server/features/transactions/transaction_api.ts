@@ -22,11 +22,17 @@ export interface TransactionOffsets {
   readonly groupId: string;
   /** The member that consumed the messages. If `null`, group membership is not validated. */
   readonly member: MemberOfGeneration | null;
-  /** The offsets. `from` is the expected committed offset, or `null` for none. Without `from`, there is no check. */
+  /**
+   * The offsets. `from` is the expected committed offset, or `null` for none. Without `from`, there
+   * is no check.
+   */
   readonly offsets: readonly (OffsetToCommit & { readonly from?: number | null })[];
   /** The user whose memory quota a new group is charged to. */
   readonly owner?: string;
-  /** Whether the producer predates KIP-890, so that the transaction must already be open. Default: false. */
+  /**
+   * Whether the producer predates KIP-890, so that the transaction must already be open. Default:
+   * false.
+   */
   readonly isOldProtocol?: boolean;
 }
 
@@ -35,9 +41,13 @@ export interface TransactionReport extends Producer {
   readonly state: TransactionState;
   readonly owner: string;
   readonly timeoutMs: number;
-  /** Start time of the transaction, in milliseconds since the Unix epoch, or -1 if there is none. */
+  /**
+   * Start time of the transaction, in milliseconds since the Unix epoch, or -1 if there is none.
+   */
   readonly startedMs: number;
-  /** The transaction's partitions. After the decision, only those that don't have the marker yet. */
+  /**
+   * The transaction's partitions. After the decision, only those that don't have the marker yet.
+   */
   readonly partitions: readonly string[];
   /** The groups with pending transactional offsets. */
   readonly groups: readonly string[];
@@ -45,31 +55,37 @@ export interface TransactionReport extends Producer {
 
 /** The requests that transactional producers send to the coordinator. */
 export interface TransactionApi {
-  /** See {@link TransactionalId.start}. @throws {InvalidTimeoutError | RejectedError | LimitExceededError} */
+  /**
+   * See {@link TransactionalId.start}.
+   * @throws {InvalidTimeoutError | RejectedError | LimitExceededError}
+   */
   init(
     transactionalId: string,
     start: ProducerStart,
   ): Promise<Producer & { result: string | null }>;
   /**
-   * Handles AddPartitionsToTxn of the pre-KIP-890 protocol. Begins a transaction if none is open, and adds either all
-   * partitions or none. Returns an error or `null` per partition.
+   * Handles AddPartitionsToTxn of the pre-KIP-890 protocol. Begins a transaction if none is open,
+   * and adds either all partitions or none. Returns an error or `null` per partition.
    */
   addPartitions(producer: Producer, names: readonly string[]): Promise<(unknown | null)[]>;
   /**
-   * Adds offsets to the transaction, and returns an error or `null` per offset. The last commit in the log wins,
-   * regardless of the order in which transactions complete. So each pending offset records its position in the log.
+   * Adds offsets to the transaction, and returns an error or `null` per offset. The last commit in
+   * the log wins, regardless of the order in which transactions complete. So each pending offset
+   * records its position in the log.
    *
-   * @throws {OffsetMismatchError | UnstableOffsetCommitError} if `from` is stale or a commit is pending. The caller must abort.
+   * @throws {OffsetMismatchError | UnstableOffsetCommitError} if `from` is stale or a commit is
+   * pending. The caller must abort.
    * @throws {GroupError} if the member may not commit.
    */
   addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]>;
   /**
-   * See {@link TransactionalId.end}. Resolves when the decision is committed. With `isAwaited`, it also waits briefly
-   * for the markers, so that the caller can read its own writes.
+   * See {@link TransactionalId.end}. Resolves when the decision is committed. With `isAwaited`, it
+   * also waits briefly for the markers, so that the caller can read its own writes.
    */
   end(producer: Producer, decision: Decision & { readonly isAwaited?: boolean }): Promise<Producer>;
   /**
-   * Calls `visit` for each id, or for none if this node is not the coordinator. Reports have no partitions and groups.
+   * Calls `visit` for each id, or for none if this node is not the coordinator. Reports have no
+   * partitions and groups.
    *
    * @param options `isUnfinishedOnly` skips the idle ids, which are on disk.
    */

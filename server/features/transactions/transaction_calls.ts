@@ -1,9 +1,9 @@
 /**
- * Transaction operations that any node accepts and routes to the coordinator (groups/coordinator_calls.ts) or to a
- * partition leader.
+ * Transaction operations that any node accepts and routes to the coordinator
+ * (groups/coordinator_calls.ts) or to a partition leader.
  *
- * ⛔ Requests in the pre-KIP-890 protocol are never forwarded. Their epoch doesn't identify a transaction, so an EndTxn
- * that is delayed by a process pause would end the next transaction.
+ * ⛔ Requests in the pre-KIP-890 protocol are never forwarded. Their epoch doesn't identify a
+ * transaction, so an EndTxn that is delayed by a process pause would end the next transaction.
  *
  * @module
  */
@@ -75,19 +75,26 @@ export interface TransactionCallsDeps {
 
 /** Transaction queries and administration. Any node serves them. */
 export interface TransactionAdminApi {
-  /** Lists the 1,000 oldest open or completing transactions, each with up to ten partitions and groups. */
+  /**
+   * Lists the 1,000 oldest open or completing transactions, each with up to ten partitions and
+   * groups.
+   */
   list(): Promise<readonly TransactionReport[]>;
   /** Describes a transactional id. Returns `null` if it doesn't exist. */
   describe(transactionalId: string): Promise<TransactionReport | null>;
-  /** Returns the partitions in which the group has pending transactional offsets. Call it before reading offsets. */
+  /**
+   * Returns the partitions in which the group has pending transactional offsets. Call it before
+   * reading offsets.
+   */
   pendingOf(groupId: string): Promise<readonly string[]>;
   /** Describes the producers of a partition. */
   producers(partition: string): Promise<readonly ProducerDescription[]>;
   /** Aborts the id's open transaction, and fences its producer. Returns false if none is open. */
   abort(transactionalId: string): Promise<boolean>;
   /**
-   * Aborts a hanging transaction in one partition, which a recovery with data loss can leave behind. ⛔ Rejects a
-   * transaction that the coordinator still tracks, because it may be committed in other partitions.
+   * Aborts a hanging transaction in one partition, which a recovery with data loss can leave
+   * behind. ⛔ Rejects a transaction that the coordinator still tracks, because it may be committed
+   * in other partitions.
    *
    * @throws {InvalidTransactionStateError | ProducerFencedError}
    */
@@ -95,8 +102,9 @@ export interface TransactionAdminApi {
 }
 
 /**
- * The client side of the transaction RPCs. See the methods with the same names in {@link TransactionCoordinator}. If the
- * offsets topic is unknown, no transaction ever ran, so queries return an empty result.
+ * The client side of the transaction RPCs. See the methods with the same names in
+ * {@link TransactionCoordinator}. If the offsets topic is unknown, no transaction ever ran, so
+ * queries return an empty result.
  */
 export class TransactionCalls implements TransactionAdminApi {
   readonly #deps: TransactionCallsDeps;
@@ -122,13 +130,18 @@ export class TransactionCalls implements TransactionAdminApi {
     return await this.#call(this.#rpc.init, transactionalId, start);
   }
 
-  /** Adds a partition to a transaction, or verifies that it was added. Partition leaders call it. */
+  /**
+   * Adds a partition to a transaction, or verifies that it was added. Partition leaders call it.
+   */
   readonly join: JoinTransaction = async (join) => {
     await this.#deps.ensureOffsetsTopic();
     return await this.#call(this.#rpc.join, join);
   };
 
-  /** Adds offsets to the transaction. Throws the first per-offset error, after which the caller must abort. */
+  /**
+   * Adds offsets to the transaction. Throws the first per-offset error, after which the caller must
+   * abort.
+   */
   addOffsets(
     producer: Producer,
     offsets: Omit<TransactionOffsets, "isOldProtocol">,

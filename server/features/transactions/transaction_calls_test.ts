@@ -18,7 +18,10 @@ import {
 const TRANSACTION = 2n ** 60n + 1n;
 const PRODUCER = { producerId: 7n, epoch: 3 };
 
-/** Returns node 1, whose partition has an open transaction. Node 2 coordinates the given transactions. */
+/**
+ * Returns node 1, whose partition has an open transaction. Node 2 coordinates the given
+ * transactions.
+ */
 function callsWith(
   tracked: readonly bigint[],
 ): { calls: TransactionCalls; ends: TransactionEnd[] } {

@@ -1,12 +1,14 @@
 /**
  * The transaction coordinator. It shares the offsets topic with the group coordinator
- * (groups/coordination/segment_owner.ts), so a commit decision and its offsets are appended atomically.
+ * (groups/coordination/segment_owner.ts), so a commit decision and its offsets are appended
+ * atomically.
  *
- * The requests of one event loop turn are applied to copies of their ids, and written in one append. Each id has at
- * most one append in flight. Requests that arrive in the meantime wait for the next one.
+ * The requests of one event loop turn are applied to copies of their ids, and written in one
+ * append. Each id has at most one append in flight. Requests that arrive in the meantime wait for
+ * the next one.
  *
- * ⛔ No change is visible before it is committed. Otherwise a client could be told "committed", this node could crash,
- * and the next coordinator would abort the transaction.
+ * ⛔ No change is visible before it is committed. Otherwise a client could be told "committed", this
+ * node could crash, and the next coordinator would abort the transaction.
  *
  * @module
  */
@@ -63,19 +65,27 @@ import type {
 import { IdExpiry } from "./id_expiry.ts";
 import { assertContained } from "../contract/mod.ts";
 
-/** Maximum wait for the id's previous transaction to complete, in milliseconds. Waiting saves the client a retry. */
+/**
+ * Maximum wait for the id's previous transaction to complete, in milliseconds. Waiting saves the
+ * client a retry.
+ */
 const ENDING_WAIT_MS = 2000;
 /** Interval for checking timeouts and retrying failed transaction markers, in milliseconds. */
 const TICK_MS = 1000;
 /** Target size of an append, in bytes. No more ids are added once it is reached. */
 const APPEND_BYTES = 256 * 1024;
-/** Bytes that a partition stores per transaction besides its batches: the begin and end records, and the marker. */
+/**
+ * Bytes that a partition stores per transaction besides its batches: the begin and end records, and
+ * the marker.
+ */
 const MARKER_BYTES = 200;
 /** Minimum interval between log lines about rejections, in milliseconds. */
 const LOG_INTERVAL_MS = 60_000;
 /** Maximum size of the result that is stored with a commit, in bytes of UTF-8. */
 export const RESULT_BYTES_MAX = 64 * 1024;
-/** Maximum number of transactions in a list response, and of partitions and groups per transaction. */
+/**
+ * Maximum number of transactions in a list response, and of partitions and groups per transaction.
+ */
 const LISTED_MAX = 1000;
 const LISTED_ITEMS_MAX = 10;
 
@@ -99,7 +109,10 @@ export interface TransactionCoordinatorDeps extends IdTableDeps {
   readonly storageQuotas: Pick<StorageQuotas, "charge">;
 }
 
-/** A state transition. `offset` is the log offset of the id's next record, or an earlier one in the same append. */
+/**
+ * A state transition. `offset` is the log offset of the id's next record, or an earlier one in the
+ * same append.
+ */
 type Change<T> = (id: TransactionalId, now: CurrentTime & { readonly offset: number }) => T;
 
 interface QueuedRequest {
@@ -117,7 +130,10 @@ interface Write {
   readonly responses: readonly (() => void)[];
 }
 
-/** The state of one period as coordinator. It is replaced when ownership is lost, so stale callbacks have no effect. */
+/**
+ * The state of one period as coordinator. It is replaced when ownership is lost, so stale callbacks
+ * have no effect.
+ */
 class Term {
   readonly ids: IdTable;
   /** Ids with an append in flight, by name. */
@@ -135,7 +151,10 @@ class Term {
     this.ids = new IdTable(deps);
   }
 
-  /** Called when a changed copy of the id is discarded. Stops counting the partitions that the copy added. */
+  /**
+   * Called when a changed copy of the id is discarded. Stops counting the partitions that the copy
+   * added.
+   */
   onDiscarded(name: string): void {
     const id = this.ids.loaded(name);
     this.ids.openShares.release(name);
@@ -144,8 +163,8 @@ class Term {
 }
 
 /**
- * Owns all transactional ids while this node is the coordinator. The broker and `TransactionCalls` call it. Calls fail
- * with {@link NotLeaderError} on other nodes.
+ * Owns all transactional ids while this node is the coordinator. The broker and `TransactionCalls`
+ * call it. Calls fail with {@link NotLeaderError} on other nodes.
  */
 export class TransactionCoordinator implements TransactionApi {
   readonly #deps: TransactionCoordinatorDeps;
@@ -246,7 +265,10 @@ export class TransactionCoordinator implements TransactionApi {
     );
   }
 
-  /** Returns the change that adds partitions to the producer's transaction. It charges their markers in advance. */
+  /**
+   * Returns the change that adds partitions to the producer's transaction. It charges their markers
+   * in advance.
+   */
   #addChange(
     producer: ProducerEpoch,
     partitions: readonly PartitionWithEpoch[],
@@ -275,7 +297,8 @@ export class TransactionCoordinator implements TransactionApi {
     const errors = await this.#change(producer.transactionalId, (id, now) => {
       if (isOldProtocol) id.requireOpen(producer, null);
       else id.validateProducer(producer);
-      // Validate synchronously with the append, so that the partition's next consumer sees the offset as pending.
+      // Validate synchronously with the append, so that the partition's next consumer sees the
+      // offset as pending.
       const errors = member === null
         ? []
         : groups.validateTransactionalCommit(groupId, member, commits);
@@ -290,7 +313,8 @@ export class TransactionCoordinator implements TransactionApi {
       });
       id.add(producer, { offsets: pending }, now);
       this.#writer.addPendingOffsets(groupId, now.offset);
-      // The id's owner pays for its records, but may be another user without a quota. So charge the caller too.
+      // The id's owner pays for its records, but may be another user without a quota. So charge the
+      // caller too.
       if (caller !== id.saved.owner) {
         const bytes = pending.reduce(
           (sum, each) => sum + each.partition.length + (each.value?.length ?? 0),
@@ -319,7 +343,10 @@ export class TransactionCoordinator implements TransactionApi {
     }
   }
 
-  /** Checks each `from`. Call it once the offsets are pending, so that it sees every commit that precedes them. */
+  /**
+   * Checks each `from`. Call it once the offsets are pending, so that it sees every commit that
+   * precedes them.
+   */
   async #validateCommittedOffsets(
     groupId: string,
     offsets: TransactionOffsets["offsets"],
@@ -349,7 +376,8 @@ export class TransactionCoordinator implements TransactionApi {
     const { isChanged, next } = await this.#change(transactionalId, (id, now) => (
       { next: id.end(producer, decision, now), isChanged: id.isChanged }
     ));
-    // ⛔ Before KIP-890, an EndTxn for a transaction that began on a newer coordinator looks like a duplicate here.
+    // ⛔ Before KIP-890, an EndTxn for a transaction that began on a newer coordinator looks like a
+    // duplicate here.
     if (!isChanged) await this.#log.confirm();
     if (decision.isAwaited) await this.#awaitCompletion(transactionalId, ENDING_WAIT_MS);
     return { transactionalId, ...next };
@@ -363,8 +391,9 @@ export class TransactionCoordinator implements TransactionApi {
   }
 
   /**
-   * Returns the partitions in which the group has pending transactional offsets. Call this before reading the
-   * offsets. An offset is pending as soon as its append starts. Without these two rules:
+   * Returns the partitions in which the group has pending transactional offsets. Call this before
+   * reading the offsets. An offset is pending as soon as its append starts. Without these two
+   * rules:
    *
    * 1. Member 1 sends offset 100. While that is being appended, the group rebalances.
    * 2. Member 2 fetches the committed offset, and gets the old value, 50.
@@ -401,7 +430,10 @@ export class TransactionCoordinator implements TransactionApi {
     );
   }
 
-  /** Lists the oldest open or completing transactions, each with its first few partitions and groups. */
+  /**
+   * Lists the oldest open or completing transactions, each with its first few partitions and
+   * groups.
+   */
   unfinished(): Promise<TransactionReport[]> {
     return this.#read(({ ids }) =>
       [...ids.unfinished].sort((a, b) => a.saved.startedMs - b.saved.startedMs)
@@ -425,7 +457,10 @@ export class TransactionCoordinator implements TransactionApi {
     });
   }
 
-  /** Confirms ownership after the read. A "not found" is only valid if no other node has become coordinator. */
+  /**
+   * Confirms ownership after the read. A "not found" is only valid if no other node has become
+   * coordinator.
+   */
   #read<T>(read: (term: Term) => T): Promise<T> {
     return this.#log.serve(async () => {
       const found = read(this.#term);
@@ -434,7 +469,10 @@ export class TransactionCoordinator implements TransactionApi {
     });
   }
 
-  /** Like {@link #enqueue}, but waits and retries if the id's previous transaction is still completing. */
+  /**
+   * Like {@link #enqueue}, but waits and retries if the id's previous transaction is still
+   * completing.
+   */
   async #change<T>(name: string, change: Change<T>): Promise<T> {
     const { clock } = this.#deps;
     for (let deadlineMs: number | undefined;;) {
@@ -530,7 +568,8 @@ export class TransactionCoordinator implements TransactionApi {
         "a decision stays until all of its markers are committed",
       );
       if (before !== undefined) assertSuccessor(before, id);
-      // ⛔ The decision and its offsets must be one append. A crash between them would make the group reprocess input.
+      // ⛔ The decision and its offsets must be one append. A crash between them would make the
+      // group reprocess input.
       append.quotaOwner = id.saved.owner;
       id.writeTo(append);
       for (const { topicEpoch, groupId, partition, ...pending } of id.committedOffsets) {
@@ -553,7 +592,8 @@ export class TransactionCoordinator implements TransactionApi {
       return () => resolve(response);
     } catch (error) {
       if (error instanceof ConcurrentTransactionsError) return () => reject(error);
-      // Some rejections are fatal for the client, so first confirm that this coordinator's state is current.
+      // Some rejections are fatal for the client, so first confirm that this coordinator's state is
+      // current.
       return () => this.#log.confirm().then(() => reject(error), reject);
     }
   }
@@ -561,8 +601,8 @@ export class TransactionCoordinator implements TransactionApi {
   async #write(term: Term, append: OffsetAppend, writes: readonly Write[]): Promise<void> {
     const failure = await this.#writer.append(append).then(() => null, (error) => ({ error }));
     const isCertain = failure === null || isRejection(failure.error);
-    // ⛔ The append may still commit. Serve no requests until the log is reloaded, because a client that is told
-    // "not committed" would abort.
+    // ⛔ The append may still commit. Serve no requests until the log is reloaded, because a client
+    // that is told "not committed" would abort.
     if (!isCertain && term === this.#term) this.#log.release();
     this.#settle(term, writes, failure);
     this.#schedule();
@@ -582,7 +622,10 @@ export class TransactionCoordinator implements TransactionApi {
     }
   }
 
-  /** Returns the error for an id that doesn't fit. Logs it too, because Kafka's responses carry only an error code. */
+  /**
+   * Returns the error for an id that doesn't fit. Logs it too, because Kafka's responses carry only
+   * an error code.
+   */
   #recordRejection(
     { name: id, saved: { owner: user }, share }: TransactionalId,
     isNew: boolean,
@@ -604,7 +647,10 @@ export class TransactionCoordinator implements TransactionApi {
     return new LimitExceededError(reason);
   }
 
-  /** Installs an id whose record is committed. `openMs` is the age of a transaction that was loaded from the log. */
+  /**
+   * Installs an id whose record is committed. `openMs` is the age of a transaction that was loaded
+   * from the log.
+   */
   #install(id: TransactionalId, openMs = 0): void {
     const term = this.#term;
     const { name, saved: { state, timeoutMs, transaction } } = id;
@@ -654,7 +700,8 @@ export class TransactionCoordinator implements TransactionApi {
     for (const [name, deadlineMs] of term.deadlinesMs) {
       if (deadlineMs <= nowMs) this.#abortTimedOut(term.ids.loaded(name)!);
     }
-    // Persist completions, or every new coordinator would resend the markers. Busy ids do so with their next write.
+    // Persist completions, or every new coordinator would resend the markers. Busy ids do so with
+    // their next write.
     for (const name of term.unsaved) {
       this.#enqueue(name, (id) => id.isIdle && id.save()).catch(() => {});
     }
@@ -675,8 +722,8 @@ export class TransactionCoordinator implements TransactionApi {
   }
 
   /**
-   * Called when the metadata of the offsets topic changes. A new coordinator loads its state eagerly, because open
-   * transactions block consumers.
+   * Called when the metadata of the offsets topic changes. A new coordinator loads its state
+   * eagerly, because open transactions block consumers.
    */
   check(): void {
     this.#log.check();
@@ -694,7 +741,10 @@ export class TransactionCoordinator implements TransactionApi {
     this.#timer?.cancel();
   }
 
-  /** Loads the unfinished transactions from the offset table, which the group coordinator has already refreshed. */
+  /**
+   * Loads the unfinished transactions from the offset table, which the group coordinator has
+   * already refreshed.
+   */
   async #load(): Promise<void> {
     const { clock, committedOffsets: { lostEnd, table } } = this.#deps;
     this.#term.ids.lostEnd = lostEnd;
@@ -717,7 +767,10 @@ export class TransactionCoordinator implements TransactionApi {
   }
 }
 
-/** Asserts that a state may replace the id's committed state. Several requests may lie between the two. */
+/**
+ * Asserts that a state may replace the id's committed state. Several requests may lie between the
+ * two.
+ */
 function assertSuccessor({ saved: old }: TransactionalId, { saved }: TransactionalId): void {
   assertContained(
     saved.producer.producerId !== old.producer.producerId ||

@@ -34,7 +34,9 @@ const DAY_MS = 24 * 3600 * 1000;
 const OPEN_MAX = 30;
 const PARTITION = { name: "t", topicEpoch: 1 };
 
-/** A test harness with a restartable coordinator, its log, and partitions that record their markers. */
+/**
+ * A test harness with a restartable coordinator, its log, and partitions that record their markers.
+ */
 class World {
   readonly clock = new SimClock();
   /** The committed appends. */
@@ -42,7 +44,10 @@ class World {
   readonly ends: TransactionEnd[] = [];
   /** An append is committed when this resolves. */
   committing: Promise<void> = Promise.resolve();
-  /** The error with which appends fail immediately. An append with an unknown outcome is still committed. */
+  /**
+   * The error with which appends fail immediately. An append with an unknown outcome is still
+   * committed.
+   */
   failure: Error | null = null;
   arePartitionsAway = false;
   /** Whether another node has become coordinator without this one noticing. */

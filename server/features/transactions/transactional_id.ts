@@ -1,17 +1,19 @@
 /**
- * The state machine of one transactional id: its producer, and its current or last transaction. It has no clock and
- * does no I/O. The coordinator changes a copy, appends it, and installs it when the append is committed.
+ * The state machine of one transactional id: its producer, and its current or last transaction. It
+ * has no clock and does no I/O. The coordinator changes a copy, appends it, and installs it when
+ * the append is committed.
  *
  * ```text
  * empty ─► open ─► committing ─► committed ─┐   The producer then begins the next transaction,
  *           └────► aborting ───► aborted ───┤   or a new producer resets the id to empty.
  * ```
  *
- * Before KIP-890 (the "old protocol"), a producer keeps its epoch across transactions. With KIP-890, every EndTxn bumps
- * the epoch, so a delayed request can't affect the next transaction.
+ * Before KIP-890 (the "old protocol"), a producer keeps its epoch across transactions. With
+ * KIP-890, every EndTxn bumps the epoch, so a delayed request can't affect the next transaction.
  *
- * {@link SAVED} is the layout of the complete state. Additions to a large open transaction are written as a
- * {@link CHANGE}. The state is rewritten when the changes reach its size, so the log grows linearly with the requests.
+ * {@link SAVED} is the layout of the complete state. Additions to a large open transaction are
+ * written as a {@link CHANGE}. The state is rewritten when the changes reach its size, so the log
+ * grows linearly with the requests.
  *
  * Rule M9 is defined in docs/internals/restore.md.
  *
@@ -46,7 +48,10 @@ import {
 import { type OffsetAppend, shareOf, type StoredId } from "../groups/offsets/mod.ts";
 import { assertContained } from "../contract/mod.ts";
 
-/** The highest epoch that is issued to a producer. The next epoch is reserved for markers that fence the producer. */
+/**
+ * The highest epoch that is issued to a producer. The next epoch is reserved for markers that fence
+ * the producer.
+ */
 export const EPOCH_MAX = 32_766;
 /** Maximum number of partitions, and of offsets, in a transaction. */
 export const TRANSACTION_PARTS_MAX = 10_000;
@@ -55,7 +60,10 @@ const SIZE_BYTES_MAX = 4 * 1024 * 1024;
 /** Coordinator memory per id, and per partition or offset, excluding strings, in bytes. */
 const ID_BYTES = 600;
 const ENTRY_BYTES = 100;
-/** A state up to this many bytes is always written in full. A change record and its tombstone would be as large. */
+/**
+ * A state up to this many bytes is always written in full. A change record and its tombstone would
+ * be as large.
+ */
 const FULL_STATE_BYTES_MAX = 512;
 /** Log overhead of a change, excluding the id's name, in bytes. */
 const CHANGE_OVERHEAD_BYTES = 100;
@@ -70,7 +78,10 @@ export const TRANSACTION_STATES = [
   "aborted",
 ] as const;
 
-/** In `committing` and `aborting`, the outcome is decided but some partitions may not have the marker yet. */
+/**
+ * In `committing` and `aborting`, the outcome is decided but some partitions may not have the
+ * marker yet.
+ */
 export type TransactionState = typeof TRANSACTION_STATES[number];
 
 /** The producer id and epoch, which a producer sends in every request. */
@@ -105,9 +116,15 @@ export interface ProducerStart {
   readonly timeoutMs: number;
   /** The user whose memory quota the id is charged to. Default: none. */
   readonly owner?: string;
-  /** The producer's current id and epoch (KIP-360). Default: a new producer, which fences all others. */
+  /**
+   * The producer's current id and epoch (KIP-360). Default: a new producer, which fences all
+   * others.
+   */
   readonly current?: ProducerEpoch | null;
-  /** If set and the last transaction committed with a result, the call returns that result and changes nothing. */
+  /**
+   * If set and the last transaction committed with a result, the call returns that result and
+   * changes nothing.
+   */
   readonly isIdempotent?: boolean;
 }
 
@@ -116,7 +133,10 @@ export interface Decision {
   readonly isCommit: boolean;
   /** Whether the producer predates KIP-890, and so keeps its epoch. Default: false. */
   readonly isOldProtocol?: boolean;
-  /** A result to store with the commit, for idempotent retries. See {@link ProducerStart.isIdempotent}. */
+  /**
+   * A result to store with the commit, for idempotent retries. See
+   * {@link ProducerStart.isIdempotent}.
+   */
   readonly result?: string;
 }
 
@@ -124,14 +144,20 @@ interface Saved {
   owner: string;
   /** The current producer. Producer id 0 with epoch 0 means that the id is new. */
   producer: ProducerEpoch;
-  /** The id and epoch before the last bump, as long as the producer may have missed the response and retry. */
+  /**
+   * The id and epoch before the last bump, as long as the producer may have missed the response and
+   * retry.
+   */
   previous: ProducerEpoch | null;
   timeoutMs: number;
   /** Wall-clock time of the last change. */
   usedMs: number;
   state: TransactionState;
   transaction: TransactionNumber;
-  /** Wall-clock time at which the transaction began. The timeout counts from it, even after a coordinator failover. */
+  /**
+   * Wall-clock time at which the transaction began. The timeout counts from it, even after a
+   * coordinator failover.
+   */
   startedMs: number;
   /** The producer id and epoch for the markers, while the transaction is completing. */
   marker: ProducerEpoch | null;
@@ -164,7 +190,10 @@ function keyedMap<T>(items: Field<T[]>, keyOf: (item: T) => string): Field<Map<s
   });
 }
 
-/** Returns a map key for a group and partition. It is unambiguous because partition names contain no spaces. */
+/**
+ * Returns a map key for a group and partition. It is unambiguous because partition names contain no
+ * spaces.
+ */
 export function offsetKey(
   { groupId, partition }: Pick<PendingOffset, "groupId" | "partition">,
 ): string {
@@ -211,13 +240,19 @@ export function decodeTransactionChange(encoded: Uint8Array): TransactionChange 
   return decodeField(CHANGE, encoded);
 }
 
-/** Owns the state of one id. The coordinator calls it. A method that throws has no effect, unless documented. */
+/**
+ * Owns the state of one id. The coordinator calls it. A method that throws has no effect, unless
+ * documented.
+ */
 export class TransactionalId {
   readonly name: string;
   readonly #saved: Saved;
   #entriesBytes: number;
   #logged: LogUsage = { stateBytes: 0, changes: 0, changeBytes: 0 };
-  /** The unpersisted changes: additions to the open transaction, `"state"` for any other change, or `null` for none. */
+  /**
+   * The unpersisted changes: additions to the open transaction, `"state"` for any other change, or
+   * `null` for none.
+   */
   #unwritten: TransactionChange | "state" | null = null;
   #committedOffsets: readonly PendingOffset[] = [];
 
@@ -261,7 +296,10 @@ export class TransactionalId {
     return id;
   }
 
-  /** Adds the records for the unpersisted changes to `append`. Discard this copy if the append fails. */
+  /**
+   * Adds the records for the unpersisted changes to `append`. Discard this copy if the append
+   * fails.
+   */
   writeTo(append: Pick<OffsetAppend, "saveChange" | "saveId">): void {
     const { changes, stateBytes } = this.#logged;
     if (
@@ -313,12 +351,18 @@ export class TransactionalId {
     return this.#unwritten !== null;
   }
 
-  /** The offsets of a transaction that this copy has committed. They must be in the same append as the state. */
+  /**
+   * The offsets of a transaction that this copy has committed. They must be in the same append as
+   * the state.
+   */
   get committedOffsets(): readonly PendingOffset[] {
     return this.#committedOffsets;
   }
 
-  /** The offsets that may still take effect: those of the open transaction, and {@link committedOffsets}. */
+  /**
+   * The offsets that may still take effect: those of the open transaction, and
+   * {@link committedOffsets}.
+   */
   get pendingOffsets(): readonly PendingOffset[] {
     return [...this.#saved.offsets.values(), ...this.#committedOffsets];
   }
@@ -347,9 +391,11 @@ export class TransactionalId {
   }
 
   /**
-   * Bumps the epoch, which fences all earlier producers. For `result`, see {@link ProducerStart.isIdempotent}.
+   * Bumps the epoch, which fences all earlier producers. For `result`, see
+   * {@link ProducerStart.isIdempotent}.
    *
-   * @throws {ConcurrentTransactionsError} until the previous transaction has completed. This call aborts an open one.
+   * @throws {ConcurrentTransactionsError} until the previous transaction has completed. This call
+   * aborts an open one.
    * @throws {ProducerFencedError}
    */
   start(
@@ -362,8 +408,8 @@ export class TransactionalId {
     if (current !== null && !this.#isUnknown && !isRetry && !isSame(current, saved.producer)) {
       throw this.#fencedError(current);
     }
-    // ⛔ M9: a producer with an expired id may recover (KIP-360). A producer from before a restore may not, because it
-    // may have consumed input beyond the restored offsets.
+    // ⛔ M9: a producer with an expired id may recover (KIP-360). A producer from before a restore
+    // may not, because it may have consumed input beyond the restored offsets.
     if (current !== null && this.#isUnknown && !now.isOwnProducerId(current.producerId)) {
       throw new ProducerFencedError(
         `producer id ${current.producerId} of ${this.name} was not issued by this ` +
@@ -387,9 +433,11 @@ export class TransactionalId {
   }
 
   /**
-   * Adds partitions and offsets to the open transaction, and returns its number. Begins a transaction if none is open.
+   * Adds partitions and offsets to the open transaction, and returns its number. Begins a
+   * transaction if none is open.
    *
-   * @throws {UnknownProducerError | ProducerFencedError | ConcurrentTransactionsError | LimitExceededError}
+   * @throws {UnknownProducerError | ProducerFencedError | ConcurrentTransactionsError |
+   * LimitExceededError}
    */
   add(
     producer: ProducerEpoch,
@@ -402,14 +450,16 @@ export class TransactionalId {
     const saved = this.#saved;
     this.validateProducer(producer);
     this.#requireCompleted();
-    // A delayed request for a deleted topic must not replace the re-created partition, which would miss its marker.
+    // A delayed request for a deleted topic must not replace the re-created partition, which would
+    // miss its marker.
     const added = partitions.filter((each) => this.#topicEpochOf(each) < each.topicEpoch);
     this.#requireCapacity(added, offsets);
     if (saved.state !== "open") {
       saved.state = "open";
       saved.transaction = now.transaction;
       saved.startedMs = now.wallMs;
-      // This request proves that the producer has received its current epoch, so it won't retry with the previous one.
+      // This request proves that the producer has received its current epoch, so it won't retry
+      // with the previous one.
       saved.previous = null;
       saved.result = null;
       this.#touch(now);
@@ -434,9 +484,9 @@ export class TransactionalId {
   }
 
   /**
-   * Verifies that the transaction is open and includes the partition, for the old protocol. Returns its number.
-   * ⛔ It never waits for a completing transaction. A request that arrives during completion belongs to that
-   * transaction, and must not join the next one.
+   * Verifies that the transaction is open and includes the partition, for the old protocol. Returns
+   * its number. ⛔ It never waits for a completing transaction. A request that arrives during
+   * completion belongs to that transaction, and must not join the next one.
    *
    * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError}
    */
@@ -450,9 +500,11 @@ export class TransactionalId {
   }
 
   /**
-   * Commits or aborts the open transaction, and returns the producer's new id and epoch. A retry gets the same result.
+   * Commits or aborts the open transaction, and returns the producer's new id and epoch. A retry
+   * gets the same result.
    *
-   * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError | ConcurrentTransactionsError}
+   * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError |
+   * ConcurrentTransactionsError}
    */
   end(
     producer: ProducerEpoch,
@@ -463,16 +515,19 @@ export class TransactionalId {
     const { state } = saved;
     const wasCommit = state === "committing" || state === "committed";
     const isDecided = state !== "empty" && state !== "open";
-    // With KIP-890, a request with the current epoch is never a retry. It refers to the next transaction.
+    // With KIP-890, a request with the current epoch is never a retry. It refers to the next
+    // transaction.
     if (isDecided && isSame(producer, isOldProtocol ? saved.producer : saved.previous)) {
       if (isCommit === wasCommit) return saved.producer;
-      // The coordinator has aborted the transaction. Applications restart the producer on this error.
+      // The coordinator has aborted the transaction. Applications restart the producer on this
+      // error.
       if (isCommit && !isOldProtocol) throw this.#fencedError(producer);
       throw this.#stateError(`has already ${wasCommit ? "committed" : "aborted"} its transaction`);
     }
     this.validateProducer(producer);
     this.#requireCompleted();
-    // A KIP-890 producer can't tell whether its batch arrived, so it may abort when no transaction is open.
+    // A KIP-890 producer can't tell whether its batch arrived, so it may abort when no transaction
+    // is open.
     if (state !== "open" && (isCommit || isOldProtocol)) {
       throw this.#stateError("has no open transaction");
     }
@@ -482,8 +537,9 @@ export class TransactionalId {
   }
 
   /**
-   * Aborts the open transaction on the coordinator's initiative, and fences its producer. Returns false if none is
-   * open. The producer can recover with the next epoch, unless another producer has started in the meantime.
+   * Aborts the open transaction on the coordinator's initiative, and fences its producer. Returns
+   * false if none is open. The producer can recover with the next epoch, unless another producer
+   * has started in the meantime.
    */
   abort(now: CurrentTime): boolean {
     if (this.#saved.state !== "open") return false;
@@ -505,7 +561,10 @@ export class TransactionalId {
     }));
   }
 
-  /** Records that a partition has committed its marker. The next transaction can begin only after all have. */
+  /**
+   * Records that a partition has committed its marker. The next transaction can begin only after
+   * all have.
+   */
   onEnded(partition: string): void {
     const { partitions } = this.#saved;
     this.#entriesBytes -= bytesOf([partitions.get(partition)!]);
@@ -514,8 +573,9 @@ export class TransactionalId {
   }
 
   /**
-   * Resets the id after a restore, which has ended all transactions in their partitions. ⛔ M9: it gets a new producer
-   * id. Otherwise an epoch from the lost cluster could be reissued, and a zombie could write into the new transaction.
+   * Resets the id after a restore, which has ended all transactions in their partitions. ⛔ M9: it
+   * gets a new producer id. Otherwise an epoch from the lost cluster could be reissued, and a
+   * zombie could write into the new transaction.
    */
   restore(now: Pick<CurrentTime, "newProducerId" | "wallMs">): void {
     const saved = this.#saved;
@@ -529,8 +589,9 @@ export class TransactionalId {
   }
 
   /**
-   * Fences all producers of an id whose later records may be lost. ⛔ Its epoch may be stale, so that a zombie would
-   * be accepted, and partitions would reject the next producer. With the last epoch, that one gets a new producer id.
+   * Fences all producers of an id whose later records may be lost. ⛔ Its epoch may be stale, so
+   * that a zombie would be accepted, and partitions would reject the next producer. With the last
+   * epoch, that one gets a new producer id.
    */
   fenceAfterLoss(): void {
     const saved = this.#saved;
@@ -549,7 +610,10 @@ export class TransactionalId {
     if (!this.#isUnknown) this.#unwritten = "state";
   }
 
-  /** @throws {UnknownProducerError | ProducerFencedError} unless this is the id's current producer and epoch. */
+  /**
+   * @throws {UnknownProducerError | ProducerFencedError} unless this is the id's current producer
+   * and epoch.
+   */
   validateProducer(producer: ProducerEpoch): void {
     const { previous, producer: { epoch, producerId } } = this.#saved;
     const isKnown = producer.producerId === producerId || isSame(producer, previous);
@@ -566,7 +630,10 @@ export class TransactionalId {
     }
   }
 
-  /** Bumps the epoch, and returns the id and epoch for fencing markers. Assigns a new producer id on epoch overflow. */
+  /**
+   * Bumps the epoch, and returns the id and epoch for fencing markers. Assigns a new producer id on
+   * epoch overflow.
+   */
   #bumpEpoch({ newProducerId }: CurrentTime): ProducerEpoch {
     const saved = this.#saved;
     const bumped = { producerId: saved.producer.producerId, epoch: saved.producer.epoch + 1 };

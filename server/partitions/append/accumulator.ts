@@ -1,9 +1,10 @@
 /**
- * Combines the batches that arrive for a partition in one event loop turn into one append, across connections.
+ * Combines the batches that arrive for a partition in one event loop turn into one append, across
+ * connections.
  *
- * With many connections and one request in flight on each, every append would otherwise carry a single message and pay
- * the per-append cost of each layer. There is no linger time: a microtask drains the accumulator as soon as the
- * pending socket reads have been processed.
+ * With many connections and one request in flight on each, every append would otherwise carry a
+ * single message and pay the per-append cost of each layer. There is no linger time: a microtask
+ * drains the accumulator as soon as the pending socket reads have been processed.
  *
  * @module
  */
@@ -16,24 +17,42 @@ import { type AppendContext, PendingAppend, type TransactionalProducer } from ".
 import { RejectedBatches } from "./rejected_batches.ts";
 import type { Flow, FlowControl } from "../../replication/mod.ts";
 
-/** Maximum size of an append that is merged into another. Above it, the copy costs more than it saves. */
+/**
+ * Maximum size of an append that is merged into another. Above it, the copy costs more than it
+ * saves.
+ */
 const MERGED_BYTES_MAX = 16 * 1024;
-/** Size above which an append may be sent early. A full batch of Java's producer is just below 16 KiB. */
+/**
+ * Size above which an append may be sent early. A full batch of Java's producer is just below 16
+ * KiB.
+ */
 const EARLY_BYTES = 8 * 1024;
 /** Target size of an append. A batch that would exceed it starts a new append. */
 export const APPEND_TARGET_BYTES: number = 512 * 1024;
-/** An append is never split across segments, so its size limits how far a segment can exceed `segment.bytes`. */
+/**
+ * An append is never split across segments, so its size limits how far a segment can exceed
+ * `segment.bytes`.
+ */
 const APPENDS_PER_SEGMENT_MIN = 16;
 
-/** Owns a node's appends until the end of the event loop turn. Called by `PartitionQueue` and `PutProducer`. */
+/**
+ * Owns a node's appends until the end of the event loop turn. Called by `PartitionQueue` and
+ * `PutProducer`.
+ */
 export class Accumulator {
   readonly rejected: RejectedBatches = new RejectedBatches();
   readonly #context: AppendContext;
   /** The appends that the next drain sends. */
   #ready: PendingAppend[] = listOf();
-  /** The last ready append of each partition, for non-idempotent producers. Other connections can add to it. */
+  /**
+   * The last ready append of each partition, for non-idempotent producers. Other connections can
+   * add to it.
+   */
   readonly #plain: ShortLivedMap<string, PendingAppend> = new ShortLivedMap();
-  /** Like `#plain`, for idempotent producers. Kept separate because they may have to wait for the producer table. */
+  /**
+   * Like `#plain`, for idempotent producers. Kept separate because they may have to wait for the
+   * producer table.
+   */
   readonly #sequenced: ShortLivedMap<string, PendingAppend> = new ShortLivedMap();
 
   /**
@@ -55,7 +74,10 @@ export class Accumulator {
     };
   }
 
-  /** Returns the partition's current append, with capacity for `lengthBytes`. Add the batch before any `await`. */
+  /**
+   * Returns the partition's current append, with capacity for `lengthBytes`. Add the batch before
+   * any `await`.
+   */
   join(
     partition: string,
     { flow, isSequenced, lengthBytes }: { flow: Flow; isSequenced: boolean; lengthBytes: number },
@@ -89,9 +111,13 @@ export class Accumulator {
     return new PendingAppend(this.#context, { partition, flow, producer, bytesMax, topic });
   }
 
-  /** Schedules an append for this event loop turn. Returns it, or the append that it was merged into. */
+  /**
+   * Schedules an append for this event loop turn. Returns it, or the append that it was merged
+   * into.
+   */
   submit(append: PendingAppend): PendingAppend {
-    // A transactional append is never merged, so that other producers don't wait for its coordinator.
+    // A transactional append is never merged, so that other producers don't wait for its
+    // coordinator.
     if (append.producer !== null || append.isCheckDeferred) return this.#schedule(append);
     const { isSequenced, lengthBytes, partition } = append;
     const open = this.#openAppends(isSequenced).get(partition);

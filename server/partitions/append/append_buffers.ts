@@ -10,7 +10,10 @@ import type { MemoryBudget } from "../../common/mod.ts";
 /** Maximum capacity of a pooled buffer. */
 const CAPACITY_BYTES_MAX = 2 * 1024 * 1024;
 
-/** Owns a node's idle append buffers, up to their part of the memory budget. Called by `PendingAppend`. */
+/**
+ * Owns a node's idle append buffers, up to their part of the memory budget. Called by
+ * `PendingAppend`.
+ */
 export class AppendBuffers {
   readonly #idle: RecordBatchBuilder[] = [];
   readonly #idleBytesMax: number;

@@ -1,6 +1,7 @@
 /**
- * Validates record batches against their topic's settings. Implausible timestamps, such as microseconds, are rejected,
- * because one message with a future timestamp would match every later lookup by time.
+ * Validates record batches against their topic's settings. Implausible timestamps, such as
+ * microseconds, are rejected, because one message with a future timestamp would match every later
+ * lookup by time.
  *
  * @module
  */
@@ -29,13 +30,16 @@ import {
 import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 import type { ReadBuffers } from "../cache/mod.ts";
 
-/** The bytes that a connection decompresses before it yields. The target takes about half a millisecond. */
+/**
+ * The bytes that a connection decompresses before it yields. The target takes about half a
+ * millisecond.
+ */
 const SLICE_BYTES = { target: 96 * 1024, max: 256 * 1024 } as const;
 /** A connection that decompressed nothing for this long has yielded by itself, in milliseconds. */
 const IDLE_MS = 10;
 /**
- * LZ4 and zstd frames may declare only their block size, up to 4 MiB. A batch within that size is expected to have at
- * most this compression ratio.
+ * LZ4 and zstd frames may declare only their block size, up to 4 MiB. A batch within that size is
+ * expected to have at most this compression ratio.
  */
 const EXPECTED = { ratioMax: 16, blockBytesMax: 4 * 1024 * 1024 } as const;
 
@@ -48,11 +52,17 @@ export class BatchChecks {
   #lastChargeMs = -Infinity;
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #decompression: DecompressionBudget;
-  /** The last wall-clock reading. It is a lower bound of the current time, so most batches need no clock read. */
+  /**
+   * The last wall-clock reading. It is a lower bound of the current time, so most batches need no
+   * clock read.
+   */
   #lastWallMs = 0;
   readonly #buffers: Pick<ReadBuffers, "pool">;
   readonly #crc32c: Crc32c;
-  /** Whether a batch had a wrong maximum timestamp. The client's library then writes wrong ones as a rule. */
+  /**
+   * Whether a batch had a wrong maximum timestamp. The client's library then writes wrong ones as a
+   * rule.
+   */
   #hadWrongHeader = false;
 
   constructor(
@@ -70,9 +80,10 @@ export class BatchChecks {
   }
 
   /**
-   * Validates a batch against the topic's settings, and corrects the maximum timestamp in its header. Returns false if
-   * that needs a decompression which is long, or exceeds this turn's budget. Then call {@link checkInSlices}.
-   * A request can hold thousands of 1 KB batches that each decompress to megabytes.
+   * Validates a batch against the topic's settings, and corrects the maximum timestamp in its
+   * header. Returns false if that needs a decompression which is long, or exceeds this turn's
+   * budget. Then call {@link checkInSlices}. A request can hold thousands of 1 KB batches that each
+   * decompress to megabytes.
    *
    * @throws {RecordBatchError | TooLargeError}
    */
@@ -96,7 +107,10 @@ export class BatchChecks {
     return true;
   }
 
-  /** Completes the validation as bulk work. The batch must stay valid meanwhile. @throws {RecordBatchError} */
+  /**
+   * Completes the validation as bulk work. The batch must stay valid meanwhile.
+   * @throws {RecordBatchError}
+   */
   async checkInSlices(batch: Uint8Array, topic: TopicInfo): Promise<void> {
     let lease: BufferLease | undefined;
     const steps = validateInSteps(batch, (lengthBytes) => {
@@ -114,7 +128,10 @@ export class BatchChecks {
     }
   }
 
-  /** Whether a batch may be decompressed at once. It can then join other batches, and needs no commit of its own. */
+  /**
+   * Whether a batch may be decompressed at once. It can then join other batches, and needs no
+   * commit of its own.
+   */
   #fitsSlice(batch: Uint8Array): boolean {
     if (this.#decompression.nowMs() - this.#lastChargeMs >= IDLE_MS) this.#sliceBytes = 0;
     let bytes = recordBytesMaxOf(batch);
@@ -155,9 +172,10 @@ export class BatchChecks {
   }
 
   /**
-   * Lookups by time skip batches by their maximum timestamp, and some clients leave it at -1 (Sarama before 1.45.1).
-   * It is therefore taken from the records. Decompressing every batch would limit the throughput, so a compressed one is
-   * read if its header is implausible, if the validation samples it, or if its connection has sent a wrong header.
+   * Lookups by time skip batches by their maximum timestamp, and some clients leave it at -1
+   * (Sarama before 1.45.1). It is therefore taken from the records. Decompressing every batch would
+   * limit the throughput, so a compressed one is read if its header is implausible, if the
+   * validation samples it, or if its connection has sent a wrong header.
    */
   #mayHaveWrongTimestamp(batch: Uint8Array): boolean {
     if (codecOf(batch) === "none") return !hasExactMaxTimestamp(batch);
@@ -165,7 +183,10 @@ export class BatchChecks {
   }
 }
 
-/** Checks a message's timestamp, in Unix milliseconds, against a topic's limits. @throws {RecordBatchError} */
+/**
+ * Checks a message's timestamp, in Unix milliseconds, against a topic's limits.
+ * @throws {RecordBatchError}
+ */
 export function validateTimestamp(
   timeMs: number,
   { nowMs, settings }: { nowMs: number; settings: SettingValues },

@@ -1,5 +1,6 @@
 /**
- * The entry point of the append path. It validates a connection's record batches and queues them by partition.
+ * The entry point of the append path. It validates a connection's record batches and queues them by
+ * partition.
  *
  * @module
  */
@@ -21,17 +22,20 @@ import { writerTagOf } from "./writer_tag.ts";
 import { Flow } from "../../replication/mod.ts";
 
 /**
- * Appends the record batches of one connection. ⛔ Batches for one partition enter the log in call order, even if they
- * are forwarded or a segment rolls over between them. If one batch fails, all later pending batches fail too.
+ * Appends the record batches of one connection. ⛔ Batches for one partition enter the log in call
+ * order, even if they are forwarded or a segment rolls over between them. If one batch fails, all
+ * later pending batches fail too.
  */
 export interface OrderedAppends {
-  /** Promise version of {@link begin}. Resolves with the base offset when the batch is committed. */
+  /**
+   * Promise version of {@link begin}. Resolves with the base offset when the batch is committed.
+   */
   append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number>;
   /** Returns the partition's log start offset according to local metadata. */
   startOffset(partition: string): number;
   /**
-   * Appends one batch. The caller must have validated its header and checksum. The bytes are copied before this method
-   * returns. `write` is required for a transactional batch.
+   * Appends one batch. The caller must have validated its header and checksum. The bytes are copied
+   * before this method returns. `write` is required for a transactional batch.
    */
   begin(
     partition: string,
@@ -40,11 +44,14 @@ export interface OrderedAppends {
     write?: TransactionalWrite,
   ): void;
   /**
-   * Call this after rejecting a batch unread, with a retriable error. The batches behind it must not overtake its
-   * retry. Call the returned function once the response is sent.
+   * Call this after rejecting a batch unread, with a retriable error. The batches behind it must
+   * not overtake its retry. Call the returned function once the response is sent.
    */
   postpone(partition: string): () => void;
-  /** Resolves when flow control and the scheduler admit more batches, and is `null` if they do. Read none until then. */
+  /**
+   * Resolves when flow control and the scheduler admit more batches, and is `null` if they do. Read
+   * none until then.
+   */
   admitted(): Promise<void> | null;
 }
 

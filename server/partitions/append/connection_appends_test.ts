@@ -30,7 +30,10 @@ import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 const batchOf = (text: string, messages = 1) =>
   producedBatch({ values: Array.from({ length: messages }, () => text) });
 
-/** A remote leader. It responds with the callback's result. `null` redirects the request to the next segment. */
+/**
+ * A remote leader. It responds with the callback's result. `null` redirects the request to the next
+ * segment.
+ */
 function setUp(
   answer: (partition: string, messages: number[]) => BatchResult[] | Error | null,
   settings: Readonly<Record<string, string>> = {},
@@ -339,7 +342,8 @@ Deno.test("ConnectionAppends assumes a predecessor after it has removed a queue 
   const { accumulator, appends, clock, settled } = setUp((_, messages) => messages.map(() => 0));
   for (let index = 0; index < 1000; index++) appends.postpone(`t/${index}`)();
   await clock.runFor(100);
-  // The first queues are removed. Their next batch may follow an omitted one, so it is never taken as the oldest.
+  // The first queues are removed. Their next batch may follow an omitted one, so it is never taken
+  // as the oldest.
   const batch = producedBatch({ producerId: 7n, sequence: 1 });
   accumulator.rejected.add("t/0", batch);
   await settled([appends.append("t/0", batch)]);

@@ -24,7 +24,10 @@ import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
 const CONNECTIONS = 3;
 const BATCHES = 30;
 
-/** A batch that is identified by its message count: batch `n` of connection `c` has `n * CONNECTIONS + c`. */
+/**
+ * A batch that is identified by its message count: batch `n` of connection `c` has
+ * `n * CONNECTIONS + c`.
+ */
 interface Sent {
   readonly name: number;
   readonly sentMs: number;
@@ -111,7 +114,8 @@ Deno.test("ConnectionAppends preserves each connection's order, for any outcome 
       for (const { result, respondedMs, name } of own) {
         if (typeof result === "number") assert.equal(log[result], name, `seed ${seed}`);
         if (log.includes(name)) continue;
-        // The client retries this batch. Later batches that it had already sent must not overtake the retry.
+        // The client retries this batch. Later batches that it had already sent must not overtake
+        // the retry.
         const behind = own.find((one) =>
           one.name > name && one.sentMs < respondedMs && log.includes(one.name)
         );
@@ -237,7 +241,8 @@ Deno.test("ConnectionAppends retries pipelined appends in order if their segment
   }
   await clock.runFor(1);
   assert.deepEqual(results, [0, 10, 20, 30]);
-  // Retries use the path with a timeout. Otherwise successive segments could reject them indefinitely.
+  // Retries use the path with a timeout. Otherwise successive segments could reject them
+  // indefinitely.
   assert.deepEqual([old!.direct, next.direct], [3, 1]);
 });
 

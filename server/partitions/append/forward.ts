@@ -1,6 +1,6 @@
 /**
- * Routes an append to the leader of the partition's open segment. The leader is usually remote. A local append takes
- * this path if it has to wait or is retried.
+ * Routes an append to the leader of the partition's open segment. The leader is usually remote. A
+ * local append takes this path if it has to wait or is retried.
  *
  * @module
  */
@@ -30,7 +30,10 @@ const PRODUCER_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "unknownProducer",
 ]);
 
-/** The response has a result for each batch. `null` means that the node is not the leader and appended nothing. */
+/**
+ * The response has a result for each batch. `null` means that the node is not the leader and
+ * appended nothing.
+ */
 export const APPEND_RPC = defineService("partitions", {
   append: rpc<AppendRequest, readonly BatchResult[] | null>({
     request: binary(appendRequest),
@@ -46,10 +49,11 @@ export function serveAppends(routes: Routes): Endpoints {
 }
 
 /**
- * Resolves with a result for each batch once the append is committed. If a local segment accepts the append
- * immediately, it is passed to the log store before this function returns.
+ * Resolves with a result for each batch once the append is committed. If a local segment accepts
+ * the append immediately, it is passed to the log store before this function returns.
  *
- * @param beforeAttempt Called when local metadata has the segment of an attempt. It may delay or reject it.
+ * @param beforeAttempt Called when local metadata has the segment of an attempt. It may delay or
+ * reject it.
  * @throws the errors of `Routes.callLeader`.
  */
 export function sendToLeader(
@@ -68,8 +72,8 @@ export function sendToLeader(
 }
 
 /**
- * Appends to a segment that this node leads, for a local client or another node. Resolves with `null` if this node is
- * not the leader. The bytes are copied before this function returns.
+ * Appends to a segment that this node leads, for a local client or another node. Resolves with
+ * `null` if this node is not the leader. The bytes are copied before this function returns.
  *
  * @throws {NotLeaderError | SegmentClosedError} if nothing was appended.
  */
@@ -78,14 +82,17 @@ function appendAsLeader(
   { batch, hasPuts, partition, segment, write }: AppendRequest,
 ): Promise<readonly BatchResult[] | null> {
   const open = routes.segments.leaderSegment(partition);
-  // Without a lease the writer would throw. Returning `null` is cheaper, and thousands of requests may be waiting.
+  // Without a lease the writer would throw. Returning `null` is cheaper, and thousands of requests
+  // may be waiting.
   if (open?.number !== segment || !open.writer.hasLease) return Promise.resolve(null);
   if (hasPuts) open.writer.applyPutLimit();
   if (write === null) return open.batches.append(batch);
   return open.batches.appendInTransaction(batch, joinFor(routes, partition, write));
 }
 
-/** Returns the callback with which the leader verifies a request's transaction with the coordinator. */
+/**
+ * Returns the callback with which the leader verifies a request's transaction with the coordinator.
+ */
 function joinFor(
   routes: Routes,
   partition: string,

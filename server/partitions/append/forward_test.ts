@@ -16,7 +16,9 @@ import { Routes, type RoutesDeps } from "../routing/routes.ts";
 
 const REQUEST = { partition: "t", batch: batchOf(new Uint8Array(1)), write: null, hasPuts: false };
 
-/** Node 1 routes to the only replica of `t`. `append` is called for each attempt, local or remote. */
+/**
+ * Node 1 routes to the only replica of `t`. `append` is called for each attempt, local or remote.
+ */
 function routesTo(leader: number, clock: SimClock, append: () => Promise<never>): Routes {
   const segment = { number: 1, baseOffset: 0, leader, replicas: [leader], count: null };
   return new Routes(fake<RoutesDeps>({

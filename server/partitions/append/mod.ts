@@ -3,17 +3,21 @@
  *
  * 1. `ConnectionAppends.begin` validates it (`batch_checks.ts`).
  * 2. `PartitionQueue.enqueue` preserves the order per connection and partition.
- * 3. `Accumulator.join` collects the partition's batches from one event loop turn in a `PendingAppend`.
- * 4. `PendingAppend.send` passes them to `BatchAppender` if this node is the leader. Otherwise `sendToLeader`
- *    (`forward.ts`) forwards them, and retries across failovers.
- * 5. On the leader, `BatchAppender` assigns the offsets. `SegmentWriter.appendAtomically` passes the records to the log
- *    and the followers, and reports the commit to `PendingAppend.resolve`. Both classes are in `replication/leader/`.
+ * 3. `Accumulator.join` collects the partition's batches from one event loop turn in a
+ *    `PendingAppend`.
+ * 4. `PendingAppend.send` passes them to `BatchAppender` if this node is the leader. Otherwise
+ *    `sendToLeader` (`forward.ts`) forwards them, and retries across failovers.
+ * 5. On the leader, `BatchAppender` assigns the offsets. `SegmentWriter.appendAtomically` passes
+ *    the records to the log and the followers, and reports the commit to `PendingAppend.resolve`.
+ *    Both classes are in `replication/leader/`.
  *
- * The outcome returns by callbacks: from `AcceptedAppend` to `PendingAppend`, and then to each batch's `BatchWaiter`.
+ * The outcome returns by callbacks: from `AcceptedAppend` to `PendingAppend`, and then to each
+ * batch's `BatchWaiter`.
  *
  * `PutProducer` encodes `PUT` values as record batches, which enter at step 3.
  *
- * An append is atomic and is never split across segments, so no response has to report a partial write.
+ * An append is atomic and is never split across segments, so no response has to report a partial
+ * write.
  *
  * @module
  */

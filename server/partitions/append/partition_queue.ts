@@ -1,13 +1,14 @@
 /**
  * Preserves the order of the batches that one connection sends to one partition.
  *
- * Batches enter the log in that order, even if they are forwarded or the segment is sealed. Only one append is in
- * flight at a time, and later batches accumulate behind it. If it fails, all queued appends fail too. Otherwise they
- * would overtake the client's retry.
+ * Batches enter the log in that order, even if they are forwarded or the segment is sealed. Only
+ * one append is in flight at a time, and later batches accumulate behind it. If it fails, all
+ * queued appends fail too. Otherwise they would overtake the client's retry.
  *
- * There is one exception, which lets a large append join the next commit. If the preceding append is already in the log
- * of a local segment, the large append is written immediately, as an *early append*. This is safe because a log can
- * lose only a suffix. The outcome of an early append takes effect when that append reaches the head of the queue.
+ * There is one exception, which lets a large append join the next commit. If the preceding append
+ * is already in the log of a local segment, the large append is written immediately, as an *early
+ * append*. This is safe because a log can lose only a suffix. The outcome of an early append takes
+ * effect when that append reaches the head of the queue.
  *
  * @module
  */
@@ -32,16 +33,17 @@ import type {
 import type { Flow } from "../../replication/mod.ts";
 
 /**
- * Time for which batches are rejected after a failure, in milliseconds. It covers the batches that a nearby client sent
- * before it received the error. The client's retry backoff is longer, at least 80 ms with Kafka's defaults.
+ * Time for which batches are rejected after a failure, in milliseconds. It covers the batches that
+ * a nearby client sent before it received the error. The client's retry backoff is longer, at least
+ * 80 ms with Kafka's defaults.
  *
- * No guarantee depends on it. Sequence numbers order the batches of idempotent producers. For other producers, it
- * only makes a reordering less likely.
+ * No guarantee depends on it. Sequence numbers order the batches of idempotent producers. For other
+ * producers, it only makes a reordering less likely.
  */
 const REJECT_AFTER_FAILURE_MS = 50;
 /**
- * Maximum number of early appends in a queue. Each early append completes the next one recursively, so this limit
- * bounds the stack depth.
+ * Maximum number of early appends in a queue. Each early append completes the next one recursively,
+ * so this limit bounds the stack depth.
  */
 const EARLY_APPENDS_MAX = 64;
 /** Maximum number of idle queues per connection. */
@@ -56,7 +58,10 @@ export interface QueueContext {
   readonly flow: Flow;
   /** Queues by partition. An idle queue removes itself. */
   readonly queues: ShortLivedMap<string, PartitionQueue>;
-  /** Whether a queue was removed although its last batch was rejected. A new queue may then have a predecessor. */
+  /**
+   * Whether a queue was removed although its last batch was rejected. A new queue may then have a
+   * predecessor.
+   */
   hasDroppedError: boolean;
 }
 
@@ -64,7 +69,9 @@ export interface QueueContext {
 export class PartitionQueue implements AppendListener {
   readonly #partition: string;
   readonly #context: QueueContext;
-  /** The head of the queue, or `null` if it is empty. It may include batches from other connections. */
+  /**
+   * The head of the queue, or `null` if it is empty. It may include batches from other connections.
+   */
   #inFlight: PendingAppend | null = null;
   /** The appends behind the head. They contain only batches from this connection. */
   readonly #behind: PendingAppend[] = listOf();
@@ -72,7 +79,9 @@ export class PartitionQueue implements AppendListener {
   #rejections = 0;
   /** Whether the last batch may have been rejected. */
   #hasError = false;
-  /** The sequence number that directly follows the connection's last batch. `null` if it is unknown. */
+  /**
+   * The sequence number that directly follows the connection's last batch. `null` if it is unknown.
+   */
   #nextSequence: number | null;
 
   constructor(partition: string, context: QueueContext) {
@@ -104,7 +113,10 @@ export class PartitionQueue implements AppendListener {
     this.maybeSendEarly();
   }
 
-  /** Sends the queued appends that can directly follow their predecessors. The early ones are a prefix of the queue. */
+  /**
+   * Sends the queued appends that can directly follow their predecessors. The early ones are a
+   * prefix of the queue.
+   */
   maybeSendEarly(): void {
     const behind = this.#behind;
     for (let at = 0; at < behind.length && at < EARLY_APPENDS_MAX; at++) {
@@ -117,8 +129,8 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * Like {@link enqueue}, for a batch that can't be checked yet. It gets an append of its own, so that its error affects
-   * no other batch.
+   * Like {@link enqueue}, for a batch that can't be checked yet. It gets an append of its own, so
+   * that its error affects no other batch.
    */
   enqueueUnchecked(
     batch: Uint8Array,
@@ -173,8 +185,9 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * Called for each batch before it is checked. Marks it if it is the oldest unacknowledged batch of its producer. That
-   * is so if the client resends it after a rejection, and has not just sent its predecessor.
+   * Called for each batch before it is checked. Marks it if it is the oldest unacknowledged batch
+   * of its producer. That is so if the client resends it after a rejection, and has not just sent
+   * its predecessor.
    *
    * @throws {UnavailableError} if the client may not have received the error of an earlier batch.
    */
@@ -204,7 +217,10 @@ export class PartitionQueue implements AppendListener {
     return this.#postpone();
   }
 
-  /** A queue whose last append had an error is retained longer. The connection's next batch may be its successor. */
+  /**
+   * A queue whose last append had an error is retained longer. The connection's next batch may be
+   * its successor.
+   */
   #maybeRemove(): void {
     const { queues } = this.#context;
     if (this.#inFlight !== null || this.#rejections > 0) return;

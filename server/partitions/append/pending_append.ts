@@ -62,14 +62,17 @@ export interface BatchWaiter extends AppendWaiter {
 }
 
 /**
- * No-op waiter for all batches of a `PUT` except the first. These batches have no sequence numbers, so they always have
- * the same outcome as the first batch.
+ * No-op waiter for all batches of a `PUT` except the first. These batches have no sequence numbers,
+ * so they always have the same outcome as the first batch.
  */
 const NO_WAITER: BatchWaiter = { resolve() {}, reject() {} };
 
 /** A queue that has batches in an append. */
 export interface AppendListener {
-  /** Called once, after all waiters. `error` is set if the entire append failed, and `hasRejections` if any batch did. */
+  /**
+   * Called once, after all waiters. `error` is set if the entire append failed, and `hasRejections`
+   * if any batch did.
+   */
   onAppendDone(error: unknown, hasRejections: boolean): void;
   /** Called when the append was sent, or flow control has admitted it. */
   maybeSendEarly(): void;
@@ -118,15 +121,23 @@ export class PendingAppend implements BatchesWaiter {
   /** One waiter per batch, in order. */
   #waiters: readonly BatchWaiter[] = NO_ITEMS;
   #listeners: readonly AppendListener[] = NO_ITEMS;
-  /** The local segment whose log contains the append. `#rollbacks` is its writer's rollback count at that time. */
+  /**
+   * The local segment whose log contains the append. `#rollbacks` is its writer's rollback count at
+   * that time.
+   */
   #loggedIn: OpenSegment | null = null;
   #rollbacks = 0;
   /** The error from the local segment, or `null`. */
   #error: unknown = null;
-  /** The topic and its settings against which all batches were checked. `undefined` if they must be checked again. */
+  /**
+   * The topic and its settings against which all batches were checked. `undefined` if they must be
+   * checked again.
+   */
   #checkedTopic: TopicInfo | undefined;
   #checkedSettings: SettingValues | undefined;
-  /** The checks of the connection, if the append has a single batch that was not checked on arrival. */
+  /**
+   * The checks of the connection, if the append has a single batch that was not checked on arrival.
+   */
   #deferredChecks: BatchChecks | null = null;
 
   constructor(
@@ -237,7 +248,10 @@ export class PendingAppend implements BatchesWaiter {
     for (const listener of this.#listeners) listener.maybeSendEarly();
   }
 
-  /** Call it only when all predecessors are admitted. Otherwise this append could fill the window that they need. */
+  /**
+   * Call it only when all predecessors are admitted. Otherwise this append could fill the window
+   * that they need.
+   */
   #requestAdmission(): Ticket {
     if (this.#ticket !== null) return this.#ticket;
     const { flowControl, routes } = this.#context;
@@ -265,22 +279,28 @@ export class PendingAppend implements BatchesWaiter {
     else this.#maybeAppendTo(led, "early", previous.#rollbacks);
   }
 
-  /** Whether a successor should not wait for this append. Beside a bulk load, it would wait for two slow commits. */
+  /**
+   * Whether a successor should not wait for this append. Beside a bulk load, it would wait for two
+   * slow commits.
+   */
   get #isLightAndSlow(): boolean {
     const ticket = this.#ticket;
     return ticket?.state.name === "light" &&
       this.#context.routes.clock.nowMs() - ticket.requestedMs >= SLOW_MS;
   }
 
-  /** Promotes an early append. It completes synchronously if possible, so one commit needs one socket write. */
+  /**
+   * Promotes an early append. It completes synchronously if possible, so one commit needs one
+   * socket write.
+   */
   becomeHead(): void {
     if (this.#state === "held") this.#complete();
     else this.#state = "local";
   }
 
   /**
-   * Whether the append can bypass `Routes.callLeader`. That call is required to join a transaction, and to clear the
-   * fail-fast mark of a segment that was unavailable.
+   * Whether the append can bypass `Routes.callLeader`. That call is required to join a transaction,
+   * and to clear the fail-fast mark of a segment that was unavailable.
    */
   #maySkipRouting(led: OpenSegment): boolean {
     const { routes } = this.#context;
@@ -296,8 +316,9 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * Checks the batches against the topic that is about to store them. While the append waited, the topic may have
-   * been created, altered or re-created. Several batches get a retriable error, and then each gets its own on retry.
+   * Checks the batches against the topic that is about to store them. While the append waited, the
+   * topic may have been created, altered or re-created. Several batches get a retriable error, and
+   * then each gets its own on retry.
    */
   #maybeCheck(): Promise<void> | undefined {
     const topic = this.#context.routes.partitionNow(this.partition)?.topic;
@@ -334,7 +355,10 @@ export class PendingAppend implements BatchesWaiter {
     return isAccepted;
   }
 
-  /** All retries must use this method, because only `Routes.callLeader` enforces one deadline across attempts. */
+  /**
+   * All retries must use this method, because only `Routes.callLeader` enforces one deadline across
+   * attempts.
+   */
   #route(): void {
     const { routes } = this.#context;
     const { partition, producer } = this;

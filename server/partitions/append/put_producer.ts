@@ -1,10 +1,11 @@
 /**
- * Encodes `PUT` values as record batches, like a Kafka producer, and adds them to the accumulator. Values for a
- * partition from the same event loop turn share batches, because a batch per value would add 77 bytes to each message.
- * The timestamp is the cluster's agreed wall-clock time, so a node with a slow clock doesn't backdate messages.
+ * Encodes `PUT` values as record batches, like a Kafka producer, and adds them to the accumulator.
+ * Values for a partition from the same event loop turn share batches, because a batch per value
+ * would add 77 bytes to each message. The timestamp is the cluster's agreed wall-clock time, so a
+ * node with a slow clock doesn't backdate messages.
  *
- * No `PartitionQueue` is needed. A text session reads no further requests until it has all responses, and its values
- * for a partition form one append.
+ * No `PartitionQueue` is needed. A text session reads no further requests until it has all
+ * responses, and its values for a partition form one append.
  *
  * @module
  */
@@ -21,7 +22,10 @@ import type { Flow } from "../../replication/mod.ts";
 /** Approximate encoding overhead per record. */
 const RECORD_OVERHEAD_BYTES = 8;
 
-/** A `PUT` value doesn't fit into a batch of the topic's `max.message.bytes`. No value of its call was appended. */
+/**
+ * A `PUT` value doesn't fit into a batch of the topic's `max.message.bytes`. No value of its call
+ * was appended.
+ */
 export class ValueTooLargeError extends TooLargeError {
   /** @param batchBytesMax The topic's `max.message.bytes`. */
   constructor(readonly batchBytesMax: number) {
@@ -74,8 +78,8 @@ export class PutProducer {
   }
 
   /**
-   * Appends one or more values atomically and in order. Their bytes must not change until the waiter is called.
-   * If a value is too large, returns the error, and never calls the waiter.
+   * Appends one or more values atomically and in order. Their bytes must not change until the
+   * waiter is called. If a value is too large, returns the error, and never calls the waiter.
    */
   put(
     partition: PartitionInfo,

@@ -1,6 +1,6 @@
 /**
- * Recognizes the retry of a batch that a leader has rejected because it has no state for the producer
- * (docs/internals/producers.md).
+ * Recognizes the retry of a batch that a leader has rejected because it has no state for the
+ * producer (docs/internals/producers.md).
  *
  * @module
  */
@@ -11,7 +11,10 @@ import { decodeBatchHeader } from "../../records/mod.ts";
 /** Maximum number of batches. An eviction only costs the producer another retry. */
 const BATCHES_MAX = 10_000;
 
-/** A node's recently rejected batches. It spans connections, because some clients reconnect after each error. */
+/**
+ * A node's recently rejected batches. It spans connections, because some clients reconnect after
+ * each error.
+ */
 export class RejectedBatches {
   readonly #keys: BoundedMap<string, true> = new BoundedMap(BATCHES_MAX);
 

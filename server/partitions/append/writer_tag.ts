@@ -1,6 +1,6 @@
 /**
- * A four-byte hash of the username, stored in each produced batch (`setWriterTag()`). Partition leaders use it to limit
- * how much of a partition's producer state one user can occupy.
+ * A four-byte hash of the username, stored in each produced batch (`setWriterTag()`). Partition
+ * leaders use it to limit how much of a partition's producer state one user can occupy.
  *
  * @module
  */

@@ -1,11 +1,13 @@
 /**
  * Reads a local log, and prefetches for lagging consumers.
  *
- * A lagging consumer has one fetch in flight and waits for the response. With the Java client, the disk read took a
- * third of that round trip. The next read therefore starts as soon as a response is sent. All other reads rely on the
- * page cache. Only committed messages are prefetched, so concurrent appends to an open segment are harmless.
+ * A lagging consumer has one fetch in flight and waits for the response. With the Java client, the
+ * disk read took a third of that round trip. The next read therefore starts as soon as a response
+ * is sent. All other reads rely on the page cache. Only committed messages are prefetched, so
+ * concurrent appends to an open segment are harmless.
  *
- * A consumer of many partitions reads them in turn. Its next reads are therefore planned, and prefetched oldest first.
+ * A consumer of many partitions reads them in turn. Its next reads are therefore planned, and
+ * prefetched oldest first.
  *
  * @module
  */
@@ -19,11 +21,17 @@ import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./r
 
 /** Minimum `maxBytes` of a read that triggers a prefetch. */
 const PREFETCH_BYTES_MIN = 384 * 1024;
-/** Maximum number of prefetched reads. It bounds the I/O that is wasted on consumers that stop fetching. */
+/**
+ * Maximum number of prefetched reads. It bounds the I/O that is wasted on consumers that stop
+ * fetching.
+ */
 const PREFETCHES_MAX = 8;
 /** Maximum number of planned reads. */
 const PLANNED_MAX = 4096;
-/** A short read is extended only if this many bytes of its limit are unused. Less doesn't justify another read. */
+/**
+ * A short read is extended only if this many bytes of its limit are unused. Less doesn't justify
+ * another read.
+ */
 const EXTENSION_BYTES_MIN = 256 * 1024;
 
 /** Prefetched reads, keyed by log and by the consumer's next offset. */
@@ -39,7 +47,10 @@ export interface DiskRead extends RequestedMessages {
   readonly log: Pick<Log, "readFromOffset">;
 }
 
-/** Reads messages. The result is empty if the first message isn't written yet. The caller must release the bytes. */
+/**
+ * Reads messages. The result is empty if the first message isn't written yet. The caller must
+ * release the bytes.
+ */
 export async function readFromDisk(
   memory: ReadMemory,
   requested: DiskRead,
@@ -80,7 +91,10 @@ function prefetch({ buffers, cache }: ReadMemory): void {
   }
 }
 
-/** Drops the plan for a read that has come before its prefetch, and all older plans: their consumers are slow or gone. */
+/**
+ * Drops the plan for a read that has come before its prefetch, and all older plans: their consumers
+ * are slow or gone.
+ */
 function dropOvertaken({ plannedReads }: ReadBuffers, { log, offset }: DiskRead): void {
   if (plannedReads.get(log)?.offset !== offset) return;
   for (const older of plannedReads.keys()) {
@@ -89,7 +103,10 @@ function dropOvertaken({ plannedReads }: ReadBuffers, { log, offset }: DiskRead)
   }
 }
 
-/** Returns `null` if there is no prefetch or it failed. The caller then repeats the read and gets any error itself. */
+/**
+ * Returns `null` if there is no prefetch or it failed. The caller then repeats the read and gets
+ * any error itself.
+ */
 async function takePrefetched(
   { cache }: ReadMemory,
   requested: DiskRead,
@@ -99,7 +116,8 @@ async function takePrefetched(
   cache.take(range);
   await range.arrival;
   const entries = range.value;
-  // Trim the result. It may have been prefetched for a `read_uncommitted` consumer with a higher end offset.
+  // Trim the result. It may have been prefetched for a `read_uncommitted` consumer with a higher
+  // end offset.
   if (entries?.count) return { ...entries, ...sliceMessages(entries, requested) };
   entries?.release?.();
   return null;
@@ -126,7 +144,8 @@ async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promis
       release();
       return { ...found, ...copy };
     }
-    // The bytes before the records in the buffer are a frame header, which the caller may overwrite.
+    // The bytes before the records in the buffer are a frame header, which the caller may
+    // overwrite.
     return { ...found, headroomBefore: found.bytes.byteOffset, release };
   } finally {
     buffers.end(count);
@@ -134,8 +153,8 @@ async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promis
 }
 
 /**
- * Extends a short result with one more read into the same buffer. A fetch request has a fixed cost that equals the cost
- * of about 300 KB of data, so a fuller response is worth the extra read.
+ * Extends a short result with one more read into the same buffer. A fetch request has a fixed cost
+ * that equals the cost of about 300 KB of data, so a fuller response is worth the extra read.
  */
 async function extendRead(
   found: LocatedMessages,

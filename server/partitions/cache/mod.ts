@@ -1,5 +1,6 @@
 /**
- * A node's read cache. It holds committed ranges under one size limit and one eviction policy (`range_cache.ts`).
+ * A node's read cache. It holds committed ranges under one size limit and one eviction policy
+ * (`range_cache.ts`).
  *
  * | source | cached data | owner of the returned bytes |
  * | ------ | ----------- | --------------------------- |
@@ -7,8 +8,9 @@
  * | peer (`peer_source.ts`) | ranges of sealed segments | the caller, which gets a copy |
  * | bucket (`features/backup/`) | blocks, indexes, manifests | the cache; copy the bytes before the next `await` |
  *
- * The cache also holds the lists of aborted transactions, and the read-ahead for queues and for `GET` requests.
- * `read_buffers.ts` sizes the buffers. This directory depends on no other directory of `partitions/`.
+ * The cache also holds the lists of aborted transactions, and the read-ahead for queues and for
+ * `GET` requests. `read_buffers.ts` sizes the buffers. This directory depends on no other directory
+ * of `partitions/`.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
  * Reads sealed segments from other nodes, through the cache.
  *
- * The consumers of a partition usually have similar offsets, so each range is loaded once and shared. While they read
- * one range, the next is prefetched.
+ * The consumers of a partition usually have similar offsets, so each range is loaded once and
+ * shared. While they read one range, the next is prefetched.
  *
  * @module
  */
@@ -13,11 +13,13 @@ import type { CachedRange, Priority, RangeKind } from "./range_cache.ts";
 import type { ReadMemory } from "./read_buffers.ts";
 import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./record_slices.ts";
 
-/** Minimum accounted size of a range, in bytes. It bounds the number of ranges that a lookup scans. */
+/**
+ * Minimum accounted size of a range, in bytes. It bounds the number of ranges that a lookup scans.
+ */
 const RANGE_BYTES_MIN = 64 * 1024;
 /**
- * Growth factor of successive ranges for a sequential reader, up to {@link READ_BYTES_MAX}. Ranges start small, so that
- * reading a single message doesn't transfer a megabyte.
+ * Growth factor of successive ranges for a sequential reader, up to {@link READ_BYTES_MAX}. Ranges
+ * start small, so that reading a single message doesn't transfer a megabyte.
  */
 const GROWTH = 8;
 
@@ -38,7 +40,9 @@ interface PeerRange {
   readonly entries: LocatedMessages;
   /** Whether the range starts at the end of another cached range. */
   readonly isSequential: boolean;
-  /** The messages after the last read. The next read probably starts here, and can skip the scan. */
+  /**
+   * The messages after the last read. The next read probably starts here, and can skip the scan.
+   */
   rest: LocatedMessages;
 }
 

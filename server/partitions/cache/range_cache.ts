@@ -1,16 +1,19 @@
 /**
- * The cache of committed ranges. It holds data that a node has read or prefetched, up to the `read_cache` memory limit.
+ * The cache of committed ranges. It holds data that a node has read or prefetched, up to the
+ * `read_cache` memory limit.
  *
- * **Invalidation** is not needed. Committed records are immutable, and a key identifies one log: a compacted segment
- * has a new generation, and a re-created topic has new segment numbers. A range may contain deleted records, so callers
- * check the offset against metadata first. They also trim results at their high watermark or last stable offset.
+ * **Invalidation** is not needed. Committed records are immutable, and a key identifies one log: a
+ * compacted segment has a new generation, and a re-created topic has new segment numbers. A range
+ * may contain deleted records, so callers check the offset against metadata first. They also trim
+ * results at their high watermark or last stable offset.
  *
- * **Eviction.** Fully consumed ranges are evicted first, so a scan recycles its own memory. Other ranges follow in LRU
- * order, subject to the {@link Priority}. Each kind of range is limited to half of the cache, so that one reader can't
- * evict all others. A range that exceeds this limit is cached as the only one of its kind.
+ * **Eviction.** Fully consumed ranges are evicted first, so a scan recycles its own memory. Other
+ * ranges follow in LRU order, subject to the {@link Priority}. Each kind of range is limited to
+ * half of the cache, so that one reader can't evict all others. A range that exceeds this limit is
+ * cached as the only one of its kind.
  *
- * **Loads** are owned by the cache, not by the reader that starts them. A range is inserted when its load starts, so
- * other readers share the load, and it continues if the client disconnects.
+ * **Loads** are owned by the cache, not by the reader that starts them. A range is inserted when
+ * its load starts, so other readers share the load, and it continues if the client disconnects.
  *
  * @module
  */
@@ -19,9 +22,10 @@ import type { Clock, Timer } from "../../../world/mod.ts";
 import { poolBytes } from "../../common/mod.ts";
 
 /**
- * Limits by load priority. `fraction` is the part of its kind's size limit that a load may fill. `idleMs` is how long
- * an unread range of that kind must be idle before the load may evict it. Without the idle time, a consumer of many
- * partitions would evict the ranges that it is about to read.
+ * Limits by load priority. `fraction` is the part of its kind's size limit that a load may fill.
+ * `idleMs` is how long an unread range of that kind must be idle before the load may evict it.
+ * Without the idle time, a consumer of many partitions would evict the ranges that it is about to
+ * read.
  */
 const PRIORITIES = {
   /** A reader is waiting for the range. */
@@ -53,7 +57,10 @@ export interface RangeKind<Value> {
   readonly isRemote: boolean;
   /** Idle time after which a range expires, in milliseconds. Default: never. */
   readonly expiryMs?: number;
-  /** Time for which a failure is cached so that returning readers get the error, in milliseconds. Default: 0. */
+  /**
+   * Time for which a failure is cached so that returning readers get the error, in milliseconds.
+   * Default: 0.
+   */
   readonly failureMs?: number;
 }
 
@@ -76,7 +83,10 @@ export interface RangeLoad<Value> {
 export class CachedRange<Value> {
   start = 0;
   end = 1;
-  /** `null` while loading, after a failure, and after eviction. Pin the range to use it across an `await`. */
+  /**
+   * `null` while loading, after a failure, and after eviction. Pin the range to use it across an
+   * `await`.
+   */
   value: Value | null = null;
   error: Error | null = null;
   /** Resolves when the load succeeds or fails. Never rejects. */
@@ -102,7 +112,10 @@ class Section {
   }
 }
 
-/** Owns a node's cached ranges. Called by the disk, peer and bucket sources, by queues and by `CursorSource`. */
+/**
+ * Owns a node's cached ranges. Called by the disk, peer and bucket sources, by queues and by
+ * `CursorSource`.
+ */
 export class RangeCache {
   readonly #clock: Pick<Clock, "after" | "nowMs">;
   readonly #bytesMax: number;
@@ -126,7 +139,10 @@ export class RangeCache {
     return consumed.size + unread.size;
   }
 
-  /** Returns the range that covers a position, even if it is loading or recently failed. Doesn't update LRU order. */
+  /**
+   * Returns the range that covers a position, even if it is loading or recently failed. Doesn't
+   * update LRU order.
+   */
   find<Value>(kind: RangeKind<Value>, key: Key, at: number = 0): CachedRange<Value> | null {
     for (const range of this.#sectionOf(kind).byKey.get(key) ?? []) {
       if (at < range.start || at >= range.end) continue;
@@ -156,7 +172,10 @@ export class RangeCache {
     return range;
   }
 
-  /** Stores a value as the only range of its key. If it doesn't fit, frees the value and returns `null`. */
+  /**
+   * Stores a value as the only range of its key. If it doesn't fit, frees the value and returns
+   * `null`.
+   */
   put<Value>(
     kind: RangeKind<Value>,
     { key, priority, value }: { key: Key; priority: Priority; value: Value },
@@ -174,7 +193,10 @@ export class RangeCache {
     return range;
   }
 
-  /** Records a read. Set `isConsumed` if it reached the end of the range, which is then evicted first. */
+  /**
+   * Records a read. Set `isConsumed` if it reached the end of the range, which is then evicted
+   * first.
+   */
   touch(range: CachedRange<unknown>, { isConsumed = false } = {}): void {
     const { consumed, unread } = this.#sectionOf(range.kind);
     if (!consumed.delete(range) && !unread.delete(range)) return;
@@ -193,7 +215,10 @@ export class RangeCache {
     range.pins--;
   }
 
-  /** Removes a range, even one that is loading, and transfers ownership of its value. The caller must free it. */
+  /**
+   * Removes a range, even one that is loading, and transfers ownership of its value. The caller
+   * must free it.
+   */
   take(range: CachedRange<unknown>): void {
     const { byKey, consumed, unread } = this.#sectionOf(range.kind);
     if (!consumed.delete(range) && !unread.delete(range)) return;
@@ -225,7 +250,8 @@ export class RangeCache {
       const isSectionFull = own.usedBytes + neededBytes > sectionBytesMax;
       if (!isSectionFull && this.#usedBytes + neededBytes <= this.#bytesMax) return true;
       const victim = this.#chooseVictim(kind, { idleMs, isSectionFull });
-      // Always admit one non-prefetch range per kind. Otherwise other kinds could starve its readers.
+      // Always admit one non-prefetch range per kind. Otherwise other kinds could starve its
+      // readers.
       if (victim === undefined) return own.usedBytes === 0 && priority !== "prefetch";
       this.remove(victim);
     }
@@ -237,7 +263,10 @@ export class RangeCache {
     this.#expiryTimer?.cancel();
   }
 
-  /** Selects the next range to evict for a range of `kind`. Prefers a range of the kind that uses the most memory. */
+  /**
+   * Selects the next range to evict for a range of `kind`. Prefers a range of the kind that uses
+   * the most memory.
+   */
   #chooseVictim(
     kind: RangeKind<unknown>,
     { idleMs, isSectionFull }: { idleMs: number; isSectionFull: boolean },

@@ -15,13 +15,21 @@ import type { RangeCache } from "./range_cache.ts";
 import type { Log } from "../../../storage/mod.ts";
 import type { RequestedMessages } from "./record_slices.ts";
 
-/** Results up to this size are copied, so that no cache or response holds a large buffer for them. */
+/**
+ * Results up to this size are copied, so that no cache or response holds a large buffer for them.
+ */
 export const COPIED_BYTES_MAX: number = 32 * 1024;
-/** Reads between {@link COPIED_BYTES_MAX} and this size get a buffer of twice this size, instead of the largest one. */
+/**
+ * Reads between {@link COPIED_BYTES_MAX} and this size get a buffer of twice this size, instead of
+ * the largest one.
+ */
 const MID_SIZE_BYTES_MAX = 128 * 1024;
 /** Space reserved in front of a copy, for the response header. */
 const HEADROOM_BYTES = 64;
-/** Maximum number of concurrent disk reads. A read loads complete storage frames, however little it returns. */
+/**
+ * Maximum number of concurrent disk reads. A read loads complete storage frames, however little it
+ * returns.
+ */
 const READS_MAX = 32;
 /** Estimated cost of a large and a small read, in milliseconds. */
 const READ_MS = { read: 1, short: 0.25 } as const;
@@ -54,8 +62,9 @@ export class ReadBuffers {
   }
 
   /**
-   * Admits a read of `count` messages. Returns `undefined` if it can start now, or else a promise to await.
-   * Without read slots, 1,000 concurrent fetches of 1 MB would block all other clients for seconds.
+   * Admits a read of `count` messages. Returns `undefined` if it can start now, or else a promise
+   * to await. Without read slots, 1,000 concurrent fetches of 1 MB would block all other clients
+   * for seconds.
    */
   begin(count: number): Promise<void> | undefined {
     const lane = laneOf(count);
@@ -77,14 +86,20 @@ export class ReadBuffers {
     return undefined;
   };
 
-  /** Returns a pooled buffer for a read of `maxBytes`, or `undefined` if the read should allocate its own. */
+  /**
+   * Returns a pooled buffer for a read of `maxBytes`, or `undefined` if the read should allocate
+   * its own.
+   */
   take(maxBytes: number): BufferLease | undefined {
     if (maxBytes > READ_BYTES_MAX) return undefined;
     const isMidSize = maxBytes > COPIED_BYTES_MAX && maxBytes < MID_SIZE_BYTES_MAX;
     return this.pool.lease(isMidSize ? 2 * MID_SIZE_BYTES_MAX : POOLED_BYTES_MAX);
   }
 
-  /** Copies shared records into a buffer that the caller owns and may modify until it calls `release`. */
+  /**
+   * Copies shared records into a buffer that the caller owns and may modify until it calls
+   * `release`.
+   */
   copyOf(shared: Uint8Array): { bytes: Uint8Array; headroomBefore: number; release: () => void } {
     const { bytes, release } = this.pool.lease(HEADROOM_BYTES + shared.length);
     bytes.set(shared, HEADROOM_BYTES);

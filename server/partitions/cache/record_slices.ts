@@ -14,7 +14,9 @@ export interface LocatedMessages extends Entries {
   firstOffset: number;
 }
 
-/** A request for committed messages of a segment. A read returns complete records, and at least one. */
+/**
+ * A request for committed messages of a segment. A read returns complete records, and at least one.
+ */
 export interface RequestedMessages {
   /** Offset of the first message, relative to the segment's base offset. */
   offset: number;
@@ -43,7 +45,10 @@ export function sliceMessages(
   return { bytes: slice.bytes, count: slice.entryCount, firstOffset: slice.firstOffset };
 }
 
-/** Returns a view that starts with the record at the location. Only that first record may exceed the limits. */
+/**
+ * Returns a view that starts with the record at the location. Only that first record may exceed the
+ * limits.
+ */
 export function sliceRecords(
   { bytes, firstOffset, firstPosition }: Pick<
     ReadResult,

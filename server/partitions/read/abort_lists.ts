@@ -1,5 +1,6 @@
 /**
- * Loads a segment's list of aborted transactions from a replica or the bucket, through the read cache.
+ * Loads a segment's list of aborted transactions from a replica or the bucket, through the read
+ * cache.
  *
  * @module
  */
@@ -72,7 +73,8 @@ class SegmentAborts {
     for (const range of ranges) {
       const { first, last } = range;
       const all = this.ranges;
-      // A range that hides a transaction with a lost marker may be out of order, and may share its end with others.
+      // A range that hides a transaction with a lost marker may be out of order, and may share its
+      // end with others.
       const at = bisect(all.length, (at) => (all[at]!.last - last || all[at]!.first - first) < 0);
       if (all[at]?.last === last && all[at].first === first) continue;
       all.splice(at, 0, range);
@@ -108,7 +110,8 @@ export async function findAborts(
   { end, start }: { start: number; end: number },
 ): Promise<AbortedRange[]> {
   const { cache } = routes;
-  // Reload the list once the segment is sealed, because a seal with data loss may have lost abort markers.
+  // Reload the list once the segment is sealed, because a seal with data loss may have lost abort
+  // markers.
   const key = `${logNameOf(source)} ${source.isLength}`;
   const found = cache.find(ABORT_LISTS, key);
   const aborts = found?.value ?? new SegmentAborts();
@@ -119,7 +122,8 @@ export async function findAborts(
       aborts.reading = null;
       if (cached !== null) cache.resize(cached);
     });
-    // Loading from the bucket may take hundreds of sequential requests. They continue in the background.
+    // Loading from the bucket may take hundreds of sequential requests. They continue in the
+    // background.
     const wouldBlock = source.isNonBlocking && source.replicas.length === 0 &&
       await Promise.race([reading, nextTurn(routes.clock).then(() => true)]);
     if (wouldBlock) throw new WouldBlockError(reading.catch(() => {}));
@@ -145,7 +149,10 @@ async function loadNewAborts(
   aborts.knownBefore = source.position + 1;
 }
 
-/** Tries the local replica, then the other replicas with connected nodes first, and finally the bucket. */
+/**
+ * Tries the local replica, then the other replicas with connected nodes first, and finally the
+ * bucket.
+ */
 async function readFromAnySource(
   routes: Routes,
   requested: AbortSource & AbortListQuery,

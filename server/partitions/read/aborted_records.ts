@@ -23,10 +23,11 @@ import type { PartitionView } from "../routing/watermarks.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Replaces aborted batches with gap records, which occupy their offsets but have no messages. Returns `undefined` in
- * the common case that no lookup is needed.
+ * Replaces aborted batches with gap records, which occupy their offsets but have no messages.
+ * Returns `undefined` in the common case that no lookup is needed.
  *
- * @param records Records below the view's last stable offset, with partition offsets. They are modified in place.
+ * @param records Records below the view's last stable offset, with partition offsets. They are
+ * modified in place.
  * @throws {UnavailableError} asynchronously, if an abort list can't be read.
  */
 export function filterAborted(
@@ -77,7 +78,10 @@ function advanceTo(ranges: AbortedRange[], offset: number): boolean {
   return ranges.length > 0 && ranges.at(-1)!.first <= offset;
 }
 
-/** Returns the segments that may have abort markers for these offsets. A marker can be in any later segment. */
+/**
+ * Returns the segments that may have abort markers for these offsets. A marker can be in any later
+ * segment.
+ */
 async function sourcesOf(
   routes: Routes,
   view: PartitionView,
@@ -93,7 +97,8 @@ async function sourcesOf(
     const found = info !== undefined && !isFolded
       ? [info]
       : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
-    // Compaction replaces the log, so the segment's length no longer points to its list of aborted transactions.
+    // Compaction replaces the log, so the segment's length no longer points to its list of aborted
+    // transactions.
     if (found === null || !found.every(hasControlRecords)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }
@@ -117,7 +122,10 @@ async function sourcesOf(
   return sources;
 }
 
-/** Resolves an item of `view.aborted` to its folded segments. Returns `null` if some are no longer folded. */
+/**
+ * Resolves an item of `view.aborted` to its folded segments. Returns `null` if some are no longer
+ * folded.
+ */
 async function foldedSourcesOf(
   { segments }: Routes,
   { isNonBlocking, partition }: PartitionView,

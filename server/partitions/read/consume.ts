@@ -1,6 +1,7 @@
 /**
- * Routes a `GET` to the partition's leader. The leader owns the shared cursor, which is the one read position that all
- * `GET` requests for the partition advance. The cursor reads through `cursor_source.ts`.
+ * Routes a `GET` to the partition's leader. The leader owns the shared cursor, which is the one
+ * read position that all `GET` requests for the partition advance. The cursor reads through
+ * `cursor_source.ts`.
  *
  * @module
  */
@@ -38,8 +39,8 @@ export function serveConsume(routes: Routes): Endpoints {
 }
 
 /**
- * Consumes up to `count` messages from the partition's shared cursor. If the response size limit cuts the result short,
- * `isExhausted` is false.
+ * Consumes up to `count` messages from the partition's shared cursor. If the response size limit
+ * cuts the result short, `isExhausted` is false.
  */
 export function routeConsume(
   routes: Routes,
@@ -59,9 +60,9 @@ export function routeConsume(
 }
 
 /**
- * Consumes from the first partition that has messages. If all partitions appear empty, a single leadership check
- * confirms that their segments are still open, and therefore that the result is current. This avoids one sequential
- * check per partition.
+ * Consumes from the first partition that has messages. If all partitions appear empty, a single
+ * leadership check confirms that their segments are still open, and therefore that the result is
+ * current. This avoids one sequential check per partition.
  */
 export async function routeConsumeAny(
   routes: Routes,

@@ -1,6 +1,7 @@
 /**
- * Reads a partition's values for its shared cursor, the read position that all `GET` requests advance. A `GET` consumes
- * a single message, so this module reads ahead, decompresses each batch once, and caches the remaining values.
+ * Reads a partition's values for its shared cursor, the read position that all `GET` requests
+ * advance. A `GET` consumes a single message, so this module reads ahead, decompresses each batch
+ * once, and caches the remaining values.
  *
  * @module
  */
@@ -41,7 +42,10 @@ export class CursorSource implements MessageSource {
   readonly #partition: string;
   /** The remainder of the last fetch, or `null`. */
   #rest: CachedRange<Chunk> | null = null;
-  /** Read-ahead limit in messages. Reset to 1 after an eviction, which shows that the cache can't hold all cursors. */
+  /**
+   * Read-ahead limit in messages. Reset to 1 after an eviction, which shows that the cache can't
+   * hold all cursors.
+   */
   #readAheadMax = Infinity;
 
   constructor(routes: Routes, partition: string) {
@@ -92,7 +96,8 @@ export class CursorSource implements MessageSource {
     const partition = this.#partition;
     const view = viewOf(routes, await routes.mustFindPartition(partition));
     const count = Math.min(countMax, lastStableOffsetOf(view) - offset);
-    // Skip offsets that a restore couldn't recover (holes), because a client can't seek the shared cursor past them.
+    // Skip offsets that a restore couldn't recover (holes), because a client can't seek the shared
+    // cursor past them.
     const found = count > 0 &&
       await fetchPastHoles(routes, partition, { offset, count, maxBytes: READ_AHEAD_BYTES });
     if (!found || found.count === 0) {

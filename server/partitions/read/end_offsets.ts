@@ -1,6 +1,6 @@
 /**
- * Queries the high watermarks and `GET` cursor offsets of many partitions, with one RPC per leader. The results may be
- * stale. `findHighWatermark()` returns a confirmed value for a single partition.
+ * Queries the high watermarks and `GET` cursor offsets of many partitions, with one RPC per leader.
+ * The results may be stale. `findHighWatermark()` returns a confirmed value for a single partition.
  *
  * @module
  */
@@ -34,7 +34,9 @@ export interface PartitionEnd {
   readonly isActiveLeader: boolean;
 }
 
-/** The request lists partition names. A partition's result is `null` if the node is not its leader. */
+/**
+ * The request lists partition names. A partition's result is `null` if the node is not its leader.
+ */
 export const END_OFFSETS_RPC = defineService("partitions", {
   partitionEndOffsets: rpc<readonly string[], (PartitionEnd | null)[]>({
     request: binary(list(string)),
@@ -96,7 +98,8 @@ export function localEndOffsets(routes: Routes, names: readonly string[]): (Part
     const info = routes.partitionNow(name);
     const open = routes.segments.leaderSegment(name);
     const isCurrent = info !== undefined && open?.number === openSegmentOf(info).number;
-    // Without a lease, this node may have been replaced long ago, so its offsets are only lower bounds.
+    // Without a lease, this node may have been replaced long ago, so its offsets are only lower
+    // bounds.
     if (!isCurrent || !open.writer.hasLease) return null;
     const { highWatermark: next, cursorOffset: cursor, number: segment, transactions } = open;
     return {

@@ -1,9 +1,10 @@
 /**
- * Fetches committed messages by offset, on any node. This is the entry point of the read path (see `mod.ts`).
+ * Fetches committed messages by offset, on any node. This is the entry point of the read path (see
+ * `mod.ts`).
  *
- * A sealed segment is read from any source that has it. The open segment is read from the local replica up to the
- * locally known high watermark, and otherwise from the leader. By default, a fetch stops at the last stable offset and
- * filters aborted transactions (`read_committed`).
+ * A sealed segment is read from any source that has it. The open segment is read from the local
+ * replica up to the locally known high watermark, and otherwise from the leader. By default, a
+ * fetch stops at the last stable offset and filters aborted transactions (`read_committed`).
  *
  * @module
  */
@@ -51,11 +52,15 @@ const NO_BYTES = new Uint8Array(0);
 /** Maximum size of a read that needs no slot of `ReadBuffers`, in bytes. */
 const TAIL_BYTES_MAX = 128 * 1024;
 
-/** `"stale"` means that the segment was sealed or compacted during the read, so the fetch must be retried. */
+/**
+ * `"stale"` means that the segment was sealed or compacted during the read, so the fetch must be
+ * retried.
+ */
 type SegmentResult = OpenSegmentRecords | "stale";
 
 /**
- * Returns messages from one segment, starting at the given offset. The result is empty at the end of the partition.
+ * Returns messages from one segment, starting at the given offset. The result is empty at the end
+ * of the partition.
  *
  * @throws {OffsetOutOfRangeError | TopicRecreatedError | UnknownTopicError | UnavailableError}
  */
@@ -69,8 +74,9 @@ export function fetchPartition(
 }
 
 /**
- * The most common fetch, without any `await`: it reads the newest committed messages from the leader's memory. Returns
- * `null` if they are elsewhere, or exceed `maxBytes`. {@link fetchPartition} handles every case.
+ * The most common fetch, without any `await`: it reads the newest committed messages from the
+ * leader's memory. Returns `null` if they are elsewhere, or exceed `maxBytes`.
+ * {@link fetchPartition} handles every case.
  */
 export function fetchTail(
   routes: Routes,
@@ -196,8 +202,8 @@ async function readVisible(
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
   }
-  // A read at or beyond the known end has queried the leader. Without a lease, that leader may have been replaced. It
-  // still returns records, and confirms its watermarks only for an empty result.
+  // A read at or beyond the known end has queried the leader. Without a lease, that leader may have
+  // been replaced. It still returns records, and confirms its watermarks only for an empty result.
   const isLowerBound = (!hasLease && found.count > 0) ||
     (view.isLowerBound === true && spec.offset < visibleEndOffsetOf(view, spec));
   return {
@@ -208,7 +214,10 @@ async function readVisible(
   };
 }
 
-/** Finds the segment in a folded range. Returns `null` if the manifest read failed and the range has since changed. */
+/**
+ * Finds the segment in a folded range. Returns `null` if the manifest read failed and the range has
+ * since changed.
+ */
 async function foldedSegmentAt(
   routes: Routes,
   folded: { partition: PartitionInfo; range: FoldedRange },
@@ -223,9 +232,9 @@ async function foldedSegmentAt(
 }
 
 /**
- * Reads the local replica if possible, and otherwise the leader. Offsets at or above the locally known high watermark
- * always require a call to the leader. For a consumer in this zone, that call requests only the watermarks, and the
- * read then waits for the local replica.
+ * Reads the local replica if possible, and otherwise the leader. Offsets at or above the locally
+ * known high watermark always require a call to the leader. For a consumer in this zone, that call
+ * requests only the watermarks, and the read then waits for the local replica.
  */
 async function readOpenSegment(
   routes: Routes,
@@ -251,7 +260,10 @@ async function readOpenSegment(
   return inPartition(entries, segment, view);
 }
 
-/** Reads a sealed segment. If the offset is beyond the known last stable offset, first queries the leader for it. */
+/**
+ * Reads a sealed segment. If the offset is beyond the known last stable offset, first queries the
+ * leader for it.
+ */
 async function readSealedSegment(
   routes: Routes,
   view: PartitionView,
@@ -282,7 +294,10 @@ async function readSealedSegment(
   }
 }
 
-/** ⛔ Limits a request to the high watermark or last stable offset. A recovery may truncate uncommitted records. */
+/**
+ * ⛔ Limits a request to the high watermark or last stable offset. A recovery may truncate
+ * uncommitted records.
+ */
 function boundedRequest(
   view: PartitionView,
   { baseOffset, count, generation, number }: SegmentInfo,
@@ -300,7 +315,10 @@ function boundedRequest(
   };
 }
 
-/** Converts a segment-relative result to partition offsets, and attaches the watermarks that bounded the read. */
+/**
+ * Converts a segment-relative result to partition offsets, and attaches the watermarks that bounded
+ * the read.
+ */
 function inPartition(
   entries: LocatedMessages,
   segment: SegmentInfo,
@@ -335,9 +353,10 @@ function validateOffset(partition: PartitionInfo, offset: number): void {
 }
 
 /**
- * Returns an empty result if this node leads the partition and `offset` is its end. Otherwise returns `null`, and the
- * caller must use `fetchPartition()`. This is a fast path for consumers that poll many idle partitions.
- * Send the result to a client only if it was obtained after a `LeadershipCheck` completed.
+ * Returns an empty result if this node leads the partition and `offset` is its end. Otherwise
+ * returns `null`, and the caller must use `fetchPartition()`. This is a fast path for consumers
+ * that poll many idle partitions. Send the result to a client only if it was obtained after a
+ * `LeadershipCheck` completed.
  */
 export function emptyFetchFrom(
   routes: Routes,
@@ -363,7 +382,10 @@ export function emptyFetchFrom(
   );
 }
 
-/** Builds an empty result at `offset` from the view. Returns `null` if the offset is below the log start offset. */
+/**
+ * Builds an empty result at `offset` from the view. Returns `null` if the offset is below the log
+ * start offset.
+ */
 export function emptyFetchAt(
   routes: Routes,
   view: PartitionView,

@@ -1,8 +1,10 @@
 /**
- * Reads past holes, which are ranges of offsets that a restore could not recover (see `metadata/stored.ts`).
+ * Reads past holes, which are ranges of offsets that a restore could not recover (see
+ * `metadata/stored.ts`).
  *
- * A client's fetch fails at a hole, and the client decides where to resume. Queues, key lookups and `GET` track their
- * position on the server, where a client can't seek, so they use this module. The `check` command reports the hole.
+ * A client's fetch fails at a hole, and the client decides where to resume. Queues, key lookups and
+ * `GET` track their position on the server, where a client can't seek, so they use this module. The
+ * `check` command reports the hole.
  *
  * @module
  */
@@ -23,13 +25,16 @@ export interface OffsetRange {
 
 /** The result of {@link fetchPastHoles}. */
 export interface FetchedWithLoss extends FetchedMessages {
-  /** The offsets of lost messages. In `bytes` they are gap records, which occupy offsets but have no messages. */
+  /**
+   * The offsets of lost messages. In `bytes` they are gap records, which occupy offsets but have no
+   * messages.
+   */
   readonly lost?: readonly OffsetRange[];
 }
 
 /**
- * Like `fetchPartition()`, but returns gap records for lost messages. A message is lost if it is in a hole, or if the
- * outcome of its transaction is recorded only in a hole.
+ * Like `fetchPartition()`, but returns gap records for lost messages. A message is lost if it is in
+ * a hole, or if the outcome of its transaction is recorded only in a hole.
  */
 export function fetchPastHoles(
   routes: Routes,
@@ -64,7 +69,10 @@ function gapUntil(first: number, holeEnd: number): FetchedWithLoss {
   return { bytes: builder.bytes, count, firstOffset: first, lost: [{ first, end: first + count }] };
 }
 
-/** Returns the first offset of the oldest transaction that was aborted in a hole after `offset`, or `Infinity`. */
+/**
+ * Returns the first offset of the oldest transaction that was aborted in a hole after `offset`, or
+ * `Infinity`.
+ */
 function firstUnknownOutcome(partition: PartitionInfo, offset: number): number {
   return partition.aborted.reduce((first, { abortedFrom, endOffset, segment }) => {
     const info = endOffset > offset ? segmentOf(partition, segment) : undefined;

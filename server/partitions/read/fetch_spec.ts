@@ -16,18 +16,27 @@ export interface FetchSpec extends Isolation, BlockingMode {
   maxBytes: number;
   /** The expected topic id. `null` accepts the current topic with that name. */
   topicId?: string | null;
-  /** Whether the consumer is in this node's zone. If so, the fetch waits for the local replica to catch up. */
+  /**
+   * Whether the consumer is in this node's zone. If so, the fetch waits for the local replica to
+   * catch up.
+   */
   isZoneLocal?: boolean;
-  /** Whether the fetch passes over offsets that a recopy has removed. An error would send a Kafka client to the end. */
+  /**
+   * Whether the fetch passes over offsets that a recopy has removed. An error would send a Kafka
+   * client to the end.
+   */
   maySkipToStart?: boolean;
 }
 
 /**
- * The result of a fetch: records in their stored format, without control records. A filtered batch is replaced by a gap
- * record, which occupies its offsets but has no messages.
+ * The result of a fetch: records in their stored format, without control records. A filtered batch
+ * is replaced by a gap record, which occupies its offsets but has no messages.
  */
 export interface FetchedMessages extends Entries {
-  /** Offset of the first message in `bytes`. It precedes the requested offset if that lies inside a batch. */
+  /**
+   * Offset of the first message in `bytes`. It precedes the requested offset if that lies inside a
+   * batch.
+   */
   firstOffset?: number;
   /** Number of the segment that contains the messages. */
   segment?: number;
@@ -37,7 +46,10 @@ export interface FetchedMessages extends Entries {
   highWatermark?: number;
   /** The first offset of the oldest open transaction, or `highWatermark` if there is none. */
   lastStableOffset?: number;
-  /** Whether the current leader may have higher watermarks. ⛔ Report them only after `raiseLowerBounds()`. */
+  /**
+   * Whether the current leader may have higher watermarks. ⛔ Report them only after
+   * `raiseLowerBounds()`.
+   */
   isLowerBound?: boolean;
   /** The log start offset. */
   startOffset?: number;

@@ -1,6 +1,7 @@
 /**
- * Resolves folded ranges to their segments for the read path. A folded range is one metadata entry that stands for many
- * offloaded segments, which a manifest in the bucket lists (see `metadata/folds.ts`).
+ * Resolves folded ranges to their segments for the read path. A folded range is one metadata entry
+ * that stands for many offloaded segments, which a manifest in the bucket lists (see
+ * `metadata/folds.ts`).
  *
  * @module
  */
@@ -12,7 +13,8 @@ import type { Routes } from "../routing/routes.ts";
 /**
  * Returns the segments that an entry of `PartitionInfo.segments` represents.
  *
- * @param wanted.sinceMs For a range, skips segments whose timestamps are all earlier. Default: skips none.
+ * @param wanted.sinceMs For a range, skips segments whose timestamps are all earlier. Default:
+ * skips none.
  * @throws {UnavailableError} if the manifest of a folded range can't be read.
  */
 export async function segmentsIn(

@@ -1,6 +1,6 @@
 /**
- * The fast path of a fetch for partitions without new data. It reads nothing, and confirms all their high watermarks
- * with one leadership check.
+ * The fast path of a fetch for partitions without new data. It reads nothing, and confirms all
+ * their high watermarks with one leadership check.
  *
  * @module
  */
@@ -30,7 +30,10 @@ interface UnconfirmedEnd {
   readonly isFollowed: boolean;
 }
 
-/** Returns an empty result if this node leads the partition, and the consumer is at its end with the current epoch. */
+/**
+ * Returns an empty result if this node leads the partition, and the consumer is at its end with the
+ * current epoch.
+ */
 export function idleAtLeader(
   broker: Pick<IdleReads, "emptyFetchFrom">,
   position: ConsumerPosition,
@@ -87,9 +90,10 @@ export class IdlePartitions {
   }
 
   /**
-   * Waits for the leadership check and rechecks the unconfirmed partitions. The wait is short, especially if there are
-   * records to return, because Raft may have no leader. An unconfirmed high watermark is reported one higher, so that
-   * the client doesn't conclude that it has reached the end.
+   * Waits for the leadership check and rechecks the unconfirmed partitions. The wait is short,
+   * especially if there are records to return, because Raft may have no leader. An unconfirmed high
+   * watermark is reported one higher, so that the client doesn't conclude that it has reached the
+   * end.
    */
   async confirm({ hasData }: { hasData: boolean }): Promise<void> {
     const ageMsMax = hasData ? LEADERSHIP_POLL_MS_MIN : LEADERSHIP_POLL_MS_MAX;
@@ -102,13 +106,17 @@ export class IdlePartitions {
         reported.highWatermark++;
         if (!position.isUncommitted) reported.lastStableOffset = position.offset + 1;
       } else {
-        // An open transaction holds the last stable offset, but the high watermark may have advanced.
+        // An open transaction holds the last stable offset, but the high watermark may have
+        // advanced.
         reported.highWatermark = current.highWatermark ?? reported.highWatermark;
       }
     }
   }
 
-  /** Returns the current watermarks if the fetch offset is still the visible end of the partition, or else `null`. */
+  /**
+   * Returns the current watermarks if the fetch offset is still the visible end of the partition,
+   * or else `null`.
+   */
   #confirmedEnd({ empty, isFollowed, position }: UnconfirmedEnd): FetchedMessages | null {
     const { offset, partition } = position;
     if (isFollowed && !this.#zone!.isConfirmed(partition, empty.segment!)) return null;

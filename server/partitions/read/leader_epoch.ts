@@ -1,6 +1,6 @@
 /**
- * Validates the leader epochs that clients send, and looks up the end offset of an epoch. `metadata/leader_epochs.ts`
- * defines the epochs.
+ * Validates the leader epochs that clients send, and looks up the end offset of an epoch.
+ * `metadata/leader_epochs.ts` defines the epochs.
  *
  * @module
  */
@@ -18,7 +18,8 @@ import { findHighWatermark } from "./leader_reads.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it is the current one.
+ * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it
+ * is the current one.
  *
  * @throws {FencedLeaderEpochError | UnknownLeaderEpochError | UnknownTopicError}
  */
@@ -34,8 +35,8 @@ export function checkLeaderEpoch(
 }
 
 /**
- * ⛔ A client with an older epoch must validate its position before it reads on. Otherwise it would skip the messages
- * that have replaced those it has read.
+ * ⛔ A client with an older epoch must validate its position before it reads on. Otherwise it would
+ * skip the messages that have replaced those it has read.
  *
  * @throws {FencedLeaderEpochError | UnknownLeaderEpochError} unless `leaderEpoch` is `current`.
  */
@@ -53,8 +54,8 @@ export function requireLeaderEpoch(
 }
 
 /**
- * Returns the end offset of an epoch, but at least the log start offset. The end of the current epoch must come from
- * the leader, because a lower value looks like a truncation.
+ * Returns the end offset of an epoch, but at least the log start offset. The end of the current
+ * epoch must come from the leader, because a lower value looks like a truncation.
  *
  * @throws the errors of `findHighWatermark()`.
  */
@@ -64,7 +65,8 @@ export async function routeEpochEnd(
   requested: number,
 ): Promise<EpochEnd> {
   let info = await partitionAtLeast(routes, partition, requested);
-  // Epochs start at 1. A client sends 0 if a program has left the field unset, which implies no truncation.
+  // Epochs start at 1. A client sends 0 if a program has left the field unset, which implies no
+  // truncation.
   const leaderEpoch = requested === 0 ? leaderEpochOf(info) : requested;
   if (leaderEpoch < 0 || leaderEpoch > leaderEpochOf(info)) {
     return { leaderEpoch: -1, endOffset: -1 };
@@ -81,7 +83,9 @@ export async function routeEpochEnd(
   return { ...end, endOffset: Math.max(end.endOffset, logStartOffsetOf(info)) };
 }
 
-/** Returns the partition. Refreshes metadata first if the client knows a newer epoch than this node. */
+/**
+ * Returns the partition. Refreshes metadata first if the client knows a newer epoch than this node.
+ */
 async function partitionAtLeast(
   routes: Routes,
   partition: string,

@@ -43,7 +43,9 @@ function failover(segment: number, count: number, mayHaveLost: boolean): Command
   ];
 }
 
-/** Returns the epoch and end offset that OffsetForLeaderEpoch reports. The high watermark is 1000. */
+/**
+ * Returns the epoch and end offset that OffsetForLeaderEpoch reports. The high watermark is 1000.
+ */
 async function endOf(commands: Command[], epoch: number): Promise<number[]> {
   const routes = routesWith(commands);
   routes.callLeader = () => Promise.resolve({ highWatermark: 1000 }) as Promise<never>;

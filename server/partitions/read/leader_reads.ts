@@ -1,6 +1,7 @@
 /**
- * Reads an open segment on its leader. Only the leader has the current high watermark, so only it can report the end of
- * the partition or an offset out of range. Offsets in this module are partition offsets.
+ * Reads an open segment on its leader. Only the leader has the current high watermark, so only it
+ * can report the end of the partition or an offset out of range. Offsets in this module are
+ * partition offsets.
  *
  * @module
  */
@@ -44,7 +45,10 @@ export function findWatermarks(routes: Routes, partition: string): Promise<Water
   }, { isRead: true });
 }
 
-/** Reads the view's open segment from its leader. Returns `"stale"` if the segment has since been sealed. */
+/**
+ * Reads the view's open segment from its leader. Returns `"stale"` if the segment has since been
+ * sealed.
+ */
 export function queryLeader(
   routes: Routes,
   { open: segment, partition: { name: partition } }: PartitionView,
@@ -71,9 +75,10 @@ async function readFromLeader(
 }
 
 /**
- * Reads a segment that this node leads, for a local client or another node. Returns `null` if this node is not the
- * leader or can't confirm its leadership. Committed messages can be read without a lease, because they stay committed.
- * Reporting the end of the partition requires confirmation by a majority.
+ * Reads a segment that this node leads, for a local client or another node. Returns `null` if this
+ * node is not the leader or can't confirm its leadership. Committed messages can be read without a
+ * lease, because they stay committed. Reporting the end of the partition requires confirmation by a
+ * majority.
  *
  * @throws {OffsetOutOfRangeError}
  */
@@ -83,7 +88,8 @@ export async function readAsLeader(
 ): Promise<OpenSegmentRecords | null> {
   const led = ledBy(routes, request);
   if (led === null) return null;
-  // The confirmation may take seconds. If messages arrive in the meantime, return them without waiting for it.
+  // The confirmation may take seconds. If messages arrive in the meantime, return them without
+  // waiting for it.
   const readsAtEnd = () => request.count === 0 || request.offset >= leaderEndOffsetOf(led, request);
   if (readsAtEnd()) {
     const isEnd = await led.writer.confirmHighWatermark(readsAtEnd);
@@ -95,8 +101,8 @@ export async function readAsLeader(
 /**
  * Reads the leader's log up to the high watermark. A recovery may truncate records beyond it.
  *
- * If the local disk is slow, followers may already have served messages that the leader hasn't written yet. The
- * reported high watermark must still include them.
+ * If the local disk is slow, followers may already have served messages that the leader hasn't
+ * written yet. The reported high watermark must still include them.
  */
 export async function readLeaderSegment(
   routes: Routes,

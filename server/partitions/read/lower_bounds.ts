@@ -1,8 +1,10 @@
 /**
- * Replaces the watermarks that a non-leader knows with those of the leader, before a fetch reports them.
+ * Replaces the watermarks that a non-leader knows with those of the leader, before a fetch reports
+ * them.
  *
- * The local values are lower bounds: without a live replica, they omit the whole open segment. ⛔ Clients treat a lag of
- * 0 as "all records are read" (KIP-695), so only the leader's response may produce it.
+ * The local values are lower bounds: without a live replica, they omit the whole open segment.
+ * ⛔ Clients treat a lag of 0 as "all records are read" (KIP-695), so only the leader's response may
+ * produce it.
  *
  * @module
  */
@@ -28,8 +30,8 @@ export interface LowerBound {
 }
 
 /**
- * Updates each `reported`, with at most one RPC per leader. If a leader doesn't respond, the watermarks are reported
- * beyond the consumer's position, so that it fetches again. Never rejects.
+ * Updates each `reported`, with at most one RPC per leader. If a leader doesn't respond, the
+ * watermarks are reported beyond the consumer's position, so that it fetches again. Never rejects.
  */
 export async function raiseLowerBounds(
   routes: Routes,
@@ -61,7 +63,10 @@ export function knownWatermarksOf(routes: Routes, partition: PartitionInfo): Wat
   return routes.followed.of(partition).extend(viewOf(routes, partition));
 }
 
-/** Updates the known watermarks from the leaders. Adds each partition to `confirmed` when its leader responds. */
+/**
+ * Updates the known watermarks from the leaders. Adds each partition to `confirmed` when its leader
+ * responds.
+ */
 export async function refreshWatermarks(
   routes: Routes,
   { confirmed, partitions }: { partitions: Iterable<PartitionInfo>; confirmed?: Set<string> },
@@ -101,7 +106,10 @@ async function forEachBound(
   }
 }
 
-/** Applies the known watermarks. Returns the partition, or `null` if the leader epoch of the read has ended. */
+/**
+ * Applies the known watermarks. Returns the partition, or `null` if the leader epoch of the read
+ * has ended.
+ */
 function raiseToKnown(routes: Routes, { position, reported }: LowerBound): PartitionInfo | null {
   const info = routes.partitionNow(position.partition);
   if (info === undefined || leaderEpochOf(info) !== position.leaderEpoch) return null;

@@ -8,13 +8,14 @@
  * | `segment_reads.ts` | selects the source: the local disk, a peer or the bucket |
  * | `partitions/cache/mod.ts` | caches and prefetches ranges |
  *
- * `leader_reads.ts` reads the leader's log directly, and uses `segment_reads.ts` only if the disk fails or lags.
- * `aborted_records.ts` then filters aborted transactions from the result. For Kafka consumers, `visible_batches.ts`
- * repeats the fetch past gaps, and `idle_partitions.ts` avoids it if there is no new data. `lower_bounds.ts`
- * obtains the leader's watermarks for the response.
+ * `leader_reads.ts` reads the leader's log directly, and uses `segment_reads.ts` only if the disk
+ * fails or lags. `aborted_records.ts` then filters aborted transactions from the result. For Kafka
+ * consumers, `visible_batches.ts` repeats the fetch past gaps, and `idle_partitions.ts` avoids it
+ * if there is no new data. `lower_bounds.ts` obtains the leader's watermarks for the response.
  *
- * The other modules build on fetches: `GET` (`consume.ts`, `cursor_source.ts`), lookups by timestamp and by leader
- * epoch, and reads that skip data lost in a restore (`fetch_past_holes.ts`). Uses `routing/` and `cache/`.
+ * The other modules build on fetches: `GET` (`consume.ts`, `cursor_source.ts`), lookups by
+ * timestamp and by leader epoch, and reads that skip data lost in a restore
+ * (`fetch_past_holes.ts`). Uses `routing/` and `cache/`.
  *
  * @module
  */

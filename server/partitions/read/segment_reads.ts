@@ -1,6 +1,7 @@
 /**
- * Reads one segment from the nearest source: the local replica, a peer or the bucket. Offsets in this module are
- * relative to the segment. ⛔ The caller must ensure that all requested messages are committed.
+ * Reads one segment from the nearest source: the local replica, a peer or the bucket. Offsets in
+ * this module are relative to the segment. ⛔ The caller must ensure that all requested messages are
+ * committed.
  *
  * @module
  */
@@ -46,11 +47,16 @@ import type { Routes } from "../routing/routes.ts";
 
 /** Maximum time that a consumer in this zone waits for a lagging local replica, in milliseconds. */
 export const FOLLOWER_LAG_MS_MAX = 1000;
-/** The same limit for a peer's read. It is shorter, because the peer may have a nearby alternative. */
+/**
+ * The same limit for a peer's read. It is shorter, because the peer may have a nearby alternative.
+ */
 const PEER_LAG_MS_MAX = 100;
 /** The limit for a non-blocking read. After that, the fetch continues with its other partitions. */
 const NON_BLOCKING_LAG_MS_MAX = 4;
-/** Bounds of the interval between reads of a lagging replica, in milliseconds. It grows with the lag. */
+/**
+ * Bounds of the interval between reads of a lagging replica, in milliseconds. It grows with the
+ * lag.
+ */
 const RETRY_MS = { min: 1, max: 50 } as const;
 
 /** Reads the replica of another node. */
@@ -66,10 +72,12 @@ export function serveSegmentReads(routes: Routes): Endpoints {
 }
 
 /**
- * Reads the local replica as soon as it has the requested offset. A commit needs only a majority, so a replica often
- * writes a message shortly after the commit. Reading from another replica instead could cause cross-zone traffic.
+ * Reads the local replica as soon as it has the requested offset. A commit needs only a majority,
+ * so a replica often writes a message shortly after the commit. Reading from another replica
+ * instead could cause cross-zone traffic.
  *
- * The readers of a replica share one measurement of its lag. Once that reaches `lagMsMax`, none of them waits.
+ * The readers of a replica share one measurement of its lag. Once that reaches `lagMsMax`, none of
+ * them waits.
  *
  * @throws {UnavailableError} if the replica doesn't catch up in time.
  * @throws {WouldBlockError} if the read is non-blocking and would have to wait.
@@ -171,7 +179,8 @@ export async function readLocalReplica(
   try {
     const entries = await readFromDisk(routes, { log, offset, count, maxBytes });
     if (entries.count > 0) {
-      // A batch is committed atomically, so all of it is committed even if fewer messages were requested.
+      // A batch is committed atomically, so all of it is committed even if fewer messages were
+      // requested.
       const known = Math.max(offset + count, entries.firstOffset + entries.count);
       const { firstOffset } = entries;
       segments.emitterOf(request)?.({ kind: "read", offset: firstOffset, known, batch: entries });
@@ -250,8 +259,8 @@ async function readFromBucket(
 }
 
 /**
- * Called after a read from `replicas` fails. Returns the segment if its replica set has changed. A node deletes a moved
- * replica, and may learn of the move before this node does.
+ * Called after a read from `replicas` fails. Returns the segment if its replica set has changed. A
+ * node deletes a moved replica, and may learn of the move before this node does.
  */
 async function movedSegment(
   routes: Routes,

@@ -25,7 +25,9 @@ import { ZoneTraffic } from "../routing/zone_traffic.ts";
 
 const NO_ZONES = new ZoneTraffic(1, () => undefined);
 
-/** Returns a response as its caller receives it. These responses are small, so they have one chunk. */
+/**
+ * Returns a response as its caller receives it. These responses are small, so they have one chunk.
+ */
 function encodeResponse(response: Parameters<typeof readResponse.encode>[0]): Uint8Array {
   const body = readResponse.encode(response);
   assert.ok(body instanceof Uint8Array);

@@ -1,8 +1,9 @@
 /**
  * Looks up offsets by timestamp, on any node.
  *
- * Metadata has the largest timestamp of most sealed segments. Within a segment, each log record stores the largest
- * timestamp so far. That value is monotonic, so a binary search finds the first record that reaches the target.
+ * Metadata has the largest timestamp of most sealed segments. Within a segment, each log record
+ * stores the largest timestamp so far. That value is monotonic, so a binary search finds the first
+ * record that reaches the target.
  *
  * @module
  */
@@ -42,11 +43,12 @@ interface Range {
 }
 
 /**
- * Finds the first message at or after a timestamp, or the first message with the largest timestamp. Returns `null` if
- * there is no such message.
+ * Finds the first message at or after a timestamp, or the first message with the largest timestamp.
+ * Returns `null` if there is no such message.
  *
- * @param options Applies if the message may be in a hole, a range of offsets that a restore could not recover. With
- * `stopsAtHole`, the result is the first offset of the hole. By default, the lookup throws.
+ * @param options Applies if the message may be in a hole, a range of offsets that a restore could
+ * not recover. With `stopsAtHole`, the result is the first offset of the hole. By default, the
+ * lookup throws.
  * @throws the errors of `fetchPartition()`.
  */
 export async function routeOffsetAt(
@@ -64,7 +66,8 @@ export async function routeOffsetAt(
     try {
       return await findOffsetAt(routes, partition, { time, stopsAtHole });
     } catch (error) {
-      // Retry if the log start offset advanced during the search. The remaining messages may still match.
+      // Retry if the log start offset advanced during the search. The remaining messages may still
+      // match.
       if (firstOffset() === before) throw error;
     }
   }
@@ -102,9 +105,10 @@ async function findOffsetAt(
 }
 
 /**
- * Returns a copy of the segment list and the matching high watermark. They must be consistent. After a concurrent
- * seal, the high watermark lies in a later segment, where the running maximum restarts, and the search would miss
- * messages. The list is copied because retention shifts its elements, which would make the search skip a segment.
+ * Returns a copy of the segment list and the matching high watermark. They must be consistent.
+ * After a concurrent seal, the high watermark lies in a later segment, where the running maximum
+ * restarts, and the search would miss messages. The list is copied because retention shifts its
+ * elements, which would make the search skip a segment.
  */
 async function segmentsNow(
   routes: Routes,
@@ -165,7 +169,8 @@ class TimeLookup {
     const candidates = isOffloaded(segment) ? await this.#blockIn(segment) : messages;
     if (candidates === null) return null;
     let start = Math.max(messages.start, candidates.start);
-    // Check the last record first. If metadata has no timestamp for a segment, its log usually has none either.
+    // Check the last record first. If metadata has no timestamp for a segment, its log usually has
+    // none either.
     const last = await this.recordAt(Math.max(start, candidates.end - 1));
     if (last.largestMs < this.#timestampMs) return null;
     for (let end = last.start; start < end;) {
@@ -176,19 +181,26 @@ class TimeLookup {
     return await this.#scan({ start, end: messages.end });
   }
 
-  /** Narrows the search with the object's block index. Otherwise each search step would be a request to the bucket. */
+  /**
+   * Narrows the search with the object's block index. Otherwise each search step would be a request
+   * to the bucket.
+   */
   async #blockIn(segment: SegmentInfo): Promise<Range | null> {
     const { baseOffset, count } = segment;
     const log = this.#routes.segments.storedLogs?.(targetOf(this.#partition, segment), {
       known: segment,
     });
-    // The segment was compacted or deleted, or is unreadable. In the last case, the reads report the cause.
+    // The segment was compacted or deleted, or is unreadable. In the last case, the reads report
+    // the cause.
     if (!log) return { start: baseOffset, end: baseOffset + count! };
     const block = await log.offsetsAt(this.#timestampMs);
     return block && { start: baseOffset + block.start, end: baseOffset + block.end };
   }
 
-  /** Scans for the message. It is usually in the first record, unless deleted messages raised the running maximum. */
+  /**
+   * Scans for the message. It is usually in the first record, unless deleted messages raised the
+   * running maximum.
+   */
   async #scan({ start, end }: Range): Promise<TimedOffset | null> {
     for (let limits = ONE_RECORD; start < end; limits = MANY_RECORDS) {
       const { release, ...records } = await this.#routes.decompression.readInTurn(() =>
@@ -214,15 +226,19 @@ class TimeLookup {
         first ??= { offset, timestampMs: sinceMs };
       }
       if (!reader.isThrottled) return reader.endOffset;
-      // The batch header claims a matching timestamp that its records don't have. There could be thousands of such
-      // batches with megabytes each, so stop here. A consumer that starts at this offset misses nothing.
+      // The batch header claims a matching timestamp that its records don't have. There could be
+      // thousands of such batches with megabytes each, so stop here. A consumer that starts at this
+      // offset misses nothing.
       if (first !== null) return first;
       offset = reader.endOffset;
       await decompression.next();
     }
   }
 
-  /** Returns the offset range of the record that contains `offset`, and the segment's largest timestamp up to it. */
+  /**
+   * Returns the offset range of the record that contains `offset`, and the segment's largest
+   * timestamp up to it.
+   */
   async recordAt(offset: number): Promise<Range & { largestMs: number }> {
     const { bytes, firstOffset, release } = await this.#fetch(offset, ONE_RECORD);
     const reader = new RecordReader(bytes);

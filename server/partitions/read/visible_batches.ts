@@ -1,6 +1,6 @@
 /**
- * Decides which batches and watermarks a Kafka consumer gets from one partition. The consumer advances only by the
- * batches that it receives, so gaps and aborted batches are skipped here.
+ * Decides which batches and watermarks a Kafka consumer gets from one partition. The consumer
+ * advances only by the batches that it receives, so gaps and aborted batches are skipped here.
  *
  * @module
  */
@@ -10,13 +10,14 @@ import type { FetchedMessages } from "./fetch_spec.ts";
 import { requireLeaderEpoch } from "./leader_epoch.ts";
 
 /**
- * Maximum number of consecutive reads that return only aborted batches. After that, one is sent to the client, which
- * would time out if gigabytes were skipped.
+ * Maximum number of consecutive reads that return only aborted batches. After that, one is sent to
+ * the client, which would time out if gigabytes were skipped.
  */
 const ABORTED_READS_MAX = 64;
 /**
- * After a fetch has skipped this many offsets without a record, it reads at least {@link GAP_READ_BYTES} at a time,
- * which covers a segment of gaps. Otherwise a client limit of one byte would cost one read per 2^19 offsets.
+ * After a fetch has skipped this many offsets without a record, it reads at least
+ * {@link GAP_READ_BYTES} at a time, which covers a segment of gaps. Otherwise a client limit of one
+ * byte would cost one read per 2^19 offsets.
  */
 const LONG_GAP_OFFSETS = 2 ** 24;
 const GAP_READ_BYTES = 64 * 1024;
@@ -48,7 +49,10 @@ export interface ReadAttempt {
 export interface BatchRead<Found> {
   readonly found: Found;
   readonly batches: KafkaRecords;
-  /** Why only the watermarks were read: the response has no room, or the data is still on its way to this node. */
+  /**
+   * Why only the watermarks were read: the response has no room, or the data is still on its way to
+   * this node.
+   */
   readonly deferral: "full" | "inFlight" | null;
 }
 
@@ -61,15 +65,18 @@ export interface VisibleBatches<Found> extends BatchRead<Found> {
   readonly hasMore: boolean;
 }
 
-/** Reads until there are batches that the consumer can use, or none are left. Throws if the leader epoch has ended. */
+/**
+ * Reads until there are batches that the consumer can use, or none are left. Throws if the leader
+ * epoch has ended.
+ */
 export async function readVisibleBatches<Found extends FetchedMessages>(
   position: ConsumerPosition,
   read: (attempt: ReadAttempt) => Promise<BatchRead<Found>>,
 ): Promise<VisibleBatches<Found>> {
   for (let { offset } = position, skippedReads = 0;; skippedReads++) {
     const bytesMin = offset - position.offset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
-    // After skipping aborted batches, wait for bucket reads here. The next round would restart at the fetch offset
-    // and skip the same batches, which could livelock.
+    // After skipping aborted batches, wait for bucket reads here. The next round would restart at
+    // the fetch offset and skip the same batches, which could livelock.
     const result = await read({ offset, bytesMin, isNonBlocking: skippedReads === 0 });
     const visible = visibleBatchesOf(result, { position, offset, skippedReads });
     if (typeof visible !== "number") return visible;
@@ -77,7 +84,10 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
   }
 }
 
-/** Judges one read at `offset`. If the consumer can't use it, releases it and returns the offset of the next read. */
+/**
+ * Judges one read at `offset`. If the consumer can't use it, releases it and returns the offset of
+ * the next read.
+ */
 export function visibleBatchesOf<Found extends FetchedMessages>(
   { batches, deferral, found }: BatchRead<Found>,
   { offset, position, skippedReads }: {
@@ -92,9 +102,9 @@ export function visibleBatchesOf<Found extends FetchedMessages>(
   const visibleEnd = isUncommitted ? offsets.highWatermark : offsets.lastStableOffset;
   const nextOffset = Math.max(offset, (found.firstOffset ?? offset) + found.count);
   const isEmpty = batches.records.length === 0;
-  // Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if they end at the
-  // local LSO, because the leader's LSO may already be past the abort marker. After a salvage, the local LSO may
-  // also be inside a gap.
+  // Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if
+  // they end at the local LSO, because the leader's LSO may already be past the abort marker. After
+  // a salvage, the local LSO may also be inside a gap.
   const mayContinue = nextOffset < offsets.highWatermark || found.isLowerBound === true;
   // A consumer needs a gap marker only to reach the end of the partition.
   const isGap = batches.isGapMarker
@@ -104,7 +114,8 @@ export function visibleBatchesOf<Found extends FetchedMessages>(
     found.release?.();
     return nextOffset;
   }
-  // The marker becomes visible when the LSO advances. Until then, report the fetch offset as the LSO.
+  // The marker becomes visible when the LSO advances. Until then, report the fetch offset as the
+  // LSO.
   const isHeldBack = !isUncommitted && skippedReads > 0 && isEmpty && deferral === null;
   if (isHeldBack) offsets.lastStableOffset = position.offset;
   const hasMore = deferral === "full" || (found.count > 0 && nextOffset < visibleEnd);

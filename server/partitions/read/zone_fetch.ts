@@ -1,7 +1,7 @@
 /**
- * Fetch from follower (KIP-392), for consumers that set `client.rack`. A node in another zone redirects the consumer to
- * a replica in the consumer's zone. That follower serves the records from its own disk (`segment_reads.ts`), and
- * requests only the watermarks from the leader.
+ * Fetch from follower (KIP-392), for consumers that set `client.rack`. A node in another zone
+ * redirects the consumer to a replica in the consumer's zone. That follower serves the records from
+ * its own disk (`segment_reads.ts`), and requests only the watermarks from the leader.
  *
  * @module
  */
@@ -16,13 +16,19 @@ import type { Isolation } from "../routing/messages.ts";
 import { findEndOffsets } from "./end_offsets.ts";
 import type { Routes } from "../routing/routes.ts";
 
-/** Time without a confirmed high watermark after which consumers must rediscover the leader, in milliseconds. */
+/**
+ * Time without a confirmed high watermark after which consumers must rediscover the leader, in
+ * milliseconds.
+ */
 export const UNCONFIRMED_MS_MAX = 3000;
 
 /** Dependencies of {@link ZoneFetch}. */
 export interface ZoneFetchDeps {
   readonly routes: Routes;
-  /** Whether consumers can be redirected to the node: it is connected, has a healthy disk and isn't shutting down. */
+  /**
+   * Whether consumers can be redirected to the node: it is connected, has a healthy disk and isn't
+   * shutting down.
+   */
   readonly isAvailable: (node: number) => boolean;
 }
 
@@ -36,9 +42,10 @@ interface PendingWatermark {
 /**
  * The follower-side state of one fetch request.
  *
- * Most partitions in a request have no new data. The follower confirms this with one RPC per leader while the request
- * waits. An empty result needs two responses, both requested after the fetch arrived: the leader's high watermark
- * ({@link isConfirmed}), and a `LeadershipCheck`, which shows that the segment is still open.
+ * Most partitions in a request have no new data. The follower confirms this with one RPC per leader
+ * while the request waits. An empty result needs two responses, both requested after the fetch
+ * arrived: the leader's high watermark ({@link isConfirmed}), and a `LeadershipCheck`, which shows
+ * that the segment is still open.
  */
 export class ZoneFetch {
   /** Whether this node is in the consumer's zone. */
@@ -53,7 +60,10 @@ export class ZoneFetch {
   /** Time at which the last RPCs were sent, in milliseconds. */
   #sentMs = 0;
 
-  /** @param mayRead Authorizes a partition. Unauthorized ones are treated as unknown. Default: allows all. */
+  /**
+   * @param mayRead Authorizes a partition. Unauthorized ones are treated as unknown. Default:
+   * allows all.
+   */
   constructor(
     deps: ZoneFetchDeps,
     rack: string,
@@ -66,8 +76,9 @@ export class ZoneFetch {
   }
 
   /**
-   * Returns the preferred read replica, or `null` for this node. It must be a replica of the open segment, even for
-   * older offsets. The Java client rejects a node that metadata doesn't list as a replica, and retries forever.
+   * Returns the preferred read replica, or `null` for this node. It must be a replica of the open
+   * segment, even for older offsets. The Java client rejects a node that metadata doesn't list as a
+   * replica, and retries forever.
    */
   preferredReplica(partition: string): number | null {
     const { isAvailable, routes } = this.#deps;
@@ -80,12 +91,14 @@ export class ZoneFetch {
     );
     if (nearby.includes(leader)) return leader;
     if (nearby.length > 0) return nearby[info.index % nearby.length]!;
-    // After a segment roll the zone may have no replica. Redirect to the leader instead of forwarding every fetch.
+    // After a segment roll the zone may have no replica. Redirect to the leader instead of
+    // forwarding every fetch.
     return this.isLocal && isAvailable(leader) ? leader : null;
   }
 
   /**
-   * Follower version of `emptyFetchFrom()`. Returns `"cutOff"` if the leader has been unreachable for too long.
+   * Follower version of `emptyFetchFrom()`. Returns `"cutOff"` if the leader has been unreachable
+   * for too long.
    *
    * @param leaderEpoch The consumer's leader epoch, or -1 if it has none.
    */
@@ -103,8 +116,8 @@ export class ZoneFetch {
     const view = followed.extend(viewOf(routes, info));
     if (visibleEndOffsetOf(view, isolation) !== offset) return null;
     const isNetworkIsolated = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
-    // A fetch that fails here doesn't wait for its RPC. If each one sent an RPC, client retries would use up all RPC
-    // slots.
+    // A fetch that fails here doesn't wait for its RPC. If each one sent an RPC, client retries
+    // would use up all RPC slots.
     const mayQuery = !isNetworkIsolated || followed.pendingCalls === 0;
     if (mayQuery && this.#requested.get(partition)?.followed !== followed) {
       const requested = { leader, followed, isConfirmed: false };
@@ -115,7 +128,10 @@ export class ZoneFetch {
     return emptyFetchAt(routes, view, offset);
   }
 
-  /** Queries the leaders of the partitions that {@link emptyFetchFrom} has handled since the last call. */
+  /**
+   * Queries the leaders of the partitions that {@link emptyFetchFrom} has handled since the last
+   * call.
+   */
   queryLeaders(): void {
     if (this.#unsent.length === 0) return;
     this.#sentMs = this.#deps.routes.clock.nowMs();
@@ -136,7 +152,9 @@ export class ZoneFetch {
     await withLimit(routes.clock, leftMs, Promise.all(this.#calls));
   }
 
-  /** Whether the leader of that segment has confirmed its high watermark since the request arrived. */
+  /**
+   * Whether the leader of that segment has confirmed its high watermark since the request arrived.
+   */
   isConfirmed(partition: string, segment: number): boolean {
     const requested = this.#requested.get(partition);
     return requested?.followed.number === segment && requested.isConfirmed;

@@ -1,8 +1,10 @@
 /**
- * Tracks the high watermarks of open segments that other nodes lead, ahead of their replication streams.
+ * Tracks the high watermarks of open segments that other nodes lead, ahead of their replication
+ * streams.
  *
- * A stream propagates the high watermark only with the next append or after a delay, which is too slow for a tailing
- * consumer. The node therefore also records the watermarks in read responses, and reads its local replica up to them.
+ * A stream propagates the high watermark only with the next append or after a delay, which is too
+ * slow for a tailing consumer. The node therefore also records the watermarks in read responses,
+ * and reads its local replica up to them.
  *
  * @module
  */
@@ -38,7 +40,10 @@ export class FollowedSegment {
     return this.#committed;
   }
 
-  /** Duration of the current series of failed confirmations, in milliseconds. 0 after a single failure. */
+  /**
+   * Duration of the current series of failed confirmations, in milliseconds. 0 after a single
+   * failure.
+   */
   get unconfirmedMs(): number {
     return this.#failures === null ? 0 : this.#failures.lastMs - this.#failures.firstMs;
   }
@@ -72,14 +77,18 @@ export class FollowedSegment {
 /** Owns a node's follower-read state. */
 export class FollowedSegments {
   readonly #byPartition: WeakMap<PartitionInfo, FollowedSegment> = new WeakMap();
-  /** By log name: the committed offset that was last found missing, and when reads started waiting for it. */
+  /**
+   * By log name: the committed offset that was last found missing, and when reads started waiting
+   * for it.
+   */
   readonly #lags = new BoundedMap<string, { offset: number; sinceMs: number }>(
     LAGGING_REPLICAS_MAX,
   );
 
   /**
-   * Returns the state of the current open segment. Get it before calling the leader, and apply the response to that
-   * same object. The segment may be sealed during the call, and its transaction state doesn't apply to the next one.
+   * Returns the state of the current open segment. Get it before calling the leader, and apply the
+   * response to that same object. The segment may be sealed during the call, and its transaction
+   * state doesn't apply to the next one.
    */
   of(partition: PartitionInfo): FollowedSegment {
     const { number } = openSegmentOf(partition);
@@ -91,9 +100,10 @@ export class FollowedSegments {
   }
 
   /**
-   * Records that a committed offset is missing from a local replica, which ends at `localEnd`. Returns how long the
-   * replica has lagged, in milliseconds. The measurement restarts once the replica has the previously missing offset.
-   * It is per segment, because progress in the open segment says nothing about an incomplete sealed one.
+   * Records that a committed offset is missing from a local replica, which ends at `localEnd`.
+   * Returns how long the replica has lagged, in milliseconds. The measurement restarts once the
+   * replica has the previously missing offset. It is per segment, because progress in the open
+   * segment says nothing about an incomplete sealed one.
    */
   lagMs(
     logName: string,

@@ -1,5 +1,6 @@
 /**
- * Message types and codecs of forwarded requests. Most are declared as field tables. Read responses have this layout:
+ * Message types and codecs of forwarded requests. Most are declared as field tables. Read responses
+ * have this layout:
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -38,7 +39,10 @@ import { rejectionOf, type TransactionalWrite } from "../../common/mod.ts";
 import type { LocatedMessages, RequestedMessages } from "../cache/mod.ts";
 
 const NO_DETAIL = new Uint8Array(0);
-/** Minimum size of records that are sent without copying, in bytes. Below it, a copy is cheaper than an extra write. */
+/**
+ * Minimum size of records that are sent without copying, in bytes. Below it, a copy is cheaper than
+ * an extra write.
+ */
 const LARGE_READ_BYTES = 32 * 1024;
 
 /** Appends messages atomically to an open segment that the receiver leads. */
@@ -47,7 +51,10 @@ export interface AppendRequest {
   segment: number;
   /** Whether any batch contains `PUT` values. See `NodeConfig.maxTextSegmentEntries`. */
   hasPuts: boolean;
-  /** Set for transactional batches, which must all have the same producer id and epoch. Otherwise `null`. */
+  /**
+   * Set for transactional batches, which must all have the same producer id and epoch. Otherwise
+   * `null`.
+   */
   write: TransactionalWrite | null;
   batch: RecordBatch;
 }
@@ -57,7 +64,10 @@ export interface ConsumeRequest {
   partition: string;
   segment: number;
   count: number;
-  /** Whether the leader may return an empty result without a leadership check. The caller then performs the check. */
+  /**
+   * Whether the leader may return an empty result without a leadership check. The caller then
+   * performs the check.
+   */
   isUnconfirmed: boolean;
 }
 
@@ -70,8 +80,8 @@ export interface ReadRequest extends RequestedMessages {
 }
 
 /**
- * Reads committed messages from an open segment that the receiver leads. `offset` is a partition offset. A `count` of 0
- * requests only the high watermark.
+ * Reads committed messages from an open segment that the receiver leads. `offset` is a partition
+ * offset. A `count` of 0 requests only the high watermark.
  */
 export interface ReadOpenRequest extends Omit<ReadRequest, "generation">, Isolation {
   /** Maximum time to wait for the offset to be committed, in milliseconds. */
@@ -80,7 +90,10 @@ export interface ReadOpenRequest extends Omit<ReadRequest, "generation">, Isolat
 
 /** The isolation level of a read. */
 export interface Isolation {
-  /** True for `read_uncommitted`, which includes open and aborted transactions. Default: `read_committed`. */
+  /**
+   * True for `read_uncommitted`, which includes open and aborted transactions. Default:
+   * `read_committed`.
+   */
   readonly isUncommitted?: boolean | undefined;
 }
 
@@ -161,8 +174,9 @@ export const consumedEntries: Field<ConsumedEntries> = {
 };
 
 /**
- * Codec for a read limit. It clamps large values, so the caller needs further reads. The clamp leaves a margin,
- * because the response's 32-bit count exceeds the limit if the first batch starts before the requested offset.
+ * Codec for a read limit. It clamps large values, so the caller needs further reads. The clamp
+ * leaves a margin, because the response's 32-bit count exceeds the limit if the first batch starts
+ * before the requested offset.
  */
 const limit: Field<number> = mapped(u32, {
   from: (value: number) => Math.min(value, U32_MAX - 2 * BATCH_MESSAGES_MAX),
@@ -186,7 +200,10 @@ export const readResponse: Codec<LocatedMessages, Reply> = {
   decode: (body) => readEntries(new ByteReader(body)),
 };
 
-/** Like {@link readResponse}, for leader reads. `null` if the node is not the leader or the segment is closed. */
+/**
+ * Like {@link readResponse}, for leader reads. `null` if the node is not the leader or the segment
+ * is closed.
+ */
 export const readOpenResponse: Codec<OpenSegmentRecords | null, Reply> = {
   encode(entries) {
     const writer = new ByteWriter().bool(entries !== null);
@@ -226,6 +243,9 @@ function readEntries(reader: ByteReader): LocatedMessages {
 
 /** Whether a read may block on the bucket. */
 export interface BlockingMode {
-  /** If true, the read throws `WouldBlockError`, and the records load in the background. Default: false. */
+  /**
+   * If true, the read throws `WouldBlockError`, and the records load in the background. Default:
+   * false.
+   */
   isNonBlocking?: boolean | undefined;
 }

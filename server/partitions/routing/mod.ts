@@ -1,6 +1,7 @@
 /**
- * Infrastructure shared by appends and reads: leader calls with retries (`routes.ts`), RPC messages (`messages.ts`) and
- * the local view of high watermarks (`watermarks.ts`). Within `partitions/`, it depends only on `cache/`.
+ * Infrastructure shared by appends and reads: leader calls with retries (`routes.ts`), RPC messages
+ * (`messages.ts`) and the local view of high watermarks (`watermarks.ts`). Within `partitions/`, it
+ * depends only on `cache/`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Routes calls to the leader of a partition's open segment, and retries them across failovers, rollovers and lost
- * connections.
+ * Routes calls to the leader of a partition's open segment, and retries them across failovers,
+ * rollovers and lost connections.
  *
  * @module
  */
@@ -47,15 +47,18 @@ import { FollowedSegments } from "./followed_segments.ts";
 import { ZoneTraffic } from "./zone_traffic.ts";
 
 /**
- * Backoff before calling the same leader again, unless metadata changes first. It starts short, because at a rollover
- * this node may apply the leader change just before the new leader does.
+ * Backoff before calling the same leader again, unless metadata changes first. It starts short,
+ * because at a rollover this node may apply the leader change just before the new leader does.
  */
 const BACKOFF = new Backoff({ minMs: 1, maxMs: 250 });
 
 /** Backoff while the leader is disconnected, in milliseconds. A reconnect ends it early. */
 const DISCONNECTED_RETRY_MS = 1000;
 
-/** Time for which requests fail fast after one has timed out waiting for the leader, in milliseconds. */
+/**
+ * Time for which requests fail fast after one has timed out waiting for the leader, in
+ * milliseconds.
+ */
 const UNAVAILABLE_FOR_MS = 10_000;
 
 /** Bounds of the maximum metadata age for reading a compacted topic, in milliseconds. */
@@ -79,8 +82,8 @@ export interface RoutesDeps {
 }
 
 /**
- * One attempt to call a segment's leader. A `null` result, `NotLeaderError` or `SegmentClosedError` means that the node
- * is not the leader and the call had no effect.
+ * One attempt to call a segment's leader. A `null` result, `NotLeaderError` or `SegmentClosedError`
+ * means that the node is not the leader and the call had no effect.
  */
 export type Attempt<T> = (segment: SegmentInfo, timeoutMs: number) => Promise<T | null>;
 
@@ -91,7 +94,10 @@ interface LeaderCall<T> {
   readonly deadlineMs: number;
 }
 
-/** Counts the in-flight forwarded requests to each node. A controlled shutdown waits for them to drain. */
+/**
+ * Counts the in-flight forwarded requests to each node. A controlled shutdown waits for them to
+ * drain.
+ */
 export class ForwardedRequests {
   readonly #counts = new Counts<number>();
   readonly #drains: Map<number, PromiseWithResolvers<void>> = new Map();
@@ -115,7 +121,10 @@ export class ForwardedRequests {
   }
 }
 
-/** A node's router for partition requests. It also holds the dependencies that the append and read paths share. */
+/**
+ * A node's router for partition requests. It also holds the dependencies that the append and read
+ * paths share.
+ */
 export class Routes {
   readonly nodeId: number;
   readonly clock: Clock;
@@ -138,8 +147,8 @@ export class Routes {
   /** Disconnected nodes that requests are waiting for. */
   readonly #awaitedNodes: Set<number> = new Set();
   /**
-   * Open segments for which a request timed out, with the time of the last timeout. A successful request removes the
-   * entry.
+   * Open segments for which a request timed out, with the time of the last timeout. A successful
+   * request removes the entry.
    */
   readonly #unavailable = {
     reads: new WeakMap<SegmentInfo, number>(),
@@ -177,8 +186,9 @@ export class Routes {
   }
 
   /**
-   * Whether metadata must be refreshed before a read. With stale metadata, an isolated node could serve a value from
-   * an obsolete log. The consumer could then continue on another node, which has already removed the value's tombstone.
+   * Whether metadata must be refreshed before a read. With stale metadata, an isolated node could
+   * serve a value from an obsolete log. The consumer could then continue on another node, which has
+   * already removed the value's tombstone.
    */
   mayMissTombstones({ topic }: PartitionInfo): boolean {
     if (!isCompacted(topic)) return false;
@@ -188,7 +198,10 @@ export class Routes {
     return this.clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;
   }
 
-  /** Checks after a failed read whether the segment's log was replaced. Refreshes metadata, which may be stale. */
+  /**
+   * Checks after a failed read whether the segment's log was replaced. Refreshes metadata, which
+   * may be stale.
+   */
   async isReplaced(partition: PartitionInfo, segment: SegmentInfo): Promise<boolean> {
     const isRewritable = isCompacted(partition.topic) || segment.stateBytes !== undefined ||
       partition.compaction.generation > 0 || partition.queuesSegment !== null;
@@ -201,7 +214,10 @@ export class Routes {
     return this.#metadata.state.isGone(target);
   }
 
-  /** Whether any segment may be marked to fail fast. Only a successful {@link callLeader} clears a mark early. */
+  /**
+   * Whether any segment may be marked to fail fast. Only a successful {@link callLeader} clears a
+   * mark early.
+   */
   get hasUnavailable(): boolean {
     const { lastMs } = this.#unavailable;
     return lastMs > -Infinity && this.clock.nowMs() - lastMs < UNAVAILABLE_FOR_MS;
@@ -213,14 +229,16 @@ export class Routes {
   }
 
   /**
-   * Calls `attempt` for the partition's leader. Attempts that definitely had no effect are retried until the deadline.
-   * If the segment is known to be unavailable, the call fails after one attempt. A client's requests are handled in
-   * order, so waiting would block its requests for other partitions.
+   * Calls `attempt` for the partition's leader. Attempts that definitely had no effect are retried
+   * until the deadline. If the segment is known to be unavailable, the call fails after one
+   * attempt. A client's requests are handled in order, so waiting would block its requests for
+   * other partitions.
    *
    * If the partition is in local metadata, the first attempt starts synchronously.
    *
    * @param attempt May reject, but must not throw synchronously.
-   * @param options `isRead` marks a call without side effects, which is also retried if its response is lost.
+   * @param options `isRead` marks a call without side effects, which is also retried if its
+   * response is lost.
    * @throws {UnknownTopicError}
    * @throws {UnavailableError} if the call had no effect.
    * @throws {OutcomeUnknownError} if the call was sent, but timed out or lost its connection.
@@ -245,7 +263,8 @@ export class Routes {
     timeoutMs: number,
     onNoEffect: () => Promise<Other>,
   ): Promise<T | Other> {
-    // No `await` may separate this from the metadata lookup. See `awaitDrained` in `availability_announcer.ts`.
+    // No `await` may separate this from the metadata lookup. See `awaitDrained` in
+    // `availability_announcer.ts`.
     this.forwarded.begin(segment.leader);
     return attempt(segment, timeoutMs).then<T | Other, T | Other>((result) => {
       this.forwarded.end(segment.leader);
@@ -298,8 +317,9 @@ export class Routes {
   }
 
   /**
-   * Waits for a metadata change, a reconnect to the leader, or the backoff. Requests for thousands of partitions may be
-   * waiting for one failed node. If they all retried continuously, they would starve the recovery of those partitions.
+   * Waits for a metadata change, a reconnect to the leader, or the backoff. Requests for thousands
+   * of partitions may be waiting for one failed node. If they all retried continuously, they would
+   * starve the recovery of those partitions.
    */
   #awaitRetry(
     partition: string,
@@ -321,7 +341,10 @@ export class Routes {
     return this.#metadata.changeOf(partition, Math.min(DISCONNECTED_RETRY_MS, leftMs));
   }
 
-  /** Whether there was recent contact with a majority of the replicas. Both appends and recovery need a majority. */
+  /**
+   * Whether there was recent contact with a majority of the replicas. Both appends and recovery
+   * need a majority.
+   */
   #mayHaveMajority({ replicas }: SegmentInfo): boolean {
     const sinceMs = this.clock.nowMs() - REQUEST_TIMEOUT_MS;
     if (this.#startMs > sinceMs) return true; // just started, so contact times are incomplete
@@ -332,7 +355,8 @@ export class Routes {
   }
 
   /**
-   * Refreshes local metadata to include all committed commands. `reason` prefixes the error message.
+   * Refreshes local metadata to include all committed commands. `reason` prefixes the error
+   * message.
    *
    * @throws {UnavailableError} if a quorum doesn't respond.
    */
@@ -343,8 +367,8 @@ export class Routes {
   }
 
   /**
-   * Returns the partition. If it is not in local metadata, refreshes first, because it may just have been created
-   * through another node.
+   * Returns the partition. If it is not in local metadata, refreshes first, because it may just
+   * have been created through another node.
    *
    * @param id The expected topic id, or `null` for any.
    * @throws {UnknownTopicError | TopicRecreatedError}

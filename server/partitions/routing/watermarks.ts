@@ -14,8 +14,9 @@ import { inheritedTransactions, type Segments } from "../../replication/mod.ts";
 import type { BlockingMode, Isolation, Watermarks } from "./messages.ts";
 
 /**
- * A snapshot of a partition's watermarks and transaction state. Take it before the read. Retention or compaction may
- * remove the segments with the abort lists while the read still returns the aborted messages.
+ * A snapshot of a partition's watermarks and transaction state. Take it before the read. Retention
+ * or compaction may remove the segments with the abort lists while the read still returns the
+ * aborted messages.
  */
 export interface PartitionView extends Watermarks, BlockingMode {
   readonly partition: PartitionInfo;
@@ -27,8 +28,8 @@ export interface PartitionView extends Watermarks, BlockingMode {
 }
 
 /**
- * Builds a view from local state. The leader uses its own watermarks, a follower those of the last replication request,
- * and any other node only metadata.
+ * Builds a view from local state. The leader uses its own watermarks, a follower those of the last
+ * replication request, and any other node only metadata.
  */
 export function viewOf(
   { segments }: { segments: Segments },
@@ -52,7 +53,9 @@ export function viewOf(
   return { partition, open, aborted, highWatermark, transactions, isLowerBound: true };
 }
 
-/** Returns the first offset of the oldest open transaction, or the high watermark if there is none. */
+/**
+ * Returns the first offset of the oldest open transaction, or the high watermark if there is none.
+ */
 export function lastStableOffsetOf(
   { highWatermark, transactions: { firstUnstableOffset } }: Watermarks,
 ): number {

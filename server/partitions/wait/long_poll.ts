@@ -1,6 +1,6 @@
 /**
- * The long poll for all protocols. It reads partitions, and reads them again on new data until the request is
- * satisfied.
+ * The long poll for all protocols. It reads partitions, and reads them again on new data until the
+ * request is satisfied.
  *
  * @module
  */
@@ -8,7 +8,10 @@
 import type { Clock } from "../../../world/mod.ts";
 import type { Isolation } from "../routing/messages.ts";
 
-/** Minimum delay between two unsatisfied polls, in milliseconds. It prevents a busy loop on spurious wakeups. */
+/**
+ * Minimum delay between two unsatisfied polls, in milliseconds. It prevents a busy loop on spurious
+ * wakeups.
+ */
 const PAUSE_MS = 10;
 
 /** A partition and the offset at which the caller is waiting for data. */
@@ -22,11 +25,17 @@ export interface DataWait {
   /** Resolves on new data, a metadata change, the timeout or `cancel()`. Never rejects. */
   readonly done: Promise<void>;
   cancel(): void;
-  /** If set once `done` resolves, the next poll is the last, so that the client can update its request. */
+  /**
+   * If set once `done` resolves, the next poll is the last, so that the client can update its
+   * request.
+   */
   readonly isLast?: boolean;
 }
 
-/** The state of a {@link DataWaitTarget}. `readable` means that a fetch probably returns messages or an offset error. */
+/**
+ * The state of a {@link DataWaitTarget}. `readable` means that a fetch probably returns messages or
+ * an offset error.
+ */
 export type Readiness = "idle" | "readable" | "unavailable";
 
 /** Options for a {@link DataWait}. */
@@ -34,8 +43,9 @@ export interface DataWaitOptions {
   /** Whether the client sends one request per leader, as Kafka clients do. See `takeovers.ts`. */
   readonly followsLeaders?: boolean;
   /**
-   * Receives the index and state of a target, which is initially `idle`. If set, new data doesn't end the wait. The
-   * targets must be distinct partitions of one topic. It runs in the commit path, and must not throw.
+   * Receives the index and state of a target, which is initially `idle`. If set, new data doesn't
+   * end the wait. The targets must be distinct partitions of one topic. It runs in the commit path,
+   * and must not throw.
    */
   readonly onReadiness?: (index: number, readiness: Readiness) => void;
 }
@@ -54,7 +64,10 @@ export interface PollResult {
 
 /** The memory of a request that alternates between reading and waiting. */
 export interface PollMemory {
-  /** Releases the working memory before a wait of `waitMs`. Returns false if the request must not wait. */
+  /**
+   * Releases the working memory before a wait of `waitMs`. Returns false if the request must not
+   * wait.
+   */
   suspend(waitMs: number): boolean;
   /** Reserves the working memory again. Returns `undefined` if that needs no wait. */
   resume(): Promise<void> | undefined;
@@ -74,7 +87,10 @@ export interface PollOptions {
   readonly shouldStop: () => boolean;
 }
 
-/** Polls until satisfied or timed out, and returns the last result. It holds no working memory while it waits. */
+/**
+ * Polls until satisfied or timed out, and returns the last result. It holds no working memory while
+ * it waits.
+ */
 export async function longPoll<Result extends PollResult>(
   poll: () => Promise<Result>,
   { clock, memory, startWait, shouldStop, wait, waitMs }: PollOptions,
@@ -90,7 +106,8 @@ export async function longPoll<Result extends PollResult>(
     result.release?.();
     // A wait may end without new data, for example on a leader change.
     if (result.hasData || rounds > 0) {
-      // Each poll rereads all data, so the delay doubles each time. Otherwise there could be 100 polls per second.
+      // Each poll rereads all data, so the delay doubles each time. Otherwise there could be 100
+      // polls per second.
       if (result.hasData) firstDataMs = Math.min(firstDataMs, nowMs);
       const pauseMs = Math.max(PAUSE_MS, nowMs - firstDataMs);
       await wait(pause(clock, Math.min(deadlineMs - nowMs, pauseMs)));

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { longPoll } from "./long_poll.ts";
 
-/** A long poll whose attempts find the given byte counts, with a minimum of 100. Waits return immediately. */
+/**
+ * A long poll whose attempts find the given byte counts, with a minimum of 100. Waits return
+ * immediately.
+ */
 async function poll(found: number[], { overAfter = Infinity } = {}) {
   const clock = new SimClock();
   const seen = { looks: 0, held: 0, waits: 0 };

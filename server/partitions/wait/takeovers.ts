@@ -1,14 +1,16 @@
 /**
- * Shortens failover for Kafka clients. They send each request to the partition's leader, and back off for 0.1 to 1 s
- * after each response that doesn't name a usable leader.
+ * Shortens failover for Kafka clients. They send each request to the partition's leader, and back
+ * off for 0.1 to 1 s after each response that doesn't name a usable leader.
  *
- * - Clients request metadata as soon as a connection breaks, just before the new leader is chosen. The response is
- *   therefore delayed until the failover completes.
- * - A consumer has one `Fetch` in flight per node, which waits 0.5 s by default. Until that fetch returns, the consumer
- *   can't add a partition that has moved to the node, and its metadata request is queued behind the fetch. All nodes
- *   therefore shorten their fetch waits for a short time after a failover.
- * - If one metadata response both names a new leader and omits the old leader from the broker list, librdkafka often
- *   ignores the new leader and retries only after a second. The old leader therefore stays in the list briefly.
+ * - Clients request metadata as soon as a connection breaks, just before the new leader is chosen.
+ *   The response is therefore delayed until the failover completes.
+ * - A consumer has one `Fetch` in flight per node, which waits 0.5 s by default. Until that fetch
+ *   returns, the consumer can't add a partition that has moved to the node, and its metadata
+ *   request is queued behind the fetch. All nodes therefore shorten their fetch waits for a short
+ *   time after a failover.
+ * - If one metadata response both names a new leader and omits the old leader from the broker list,
+ *   librdkafka often ignores the new leader and retries only after a second. The old leader
+ *   therefore stays in the list briefly.
  *
  * @module
  */
@@ -19,11 +21,15 @@ import type { Peers } from "../../rpc/mod.ts";
 import type { WatermarkWatcher } from "./watermark_watcher.ts";
 
 /**
- * Maximum delay of metadata responses, in milliseconds. It is measured from the leader's disconnect, not per request.
- * A partition may stay leaderless, and the client's other requests are queued behind its metadata request.
+ * Maximum delay of metadata responses, in milliseconds. It is measured from the leader's
+ * disconnect, not per request. A partition may stay leaderless, and the client's other requests are
+ * queued behind its metadata request.
  */
 export const FAILOVER_WAIT_MS_MAX = 500;
-/** Interval at which a delayed request checks whether the old leader has reconnected, in milliseconds. */
+/**
+ * Interval at which a delayed request checks whether the old leader has reconnected, in
+ * milliseconds.
+ */
 const POLL_MS = 20;
 /** Time for which a disconnected node stays in the broker list, in milliseconds. */
 export const DELIST_DELAY_MS = 3000;
@@ -38,7 +44,9 @@ export interface TakeoversDeps {
   readonly isLeaving: (node: number) => boolean;
 }
 
-/** Tracks a node's view of ongoing failovers. The Kafka protocol consults it for metadata responses. */
+/**
+ * Tracks a node's view of ongoing failovers. The Kafka protocol consults it for metadata responses.
+ */
 export class Takeovers {
   readonly #deps: TakeoversDeps;
   /** Number of partitions that each node led at the last metadata change. */
@@ -48,7 +56,10 @@ export class Takeovers {
     this.#deps = deps;
   }
 
-  /** If the partition's leader has just disconnected, waits up to {@link FAILOVER_WAIT_MS_MAX} for a new leader. */
+  /**
+   * If the partition's leader has just disconnected, waits up to {@link FAILOVER_WAIT_MS_MAX} for a
+   * new leader.
+   */
   async awaitNewLeader(partition: string): Promise<void> {
     const { clock, metadata, peers } = this.#deps;
     for (;;) {

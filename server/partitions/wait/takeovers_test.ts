@@ -4,7 +4,10 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { FAILOVER_WAIT_MS_MAX, Takeovers } from "./takeovers.ts";
 
-/** Returns how long sequential requests wait. Node 1 is the leader, fails just before them, and has no successor. */
+/**
+ * Returns how long sequential requests wait. Node 1 is the leader, fails just before them, and has
+ * no successor.
+ */
 async function waitsMs(replicas: number[]): Promise<number[]> {
   const clock = new SimClock();
   const lostMs = clock.nowMs();

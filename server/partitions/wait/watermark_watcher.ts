@@ -1,7 +1,8 @@
 /**
- * Wakes fetches that are waiting for new data. On the leader, the segment writer reports new messages. Any other node
- * keeps one long poll open to the leader, shared by all its waiting fetches. The two isolation levels are tracked
- * separately, because `read_committed` consumers wait for the last stable offset.
+ * Wakes fetches that are waiting for new data. On the leader, the segment writer reports new
+ * messages. Any other node keeps one long poll open to the leader, shared by all its waiting
+ * fetches. The two isolation levels are tracked separately, because `read_committed` consumers wait
+ * for the last stable offset.
  *
  * @module
  */
@@ -32,13 +33,15 @@ import type { Routes } from "../routing/routes.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 
 /**
- * Duration of a long poll to the leader, in milliseconds. A partition, local or remote, stays watched for up to this
- * long after its last fetch ends, because clients usually fetch again soon.
+ * Duration of a long poll to the leader, in milliseconds. A partition, local or remote, stays
+ * watched for up to this long after its last fetch ends, because clients usually fetch again soon.
  */
 const REMOTE_POLL_MS = 5000;
 /** Backoff after a failed RPC, unless metadata changes first, in milliseconds. */
 const RETRY_MS = 50;
-/** Maximum number of concurrent long polls to other nodes. Each uses one RPC slot of its connection. */
+/**
+ * Maximum number of concurrent long polls to other nodes. Each uses one RPC slot of its connection.
+ */
 export const REMOTE_POLLS_MAX = 4096;
 /** Polling interval for partitions beyond {@link REMOTE_POLLS_MAX}, in milliseconds. */
 const POLL_MS = 1000;
@@ -58,8 +61,8 @@ interface Registration {
 /** The wait of one fetch, for one or more partitions. */
 export class WatermarkWait {
   /**
-   * Resolves when there may be new data. It also resolves on timeout, on a change of a partition's metadata, and on
-   * {@link cancel}.
+   * Resolves when there may be new data. It also resolves on timeout, on a change of a partition's
+   * metadata, and on {@link cancel}.
    */
   readonly done: Promise<void>;
   /** See `DataWaitOptions`. */
@@ -113,8 +116,8 @@ export class WatermarkWait {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#timer?.cancel();
-    // Not a `for` loop. After one wait with thousands of partitions, V8 would enter the loop's optimized code and
-    // deoptimize behind it on every call.
+    // Not a `for` loop. After one wait with thousands of partitions, V8 would enter the loop's
+    // optimized code and deoptimize behind it on every call.
     this.#links.forEach((link) => link.remove());
     this.#resolve();
   }
@@ -127,7 +130,9 @@ class WatchedPartition {
   readonly isUncommitted: boolean;
   /** The highest known readable end offset at this isolation level. */
   end = 0;
-  /** Number of consecutive failures to get `end` from the leader, or `null` before the first result. */
+  /**
+   * Number of consecutive failures to get `end` from the leader, or `null` before the first result.
+   */
   #failures: number | null = null;
   readonly registrations: LinkedList<Registration> = new LinkedList();
 
@@ -153,7 +158,10 @@ class WatchedPartition {
     return (this.#failures ?? 0) > 0;
   }
 
-  /** Backoff after a failure. It grows for `onReadiness` waits, which stay registered during a long outage. */
+  /**
+   * Backoff after a failure. It grows for `onReadiness` waits, which stay registered during a long
+   * outage.
+   */
   get retryMs(): number {
     if (this.waits.some((wait) => wait.onReadiness === undefined)) return RETRY_MS;
     return Math.min(POLL_MS, RETRY_MS * (this.#failures || 1));
@@ -180,7 +188,9 @@ class WatchedPartition {
 /** Owns a node's waiting fetches, and the long polls to remote leaders that serve them. */
 export class WatermarkWatcher {
   readonly #routes: Routes;
-  /** The waits share their timers, because a tailing consumer starts a new wait after each message. */
+  /**
+   * The waits share their timers, because a tailing consumer starts a new wait after each message.
+   */
   readonly #timers: SharedTimers;
   /** The watched partitions for `read_committed` and `read_uncommitted`, respectively. */
   readonly #committed: Map<string, WatchedPartition> = new Map();
@@ -215,7 +225,10 @@ export class WatermarkWatcher {
     return size;
   }
 
-  /** Waits until any of the partitions has a committed message at its offset, or the timeout. They must exist. */
+  /**
+   * Waits until any of the partitions has a committed message at its offset, or the timeout. They
+   * must exist.
+   */
   waitForAny(
     targets: readonly DataWaitTarget[],
     timeoutMs: number,
@@ -235,7 +248,10 @@ export class WatermarkWatcher {
     return wait;
   }
 
-  /** Called on a failover. Ends the waits of clients that follow leaders, and shortens their next waits. */
+  /**
+   * Called on a failover. Ends the waits of clients that follow leaders, and shortens their next
+   * waits.
+   */
   shortenWaits(): void {
     const nowMs = this.#routes.clock.nowMs();
     const wasWaitShortened = nowMs < this.#shortWaitsUntilMs;
@@ -272,8 +288,8 @@ export class WatermarkWatcher {
   }
 
   /**
-   * Whether the watched partition still receives updates. This node may have lost its lease while no fetch was
-   * waiting.
+   * Whether the watched partition still receives updates. This node may have lost its lease while
+   * no fetch was waiting.
    */
   #isFollowed(partition: string, { registrations, segment }: WatchedPartition): boolean {
     if (registrations.size > 0 || segment?.leader !== this.#routes.nodeId) return true;
@@ -282,8 +298,8 @@ export class WatermarkWatcher {
   }
 
   /**
-   * Reports the readable end offset of a partition that this node leads. Called on every commit, so it must be cheap
-   * when no fetch is waiting.
+   * Reports the readable end offset of a partition that this node leads. Called on every commit, so
+   * it must be cheap when no fetch is waiting.
    */
   onNewData(partition: string, end: number, lastStableOffset: number = end): void {
     if (this.#uncommitted.size > 0) this.#uncommitted.get(partition)?.advance(end);
@@ -316,7 +332,10 @@ export class WatermarkWatcher {
     if (all.get(partition) === watched) all.delete(partition);
   }
 
-  /** Gets the high watermark from the leader and waits for it to advance. `change` resolves on a metadata change. */
+  /**
+   * Gets the high watermark from the leader and waits for it to advance. `change` resolves on a
+   * metadata change.
+   */
   async #awaitNewData(
     partition: string,
     { change, segment, watched }: {
@@ -333,10 +352,11 @@ export class WatermarkWatcher {
     if (watched.registrations.size === 0) return;
     if (segment.leader === nodeId) {
       const led = segments.leaderSegment(partition);
-      // The segment is not yet open, or already closed. Retry after a metadata change or the backoff.
+      // The segment is not yet open, or already closed. Retry after a metadata change or the
+      // backoff.
       if (led?.number !== segment.number) return await this.#backOff(partition, watched);
-      // Without a lease, another node may have become leader, so the local high watermark may be stale. Wake the
-      // fetches, which then retry and report the error.
+      // Without a lease, another node may have become leader, so the local high watermark may be
+      // stale. Wake the fetches, which then retry and report the error.
       if (!led.writer.hasLease) {
         for (const wait of watched.waits) if (wait.onReadiness === undefined) wait.cancel();
         if (watched.registrations.size > 0) await this.#backOff(partition, watched);
@@ -367,7 +387,8 @@ export class WatermarkWatcher {
   ): Promise<void> {
     const { peers } = this.#routes;
     const followed = this.#routes.followed.of(this.#routes.partitionNow(partition)!);
-    // A woken consumer waits again immediately. Start from the last response, which saves a round trip.
+    // A woken consumer waits again immediately. Start from the last response, which saves a round
+    // trip.
     const { committed } = followed;
     if (committed !== null) watched.advance(visibleEndOffsetOf(committed, watched));
     if (watched.registrations.size === 0) return;
@@ -402,9 +423,9 @@ export class WatermarkWatcher {
 }
 
 /**
- * Serves a leader read for another node. A request with `waitMs` is a long poll from that node's watcher, which uses
- * the result only to wake its fetches. A lower bound of the high watermark is sufficient for that, so no leadership
- * check is required.
+ * Serves a leader read for another node. A request with `waitMs` is a long poll from that node's
+ * watcher, which uses the result only to wake its fetches. A lower bound of the high watermark is
+ * sufficient for that, so no leadership check is required.
  */
 export async function longPollAsLeader(
   { routes, watermarkWatcher }: { routes: Routes; watermarkWatcher: WatermarkWatcher },

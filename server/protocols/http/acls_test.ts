@@ -7,7 +7,10 @@ import type { Operation, Resource } from "../../common/mod.ts";
 
 const PASSWORD = "a good password";
 
-/** Starts a node with the topics `open` and `hidden`, and users with the given ACLs, such as "read topic open". */
+/**
+ * Starts a node with the topics `open` and `hidden`, and users with the given ACLs, such as "read
+ * topic open".
+ */
 async function setUp(users: Record<string, string[]>) {
   const running = await startTestNode();
   const { broker } = running.node;

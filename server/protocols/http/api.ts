@@ -1,5 +1,6 @@
 /**
- * Type-only exports of the HTTP API, for the console, the CLI and tests. Importing them loads no code.
+ * Type-only exports of the HTTP API, for the console, the CLI and tests. Importing them loads no
+ * code.
  *
  * @module
  */

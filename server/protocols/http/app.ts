@@ -83,9 +83,15 @@ const ROUTES: Readonly<Record<string, readonly Route[]>> = {
   Users: USER_ROUTES,
 };
 
-/** Paths that require authentication: all except the login, the console's files, OpenAPI and the health checks. */
+/**
+ * Paths that require authentication: all except the login, the console's files, OpenAPI and the
+ * health checks.
+ */
 const PROTECTED_PATH = /^\/(v1\/(?!(session|sign-on|sign-on-callback)$)|metrics$)/;
-/** Health probes. They skip authentication and the host check, because load balancers may send any host name. */
+/**
+ * Health probes. They skip authentication and the host check, because load balancers may send any
+ * host name.
+ */
 const HEALTH_PATH = /^\/(live|ready)$/;
 /** The only route that streams its body line by line. */
 const LINE_STREAM_PATH = /^\/v1\/topics\/[^/]+\/messages$/;
@@ -133,7 +139,10 @@ export function makeApp(deps: HttpDeps): App {
       return error;
     }
   };
-  /** Rejects unknown query parameters. Ignoring a misspelled `dryRun` would change what the request does. */
+  /**
+   * Rejects unknown query parameters. Ignoring a misspelled `dryRun` would change what the request
+   * does.
+   */
   const unknownParameterOf = (context: Context<AppEnv>): HttpError | null => {
     const request = context.req;
     const route = matchedRoutes(context).find(({ method }) => method === request.method);
@@ -146,7 +155,8 @@ export function makeApp(deps: HttpDeps): App {
   };
   app.use(async (context, next) => {
     const { req } = context;
-    // Read the body only on paths that require authentication. Anyone could send large bodies to the other paths.
+    // Read the body only on paths that require authentication. Anyone could send large bodies to
+    // the other paths.
     const isServed = PROTECTED_PATH.test(req.path);
     const origin = isServed ? allowedOriginOf(req.raw, deps.allowedOrigins) : null;
     if (origin !== null && req.method === "OPTIONS") {
@@ -217,7 +227,9 @@ export function makeApp(deps: HttpDeps): App {
   return app;
 }
 
-/** Maps an error from any route to a response. A bug fails only its own request, with status 500. */
+/**
+ * Maps an error from any route to a response. A bug fails only its own request, with status 500.
+ */
 function failureResponse(error: unknown, context: Context<AppEnv>): Response {
   context.env.session.client.guard.reportIfBug(error);
   const { code, detail, status } = problemOf(error);
@@ -242,7 +254,10 @@ export function openApiOf(app: App): ReturnType<App["getOpenAPI31Document"]> {
   });
 }
 
-/** Rejects compressed bodies, which log shippers may send. Otherwise they would be silently stored undecoded. */
+/**
+ * Rejects compressed bodies, which log shippers may send. Otherwise they would be silently stored
+ * undecoded.
+ */
 function rejectionOfEncoding(request: HonoRequest): HttpError | null {
   const encoding = request.header("content-encoding") ?? "";
   const isPlain = encoding === "" || encoding.toLowerCase() === "identity";
@@ -251,7 +266,10 @@ function rejectionOfEncoding(request: HonoRequest): HttpError | null {
   return new HttpError(415, "unsupportedEncoding", detail);
 }
 
-/** Rejects line streams on other routes. A stream has no size limit, so buffering it could exhaust memory. */
+/**
+ * Rejects line streams on other routes. A stream has no size limit, so buffering it could exhaust
+ * memory.
+ */
 function rejectionOfLines(request: HonoRequest): HttpError | null {
   const hasLines = hasBody(request) &&
     mediaTypeOf(request.header("content-type")) === LINES_TYPE;

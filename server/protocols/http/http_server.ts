@@ -1,8 +1,8 @@
 /**
  * Parses HTTP requests with `node:http` and passes them to the application.
  *
- * The server never listens on a port. `serve` passes it each connection, over any transport (TCP, TLS or a test's).
- * docs/internals/memory.md defines rule Y5.
+ * The server never listens on a port. `serve` passes it each connection, over any transport (TCP,
+ * TLS or a test's). docs/internals/memory.md defines rule Y5.
  *
  * @module
  */
@@ -36,7 +36,10 @@ const HEAD_BYTES_MAX = 16 * 1024;
 /** Media type of server-sent events. */
 const EVENT_STREAM = "text/event-stream";
 
-/** Owns the node's `node:http` server and the application. Each `HttpSession` passes its stream to it. */
+/**
+ * Owns the node's `node:http` server and the application. Each `HttpSession` passes its stream to
+ * it.
+ */
 export class HttpServer implements SessionServer {
   readonly #server: Server;
   readonly #sessions: WeakMap<object, HttpSession> = new WeakMap();
@@ -117,10 +120,12 @@ export class HttpServer implements SessionServer {
         ? problemResponse(invalidRequest("the request path and Host header form no valid URL"))
         : await this.#app.fetch(request.asRequest(), { session, largeValues });
     } finally {
-      // Y5: release the body only after the handler returns. The handler holds it even if the client disconnects.
+      // Y5: release the body only after the handler returns. The handler holds it even if the
+      // client disconnects.
       guard.detach(closed.then(() => body.release()));
     }
-    // The handler of a line stream reports a body error itself, because it may have stored some lines.
+    // The handler of a line stream reports a body error itself, because it may have stored some
+    // lines.
     const isHandled = body.problem === null || body.isLineStream;
     const response = isHandled ? handled : problemResponse(body.problem);
     const origin = isHandled ? null : handled.headers.get("access-control-allow-origin");
@@ -187,8 +192,9 @@ async function sendEvents(
 }
 
 /**
- * Normalizes the Content-Type. Like Hono, it treats any type that contains `json` as JSON. The exception is a produced
- * message: a type such as `application/cloudevents+json`, or a missing type, makes the body a raw value.
+ * Normalizes the Content-Type. Like Hono, it treats any type that contains `json` as JSON. The
+ * exception is a produced message: a type such as `application/cloudevents+json`, or a missing
+ * type, makes the body a raw value.
  */
 function bodyTypeOf({ headers, url = "/" }: IncomingMessage): { "content-type"?: string } {
   const type = mediaTypeOf(headers["content-type"]);
@@ -198,7 +204,10 @@ function bodyTypeOf({ headers, url = "/" }: IncomingMessage): { "content-type"?:
   return isLikeJson ? { "content-type": JSON_TYPE } : {};
 }
 
-/** Returns the body size limit. For JSON it allows for Base64, so JSON can carry any message that other protocols can. */
+/**
+ * Returns the body size limit. For JSON it allows for Base64, so JSON can carry any message that
+ * other protocols can.
+ */
 function bodyBytesMaxOf({ headers, url = "/" }: IncomingMessage, frameBytesMax: number): number {
   const hasMessages = /^[^?]*\/(messages|transactions)(\?|$)/.test(url);
   const isJson = mediaTypeOf(headers["content-type"]) === JSON_TYPE;
@@ -208,7 +217,8 @@ function bodyBytesMaxOf({ headers, url = "/" }: IncomingMessage, frameBytesMax: 
 /** Converts the request. Its URL is empty if it is invalid. */
 function requestOf(incoming: IncomingMessage, body: RequestBody): LazyRequest {
   const { headers, method = "GET", url = "/" } = incoming;
-  // ⛔ Don't resolve the path against a base URL. A page of any origin could spoof the host with the path `//localhost/`.
+  // ⛔ Don't resolve the path against a base URL. A page of any origin could spoof the host with the
+  // path `//localhost/`.
   const address = URL.parse(
     url.startsWith("/") ? `http://${headers.host ?? "localhost"}${url}` : url,
   );

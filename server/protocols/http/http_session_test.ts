@@ -708,7 +708,8 @@ Deno.test("GET offsets yields to the event loop between many partitions", async 
   await client.ended;
 });
 
-// Regression test: 300 clients that never read their pages used 1 GB, because small pages cost as much as large ones.
+// Regression test: 300 clients that never read their pages used 1 GB, because small pages cost as
+// much as large ones.
 Deno.test("HttpSession reads only a little data for a size-limited page", async () => {
   const client = new TestClient();
   client.responses.charge(client.responses.capacityBytes, { owner: null });

@@ -1,9 +1,9 @@
 /**
- * Encodes the large keys and values of a JSON response incrementally. Encoding a 15 MB value in one step would block
- * the event loop for 100 ms and keep five copies in memory.
+ * Encodes the large keys and values of a JSON response incrementally. Encoding a 15 MB value in one
+ * step would block the event loop for 100 ms and keep five copies in memory.
  *
- * The response is first serialized with a placeholder for each such value: a lone surrogate followed by a number. No
- * message can contain that, because decoded UTF-8 has no lone surrogates.
+ * The response is first serialized with a placeholder for each such value: a lone surrogate
+ * followed by a number. No message can contain that, because decoded UTF-8 has no lone surrogates.
  *
  * @module
  */
@@ -14,14 +14,17 @@ import { WRITE_CHUNK_BYTES } from "../mod.ts";
 import { characterStart, controlCharsIn, ESCAPED_FRACTION_MAX } from "./common/message_json.ts";
 
 /**
- * Bytes encoded per step. It is a multiple of 3, so that Base64 chunks need no padding. Smaller chunks would let a
- * client read more slowly without counting as stalled.
+ * Bytes encoded per step. It is a multiple of 3, so that Base64 chunks need no padding. Smaller
+ * chunks would let a client read more slowly without counting as stalled.
  */
 const STEP_BYTES = WRITE_CHUNK_BYTES - WRITE_CHUNK_BYTES % 3;
 /** Minimum time charged for one step, in milliseconds. */
 const STEP_MS_MIN = 2;
 const PLACEHOLDER = "\ud800";
-/** Prefix of a placeholder in JSON. It cannot occur inside a string, where quotes are always escaped. */
+/**
+ * Prefix of a placeholder in JSON. It cannot occur inside a string, where quotes are always
+ * escaped.
+ */
 const PLACEHOLDER_JSON = ':"\\ud800';
 const QUOTE = 0x22;
 
@@ -45,7 +48,10 @@ export class LargeValues {
   readonly #values: Map<number, Uint8Array<ArrayBuffer>> = new Map();
   #lastNumber = 0;
 
-  /** @param closed Aborts when the client disconnects. Encoding then stops, because the reservation is released. */
+  /**
+   * @param closed Aborts when the client disconnects. Encoding then stops, because the reservation
+   * is released.
+   */
   constructor(scheduler: Scheduler, closed: Pick<AbortSignal, "aborted">) {
     this.#scheduler = scheduler;
     this.#closed = closed;
@@ -61,7 +67,10 @@ export class LargeValues {
     return `${PLACEHOLDER}${this.#lastNumber}`;
   }
 
-  /** Replaces the placeholders with their encoded values and returns the JSON as chunks. Drops the values. */
+  /**
+   * Replaces the placeholders with their encoded values and returns the JSON as chunks. Drops the
+   * values.
+   */
   async expand(json: Uint8Array): Promise<Uint8Array[]> {
     const chunks: Uint8Array[] = [];
     const haystack = Buffer.from(json.buffer, json.byteOffset, json.length);
@@ -77,7 +86,8 @@ export class LargeValues {
       assertLocal(value !== undefined, "every placeholder has a value");
       chunks.push(json.subarray(start, at + 1));
       chunks.push(...await this.#asText(value) ?? await this.#asBase64(value));
-      // Free the copy now. It has survived several event loop turns, so otherwise only a major GC would free it.
+      // Free the copy now. It has survived several event loop turns, so otherwise only a major GC
+      // would free it.
       value.buffer.transfer(0);
       start = end + 1;
     }
@@ -124,7 +134,10 @@ function escapedLengthOf(text: Uint8Array): number {
   return lengthBytes;
 }
 
-/** Escapes at the byte level. Decoding and `JSON.stringify` would leave two large strings as garbage. */
+/**
+ * Escapes at the byte level. Decoding and `JSON.stringify` would leave two large strings as
+ * garbage.
+ */
 function escapedCopyOf(text: Uint8Array, lengthBytes: number): Uint8Array {
   if (lengthBytes === text.length) return text.slice();
   const copy = new Uint8Array(lengthBytes);

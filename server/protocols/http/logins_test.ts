@@ -29,7 +29,8 @@ Deno.test("accessOf() verifies credentials once per connection, until the passwo
   await assert.rejects(ask("two"), UnauthenticatedError);
   const second = await ask("one");
   assert.notEqual(second, first);
-  // A failed login must invalidate the cached access. Otherwise later traffic would be charged to no user.
+  // A failed login must invalidate the cached access. Otherwise later traffic would be charged to
+  // no user.
   const wrong = { isSecure: false, name: "alice", password: "two", session };
   await assert.rejects(logIn(new Request("http://localhost/"), wrong), UnauthenticatedError);
   assert.notEqual(await ask("one"), second);

@@ -17,7 +17,10 @@ export function openHttp(deps: HttpDeps): OpenSession {
   };
 }
 
-/** Loads the HTTP server's code. Its libraries cost 20 MB, and block the event loop for up to 0.3 s of CPU time. */
+/**
+ * Loads the HTTP server's code. Its libraries cost 20 MB, and block the event loop for up to 0.3 s
+ * of CPU time.
+ */
 export function loadHttpCode(): Promise<typeof import("./http_server.ts")> {
   return import("./http_server.ts");
 }

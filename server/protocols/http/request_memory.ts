@@ -10,17 +10,24 @@ import { hasBody } from "./common/exchange.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./common/request_body.ts";
 import type { AppEnv } from "./common/routes.ts";
 
-/** Requests under this path touch only their topic's partitions. Others may touch every partition in the cluster. */
+/**
+ * Requests under this path touch only their topic's partitions. Others may touch every partition in
+ * the cluster.
+ */
 const TOPIC_PATH = /^\/v1\/topics\/([^/]+)/;
 /** Worker requests have no per-partition state, and thousands may be waiting or in flight. */
 const WORKER_PATH = /^\/v1\/topics\/[^/]+\/queues\/[^/]+\/(acquire|accept|release|reject|renew)$/;
 /** Reads of these paths report health or metadata. */
 const METADATA_PATH = /^\/(metrics|v1\/(metrics|cluster|nodes?|topics(\/[^/]+)?))$/;
-/** Batch requests address few partitions, but their bodies may be large. A poll reserves its own state. */
+/**
+ * Batch requests address few partitions, but their bodies may be large. A poll reserves its own
+ * state.
+ */
 const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|poll|produce|producers)$/;
 
 /**
- * Reserves memory for the request, and gives its route a broker that reserves memory for large messages.
+ * Reserves memory for the request, and gives its route a broker that reserves memory for large
+ * messages.
  *
  * @throws {UnavailableError} if the reservation times out.
  */
@@ -29,7 +36,8 @@ export async function admitMemory(context: Context<AppEnv>): Promise<void> {
   const access = context.get("access");
   context.set("access", overlay(access, { broker: () => memoryGate.broker(access.broker()) }));
   if (WORKER_PATH.test(req.path)) return;
-  // Read the body first, to keep the reservation order. A JSON body is already read, and lines are streamed.
+  // Read the body first, to keep the reservation order. A JSON body is already read, and lines are
+  // streamed.
   const type = mediaTypeOf(req.header("content-type"));
   if (hasBody(req) && type !== JSON_TYPE && type !== LINES_TYPE) await req.arrayBuffer();
   const topic = TOPIC_PATH.exec(req.path)?.[1] ?? null;

@@ -1,5 +1,6 @@
 /**
- * Encodes and decodes requests and responses with their headers. Each frame has an int32 length prefix.
+ * Encodes and decodes requests and responses with their headers. Each frame has an int32 length
+ * prefix.
  *
  * | request               | bytes    | response                | bytes    |
  * | --------------------- | -------- | ----------------------- | -------- |
@@ -10,8 +11,9 @@
  * | tagged fields         | unsigned |                         |          |
  * | request body          |          |                         |          |
  *
- * Only flexible versions have tagged fields. The client id's length is an int16 in all versions. The ApiVersions
- * response header never has tagged fields, because clients parse it before they know the broker's versions.
+ * Only flexible versions have tagged fields. The client id's length is an int16 in all versions.
+ * The ApiVersions response header never has tagged fields, because clients parse it before they
+ * know the broker's versions.
  *
  * @module
  */
@@ -65,8 +67,8 @@ export type Request = {
 }[ApiName];
 
 /**
- * The API or its version is not supported. As in Kafka, the connection is closed. The exception is ApiVersions, which
- * gets a version 0 response with UNSUPPORTED_VERSION and the supported versions.
+ * The API or its version is not supported. As in Kafka, the connection is closed. The exception is
+ * ApiVersions, which gets a version 0 response with UNSUPPORTED_VERSION and the supported versions.
  */
 export class UnsupportedRequestError extends Error {
   override readonly name = "UnsupportedRequestError";
@@ -88,7 +90,8 @@ const API_BY_KEY: ReadonlyMap<number, { name: ApiName; schema: ApiSchema }> = ne
 );
 
 /**
- * Decodes a request, without the length prefix. Its `records` and `bytes` fields are views of `frame`.
+ * Decodes a request, without the length prefix. Its `records` and `bytes` fields are views of
+ * `frame`.
  *
  * @throws {MalformedError} The caller closes the connection, as Kafka does.
  * @throws {UnsupportedRequestError}
@@ -97,7 +100,9 @@ export function decodeRequest(frame: Uint8Array): Request {
   return runSync(decodeInSteps(frame));
 }
 
-/** Like {@link decodeRequest}, but yields periodically, because a request may have 100,000 elements. */
+/**
+ * Like {@link decodeRequest}, but yields periodically, because a request may have 100,000 elements.
+ */
 export function* decodeInSteps(frame: Uint8Array): Steps<Request> {
   const reader = new WireReader(frame);
   const apiKey = reader.int16();
@@ -126,8 +131,9 @@ export function clientIdIn(frame: Uint8Array): string {
 }
 
 /**
- * The APIs and versions that ApiVersions advertises. Produce is advertised from version 0, because librdkafka before
- * 2.11.1 disables compression otherwise. No client that negotiates versions uses those old ones.
+ * The APIs and versions that ApiVersions advertises. Produce is advertised from version 0, because
+ * librdkafka before 2.11.1 disables compression otherwise. No client that negotiates versions uses
+ * those old ones.
  */
 export const SUPPORTED_APIS: readonly SupportedApi[] = Object.values(APIS).map((
   { key: apiKey, versions: [first, maxVersion] },
@@ -144,8 +150,8 @@ export interface ResponseHeader<N extends ApiName> {
 }
 
 /**
- * Encodes a length-prefixed response as slices to be sent in order. Large record batches are not copied, so they must
- * not be modified until they are sent.
+ * Encodes a length-prefixed response as slices to be sent in order. Large record batches are not
+ * copied, so they must not be modified until they are sent.
  */
 export function encodeResponse<N extends ApiName>(
   header: ResponseHeader<N>,
@@ -154,7 +160,10 @@ export function encodeResponse<N extends ApiName>(
   return runSync(encodeInSteps(header, body));
 }
 
-/** Like {@link encodeResponse}, but yields periodically, because a response may have 100,000 elements. */
+/**
+ * Like {@link encodeResponse}, but yields periodically, because a response may have 100,000
+ * elements.
+ */
 export function* encodeInSteps<N extends ApiName>(
   { api, version, correlationId }: ResponseHeader<N>,
   body: ResponseOf<N>,

@@ -1,10 +1,11 @@
 /**
- * Serves one Kafka connection: reads requests, dispatches them to handlers, and sends the responses in request order.
+ * Serves one Kafka connection: reads requests, dispatches them to handlers, and sends the responses
+ * in request order.
  *
- * Requests are handled sequentially, as clients expect. Produce requests are pipelined: the next request starts as soon
- * as the previous one has started its appends, so a connection's throughput doesn't depend on sync latency. Any other
- * request waits for all earlier ones and observes their effects. Most Produce requests contain a single batch and use a
- * fast path (`single_produce.ts`).
+ * Requests are handled sequentially, as clients expect. Produce requests are pipelined: the next
+ * request starts as soon as the previous one has started its appends, so a connection's throughput
+ * doesn't depend on sync latency. Any other request waits for all earlier ones and observes their
+ * effects. Most Produce requests contain a single batch and use a fast path (`single_produce.ts`).
  *
  * @module
  */
@@ -61,7 +62,9 @@ import { meterResponse, nameClient } from "./metering.ts";
 
 /** Maximum number of in-flight Produce requests per connection. */
 const IN_FLIGHT_MAX = 256;
-/** Maximum total size of in-flight Produce requests, in bytes. Above it, the session stops reading. */
+/**
+ * Maximum total size of in-flight Produce requests, in bytes. Above it, the session stops reading.
+ */
 const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum size of unsent responses, in bytes. Above it, the session stops reading. */
 const UNSENT_BYTES_MAX = 64 * 1024;
@@ -75,22 +78,32 @@ const FAILED_LOGIN_MS_MAX = 1000;
 const DISCARD_BYTES = 256;
 
 /**
- * Maximum request size before authentication, in bytes. Without a limit, unauthenticated clients could exhaust the
- * shared request memory. A Metadata request for many topics may exceed this limit.
+ * Maximum request size before authentication, in bytes. Without a limit, unauthenticated clients
+ * could exhaust the shared request memory. A Metadata request for many topics may exceed this
+ * limit.
  */
 const LOGIN_FRAME_BYTES_MAX = 64 * 1024;
 
 /** Size of a request's length prefix, in bytes. */
 const LENGTH_BYTES = 4;
-/** Maximum size of an oversized Produce request that still gets a response, in bytes. Kafka's limit is 100 MiB. */
+/**
+ * Maximum size of an oversized Produce request that still gets a response, in bytes. Kafka's limit
+ * is 100 MiB.
+ */
 const OVERSIZED_PRODUCE_BYTES_MAX = 1024 * 1024 * 1024;
 /** A hint for the node's log. The client's own error often wrongly blames `security.protocol`. */
 const VERSION_HINT = " The client may be pinned to an old Kafka version, for example by " +
   "broker.version.fallback. Remove that setting, or upgrade the client";
 
-/** Owns the state of one Kafka connection. The client listener calls `run`, which returns when the connection closes. */
+/**
+ * Owns the state of one Kafka connection. The client listener calls `run`, which returns when the
+ * connection closes.
+ */
 export class KafkaSession implements Session {
-  /** Kafka clients don't understand Walrus's `unavailable` error. They switch nodes when the connection is closed. */
+  /**
+   * Kafka clients don't understand Walrus's `unavailable` error. They switch nodes when the
+   * connection is closed.
+   */
   readonly disconnectsByItself = false;
   readonly #redirects: Redirects;
   readonly #client: AcceptedClient;
@@ -111,7 +124,10 @@ export class KafkaSession implements Session {
   #inFlightBytes = 0;
   /** Resolves when any in-flight Produce request completes. */
   #nextCompletion: PromiseWithResolvers<void> | null = null;
-  /** Resolves when the last Produce request has started all its appends. The read buffer must not be reused earlier. */
+  /**
+   * Resolves when the last Produce request has started all its appends. The read buffer must not be
+   * reused earlier.
+   */
   #appendsStarted: Promise<void> | null = null;
   #reads = 0;
   /** True from a read until its last request is handled. */
@@ -234,7 +250,10 @@ export class KafkaSession implements Session {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Records the first failure. A bug is logged immediately, because it may follow another failure or `run`. */
+  /**
+   * Records the first failure. A bug is logged immediately, because it may follow another failure
+   * or `run`.
+   */
   #recordFailure(error: unknown): void {
     if (isBug(error)) this.#client.guard.fail(error);
     else this.#failure ??= error;
@@ -252,7 +271,8 @@ export class KafkaSession implements Session {
     if (this.#isServing) return;
     const reads = this.#reads;
     const closed = this.#flushResponses().catch(() => {}).then(() => {
-      // If more requests were read in the meantime, they are appended and need responses. `run` then closes later.
+      // If more requests were read in the meantime, they are appended and need responses. `run`
+      // then closes later.
       if (this.#reads === reads) this.#client.connection.close();
     });
     this.#client.guard.detach(closed);
@@ -264,21 +284,28 @@ export class KafkaSession implements Session {
     this.#wait?.cancel();
   }
 
-  /** Shuts down once no request is in flight. A producer would resend a dropped request only after a 0.1 s backoff. */
+  /**
+   * Shuts down once no request is in flight. A producer would resend a dropped request only after a
+   * 0.1 s backoff.
+   */
   finishWhenIdle(): void {
     this.#finishesWhenIdle = true;
     if (this.#inFlight === 0 && !this.#isFinishing) this.finish();
   }
 
-  /** Kafka's protocol cannot carry a reason. A logged-out client still gets the responses to completed requests. */
+  /**
+   * Kafka's protocol cannot carry a reason. A logged-out client still gets the responses to
+   * completed requests.
+   */
   end(): void {
     if (this.#isLoggedOut && !this.#isFinishing) this.finish();
     else this.#client.connection.close();
   }
 
   /**
-   * Whether the client's authentication was revoked. If so, disconnect instead of returning errors. Most clients treat
-   * authorization errors as fatal and drop their messages. After a disconnect, they reauthenticate and resend them.
+   * Whether the client's authentication was revoked. If so, disconnect instead of returning errors.
+   * Most clients treat authorization errors as fatal and drop their messages. After a disconnect,
+   * they reauthenticate and resend them.
    */
   get #isLoggedOut(): boolean {
     return this.#wasServed && this.#client.access.mustLogIn;
@@ -301,8 +328,8 @@ export class KafkaSession implements Session {
   }
 
   /**
-   * Waits for the client to disconnect after failed authentication. Some clients don't read the error response if the
-   * connection is already closed.
+   * Waits for the client to disconnect after failed authentication. Some clients don't read the
+   * error response if the connection is already closed.
    */
   async #awaitClose(): Promise<void> {
     const { clock, connection } = this.#client;
@@ -316,7 +343,10 @@ export class KafkaSession implements Session {
     }
   }
 
-  /** The read loop. Starts all buffered requests before the next read, and awaits only when necessary. */
+  /**
+   * The read loop. Starts all buffered requests before the next read, and awaits only when
+   * necessary.
+   */
   async #serveReads(): Promise<void> {
     const { scheduler } = this.#client.budgets;
     for (let status: FrameStatus = "more"; !this.#isFinishing;) {
@@ -326,8 +356,9 @@ export class KafkaSession implements Session {
       if (count === null) return;
       this.#pendingRead = null;
       this.#reads++;
-      // Disconnect if the node isn't serving. Clients switch nodes only after certain errors, so they would retry here
-      // for minutes and then drop their messages. This node's leader metadata may also be stale.
+      // Disconnect if the node isn't serving. Clients switch nodes only after certain errors, so
+      // they would retry here for minutes and then drop their messages. This node's leader metadata
+      // may also be stale.
       if (this.#client.access.broker().isNotServing || this.#isLoggedOut) return;
       this.#isServing = true;
       this.#updateFrameLimit();
@@ -354,13 +385,16 @@ export class KafkaSession implements Session {
       const { bytes: { length }, isMidFrame } = this.#reader;
       const isLarge = length >= LARGE_REQUEST_BYTES_MIN;
       if (isLarge && !isMidFrame && !this.#retained.mayRetain(length)) this.#freeFrames();
-      // Clear the flag before yielding, so that the next iteration handles the data of a pending read-ahead.
+      // Clear the flag before yielding, so that the next iteration handles the data of a pending
+      // read-ahead.
       this.#isServing = false;
       if (scheduler.isTimeUp) await scheduler.rest();
     }
   }
 
-  /** Responds to an oversized Produce request. Any other oversized request closes the connection. */
+  /**
+   * Responds to an oversized Produce request. Any other oversized request closes the connection.
+   */
   async #serveOversized(): Promise<void> {
     this.#isServing = true;
     await this.#pendingRead;
@@ -433,22 +467,27 @@ export class KafkaSession implements Session {
     }
     this.#largeRequest.stopStallTimer();
     const frame = bytes.subarray(start, end);
-    // Throttle before the memory gate, so that a delayed request holds no memory for its response. A large request keeps the
-    // reservation for its own bytes. The pool evicts it if other clients are waiting for that memory.
+    // Throttle before the memory gate, so that a delayed request holds no memory for its response.
+    // A large request keeps the reservation for its own bytes. The pool evicts it if other clients
+    // are waiting for that memory.
     const delay = apiOf(frame)?.isLookup ? connection.awaitLookup(lengthBytes) : undefined;
     const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
     if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);
     return request.then((decoded) => this.#serveDecoded(decoded, lengthBytes));
   }
 
-  /** Reserves memory for a request and decodes it. A Produce request that decodes in one step needs no reservation. */
+  /**
+   * Reserves memory for a request and decodes it. A Produce request that decodes in one step needs
+   * no reservation.
+   */
   #admitAndDecode(frame: Uint8Array): Request | null | Promise<Request | null> {
     const steps = this.#decode(frame);
     // A Produce request consists mostly of records, which aren't decoded into objects.
     const first = apiOf(frame) === APIS.Produce ? steps.next() : null;
     if (first?.done) return first.value;
     const { access, budgets } = this.#client;
-    // Skip the memory gate for unauthenticated clients. They receive no partition data and must not delay other clients.
+    // Skip the memory gate for unauthenticated clients. They receive no partition data and must not
+    // delay other clients.
     const estimate = estimateOf(frame, budgets.partitionCount(null));
     const admitted = access.mustLogIn ? undefined : this.#memoryGate.begin(estimate);
     return admitted?.then(() => this.#runSteps(steps)) ?? this.#runSteps(steps);
@@ -465,7 +504,10 @@ export class KafkaSession implements Session {
     return this.#mustWait ? this.#awaitCapacity() : undefined;
   }
 
-  /** Runs the steps, yielding to the event loop between them. Most messages need one step and no promise. */
+  /**
+   * Runs the steps, yielding to the event loop between them. Most messages need one step and no
+   * promise.
+   */
   #runSteps<T>(steps: Steps<T>): T | Promise<T> {
     const step = steps.next();
     if (step.done) return step.value;
@@ -535,7 +577,8 @@ export class KafkaSession implements Session {
     } catch (error) {
       const isUnsupported = error instanceof UnsupportedRequestError;
       if (!isUnsupported || error.api !== "ApiVersions") {
-        // ⛔ The reason is logged. If the frame is a bare SASL token, its "header" contains the password.
+        // ⛔ The reason is logged. If the frame is a bare SASL token, its "header" contains the
+        // password.
         if (isUnsupported && !error.isPlausible) {
           throw new DisconnectError(
             "the frame is not a Kafka request: if it is a SASL token, send it in a SaslAuthenticate request",
@@ -640,7 +683,8 @@ export class KafkaSession implements Session {
       if (!isProduce) {
         const isFetch = api === "Fetch";
         buffers.reservation = this.#memoryGate.respond(lengthOf(slices), { isFetch });
-        // The encoder has copied small records. Without this, a stalled client would hold them twice.
+        // The encoder has copied small records. Without this, a stalled client would hold them
+        // twice.
         if (isFetch) buffers.keepOnly(new Set(slices.map(({ buffer }) => buffer)));
       }
       if (isLookup) this.#client.connection.countLookup(lengthOf(slices));
@@ -673,7 +717,8 @@ export class KafkaSession implements Session {
     const { access } = this.#client;
     return {
       ...this.#shared,
-      // Fetch reserves memory per read, so that it can continue with other partitions instead of waiting.
+      // Fetch reserves memory per read, so that it can continue with other partitions instead of
+      // waiting.
       broker: api === "Fetch" ? access.broker() : this.#memoryGate.broker(access.broker()),
       mustLogIn: access.mustLogIn,
       version,

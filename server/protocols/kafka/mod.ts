@@ -1,8 +1,10 @@
 /**
- * The Kafka protocol. `kafka_session.ts` serves a connection. `apis/` has one file per API, with its versions, schemas
- * and handler. `frames.ts` decodes requests and encodes responses, using `codec/`.
+ * The Kafka protocol. `kafka_session.ts` serves a connection. `apis/` has one file per API, with
+ * its versions, schemas and handler. `frames.ts` decodes requests and encodes responses, using
+ * `codec/`.
  *
- * Uses `broker/`, `records/` for record batches, and the limits in `protocols/` that all protocols share.
+ * Uses `broker/`, `records/` for record batches, and the limits in `protocols/` that all protocols
+ * share.
  *
  * @module
  */

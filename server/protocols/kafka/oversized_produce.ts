@@ -1,8 +1,9 @@
 /**
  * Reads a Produce request that exceeds the maximum request size.
  *
- * Such a request needs a response. If the connection were closed, the client would resend it forever and block all
- * later messages until they time out. So the batches that don't fit are skipped, and their partitions get an error.
+ * Such a request needs a response. If the connection were closed, the client would resend it
+ * forever and block all later messages until they time out. So the batches that don't fit are
+ * skipped, and their partitions get an error.
  *
  * @module
  */
@@ -12,7 +13,10 @@ import { PRODUCE } from "./apis/produce.ts";
 
 const { flexible: FLEXIBLE, key: KEY, versions: [FIRST_VERSION, LAST_VERSION] } = PRODUCE;
 const READ_BYTES = 64 * 1024;
-/** Maximum total size of all fields except the batches, such as topic names and partition indexes, in bytes. */
+/**
+ * Maximum total size of all fields except the batches, such as topic names and partition indexes,
+ * in bytes.
+ */
 const FIELDS_BYTES_MAX = 1024 * 1024;
 
 /** A Produce request that was reduced to a decodable size. */
@@ -33,7 +37,9 @@ export interface OversizedProduceSource {
   batchBytesMax: number;
 }
 
-/** Reads exactly one request from the source. Returns `null` if it isn't a valid Produce request. */
+/**
+ * Reads exactly one request from the source. Returns `null` if it isn't a valid Produce request.
+ */
 export async function shortenProduce(
   source: OversizedProduceSource,
 ): Promise<ShortenedProduce | null> {

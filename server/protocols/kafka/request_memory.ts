@@ -1,5 +1,6 @@
 /**
- * Classifies a Kafka request before it is decoded: its memory estimate (see `memory_gate.ts`) and how it is throttled.
+ * Classifies a Kafka request before it is decoded: its memory estimate (see `memory_gate.ts`) and
+ * how it is throttled.
  *
  * @module
  */
@@ -13,8 +14,9 @@ import { type ApiName, APIS } from "./frames.ts";
 const STATE_BYTES_PER_BYTE = 16;
 
 /**
- * APIs whose memory use is proportional to the request size. They must not queue behind large metadata responses. Any
- * other API, including a new one, is assumed to touch every partition in the cluster.
+ * APIs whose memory use is proportional to the request size. They must not queue behind large
+ * metadata responses. Any other API, including a new one, is assumed to touch every partition in
+ * the cluster.
  */
 const PROPORTIONAL_APIS: readonly ApiName[] = [
   "AddOffsetsToTxn",

@@ -10,7 +10,10 @@ import { WireWriter, ZERO_COPY_BYTES_MIN } from "./codec/mod.ts";
 /** Typical size of a response's fields, excluding records, in bytes. */
 const FIELD_BYTES = { response: 512, partition: 40 };
 
-/** Owns the borrowed buffers and the reservation of one response. The sender returns them as the client reads. */
+/**
+ * Owns the borrowed buffers and the reservation of one response. The sender returns them as the
+ * client reads.
+ */
 export class ResponseBuffers {
   reservation: Reservation | null = null;
   #borrowed: { release: () => void; buffer: ArrayBufferLike | undefined }[] = [];
@@ -20,7 +23,10 @@ export class ResponseBuffers {
     this.#borrowed.push({ release, buffer });
   };
 
-  /** Returns a writer on a pooled buffer. It has room for the small records, which the encoder copies. */
+  /**
+   * Returns a writer on a pooled buffer. It has room for the small records, which the encoder
+   * copies.
+   */
   newWriter(pool: BufferPool): WireWriter {
     let lengthBytes = FIELD_BYTES.response;
     for (const { buffer } of this.#borrowed) {

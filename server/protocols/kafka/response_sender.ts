@@ -1,5 +1,6 @@
 /**
- * Sends the responses of one connection in request order, although they may become ready out of order.
+ * Sends the responses of one connection in request order, although they may become ready out of
+ * order.
  *
  * @module
  */
@@ -22,7 +23,10 @@ const STEP_MS = 0.5;
 
 const DONE = Promise.resolve();
 
-/** A slot in the response queue. It is serialized when it is sent, so a small response needs no buffer of its own. */
+/**
+ * A slot in the response queue. It is serialized when it is sent, so a small response needs no
+ * buffer of its own.
+ */
 export abstract class ReservedResponse {
   isReady = false;
   /** The encoded size. Valid only once the response is ready. */
@@ -63,7 +67,9 @@ class EncodedResponse extends ReservedResponse {
   }
 }
 
-/** Owns the response queue of one connection. The Kafka session reserves a slot for each request. */
+/**
+ * Owns the response queue of one connection. The Kafka session reserves a slot for each request.
+ */
 export class ResponseSender {
   readonly #connection: ClientConnection;
   readonly #clock: Clock;
@@ -89,7 +95,10 @@ export class ResponseSender {
     return this.#readyBytes - this.#releasedBytes;
   }
 
-  /** Reserves the next slot and returns the function that fills it. For `isPrompt`, see {@link ready}. */
+  /**
+   * Reserves the next slot and returns the function that fills it. For `isPrompt`, see
+   * {@link ready}.
+   */
   reserve(isPrompt = false): Respond {
     const response = new EncodedResponse();
     this.add(response);
@@ -107,7 +116,8 @@ export class ResponseSender {
   /**
    * Marks a response as ready. It is sent after all earlier responses.
    *
-   * @param isPrompt Whether to send without waiting for other responses that become ready in this event loop turn.
+   * @param isPrompt Whether to send without waiting for other responses that become ready in this
+   * event loop turn.
    */
   ready(response: ReservedResponse, isPrompt = false): void {
     if (this.#isDiscarded) return response.release();
@@ -119,9 +129,10 @@ export class ResponseSender {
   /**
    * Resolves when all responses that can be sent now are written, or the connection is closed.
    *
-   * Coalesces the responses that become ready in the same event loop turn. librdkafka relies on this: it sends two
-   * Metadata requests on connect and disconnects after the first response, so it would lose a later second one. Produce
-   * responses become ready simultaneously if their batches were committed together.
+   * Coalesces the responses that become ready in the same event loop turn. librdkafka relies on
+   * this: it sends two Metadata requests on connect and disconnects after the first response, so it
+   * would lose a later second one. Produce responses become ready simultaneously if their batches
+   * were committed together.
    */
   send(isPrompt = false): Promise<void> {
     return this.#sending ??= this.#sendReady(isPrompt ? DONE : nextTurn(this.#clock));
@@ -140,7 +151,8 @@ export class ResponseSender {
       this.#releaseWritten();
       this.#connection.close(); // also ends the session's next read
     } finally {
-      // Don't await between the last queue check and this reset. A response that became ready would never be sent.
+      // Don't await between the last queue check and this reset. A response that became ready would
+      // never be sent.
       this.#sending = null;
     }
   }
@@ -236,7 +248,10 @@ function dropBytes(slices: Uint8Array[], countBytes: number): number {
   return countBytes;
 }
 
-/** Returns the first slice, joined with the following ones up to `WRITE_BYTES` to reduce the number of writes. */
+/**
+ * Returns the first slice, joined with the following ones up to `WRITE_BYTES` to reduce the number
+ * of writes.
+ */
 function firstChunk(slices: readonly Uint8Array[]): Uint8Array {
   let count = 1;
   let bytes = slices[0]!.length;

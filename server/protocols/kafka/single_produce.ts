@@ -1,10 +1,11 @@
 /**
  * A fast path for Produce requests that contain a single batch.
  *
- * Producers send many such requests, each with a few records. The generic codec allocates twenty objects to decode one,
- * and as many to encode its response. This codec allocates none. With 256 small requests in flight, it reduces CPU time
- * per request from 23 µs to 10 µs. All other cases fall back to the generic codec and the schema in `apis/produce.ts`.
- * A test verifies that both paths produce the same results.
+ * Producers send many such requests, each with a few records. The generic codec allocates twenty
+ * objects to decode one, and as many to encode its response. This codec allocates none. With 256
+ * small requests in flight, it reduces CPU time per request from 23 µs to 10 µs. All other cases
+ * fall back to the generic codec and the schema in `apis/produce.ts`. A test verifies that both
+ * paths produce the same results.
  *
  * @module
  */
@@ -27,7 +28,9 @@ const RECORD_ERRORS_SINCE = 8;
 /** Size of the API key, version and correlation id, in bytes. */
 const HEADER_BYTES = 8;
 const TIMEOUT_BYTES = 4;
-/** Size of the empty tagged field sections of the partition, the topic and the request, in bytes. */
+/**
+ * Size of the empty tagged field sections of the partition, the topic and the request, in bytes.
+ */
 const END_BYTES = 3;
 const NAME_BYTES_MAX = 249;
 
@@ -54,8 +57,9 @@ export class SingleProduceReader implements ProduceHeader {
   #at = 0;
 
   /**
-   * Parses the request in `bytes[start, end)`. Returns false unless it is a valid, non-transactional Produce request with
-   * a single batch. The caller then falls back to `decodeRequest`.
+   * Parses the request in `bytes[start, end)`. Returns false unless it is a valid,
+   * non-transactional Produce request with a single batch. The caller then falls back to
+   * `decodeRequest`.
    */
   read(bytes: Uint8Array, start: number, end: number): boolean {
     this.#at = start;
@@ -68,7 +72,9 @@ export class SingleProduceReader implements ProduceHeader {
       this.#isEnd(bytes, end, isFlexible);
   }
 
-  /** Skips the client id. Returns false if its length is invalid or the header has tagged fields. */
+  /**
+   * Skips the client id. Returns false if its length is invalid or the header has tagged fields.
+   */
   #skipClient(bytes: Uint8Array, isFlexible: boolean): boolean {
     const length = this.#int16(bytes);
     this.#at += Math.max(0, length);
@@ -90,7 +96,9 @@ export class SingleProduceReader implements ProduceHeader {
     return length >= 0;
   }
 
-  /** Reads the topic name. Allocates a string only if the name differs from the previous request's. */
+  /**
+   * Reads the topic name. Allocates a string only if the name differs from the previous request's.
+   */
   #readTopic(bytes: Uint8Array, isFlexible: boolean): boolean {
     const length = isFlexible ? this.#unsigned(bytes) - 1 : this.#int16(bytes);
     if (length < 1 || length > NAME_BYTES_MAX) return false;
@@ -103,7 +111,10 @@ export class SingleProduceReader implements ProduceHeader {
     return true;
   }
 
-  /** Checks that parsing stopped exactly at `end`. This also detects overruns, because the position only increases. */
+  /**
+   * Checks that parsing stopped exactly at `end`. This also detects overruns, because the position
+   * only increases.
+   */
   #isEnd(bytes: Uint8Array, end: number, isFlexible: boolean): boolean {
     const at = this.#at;
     if (!isFlexible) return at === end;
@@ -146,7 +157,8 @@ function isTextAt(bytes: Uint8Array, start: number, length: number, text: string
 export function responseBytesOf({ topic, version }: ProduceHeader): number {
   const hasStart = version >= START_OFFSET_SINCE;
   const hasErrors = version >= RECORD_ERRORS_SINCE;
-  // Length prefix, correlation id, partition, error code, base offset, append time, log start offset, throttle time.
+  // Length prefix, correlation id, partition, error code, base offset, append time, log start
+  // offset, throttle time.
   const fields = 4 + 4 + 4 + 2 + 8 + 8 + (hasStart ? 8 : 0) + 4 + topic.length;
   if (version < FLEXIBLE) return fields + 4 + 2 + 4 + (hasErrors ? 4 + 2 : 0);
   return fields + 1 + 1 + (topic.length + 1 < 0x80 ? 1 : 2) + 1 + 1 + 1 + END_BYTES;
@@ -197,7 +209,10 @@ export function writeProduceResponse(
 /** Dependencies that all single-batch requests of a connection share. */
 export interface SingleProduceDeps extends KafkaDeps {
   readonly names: PartitionNames;
-  /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
+  /**
+   * Returns the throttle time of the next request after a response of `responseBytes`, in
+   * milliseconds.
+   */
   readonly delayMs: (responseBytes: number) => number;
   /** Encodes a response with the generic codec, including the throttle time. */
   readonly encode: (
@@ -272,7 +287,8 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   reject(error: unknown): void {
     const { correlationId, index, topic: name, version } = this;
     this.error = error;
-    // Must not throw, because the caller also completes other connections' requests for the same append.
+    // Must not throw, because the caller also completes other connections' requests for the same
+    // append.
     try {
       const partitionResponses = [errorResult(index, error)];
       this.#errorResponse = this.#deps.encode(

@@ -1,9 +1,11 @@
 /**
- * Serves one text protocol connection: reads requests, handles them in order, and sends the responses in one write.
+ * Serves one text protocol connection: reads requests, handles them in order, and sends the
+ * responses in one write.
  *
- * Adjacent requests from one read are batched: `PUT`s become one append per partition, and `GET`s for one topic become
- * one consume call. The next read waits for all responses. This keeps the order without bookkeeping, applies
- * backpressure when the disk is slow, and limits a connection's memory to its buffers.
+ * Adjacent requests from one read are batched: `PUT`s become one append per partition, and `GET`s
+ * for one topic become one consume call. The next read waits for all responses. This keeps the
+ * order without bookkeeping, applies backpressure when the disk is slow, and limits a connection's
+ * memory to its buffers.
  *
  * docs/internals/quotas.md defines rule L3.
  *
@@ -44,7 +46,10 @@ import { ValueAppends } from "./value_appends.ts";
 
 /** Size at which buffered responses are flushed even if more requests are pending, in bytes. */
 const RESPONSE_BYTES_MAX = 32 * 1024;
-/** Maximum size of the response buffer that is reused, in bytes. 10,000 idle connections must be cheap. */
+/**
+ * Maximum size of the response buffer that is reused, in bytes. 10,000 idle connections must be
+ * cheap.
+ */
 const REUSED_BUFFER_BYTES_MAX = 16 * 1024;
 /** Memory to reserve for the responses to a large batch of `GET`s, in bytes. */
 const CONSUME_BYTES = READ_BYTES_MAX + RESPONSE_BYTES_MAX;
@@ -53,12 +58,15 @@ const COMMAND_MS = 0.25;
 /** Maximum number of `GET`s in a batch that needs no reservation. */
 const SMALL_GETS_MAX = 16;
 /**
- * A `PING` is a handshake if it is the first request and arrives within this many milliseconds. A later one is a
- * health check, which clients send after 5 idle seconds (client/dispatcher.ts).
+ * A `PING` is a handshake if it is the first request and arrives within this many milliseconds. A
+ * later one is a health check, which clients send after 5 idle seconds (client/dispatcher.ts).
  */
 const FIRST_PING_MS = 4_000;
 
-/** After an oversized frame, input is discarded until the client has been idle for this many milliseconds. */
+/**
+ * After an oversized frame, input is discarded until the client has been idle for this many
+ * milliseconds.
+ */
 const DISCARD_IDLE_MS = 500;
 /** Maximum time to discard input, in milliseconds. */
 const DISCARD_MS_MAX = 30_000;
@@ -69,7 +77,10 @@ export type TextSessionOptions =
   & Pick<PutFastPathDeps, "number" | "puts">
   & { maxFrameBytes: number; topics: TopicNames };
 
-/** Owns the state of one text connection. The client listener calls `run`, which returns when the connection closes. */
+/**
+ * Owns the state of one text connection. The client listener calls `run`, which returns when the
+ * connection closes.
+ */
 export class ClientSession implements Session {
   readonly #connection: ClientConnection;
   readonly #access: Access;
@@ -93,14 +104,20 @@ export class ClientSession implements Session {
   #gets: { topic: string; count: number } | null = null;
   readonly #acceptedMs: number;
   #reads = 0;
-  /** The last read whose requests have waited for the node to start. Pipelined requests share one timeout. */
+  /**
+   * The last read whose requests have waited for the node to start. Pipelined requests share one
+   * timeout.
+   */
   #waitedRead = 0;
   /** Number of requests received, excluding those that the fast path handled. */
   #frames = 0;
   /** True from a read until its last response is sent. */
   #isServing = false;
   #isFinishing = false;
-  /** Whether the client started with `PING`. Such a client handles `unavailable` by switching to another node. */
+  /**
+   * Whether the client started with `PING`. Such a client handles `unavailable` by switching to
+   * another node.
+   */
   #supportsUnavailable = false;
 
   constructor(connection: ClientConnection, options: TextSessionOptions) {
@@ -141,7 +158,9 @@ export class ClientSession implements Session {
     return this.#supportsUnavailable;
   }
 
-  /** Must be called for each request, because the broker is replaced when the node starts or stops. */
+  /**
+   * Must be called for each request, because the broker is replaced when the node starts or stops.
+   */
   #broker(): Broker {
     return this.#access.broker();
   }
@@ -172,9 +191,9 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Sends the reason and closes the connection. The reason is omitted while a request is in flight: the client would
-   * mistake it for the response, and assume that a message was rejected although it may still commit. For the same
-   * reason, requests that arrive later are not handled.
+   * Sends the reason and closes the connection. The reason is omitted while a request is in flight:
+   * the client would mistake it for the response, and assume that a message was rejected although
+   * it may still commit. For the same reason, requests that arrive later are not handled.
    */
   end(reason: string): void {
     const isInFlight = this.#isServing || this.#fastPath.isServing;
@@ -186,8 +205,8 @@ export class ClientSession implements Session {
   }
 
   /**
-   * The read loop. Handles all buffered requests before the next read. It awaits only when necessary, because an async
-   * call per step would dominate the cost of a request.
+   * The read loop. Handles all buffered requests before the next read. It awaits only when
+   * necessary, because an async call per step would dominate the cost of a request.
    */
   async #serveReads(): Promise<void> {
     while (!this.#isFinishing) {
@@ -240,8 +259,8 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Reads and discards the remaining input. Closing with unread input resets the connection, and the client could lose
-   * the error response.
+   * Reads and discards the remaining input. Closing with unread input resets the connection, and
+   * the client could lose the error response.
    */
   async #discardInput(): Promise<void> {
     const scratch = this.#reader.bytes;
@@ -253,8 +272,9 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Adds the request to the current batch, or flushes the batch and handles the request. Returns `undefined` if there is
-   * nothing to wait for, because a promise would dominate the cost per message.
+   * Adds the request to the current batch, or flushes the batch and handles the request. Returns
+   * `undefined` if there is nothing to wait for, because a promise would dominate the cost per
+   * message.
    */
   #handleFrame(): Promise<void> | undefined {
     const { bytes, start, end } = this.#reader;
@@ -273,7 +293,10 @@ export class ClientSession implements Session {
     return this.#flushAndHandle(kind, topic);
   }
 
-  /** Whether a request waits for a starting node. `PING` is a health probe, and `AUTH` waits only if it fails. */
+  /**
+   * Whether a request waits for a starting node. `PING` is a health probe, and `AUTH` waits only if
+   * it fails.
+   */
   #mustWait(kind: RequestKind): boolean {
     return kind !== "PING" && kind !== "AUTH" && this.#waitedRead < this.#reads;
   }
@@ -296,7 +319,9 @@ export class ClientSession implements Session {
     return undefined;
   }
 
-  /** A separate method, because a closure in `#addToBatch` would allocate a context on every call. */
+  /**
+   * A separate method, because a closure in `#addToBatch` would allocate a context on every call.
+   */
   async #addToNextBatch(topic: string): Promise<void> {
     await this.#flushBatches();
     await this.#maybeYield();
@@ -326,9 +351,11 @@ export class ClientSession implements Session {
       await this.#respond(kind, topic);
       this.#scheduler.finish("command", COMMAND_MS);
     }
-    // Don't yield before sending a small final response, because other clients may keep the node busy.
+    // Don't yield before sending a small final response, because other clients may keep the node
+    // busy.
     if (this.#reader.bufferedBytes === 0) return;
-    // L3: throttle here, because the requests pipelined after `AUTH` were read before the user was known.
+    // L3: throttle here, because the requests pipelined after `AUTH` were read before the user was
+    // known.
     if (kind === "AUTH") await this.#send().then(() => this.#connection.awaitQuota());
     await this.#maybeYield();
   }
@@ -356,7 +383,8 @@ export class ClientSession implements Session {
         case "METRICS":
           return await this.#report(await broker.raftReport());
         case "PING":
-          // Only a first request is a handshake. Clients with a single address also send `PING` after being idle.
+          // Only a first request is a handshake. Clients with a single address also send `PING`
+          // after being idle.
           if (
             this.#frames === 1 && this.#fastPath.completedReads === 0 &&
             this.#clock.nowMs() - this.#acceptedMs < FIRST_PING_MS
@@ -375,7 +403,10 @@ export class ClientSession implements Session {
     }
   }
 
-  /** A starting node can verify the cluster password and the owner token at once, but may not know its users yet. */
+  /**
+   * A starting node can verify the cluster password and the owner token at once, but may not know
+   * its users yet.
+   */
   async #logInWith(secret: Uint8Array): Promise<void> {
     const isStarting = this.#startGate.isClosed;
     try {
@@ -393,8 +424,8 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Flushes large responses and yields to the event loop if the time slice is used up. Call it between requests, because
-   * requests that need no I/O never yield on their own.
+   * Flushes large responses and yields to the event loop if the time slice is used up. Call it
+   * between requests, because requests that need no I/O never yield on their own.
    */
   async #maybeYield(): Promise<void> {
     if (this.#writer.lengthBytes > RESPONSE_BYTES_MAX) await this.#send();
@@ -444,8 +475,8 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Responds to at most `count` of the `left` remaining `GET`s, or to all of them if the topic has no more messages.
-   * Returns the number of responses.
+   * Responds to at most `count` of the `left` remaining `GET`s, or to all of them if the topic has
+   * no more messages. Returns the number of responses.
    */
   async #consume(
     topic: string,

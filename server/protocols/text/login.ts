@@ -1,6 +1,6 @@
 /**
- * Authenticates a new text protocol client before its session serves any request. docs/internals/quotas.md defines
- * rule L3.
+ * Authenticates a new text protocol client before its session serves any request.
+ * docs/internals/quotas.md defines rule L3.
  *
  * @module
  */
@@ -18,7 +18,9 @@ import { errorText } from "./error_text.ts";
 
 /** Size of a frame's length prefix, in bytes. */
 const HEAD_BYTES = 4;
-/** Maximum size of an `AUTH` frame, in bytes. A larger frame is rejected based on its length prefix. */
+/**
+ * Maximum size of an `AUTH` frame, in bytes. A larger frame is rejected based on its length prefix.
+ */
 const AUTH_FRAME_BYTES_MAX = TOKEN_BYTES_MAX + MAX_PASSWORD_BYTES;
 /** Initial size of the buffer, in bytes. It fits a password. */
 const BUFFER_BYTES_MIN = HEAD_BYTES + 2 * MAX_PASSWORD_BYTES;
@@ -27,8 +29,8 @@ const LOGIN_REQUIRED = "password required: send AUTH <password> first";
 const LOGIN_FAILED = `invalid username or password${CLOSING_SUFFIX}`;
 
 /**
- * Reads requests until `AUTH`. Each other request gets an error response and uses no memory, regardless of its size.
- * Returns false if the client disconnects or authentication fails.
+ * Reads requests until `AUTH`. Each other request gets an error response and uses no memory,
+ * regardless of its size. Returns false if the client disconnects or authentication fails.
  */
 export async function logIn(
   connection: ClientConnection,
@@ -76,14 +78,20 @@ async function rejectionOf(
   }
 }
 
-/** Splits an unauthenticated client's input into requests. Frames that are too large for `AUTH` are not buffered. */
+/**
+ * Splits an unauthenticated client's input into requests. Frames that are too large for `AUTH` are
+ * not buffered.
+ */
 class UnauthenticatedRequests {
   /** The password of the current request, or `null` if it isn't `AUTH`. */
   password: Uint8Array | null = null;
   #bytes = new Uint8Array(BUFFER_BYTES_MIN);
   readonly #request = new Request();
   #filled = 0;
-  /** Position of the next request. It may be beyond the buffered bytes while a large request is being skipped. */
+  /**
+   * Position of the next request. It may be beyond the buffered bytes while a large request is
+   * being skipped.
+   */
   #at = 0;
 
   /** Returns the free space for the next read, at least one byte. */

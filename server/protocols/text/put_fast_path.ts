@@ -1,12 +1,13 @@
 /**
- * A fast path for the most common case: a read that contains only `PUT`s for one partition. It allocates no promises.
+ * A fast path for the most common case: a read that contains only `PUT`s for one partition. It
+ * allocates no promises.
  *
- * With many connections and one request in flight on each, promises and queues would dominate the cost. All values that
- * arrive for a partition in one event loop turn become one append, across connections
- * (server/partitions/append/accumulator.ts).
+ * With many connections and one request in flight on each, promises and queues would dominate the
+ * cost. All values that arrive for a partition in one event loop turn become one append, across
+ * connections (server/partitions/append/accumulator.ts).
  *
- * Without it, a node needed 1.5 times the CPU per message under `walrus bench`, with the defaults and
- * with `-c 256 -d 1` (medians of five turns).
+ * Without it, a node needed 1.5 times the CPU per message under `walrus bench`, with the defaults
+ * and with `-c 256 -d 1` (medians of five turns).
  *
  * @module
  */
@@ -36,7 +37,10 @@ export interface PutFastPathDeps {
   readonly puts: PutParser;
 }
 
-/** The fast path of one session. It uses few objects, because with many connections each object costs a cache miss. */
+/**
+ * The fast path of one session. It uses few objects, because with many connections each object
+ * costs a cache miss.
+ */
 export class PutFastPath implements PutWaiter {
   /** Number of reads that the fast path has responded to. */
   completedReads = 0;
@@ -69,8 +73,9 @@ export class PutFastPath implements PutWaiter {
   }
 
   /**
-   * Like `Connection.read`, but handles eligible `PUT`s itself and keeps reading. `into` must be the start of an empty
-   * buffer. Returns `null` if the connection doesn't currently support direct reads.
+   * Like `Connection.read`, but handles eligible `PUT`s itself and keeps reading. `into` must be
+   * the start of an empty buffer. Returns `null` if the connection doesn't currently support direct
+   * reads.
    */
   read(into: Uint8Array): Promise<number | null> | null {
     const direct = this.#connection.direct ?? null;
@@ -136,7 +141,10 @@ export class PutFastPath implements PutWaiter {
     this.#read!.reject(reason);
   };
 
-  /** Starts appending the received values. Returns false, without side effects, if the fast path doesn't apply. */
+  /**
+   * Starts appending the received values. Returns false, without side effects, if the fast path
+   * doesn't apply.
+   */
   #begin(count: number): boolean {
     const values = this.#puts.parse(this.#into, count);
     if (values === null) return false;

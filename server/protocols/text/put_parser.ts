@@ -23,13 +23,19 @@ export class PutParser {
   readonly #topics: TopicNames;
   readonly #request = new Request();
 
-  /** @param options.maxFrameBytes Maximum request size. Larger requests are left to the general path. */
+  /**
+   * @param options.maxFrameBytes Maximum request size. Larger requests are left to the general
+   * path.
+   */
   constructor(options: { maxFrameBytes: number; topics: TopicNames }) {
     this.#maxFrameBytes = options.maxFrameBytes;
     this.#topics = options.topics;
   }
 
-  /** Returns views of the values, or `null` unless `bytes[0, end)` contains only complete `PUT`s for one topic. */
+  /**
+   * Returns views of the values, or `null` unless `bytes[0, end)` contains only complete `PUT`s for
+   * one topic.
+   */
   parse(bytes: Uint8Array, end: number): Uint8Array[] | null {
     const request = this.#request;
     const values: Uint8Array[] = [];

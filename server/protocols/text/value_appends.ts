@@ -13,7 +13,10 @@ import { errorText } from "./error_text.ts";
 /** Maximum total size of a batch, in bytes. It must fit into one RPC. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
-/** The values for one partition. They must be a single append, because separate appends could be reordered. */
+/**
+ * The values for one partition. They must be a single append, because separate appends could be
+ * reordered.
+ */
 interface PartitionValues {
   readonly values: Uint8Array[];
   /** The error of the values that exceed the topic's limit. */
@@ -24,7 +27,10 @@ interface PartitionValues {
   answered: number;
 }
 
-/** Owns the `PUT`s of one read until their responses are written. Calls to {@link finish} must not overlap. */
+/**
+ * Owns the `PUT`s of one read until their responses are written. Calls to {@link finish} must not
+ * overlap.
+ */
 export class ValueAppends {
   #partitions: Map<string, PartitionValues> = new Map();
   /** The append that each request belongs to, in request order. */

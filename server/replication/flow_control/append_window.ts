@@ -2,8 +2,9 @@
  * Admits appends within a {@link DelayLimit}, with max-min fairness.
  *
  * The virtual time counts the bytes that a flow with unlimited demand has received, as in fair
- * queueing (Demers, Keshav and Shenker, SIGCOMM 1989). An append is *light* if its flow has received
- * less than that, and is admitted at once. The others wait in the order of their virtual finish times.
+ * queueing (Demers, Keshav and Shenker, SIGCOMM 1989). An append is *light* if its flow has
+ * received less than that, and is admitted at once. The others wait in the order of their virtual
+ * finish times.
  *
  * @module
  */
@@ -36,7 +37,9 @@ export interface Ticket {
   readonly window: AppendWindow;
   readonly flow: Flow;
   readonly lengthBytes: number;
-  /** Appends with the same key get stuck together: those of one partition, or of one transaction. */
+  /**
+   * Appends with the same key get stuck together: those of one partition, or of one transaction.
+   */
   readonly key: string;
   readonly requestedMs: number;
   /** Its virtual finish time, in bytes. */
@@ -230,8 +233,8 @@ export class AppendWindow {
   }
 
   /**
-   * A session reads its next request only after an admission. If a flow is behind, the free space is
-   * therefore kept for a moment. Otherwise it would get one small append in each commit.
+   * A session reads its next request only after an admission. If a flow is behind, the free space
+   * is therefore kept for a moment. Otherwise it would get one small append in each commit.
    */
   #maybeAnticipate(): void {
     if (this.#isAnticipating) return;

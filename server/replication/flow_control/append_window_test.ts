@@ -8,7 +8,10 @@ import { DelayLimit } from "./delay_limit.ts";
 const BYTES_PER_MS = 25_000;
 const MEASURED_MS = 10_000;
 
-/** Saturates a path with one flow for each size. Returns each flow's part of the capacity, and the longest queue. */
+/**
+ * Saturates a path with one flow for each size. Returns each flow's part of the capacity, and the
+ * longest queue.
+ */
 async function saturate(
   sizes: readonly number[],
   { fixedMs, hasLight }: { fixedMs: number; hasLight: boolean },

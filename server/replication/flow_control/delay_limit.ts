@@ -1,6 +1,7 @@
 /**
- * Limits the bytes in flight to what completes within a target delay. By Little's law, that is the measured rate times
- * the target. More would only wait in a queue, and delay everything behind it (RFC 8289, section 1).
+ * Limits the bytes in flight to what completes within a target delay. By Little's law, that is the
+ * measured rate times the target. More would only wait in a queue, and delay everything behind it
+ * (RFC 8289, section 1).
  *
  * @module
  */
@@ -14,7 +15,10 @@ const FIXED_FACTOR = 1.5;
 const BASE_MS_MAX = 500;
 /** The weight of a sample in the base delay. */
 const BASE_GAIN = 1 / 4;
-/** A sample of the base delay may share the disk with this many others of its size. Each leader always admits one. */
+/**
+ * A sample of the base delay may share the disk with this many others of its size. Each leader
+ * always admits one.
+ */
 const BASE_SHARERS_MAX = 4;
 
 /** Dependencies of {@link DelayLimit}. */
@@ -31,13 +35,19 @@ export interface Flight {
   readonly storedBytes: number;
 }
 
-/** Owns the estimates of one path's rate and base delay. Its caller reports each flight, and enforces the limit. */
+/**
+ * Owns the estimates of one path's rate and base delay. Its caller reports each flight, and
+ * enforces the limit.
+ */
 export class DelayLimit {
   readonly #deps: DelayLimitDeps;
   #bytesPerMs = 2 * LIMIT_BYTES_MIN / RELAXED_MS;
   /** The average delay of the flights that met no queue. */
   #baseMs = 0;
-  /** The same for the first flight and the small ones. A large one may be slow only because of its size. */
+  /**
+   * The same for the first flight and the small ones. A large one may be slow only because of its
+   * size.
+   */
   #fixedMs: number | null = null;
   #begunBytes = 0;
   #endedBytes = 0;
@@ -101,7 +111,10 @@ export class DelayLimit {
     return delayMs;
   }
 
-  /** The disk's load counts too. Otherwise leaders would take each other's queue for the base delay, and outbid it. */
+  /**
+   * The disk's load counts too. Otherwise leaders would take each other's queue for the base delay,
+   * and outbid it.
+   */
   #wasUnqueued({ endedBytes, lengthBytes, storedBytes }: Flight): boolean {
     const concurrentBytes = this.#begunBytes - endedBytes - lengthBytes;
     const diskBytes = this.#deps.store.appendedBytes - storedBytes;
@@ -109,7 +122,10 @@ export class DelayLimit {
       diskBytes <= BASE_SHARERS_MAX * Math.max(lengthBytes, LIMIT_BYTES_MIN);
   }
 
-  /** Moves the rate halfway to the measured one. The limit at most doubles, because a disk may allow a short burst. */
+  /**
+   * Moves the rate halfway to the measured one. The limit at most doubles, because a disk may allow
+   * a short burst.
+   */
   #endRound(nowMs: number): void {
     const round = this.#round;
     const targetMs = this.#targetMs;

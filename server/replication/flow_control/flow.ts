@@ -46,7 +46,9 @@ export class Flow {
     return this.#admitted.promise;
   }
 
-  /** ⛔ The sender's successor may pass a waiting append, which would then overwrite a newer value. */
+  /**
+   * ⛔ The sender's successor may pass a waiting append, which would then overwrite a newer value.
+   */
   onHangUp(): void {
     if (this.sender === "connected") this.sender = "gone";
   }

@@ -64,7 +64,9 @@ export class FlowControl {
     this.#windows.set(nodeId, own);
   }
 
-  /** Each leader has a window of its own, so that a failed one holds up no appends to the others. */
+  /**
+   * Each leader has a window of its own, so that a failed one holds up no appends to the others.
+   */
   windowOf(leader: number): AppendWindow {
     return this.#windows.get(leader) ??
       this.#windows.getOrInsert(leader, new AppendWindow(this.#deps));
@@ -78,8 +80,8 @@ export class FlowControl {
 
   /**
    * Whether two flows may share an append, which is charged to the first. One that may have to wait
-   * belongs to one flow, so that it is charged and dropped alone. Light flows still share a small one.
-   * Without that limit, a flow that always joins another would never become heavy.
+   * belongs to one flow, so that it is charged and dropped alone. Light flows still share a small
+   * one. Without that limit, a flow that always joins another would never become heavy.
    */
   mayShare(first: Flow, second: Flow, sharedBytes: number): boolean {
     if (first === second) return true;

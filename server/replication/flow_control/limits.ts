@@ -36,8 +36,8 @@ export const SWEEP_MS = 100;
 /** An admitted append is overdue after this multiple of the last delay, and at least `minMs`. */
 export const OVERDUE = { factor: 4, minMs: 500 } as const;
 /**
- * The longest wait. Kafka's clients resend after 30 s. An append that still waited then would follow
- * their later ones, and the backlog would grow.
+ * The longest wait. Kafka's clients resend after 30 s. An append that still waited then would
+ * follow their later ones, and the backlog would grow.
  */
 export const ADMISSION_WAIT_MS_MAX = 20_000;
 

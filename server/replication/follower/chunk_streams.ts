@@ -1,8 +1,9 @@
 /**
  * The source side of a pipelined replica copy.
  *
- * Chunks end on append boundaries, so only the source can tell where the next one starts. The target therefore numbers
- * its requests. Chunk 0 starts a stream at a position, and each later chunk follows the previous one.
+ * Chunks end on append boundaries, so only the source can tell where the next one starts. The
+ * target therefore numbers its requests. Chunk 0 starts a stream at a position, and each later
+ * chunk follows the previous one.
  *
  * docs/internals/repair.md defines rule V1.
  *
@@ -42,8 +43,9 @@ interface PartialDigest {
 }
 
 /**
- * Reads chunks and computes the log's digest from them, so that verifying the copy needs no second read on the source.
- * Each log has one stream. If a second target starts a copy, the first target's stream is canceled and it retries.
+ * Reads chunks and computes the log's digest from them, so that verifying the copy needs no second
+ * read on the source. Each log has one stream. If a second target starts a copy, the first target's
+ * stream is canceled and it retries.
  */
 export class ChunkStreams {
   readonly #scheduler: Scheduler;
@@ -102,8 +104,9 @@ export class ChunkStreams {
     this.#partialDigests.delete(log);
     // A log with a different length is still being truncated or catching up.
     if (log.endPosition !== end) return position;
-    // ⛔ V1: compute the digest from the data files (extents), not from the journal's copy in memory. If a full disk
-    // prevents that sync, the chunks are still served, but no digest is computed.
+    // ⛔ V1: compute the digest from the data files (extents), not from the journal's copy in
+    // memory. If a full disk prevents that sync, the chunks are still served, but no digest is
+    // computed.
     const isInExtents = await log.syncToExtents().then(() => true, () => false);
     if (isInExtents) this.#partialDigests.set(log, { position, checksum: 0 });
     return position;

@@ -1,6 +1,6 @@
 /**
- * The free disk space that a node reserves when it copies sealed segments. The Raft leader applies its own limits to
- * repairs and replica moves (see `cluster/repair/step_runner.ts`).
+ * The free disk space that a node reserves when it copies sealed segments. The Raft leader applies
+ * its own limits to repairs and replica moves (see `cluster/repair/step_runner.ts`).
  *
  * @module
  */
@@ -10,8 +10,8 @@ import { isPinned, type SegmentInfo } from "../../metadata/mod.ts";
 import type { ReplicasDeps } from "./replicas_parts.ts";
 
 /**
- * Free space that rehydration (copying an offloaded segment back from the bucket) must leave: the larger of `bytes` and
- * the fraction `ratio` of the used space.
+ * Free space that rehydration (copying an offloaded segment back from the bucket) must leave: the
+ * larger of `bytes` and the fraction `ratio` of the used space.
  */
 const REHYDRATION_FREE_SPACE = { bytes: 1024 ** 3, ratio: 0.1 } as const;
 /** Fraction of the volume that even the most urgent copy leaves free for appends. */
@@ -19,7 +19,9 @@ export const FREE_DISK_RATIO_MIN = 0.02;
 
 type CopySpaceDeps = Pick<ReplicasDeps, "measure" | "metadata" | "nodeId" | "store">;
 
-/** Whether a copy adds a replica of an uploaded segment, as opposed to moving an existing replica. */
+/**
+ * Whether a copy adds a replica of an uploaded segment, as opposed to moving an existing replica.
+ */
 export function isRehydrating(
   { metadata }: CopySpaceDeps,
   { info, partition: name }: { info: SegmentInfo | undefined; partition: string },
@@ -29,7 +31,10 @@ export function isRehydrating(
   return info.replicas.length < partition.topic.replicationFactor && !isPinned(partition, info);
 }
 
-/** Checks that rehydration leaves free space for appends. The bucket may hold far more data than the disks can. */
+/**
+ * Checks that rehydration leaves free space for appends. The bucket may hold far more data than the
+ * disks can.
+ */
 export async function requireSpaceToRehydrate(deps: CopySpaceDeps, bytes: number): Promise<void> {
   const { measure, nodeId, store } = deps;
   const free = (await measure?.())?.freeBytes ?? Infinity;
@@ -43,8 +48,9 @@ export async function requireSpaceToRehydrate(deps: CopySpaceDeps, bytes: number
 }
 
 /**
- * Checks the free space for completing or repairing a replica. A copy of at most one chunk is always allowed, because
- * the slowest replica lacks that much after most seals, and a chunk is no larger than an append.
+ * Checks the free space for completing or repairing a replica. A copy of at most one chunk is
+ * always allowed, because the slowest replica lacks that much after most seals, and a chunk is no
+ * larger than an append.
  */
 export async function requireSpaceToComplete(deps: CopySpaceDeps, bytes: number): Promise<void> {
   const volume = bytes > READ_BYTES_MAX ? await deps.measure?.() : null;

@@ -20,7 +20,10 @@ const LARGE_VALUES = ["first entry", "second entry", "third entry"].map((text) =
   text.padEnd(300_000)
 );
 
-/** A node with those values in a sealed segment, which it can copy from another node. `whole` is their digest. */
+/**
+ * A node with those values in a sealed segment, which it can copy from another node. `whole` is
+ * their digest.
+ */
 async function sealedHolder(bytes = 900_000): Promise<{ holder: TestFollower; whole: Digest }> {
   const holder = await TestFollower.start();
   for (const [i, entry] of LARGE_VALUES.entries()) await holder.append(i, entry);

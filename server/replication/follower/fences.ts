@@ -1,10 +1,11 @@
 /**
- * Persists the segments that a node has fenced, and those whose local replica is uncertain. A replica is *uncertain* if
- * it may have lost acknowledged records, for example in a power loss (see docs/internals/failover.md).
+ * Persists the segments that a node has fenced, and those whose local replica is uncertain. A
+ * replica is *uncertain* if it may have lost acknowledged records, for example in a power loss (see
+ * docs/internals/failover.md).
  *
- * The records are stored in a dedicated log, `fences/N`. Appends to it are always synced, regardless of topic
- * durability, because a lost fence can lose acknowledged messages. If several such logs exist, all of them apply. A new
- * log is complete before the old one is deleted.
+ * The records are stored in a dedicated log, `fences/N`. Appends to it are always synced,
+ * regardless of topic durability, because a lost fence can lose acknowledged messages. If several
+ * such logs exist, all of them apply. A new log is complete before the old one is deleted.
  *
  * | bytes | record field |
  * | ----- | ----- |
@@ -13,10 +14,11 @@
  * | 1 | 0 fenced; 1 uncertain (the replica may have lost records that it acknowledged) |
  * | 0 or 1 | 1 if the replica is uncertain only because its end is unproven |
  *
- * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the first index that
- * the log store writes after a possible power loss. ⛔ Only the first start after a power loss can detect it. Without
- * the marker, a crash before the uncertain segments are recorded would make the next start trust incomplete logs.
- * `doubt/unproven` does the same for a recovery that could not prove where the logs ended.
+ * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the
+ * first index that the log store writes after a possible power loss. ⛔ Only the first start after a
+ * power loss can detect it. Without the marker, a crash before the uncertain segments are recorded
+ * would make the next start trust incomplete logs. `doubt/unproven` does the same for a recovery
+ * that could not prove where the logs ended.
  *
  * @module
  */
@@ -80,16 +82,22 @@ export function isFenceLogName(name: string): boolean {
 
 /** Owns a node's fence log, and the in-memory sets of fenced and uncertain segments. */
 export class Fences {
-  /** Whether there was a possible power loss, and the uncertain segments aren't recorded yet. Cleared by `renew()`. */
+  /**
+   * Whether there was a possible power loss, and the uncertain segments aren't recorded yet.
+   * Cleared by `renew()`.
+   */
   hasUnclearedPowerLoss: boolean;
   /** The same for a recovery that could not prove where the logs ended. */
   hasUnprovenEnds: boolean;
   /**
-   * Whether topics with the default durability synced each append before the power loss. ⛔ Don't use the current
-   * setting instead, because the operator may have changed it in response to that power loss.
+   * Whether topics with the default durability synced each append before the power loss. ⛔ Don't
+   * use the current setting instead, because the operator may have changed it in response to that
+   * power loss.
    */
   readonly wasSynced: boolean;
-  /** False if the loaded fences couldn't be synced because the disk was full. Reset by `renew()`. */
+  /**
+   * False if the loaded fences couldn't be synced because the disk was full. Reset by `renew()`.
+   */
   isWritten = true;
   readonly #store: LogStore;
   #log: Log;
@@ -124,8 +132,8 @@ export class Fences {
       for (const log of logs) await log.sync();
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
-      // A possible power loss is detected again on the next start, because the log store couldn't write its first
-      // index either.
+      // A possible power loss is detected again on the next start, because the log store couldn't
+      // write its first index either.
       fences.isWritten = false;
     }
     return fences;
@@ -139,7 +147,8 @@ export class Fences {
       } catch (error) {
         const damage = log.damage.find(({ endPosition }) => endPosition > position);
         if (!(error instanceof CorruptionError) || damage === undefined) throw error;
-        // ⛔ Skipping is safe only because `isCertain` is now false, which makes all open segments uncertain.
+        // ⛔ Skipping is safe only because `isCertain` is now false, which makes all open segments
+        // uncertain.
         position = damage.endPosition;
         continue;
       }
@@ -167,7 +176,10 @@ export class Fences {
     return fenceLogsOf(this.#store).every((log) => log.certain && log.damage.length === 0);
   }
 
-  /** Whether synced fences are corrupt. Otherwise only a torn write, as in any power loss, makes them uncertain. */
+  /**
+   * Whether synced fences are corrupt. Otherwise only a torn write, as in any power loss, makes
+   * them uncertain.
+   */
   get isCorrupt(): boolean {
     return fenceLogsOf(this.#store).some((log) => log.damage.length > 0);
   }
@@ -197,15 +209,18 @@ export class Fences {
     return this.#uncertain.has(name);
   }
 
-  /** Whether the replica is uncertain for another reason than {@link UncertainSegment.isOnlyUnproven}. */
+  /**
+   * Whether the replica is uncertain for another reason than
+   * {@link UncertainSegment.isOnlyUnproven}.
+   */
   isSuspect(name: string): boolean {
     const segment = this.#uncertain.get(name);
     return segment !== undefined && !segment.isOnlyUnproven;
   }
 
   /**
-   * Fences the segment, effective immediately. ⛔ Resolves when the fence is durable, and must not be reported before
-   * then. If the write fails, the segment stays fenced in memory.
+   * Fences the segment, effective immediately. ⛔ Resolves when the fence is durable, and must not
+   * be reported before then. If the write fails, the segment stays fenced in memory.
    */
   add(target: SegmentTarget): Promise<void> {
     const name = logNameOf(target);
@@ -215,9 +230,9 @@ export class Fences {
   }
 
   /**
-   * Persists additional uncertain segments, and switches to a new log so that corruption of the old one no longer
-   * matters. Drops the records of segments for which `isSealed` is true. ⛔ `isSealed` must be based on durable state
-   * that is available immediately after any restart.
+   * Persists additional uncertain segments, and switches to a new log so that corruption of the old
+   * one no longer matters. Drops the records of segments for which `isSealed` is true. ⛔ `isSealed`
+   * must be based on durable state that is available immediately after any restart.
    */
   async renew(
     uncertain: readonly UncertainSegment[],
@@ -260,8 +275,9 @@ export class Fences {
   }
 
   /**
-   * Drops the fences of closed segments once they make up more than half of all fences. Each failover adds one fence
-   * per segment. `isEnded` has the same contract as `isSealed` in {@link renew}, which must not run concurrently.
+   * Drops the fences of closed segments once they make up more than half of all fences. Each
+   * failover adds one fence per segment. `isEnded` has the same contract as `isSealed` in
+   * {@link renew}, which must not run concurrently.
    */
   async shrink(isEnded: (target: SegmentTarget) => boolean): Promise<void> {
     let endedCount = 0;
@@ -270,7 +286,9 @@ export class Fences {
     if (!this.isCertain || 2 * endedCount > this.#fenced.size) await this.renew([], isEnded);
   }
 
-  /** Batches concurrent fences into one append, because a failover may fence thousands of segments. */
+  /**
+   * Batches concurrent fences into one append, because a failover may fence thousands of segments.
+   */
   #write(name: string, target: SegmentTarget): Promise<void> {
     const { batch, names, written } = this.#nextWrite ??= this.#beginWrite();
     batch.add(encode(target, KIND_FENCED));
@@ -326,8 +344,8 @@ export interface SettleDeps {
   /** Whether the segment is permanently closed, so that no writer is ever accepted for it again. */
   isEnded: (target: SegmentTarget) => boolean;
   /**
-   * Called if the disk is too full to write the fences. Such a node falls behind on metadata, so no new segments should
-   * be placed on it.
+   * Called if the disk is too full to write the fences. Such a node falls behind on metadata, so no
+   * new segments should be placed on it.
    */
   onOutOfSpace: () => void;
   isStopped: () => boolean;
@@ -336,9 +354,10 @@ export interface SettleDeps {
 }
 
 /**
- * ⛔ A node that may have lost records or fences must not participate in any segment that was open at the time. This
- * function gets those segments from current metadata, and persists them as uncertain. Until it resolves, the node
- * participates in no segment. See docs/internals/failover.md.
+ * ⛔ A node that may have lost records or fences must not participate in any segment that was open
+ * at the time. This function gets those segments from current metadata, and persists them as
+ * uncertain. Until it resolves, the node participates in no segment. See
+ * docs/internals/failover.md.
  */
 export async function settleUncertain(deps: SettleDeps): Promise<void> {
   const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onOutOfSpace } = deps;
@@ -349,8 +368,8 @@ export async function settleUncertain(deps: SettleDeps): Promise<void> {
     try {
       await metadata.refresh();
       const uncertain = uncertainSegments(metadata.state, { id: nodeId, fences });
-      // ⛔ Keep the segments whose seal is known only in memory. After a restart, metadata may be older at first, and
-      // the node would accept the old writer again.
+      // ⛔ Keep the segments whose seal is known only in memory. After a restart, metadata may be
+      // older at first, and the node would accept the old writer again.
       await fences.renew(uncertain, isEnded);
       const segments = uncertain.length;
       if (uncertain.some(({ isOnlyUnproven }) => !isOnlyUnproven)) {
@@ -372,10 +391,11 @@ export async function settleUncertain(deps: SettleDeps): Promise<void> {
 }
 
 /**
- * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost, all open segments
- * are affected. After a power loss, only topics that acknowledge records before syncing them are affected. The log
- * store detects other missing records itself, unless their ends are unproven. A sole replica has no other to be
- * compared with, so an unproven end doesn't affect it. A torn write is no sign of a loss, but a sole replica reports it.
+ * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost,
+ * all open segments are affected. After a power loss, only topics that acknowledge records before
+ * syncing them are affected. The log store detects other missing records itself, unless their ends
+ * are unproven. A sole replica has no other to be compared with, so an unproven end doesn't affect
+ * it. A torn write is no sign of a loss, but a sole replica reports it.
  */
 export function uncertainSegments(
   { partitions }: Pick<MetadataState, "partitions">,

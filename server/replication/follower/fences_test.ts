@@ -55,8 +55,8 @@ Deno.test("Fences persists a power loss until the uncertain segments are determi
   const { drive, settle, open, openStore } = setUp();
   await settle(open("boot 1"));
   drive.crash("lost");
-  // The process is killed before it has read the fences. The next process starts in the same boot, which must not
-  // make it certain.
+  // The process is killed before it has read the fences. The next process starts in the same boot,
+  // which must not make it certain.
   await settle(openStore("boot 2"));
   drive.kill();
   assert.equal((await settle(open("boot 2"))).hasUnclearedPowerLoss, true);

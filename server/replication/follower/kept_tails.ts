@@ -21,7 +21,9 @@ import {
 import type { Replica } from "./replica.ts";
 import type { ReplicasDeps } from "./replicas_parts.ts";
 
-/** The records of one replica beyond its segment's seal. Their offsets now belong to other records. */
+/**
+ * The records of one replica beyond its segment's seal. Their offsets now belong to other records.
+ */
 export interface KeptTail {
   readonly logName: string;
   readonly target: SegmentTarget;
@@ -43,12 +45,18 @@ function isCommitted({ committedEndOffset, firstOffset }: KeptTail): boolean {
 
 type KeptTailsDeps = Pick<ReplicasDeps, "crc32c" | "logger" | "metadata" | "store">;
 
-/** Owns the kept tails of a node. `Replicas` adds them, and the salvage feature reports the committed ones. */
+/**
+ * Owns the kept tails of a node. `Replicas` adds them, and the salvage feature reports the
+ * committed ones.
+ */
 export class KeptTails {
   readonly #deps: KeptTailsDeps;
   /** By the log name of the replica. */
   readonly #tails: Map<string, KeptTail> = new Map();
-  /** The replicas whose committed tail is not copied yet, by log name. Metadata may no longer have their seals. */
+  /**
+   * The replicas whose committed tail is not copied yet, by log name. Metadata may no longer have
+   * their seals.
+   */
   readonly #pending: Map<string, { replica: Replica; info: SegmentInfo }> = new Map();
 
   constructor(deps: KeptTailsDeps) {
@@ -65,13 +73,19 @@ export class KeptTails {
       .filter(({ target }) => !this.isPending(logNameOf(target))).toArray();
   }
 
-  /** Remembers a seal that lacks committed messages. A returning node may apply a trim before the copy starts. */
+  /**
+   * Remembers a seal that lacks committed messages. A returning node may apply a trim before the
+   * copy starts.
+   */
   onSealed(replica: Replica, info: SegmentInfo): void {
     if (!mayReuseOffsets(info) || replica.committedMessageCount <= info.count!) return;
     this.#pending.set(replica.name, { replica, info });
   }
 
-  /** ⛔ Whether this replica has the only copy of a committed tail, so that it must not be deleted yet. */
+  /**
+   * ⛔ Whether this replica has the only copy of a committed tail, so that it must not be deleted
+   * yet.
+   */
   isPending(logName: string): boolean {
     const replica = this.#pending.get(logName)?.replica;
     return replica !== undefined && !replica.isDeleted && !this.#isTopicDeleted(replica);
@@ -96,8 +110,8 @@ export class KeptTails {
   }
 
   /**
-   * ⛔ Copies the tail durably, if it must be kept. Call it within `Replica.repair`, before the log is truncated or
-   * deleted. After a failure or a crash, the next call resumes.
+   * ⛔ Copies the tail durably, if it must be kept. Call it within `Replica.repair`, before the log
+   * is truncated or deleted. After a failure or a crash, the next call resumes.
    */
   async maybeKeep(replica: Replica, info: SegmentInfo | undefined): Promise<void> {
     info ??= this.#pending.get(replica.name)?.info;
@@ -146,7 +160,10 @@ export class KeptTails {
     this.#tails.delete(logNameOf(target));
   }
 
-  /** Deletes a tail with its segment. ⛔ A committed one waits for an operator, unless its topic is deleted. */
+  /**
+   * Deletes a tail with its segment. ⛔ A committed one waits for an operator, unless its topic is
+   * deleted.
+   */
   async collectGarbage(): Promise<void> {
     for (const tail of this.#tails.values()) {
       const isObsolete = isCommitted(tail)

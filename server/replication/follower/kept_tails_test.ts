@@ -6,7 +6,10 @@ import { logNameOf } from "../segment/mod.ts";
 
 const TAIL = `tail/1/4/${logNameOf(target)}`;
 
-/** Returns a follower with four committed messages, whose metadata has a presumed seal after the first. */
+/**
+ * Returns a follower with four committed messages, whose metadata has a presumed seal after the
+ * first.
+ */
 async function followerWithTail() {
   const follower = await TestFollower.start();
   const { state } = follower;

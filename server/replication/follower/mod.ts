@@ -1,6 +1,6 @@
 /**
- * The follower side of replication. `replicas.ts` owns the local replicas that this node doesn't lead, and serves
- * requests from leaders, recoveries and repair.
+ * The follower side of replication. `replicas.ts` owns the local replicas that this node doesn't
+ * lead, and serves requests from leaders, recoveries and repair.
  *
  * - `replica.ts` appends to one replica.
  * - `fences.ts` persists fences.

@@ -1,8 +1,9 @@
 /**
  * The local replica of a segment that another node leads, or that is closed.
  *
- * It accepts appends only at its log end, and reports its durable position. ⛔ Once fenced, it acknowledges nothing to
- * the leader, not even records that it already has. docs/internals/failover.md shows the race that this prevents.
+ * It accepts appends only at its log end, and reports its durable position. ⛔ Once fenced, it
+ * acknowledges nothing to the leader, not even records that it already has.
+ * docs/internals/failover.md shows the race that this prevents.
  *
  * @module
  */
@@ -69,9 +70,15 @@ export class Replica {
   /** The committed message count that the leader last sent. */
   #committed = 0;
   #transactions: TransactionSummary | null = null;
-  /** The pending sync of recovered records, which must complete before they are acknowledged. `null` if none. */
+  /**
+   * The pending sync of recovered records, which must complete before they are acknowledged. `null`
+   * if none.
+   */
   #recoverySync: Promise<void> | null = null;
-  /** ⛔ Whether the log has records that this object didn't append, and that may therefore not be synced. */
+  /**
+   * ⛔ Whether the log has records that this object didn't append, and that may therefore not be
+   * synced.
+   */
   #hasRecoveredRecords = false;
   readonly generation: number | undefined;
   readonly #store: LogStore;
@@ -138,7 +145,10 @@ export class Replica {
     this.#transactions = transactions;
   }
 
-  /** The transaction state that the leader sent with its committed count, or `null` if none has arrived. */
+  /**
+   * The transaction state that the leader sent with its committed count, or `null` if none has
+   * arrived.
+   */
   get transactions(): TransactionSummary | null {
     return this.#transactions;
   }
@@ -161,9 +171,9 @@ export class Replica {
   }
 
   /**
-   * Appends the records that the log doesn't have yet, and resolves when they are durable. If the batch starts beyond
-   * the log end, nothing is appended, and the result reports the log end. `copiedFrom` is the source node if the
-   * records come from another replica instead of the leader.
+   * Appends the records that the log doesn't have yet, and resolves when they are durable. If the
+   * batch starts beyond the log end, nothing is appended, and the result reports the log end.
+   * `copiedFrom` is the source node if the records come from another replica instead of the leader.
    */
   append(located: LocatedBatch, options: { copiedFrom?: number } = {}): Promise<ReplicaExtent> {
     // Don't await before the append: batches must be appended in arrival order.
@@ -198,7 +208,8 @@ export class Replica {
       resolve({ end: this.extent.end, durable: Math.max(this.#durable, end) });
     };
     const onRejected = (error: unknown) => {
-      // If the log never accepted the records (it was deleted, or the store has failed), there is nothing to roll back.
+      // If the log never accepted the records (it was deleted, or the store has failed), there is
+      // nothing to roll back.
       if (isAccepted) this.emit?.({ kind: "takeBack", length: this.extent.end });
       if (error instanceof DiskFullError) this.#diskSpace?.rejectedLocally(lengthBytes);
       reject(error);
@@ -212,7 +223,9 @@ export class Replica {
     return promise;
   }
 
-  /** If the sync fails, the next append retries it, because a full disk may have free space by then. */
+  /**
+   * If the sync fails, the next append retries it, because a full disk may have free space by then.
+   */
   #syncRecovered(): Promise<void> {
     return this.#recoverySync ??= this.settle()
       .then(() => {
@@ -221,7 +234,10 @@ export class Replica {
       .finally(() => this.#recoverySync = null);
   }
 
-  /** Runs `work`, which changes the log end during a recovery or after a seal. Calls run one at a time, in order. */
+  /**
+   * Runs `work`, which changes the log end during a recovery or after a seal. Calls run one at a
+   * time, in order.
+   */
   repair<T>(work: () => Promise<T>): Promise<T> {
     this.#repairCount++;
     const result = this.#lastRepair.then(work);
@@ -229,7 +245,10 @@ export class Replica {
     return result;
   }
 
-  /** Whether the log has exactly `length` records, all synced and intact, and no repair is in progress. */
+  /**
+   * Whether the log has exactly `length` records, all synced and intact, and no repair is in
+   * progress.
+   */
   isComplete(length: number): boolean {
     if (this.#repairCount > 0 || this.isDeleted) return false;
     if (this.#log === undefined) return length === 0;
@@ -238,8 +257,8 @@ export class Replica {
   }
 
   /**
-   * Deletes the log, so that it can be copied again. Call it only within `repair`, and only if this disk has another
-   * copy of all records that are still needed.
+   * Deletes the log, so that it can be copied again. Call it only within `repair`, and only if this
+   * disk has another copy of all records that are still needed.
    */
   async discard(): Promise<void> {
     this.emit?.({ kind: "discard" });

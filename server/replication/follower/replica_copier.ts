@@ -1,12 +1,14 @@
 /**
- * Copies missing records from other nodes to the local replicas, and replaces corrupt replicas of sealed segments.
+ * Copies missing records from other nodes to the local replicas, and replaces corrupt replicas of
+ * sealed segments.
  *
- * ⛔ A corrupt replica is retained until the new copy is complete, durable, and equal to another node's replica. Its
- * intact frames may be the only ones left: the source node may fail during the copy, or have a corrupt frame at
- * another position.
+ * ⛔ A corrupt replica is retained until the new copy is complete, durable, and equal to another
+ * node's replica. Its intact frames may be the only ones left: the source node may fail during the
+ * copy, or have a corrupt frame at another position.
  *
- * A log can't be renamed. The new copy is therefore written to a separate log (the replacement), and then copied
- * locally to the original name. After a crash, the next process finds the replacement and resumes.
+ * A log can't be renamed. The new copy is therefore written to a separate log (the replacement),
+ * and then copied locally to the original name. After a crash, the next process finds the
+ * replacement and resumes.
  *
  * @module
  */
@@ -35,15 +37,15 @@ import type { ReplicasDeps } from "./replicas_parts.ts";
 import { Flow } from "../flow_control/mod.ts";
 
 /**
- * Maximum number of concurrent {@link CopySlice} requests per node, enforced by the Raft leader. It is low to protect
- * client traffic.
+ * Maximum number of concurrent {@link CopySlice} requests per node, enforced by the Raft leader. It
+ * is low to protect client traffic.
  */
 export const SLOTS_PER_NODE = 2;
 /** Backoff before one chunk is retried on a full disk, in milliseconds. */
 const DISK_SPACE_RETRY_MS = 5000;
 /**
- * Backoff before the replacement of a corrupt replica is retried on a full disk, in milliseconds. Clients can use the
- * remaining space in the meantime.
+ * Backoff before the replacement of a corrupt replica is retried on a full disk, in milliseconds.
+ * Clients can use the remaining space in the meantime.
  */
 const REPLACEMENT_RETRY_MS = 10_000;
 
@@ -73,15 +75,21 @@ export interface CopiedSlice {
   bytes: number;
 }
 
-/** Copies records into the local replicas, within the node's memory limit for copies. Called by `Replicas`. */
+/**
+ * Copies records into the local replicas, within the node's memory limit for copies. Called by
+ * `Replicas`.
+ */
 export class ReplicaCopier {
   readonly #deps: Omit<ReplicasDeps, "fences">;
   readonly #limiter: CopyLimiter;
-  /** Maximum number of a slice's chunks that are requested or not yet durable. Half of them may wait for the disk. */
+  /**
+   * Maximum number of a slice's chunks that are requested or not yet durable. Half of them may wait
+   * for the disk.
+   */
   readonly #inFlightMax: number;
   /**
-   * Limits replacement to one corrupt replica at a time. One lost data file can corrupt many replicas, and copying all
-   * of them concurrently would fill the disk.
+   * Limits replacement to one corrupt replica at a time. One lost data file can corrupt many
+   * replicas, and copying all of them concurrently would fill the disk.
    */
   readonly #replacements = new Semaphore(1);
   readonly #tails: KeptTails;
@@ -96,15 +104,18 @@ export class ReplicaCopier {
   }
 
   /**
-   * Makes the replica identical to the sealed segment, with no corrupt frames. Call it only within `Replica.repair`.
-   * After a failure or a crash, the next call resumes.
+   * Makes the replica identical to the sealed segment, with no corrupt frames. Call it only within
+   * `Replica.repair`. After a failure or a crash, the next call resumes.
    */
   async complete(replica: Replica, source: CopySource): Promise<void> {
     await this.prepare(replica, source);
     await this.copyUpTo(replica, source);
   }
 
-  /** The first step of {@link complete}: truncates the replica, and replaces it if corrupt. It may stay incomplete. */
+  /**
+   * The first step of {@link complete}: truncates the replica, and replaces it if corrupt. It may
+   * stay incomplete.
+   */
   async prepare(replica: Replica, source: CopySource): Promise<void> {
     await this.#tails.maybeKeep(replica, segmentWith(this.#deps.metadata(), replica));
     await replica.truncate(source.end).catch((error) => {
@@ -118,7 +129,8 @@ export class ReplicaCopier {
   /** Copies chunks sequentially. Hundreds of these calls may run concurrently. */
   async copyUpTo(replica: Replica, source: CopySource): Promise<void> {
     const copy = async () => {
-      // A copy from a replacement needs no check: deleting the corrupt replica has just freed the space.
+      // A copy from a replacement needs no check: deleting the corrupt replica has just freed the
+      // space.
       if (source.isBackground && !source.replacement) {
         const sealedBytes = segmentWith(this.#deps.metadata(), replica)?.bytes ?? 0;
         await requireSpaceToComplete(this.#deps, sealedBytes - (replica.log?.payloadBytes ?? 0));
@@ -136,7 +148,10 @@ export class ReplicaCopier {
     this.#endCopy(replica, source.end);
   }
 
-  /** Copies a slice, with several chunks in flight. The Raft leader limits the concurrent slices per node. */
+  /**
+   * Copies a slice, with several chunks in flight. The Raft leader limits the concurrent slices per
+   * node.
+   */
   async copySlice(replica: Replica, slice: CopySlice): Promise<CopiedSlice> {
     const { end: start } = await replica.settle();
     const appends: Promise<unknown>[] = [];
@@ -150,7 +165,8 @@ export class ReplicaCopier {
         if (appends.length > this.#inFlightMax / 2) await appends.shift();
       }
     } finally {
-      // A full disk rolls appends back, so the following chunks fail too. Report the first error, which is the cause.
+      // A full disk rolls appends back, so the following chunks fail too. Report the first error,
+      // which is the cause.
       await Promise.allSettled(appends);
       await Promise.all(appends);
     }
@@ -159,7 +175,10 @@ export class ReplicaCopier {
     return { position, bytes };
   }
 
-  /** Yields the slice's chunks. Prefetches the remainder of the slice, estimated from the size of the last chunk. */
+  /**
+   * Yields the slice's chunks. Prefetches the remainder of the slice, estimated from the size of
+   * the last chunk.
+   */
   async *#chunks(
     replica: Replica,
     slice: CopySlice & { start: number; appends: readonly unknown[] },
@@ -218,8 +237,8 @@ export class ReplicaCopier {
   }
 
   /**
-   * Appends or throws synchronously, and resolves when the chunk is durable. Never appends beyond a known sealed
-   * length: a second recovery may request more records.
+   * Appends or throws synchronously, and resolves when the chunk is durable. Never appends beyond a
+   * known sealed length: a second recovery may request more records.
    */
   #appendChunk(replica: Replica, located: LocatedBatch, { from }: CopySource): Promise<unknown> {
     const { partition, segment } = replica;
@@ -254,7 +273,8 @@ export class ReplicaCopier {
       return await this.#deps.others.copy(from, { ...target, position, end });
     } catch (error) {
       if (!(error instanceof RemoteCorruptionError) || corrupt === undefined) throw error;
-      // Read as little as possible: the next frame may be corrupt locally and intact on the source node.
+      // Read as little as possible: the next frame may be corrupt locally and intact on the source
+      // node.
       return await readLocal(corrupt, 1);
     }
   }
@@ -278,7 +298,8 @@ export class ReplicaCopier {
       );
       await replica.discard();
     }
-    // If the replica isn't corrupt, the replacement is left over from an earlier process, and may be incomplete.
+    // If the replica isn't corrupt, the replacement is left over from an earlier process, and may
+    // be incomplete.
     if (replacement.log && replacement.extent.end === source.end) {
       await this.copyUpTo(replica, { ...source, replacement: replacement.log });
       await replica.settle();
@@ -301,7 +322,8 @@ export class ReplicaCopier {
       await sleep(clock, REPLACEMENT_RETRY_MS);
       throw error;
     }
-    // ⛔ Read it back even if there is no digest to compare with: the corrupt replica is deleted next.
+    // ⛔ Read it back even if there is no digest to compare with: the corrupt replica is deleted
+    // next.
     const own = await digestOf(replacement.log!, crc32c);
     const remote = await others.digest(source.from, replacement.target).catch((error) => {
       // The source replica is also corrupt. Rely on the checksums of the copied frames.
@@ -334,7 +356,10 @@ function markHandled<T>(promise: Promise<T>): Promise<T> {
   return promise;
 }
 
-/** Returns the target's segment, or `undefined` if the target is an earlier or later generation of it. */
+/**
+ * Returns the target's segment, or `undefined` if the target is an earlier or later generation of
+ * it.
+ */
 export function segmentWith(
   metadata: MetadataState,
   { generation = 0, partition, segment }: SegmentTarget,
@@ -353,9 +378,10 @@ export function requireNotDeleted(metadata: MetadataState, target: SegmentTarget
 /**
  * Limits background copies of sealed segments. Called by `ReplicaCopier`.
  *
- * After a long outage, a node may be missing thousands of chunks. Requesting all of them concurrently would exhaust the
- * memory of both nodes, and more than 64 MiB in flight would repeatedly break the connection. On a full disk, every
- * chunk would be transferred only to be discarded.
+ * After a long outage, a node may be missing thousands of chunks. Requesting all of them
+ * concurrently would exhaust the memory of both nodes, and more than 64 MiB in flight would
+ * repeatedly break the connection. On a full disk, every chunk would be transferred only to be
+ * discarded.
  */
 export class CopyLimiter {
   readonly #clock: Clock;
@@ -383,8 +409,8 @@ export class CopyLimiter {
         this.#nextTryMs = null;
       } catch (error) {
         if (error instanceof DiskFullError) this.#waitForDiskSpace();
-        // The chunk never reached the disk, for example because no node has it. End the backoff, or this chunk could
-        // starve the others.
+        // The chunk never reached the disk, for example because no node has it. End the backoff, or
+        // this chunk could starve the others.
         else if (isProbe) this.#nextTryMs = this.#clock.nowMs();
         throw error;
       }

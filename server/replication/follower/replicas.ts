@@ -1,9 +1,9 @@
 /**
- * The follower side of replication: which leader may append, fencing, and truncating or completing replicas after a
- * seal (*aligning* them with the seal). See docs/internals/replication.md.
+ * The follower side of replication: which leader may append, fencing, and truncating or completing
+ * replicas after a seal (*aligning* them with the seal). See docs/internals/replication.md.
  *
- * A replica is *uncertain* if it may have lost acknowledged records or a fence, for example in a power loss. It accepts
- * no further appends, and doesn't count toward the quorum of a recovery.
+ * A replica is *uncertain* if it may have lost acknowledged records or a fence, for example in a
+ * power loss. It accepts no further appends, and doesn't count toward the quorum of a recovery.
  *
  * @module
  */
@@ -53,12 +53,16 @@ import { KeptTails } from "./kept_tails.ts";
 import type { ReplicasDeps } from "./replicas_parts.ts";
 import { UnregisteredCopies } from "./unregistered_copies.ts";
 
-/** Backoff between requests for a missing tail. A record that is corrupt on all replicas is retried forever. */
+/**
+ * Backoff between requests for a missing tail. A record that is corrupt on all replicas is retried
+ * forever.
+ */
 const COMPLETE_BACKOFF = new Backoff({ minMs: 200, maxMs: 5000 });
 
 /**
- * How long a probe waits for this node to become ready, in milliseconds. It is shorter than the caller's timeout.
- * Thousands of segment writers may probe a restarted node, which would be overloaded if all of them kept retrying.
+ * How long a probe waits for this node to become ready, in milliseconds. It is shorter than the
+ * caller's timeout. Thousands of segment writers may probe a restarted node, which would be
+ * overloaded if all of them kept retrying.
  */
 const READY_WAIT_MS = 3000;
 
@@ -69,8 +73,8 @@ const SCAN_INTERVAL_MS = 250;
 const DELETES_MAX = 256;
 
 /**
- * A follower's response to the leader. `rejected`: it no longer follows this leader in the segment. `failed`: it could
- * not append the records, or didn't respond.
+ * A follower's response to the leader. `rejected`: it no longer follows this leader in the segment.
+ * `failed`: it could not append the records, or didn't respond.
  */
 export type ReplicateResponse = ReplicaExtent | "rejected" | "failed";
 
@@ -83,8 +87,8 @@ export interface FenceResponse {
   /** Payload bytes of the records. */
   bytes: number;
   /**
-   * ⛔ False if the replica may have lost acknowledged records or a fence. The recovery then uses its records, but
-   * doesn't count it toward the quorum.
+   * ⛔ False if the replica may have lost acknowledged records or a fence. The recovery then uses
+   * its records, but doesn't count it toward the quorum.
    */
   isCertain: boolean;
   /** The offset of the `GET` cursor in the last readable control record, if there is one. */
@@ -101,26 +105,40 @@ export interface FenceResponse {
   transactions: TransactionSummary | null;
 }
 
-/** Owns all of the node's replicas except the open segments that it leads. Called by RPC handlers and `Segments`. */
+/**
+ * Owns all of the node's replicas except the open segments that it leads. Called by RPC handlers
+ * and `Segments`.
+ */
 export class Replicas {
   /** Serves the chunks that other nodes copy from this node. */
   readonly chunks: ChunkStreams;
-  /** The sealed replicas that no other copy could complete so far. Only this class modifies the set. */
+  /**
+   * The sealed replicas that no other copy could complete so far. Only this class modifies the set.
+   */
   readonly unrepaired: Set<SegmentTarget> = new Set();
   readonly tails: KeptTails;
   readonly #deps: ReplicasDeps;
-  /** Active replicas by log name: open segments, and sealed segments that are being truncated or completed. */
+  /**
+   * Active replicas by log name: open segments, and sealed segments that are being truncated or
+   * completed.
+   */
   readonly #live: Map<string, Replica> = new Map();
   readonly #unregisteredCopies: UnregisteredCopies;
   readonly #copier: ReplicaCopier;
   readonly #digests: SharedDigests;
-  /** Partitions with deleted segments whose replicas the next scan deletes. `null` stands for all partitions. */
+  /**
+   * Partitions with deleted segments whose replicas the next scan deletes. `null` stands for all
+   * partitions.
+   */
   readonly #partitionsToScan: Set<string | null> = new Set();
   #pendingScan: Promise<void> | null = null;
   #lastScanMs = -Infinity;
   /** Logs that are being deleted, by name. */
   readonly #deletions: Map<string, Promise<void>> = new Map();
-  /** ⛔ False until the node has determined its uncertain segments. While false, all replicas count as uncertain. */
+  /**
+   * ⛔ False until the node has determined its uncertain segments. While false, all replicas count
+   * as uncertain.
+   */
   #isReady = false;
   readonly #ready = Promise.withResolvers<void>();
   /** Shared by waiting probes. Resolves when the node is ready, or after {@link READY_WAIT_MS}. */
@@ -153,19 +171,26 @@ export class Replicas {
     );
   }
 
-  /** Starts accepting records. Call it only after the uncertain segments are recorded in `Fences`. */
+  /**
+   * Starts accepting records. Call it only after the uncertain segments are recorded in `Fences`.
+   */
   start(): void {
     this.#isReady = true;
     this.#ready.resolve();
   }
 
-  /** Whether the local replica of the segment is certain. Returns `unknown` before {@link start}. */
+  /**
+   * Whether the local replica of the segment is certain. Returns `unknown` before {@link start}.
+   */
   certaintyOf(target: SegmentTarget): "certain" | "uncertain" | "unknown" {
     if (!this.#isReady) return "unknown";
     return this.#isCertain(logNameOf(target)) ? "certain" : "uncertain";
   }
 
-  /** Whether the local replica is uncertain only because it can't prove where it ended. Nothing indicates a loss. */
+  /**
+   * Whether the local replica is uncertain only because it can't prove where it ended. Nothing
+   * indicates a loss.
+   */
   isOnlyUnproven(target: SegmentTarget): boolean {
     const { fences, store } = this.#deps;
     const name = logNameOf(target);
@@ -189,9 +214,10 @@ export class Replicas {
   }
 
   /**
-   * Handles a leader's append. ⛔ Responds "rejected" unless `from` leads the segment, the segment is open in local
-   * metadata, and the replica is neither fenced nor uncertain. These conditions are checked again when the batch is
-   * durable. The bytes are copied before this returns. Never rejects.
+   * Handles a leader's append. ⛔ Responds "rejected" unless `from` leads the segment, the segment
+   * is open in local metadata, and the replica is neither fenced nor uncertain. These conditions
+   * are checked again when the batch is durable. The bytes are copied before this returns. Never
+   * rejects.
    */
   async append(from: number, append: ReplicatedAppend): Promise<ReplicateResponse> {
     try {
@@ -222,17 +248,26 @@ export class Replicas {
     return extent;
   }
 
-  /** Number of messages of an open segment that are readable locally: those that the leader reported as committed. */
+  /**
+   * Number of messages of an open segment that are readable locally: those that the leader reported
+   * as committed.
+   */
   committedMessageCount(target: SegmentTarget): number {
     return this.#live.get(logNameOf(target))?.committedMessageCount ?? 0;
   }
 
-  /** Takes over the high watermark of a local writer that has ended. The committed records stay readable. */
+  /**
+   * Takes over the high watermark of a local writer that has ended. The committed records stay
+   * readable.
+   */
   inheritCommitted(target: SegmentTarget, state: CommittedState): void {
     this.#replicaOf(target).learnCommitted(state);
   }
 
-  /** The transaction state that the leader sent with its committed count, or `null` if none has arrived. */
+  /**
+   * The transaction state that the leader sent with its committed count, or `null` if none has
+   * arrived.
+   */
   transactionsOf(target: SegmentTarget): TransactionSummary | null {
     return this.#live.get(logNameOf(target))?.transactions ?? null;
   }
@@ -246,9 +281,9 @@ export class Replicas {
   }
 
   /**
-   * ⛔ Fences the segment permanently and durably, then returns the replica's state. It responds only once the node has
-   * determined whether the replica is certain. If all replicas responded "uncertain" during startup, the recovery would
-   * treat that as final.
+   * ⛔ Fences the segment permanently and durably, then returns the replica's state. It responds
+   * only once the node has determined whether the replica is certain. If all replicas responded
+   * "uncertain" during startup, the recovery would treat that as final.
    *
    * @throws {UnavailableError} before {@link start}.
    */
@@ -302,13 +337,17 @@ export class Replicas {
     return await result.finally(() => this.#maybeAlignWithSeal(target));
   }
 
-  /** Copies missing records up to `end` from another node, for a segment recovery (step 4) or for compaction. */
+  /**
+   * Copies missing records up to `end` from another node, for a segment recovery (step 4) or for
+   * compaction.
+   */
   complete(target: SegmentTarget, options: { from: number; end: number }): Promise<void> {
     return this.#copyTo(target, async (replica) => {
       const isSealed = this.#infoOf(target)?.length === options.end;
       if (isSealed) return this.#copier.complete(replica, options);
       if (target.generation) {
-        // Clients have priority over compaction, so this copy never uses the log store's reserved space.
+        // Clients have priority over compaction, so this copy never uses the log store's reserved
+        // space.
         await this.#deps.requireSpaceForRewrite?.(target.partition);
         return this.#copier.copyUpTo(replica, options);
       }
@@ -321,11 +360,14 @@ export class Replicas {
     });
   }
 
-  /** Copies the next slice of a sealed segment, for a repair or a replica move. Local metadata may lack the seal. */
+  /**
+   * Copies the next slice of a sealed segment, for a repair or a replica move. Local metadata may
+   * lack the seal.
+   */
   copySlice(target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
     return this.#copyTo(target, async (replica) => {
-      // A stale replica, removed from the replica set earlier, was never aligned with the seal. A corrupt frame, or
-      // records beyond the sealed length, would fail every digest comparison.
+      // A stale replica, removed from the replica set earlier, was never aligned with the seal. A
+      // corrupt frame, or records beyond the sealed length, would fail every digest comparison.
       if (this.#infoOf(target)?.length === slice.end) await this.#copier.prepare(replica, slice);
       return this.#copier.copySlice(replica, slice);
     });
@@ -352,9 +394,9 @@ export class Replicas {
   }
 
   /**
-   * Handles a metadata change of one segment, or of any segment if `segment` is `null`. Truncates or completes the
-   * replicas of sealed segments. A segment that is missing from metadata was dropped as empty, so its replica is
-   * deleted.
+   * Handles a metadata change of one segment, or of any segment if `segment` is `null`. Truncates
+   * or completes the replicas of sealed segments. A segment that is missing from metadata was
+   * dropped as empty, so its replica is deleted.
    */
   partitionChanged(partition: PartitionInfo, segment: number | null): void {
     if (segment === null) {
@@ -363,8 +405,9 @@ export class Replicas {
     }
     const info = segmentOf(partition, segment);
     if (info) this.#alignIfSealed(partition, info);
-    // ⛔ While a node replays old commands, it may see a segment as folded (see `metadata/folds.ts`) although it has
-    // since been assigned a replica again. Only `collectGarbage` deletes the logs of folded segments.
+    // ⛔ While a node replays old commands, it may see a segment as folded (see `metadata/folds.ts`)
+    // although it has since been assigned a replica again. Only `collectGarbage` deletes the logs
+    // of folded segments.
     else if (foldedRangeOf(partition, segment) === undefined) {
       this.#deleteObsolete([segmentLogName(partition.name, segment)], partition.name);
     }
@@ -392,7 +435,10 @@ export class Replicas {
     }
   }
 
-  /** Forgets a replica that is no longer assigned. One with a tail to keep still needs its high watermark. */
+  /**
+   * Forgets a replica that is no longer assigned. One with a tail to keep still needs its high
+   * watermark.
+   */
   #maybeForget(target: SegmentTarget): void {
     if (!this.#hasTailToKeep(target)) this.#live.delete(logNameOf(target));
   }
@@ -400,18 +446,19 @@ export class Replicas {
   /** Whether the log is intact, has exactly the sealed length, and is not in use. */
   #isAligned(name: string, info: SegmentInfo): boolean {
     const held = this.#deps.store.get(name);
-    // ⛔ Count only durable records. After an early seal, a stalled disk may still roll back the remainder.
+    // ⛔ Count only durable records. After an early seal, a stalled disk may still roll back the
+    // remainder.
     const isComplete = (held?.endPosition ?? 0) === info.length &&
       (held?.durablePosition ?? 0) === info.length && !held?.damage.length;
     return isComplete && !this.#live.has(name);
   }
 
   /**
-   * Deletes the replicas of a partition's deleted segments (`null`: of all partitions), even during a copy. Stale
-   * metadata is safe here, because a deleted segment is never recreated.
+   * Deletes the replicas of a partition's deleted segments (`null`: of all partitions), even during
+   * a copy. Stale metadata is safe here, because a deleted segment is never recreated.
    *
-   * Concurrent calls share one scan of the node's logs. Thousands of topics may be deleted together, and one scan per
-   * topic would block the node until its peers declare it down.
+   * Concurrent calls share one scan of the node's logs. Thousands of topics may be deleted
+   * together, and one scan per topic would block the node until its peers declare it down.
    */
   segmentsRemoved(partition: string | null): Promise<void> {
     this.#partitionsToScan.add(partition);
@@ -424,7 +471,10 @@ export class Replicas {
     });
   }
 
-  /** Rate-limits the scans. Otherwise each of thousands of sequential topic deletions would wait for a full scan. */
+  /**
+   * Rate-limits the scans. Otherwise each of thousands of sequential topic deletions would wait for
+   * a full scan.
+   */
   async #awaitRemovalScan(): Promise<void> {
     const { clock } = this.#deps;
     const delayMs = this.#lastScanMs + SCAN_INTERVAL_MS - clock.nowMs();
@@ -463,9 +513,10 @@ export class Replicas {
         await Promise.all(held.slice(i, i + DELETES_MAX).map((name) => this.#delete(name)));
       }
     } catch (error) {
-      // This process already treats the failed deletions as done, and the next commit cycle with free space makes them
-      // durable. If the node crashes first, the logs reappear. They are then deleted at startup or at the partition's
-      // next trim, like the logs that this loop didn't reach.
+      // This process already treats the failed deletions as done, and the next commit cycle with
+      // free space makes them durable. If the node crashes first, the logs reappear. They are then
+      // deleted at startup or at the partition's next trim, like the logs that this loop didn't
+      // reach.
       logger.log("warn", "failed to delete obsolete segments; will retry", {
         partition,
         reason: (error as Error).message,
@@ -474,15 +525,17 @@ export class Replicas {
   }
 
   /**
-   * Returns the digest of the local replica of a sealed segment. ⛔ The records are durable before this resolves,
-   * because another node may drop or replace its replica based on the result. ⛔ They are read from the log's extents:
-   * the journal's in-memory copy doesn't verify the frames that are written later.
+   * Returns the digest of the local replica of a sealed segment. ⛔ The records are durable before
+   * this resolves, because another node may drop or replace its replica based on the result. ⛔ They
+   * are read from the log's extents: the journal's in-memory copy doesn't verify the frames that
+   * are written later.
    */
   async digest(target: SegmentTarget): Promise<Digest> {
     const log = this.#deps.store.get(logNameOf(target));
     if (log === undefined) return { length: 0, entries: 0, checksum: 0 };
     await log.syncToExtents().catch((error) => {
-      // A registered replica responds even on a full disk. Tiered storage needs its digest to free the disk.
+      // A registered replica responds even on a full disk. Tiered storage needs its digest to free
+      // the disk.
       const { metadata, nodeId } = this.#deps;
       const isRegistered = segmentWith(metadata(), target)?.replicas.includes(nodeId);
       if (!(error instanceof DiskFullError) || !isRegistered) throw error;
@@ -493,17 +546,18 @@ export class Replicas {
   }
 
   /**
-   * Deletes replicas that metadata no longer assigns to this node, and obsolete fences. ⛔ Refresh metadata immediately
-   * before the call: stale metadata may lack a new assignment.
+   * Deletes replicas that metadata no longer assigns to this node, and obsolete fences. ⛔ Refresh
+   * metadata immediately before the call: stale metadata may lack a new assignment.
    *
-   * The scan yields to the event loop. ⛔ A replica that is assigned after the refresh was copied within the last
-   * minute, so it is protected as an unregistered copy. That protection expires only at the start of this call.
+   * The scan yields to the event loop. ⛔ A replica that is assigned after the refresh was copied
+   * within the last minute, so it is protected as an unregistered copy. That protection expires
+   * only at the start of this call.
    */
   async collectGarbage(): Promise<void> {
     const { clock, store } = this.#deps;
     this.#unregisteredCopies.expire();
-    // Only this loop removes two kinds of entries from `#live`: copies that were never registered, and replicas without
-    // a log that a late fence created.
+    // Only this loop removes two kinds of entries from `#live`: copies that were never registered,
+    // and replicas without a log that a late fence created.
     await clock.scheduler.forEach(this.#live, ([name, target]) => {
       const isUnneeded = this.#isOnOtherNodes(target) && !this.#unregisteredCopies.has(name);
       if (isUnneeded || this.#deps.metadata().isGone(target)) this.#maybeForget(target);
@@ -591,8 +645,8 @@ export class Replicas {
   }
 
   /**
-   * Replaces corrupt replicas. Called periodically, because no metadata change triggers the repair when a read finds a
-   * corrupt frame long after the seal.
+   * Replaces corrupt replicas. Called periodically, because no metadata change triggers the repair
+   * when a read finds a corrupt frame long after the seal.
    */
   async repairCorrupt(): Promise<void> {
     const { clock, store } = this.#deps;
@@ -603,8 +657,9 @@ export class Replicas {
   }
 
   /**
-   * Seals the logs of complete replicas in the log store, which removes them from its memory and checkpoints. Called
-   * periodically, so it also covers logs written by repair, compaction or an earlier process.
+   * Seals the logs of complete replicas in the log store, which removes them from its memory and
+   * checkpoints. Called periodically, so it also covers logs written by repair, compaction or an
+   * earlier process.
    */
   async sealCompleteLogs(): Promise<void> {
     const { clock, nodeId, store } = this.#deps;
@@ -616,14 +671,20 @@ export class Replicas {
     });
   }
 
-  /** Also called after a late fence or copy. Otherwise the replica would stay in `#live` and never be repaired. */
+  /**
+   * Also called after a late fence or copy. Otherwise the replica would stay in `#live` and never
+   * be repaired.
+   */
   #maybeAlignWithSeal(target: SegmentTarget): void {
     const info = this.#infoOf(target);
     const isAssigned = info?.replicas.includes(this.#deps.nodeId);
     if (isAssigned && info!.count !== null) this.#alignWithSeal(target, info!);
   }
 
-  /** Truncates or completes a replica to its sealed length. Retries until it succeeds or the node stops. */
+  /**
+   * Truncates or completes a replica to its sealed length. Retries until it succeeds or the node
+   * stops.
+   */
   async #alignWithSeal(
     target: SegmentTarget,
     info: SegmentInfo,
@@ -642,7 +703,8 @@ export class Replicas {
     if (this.#deps.storedLogs?.(target)) others.push(BUCKET);
     const job = this.#completionJob;
     const subject = segmentSubject(target);
-    // Stop if the replica is removed from `#live` or replaced there: the segment has moved to other nodes.
+    // Stop if the replica is removed from `#live` or replaced there: the segment has moved to other
+    // nodes.
     for (let attempt = 0; !this.#isStopped && this.#live.get(name) === replica; attempt++) {
       try {
         const from = others[attempt % others.length];
@@ -679,9 +741,9 @@ export class Replicas {
   /**
    * ⛔ Whether the replica may accept and acknowledge records from node `from`.
    *
-   * @throws {UnavailableError} if that can't be decided yet, because the node has stale metadata or isn't ready. A
-   * "rejected" response would make the leader seal the segment and open the next one, which this node couldn't follow
-   * either.
+   * @throws {UnavailableError} if that can't be decided yet, because the node has stale metadata or
+   * isn't ready. A "rejected" response would make the leader seal the segment and open the next
+   * one, which this node couldn't follow either.
    */
   #mayFollow(from: number, target: SegmentTarget): boolean {
     const name = logNameOf(target);
@@ -721,7 +783,10 @@ export class Replicas {
   }
 }
 
-/** Truncates and syncs a segment's only copy. @throws {Error} if it is missing, short or corrupt. */
+/**
+ * Truncates and syncs a segment's only copy.
+ * @throws {Error} if it is missing, short or corrupt.
+ */
 async function alignSoleReplica(replica: Replica, end: number): Promise<void> {
   await replica.truncate(end);
   const { durable } = await replica.settle();
@@ -736,17 +801,17 @@ async function alignSoleReplica(replica: Replica, end: number): Promise<void> {
 }
 
 /**
- * `never`: the node can never follow this leader in this segment. `unknown`: local metadata doesn't have the segment
- * yet. A full disk can delay metadata for a long time.
+ * `never`: the node can never follow this leader in this segment. `unknown`: local metadata doesn't
+ * have the segment yet. A full disk can delay metadata for a long time.
  */
 type Following = "follows" | "never" | "unknown";
 
 /**
  * Decides from local metadata whether a replica follows the sending node. Pure.
  *
- * ⛔ A removed node never follows. A seal that was already proposed may assign it another segment before it stops. The
- * records that it acknowledged would be lost with it, and a new disk with the same node id would count as a certain,
- * empty replica.
+ * ⛔ A removed node never follows. A seal that was already proposed may assign it another segment
+ * before it stops. The records that it acknowledged would be lost with it, and a new disk with the
+ * same node id would count as a certain, empty replica.
  */
 function followingOf(
   state: MetadataState,

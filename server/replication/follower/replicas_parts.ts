@@ -22,8 +22,8 @@ import type { FlowControl } from "../flow_control/mod.ts";
 /** RPC client for the replicas on other nodes. */
 export interface OtherReplicas {
   /**
-   * Reads records starting at `position`. If `chunk` is set, reads the chunk with that index of the stream that starts
-   * at `position` (`chunk_streams.ts`).
+   * Reads records starting at `position`. If `chunk` is set, reads the chunk with that index of the
+   * stream that starts at `position` (`chunk_streams.ts`).
    *
    * @throws {RemoteCorruptionError}
    */
@@ -44,26 +44,43 @@ export interface ReplicasDeps {
   flowControl: Pick<FlowControl, "copies">;
   fences: Fences;
   metadata: () => MetadataState;
-  /** Whether the segment can never accept a leader's appends again. A true result must also hold after a restart. */
+  /**
+   * Whether the segment can never accept a leader's appends again. A true result must also hold
+   * after a restart.
+   */
   isEnded: (target: SegmentTarget) => boolean;
   others: OtherReplicas;
   /** Absent on a node without a bucket. */
   storedLogs?: StoredLogs | undefined;
   crc32c: Crc32c;
-  /** ⛔ Called synchronously, before the fence is durable. It must stop the local writer of the segment. */
+  /**
+   * ⛔ Called synchronously, before the fence is durable. It must stop the local writer of the
+   * segment.
+   */
   onFenced: (partition: string, segment: number) => void;
   /** Called after each failed attempt to complete a replica in `Replicas.unrepaired`. */
   onUnrepaired?: (target: SegmentTarget) => void;
   diskSpace: Pick<DiskSpace, "rejectedLocally">;
   /** Rejects if there is not enough free space to extend a compacted segment. */
   requireSpaceForRewrite?: (partition: string) => Promise<void>;
-  /** Measures the local volume. If absent, or if it returns `null`, free space is assumed to be sufficient. */
+  /**
+   * Measures the local volume. If absent, or if it returns `null`, free space is assumed to be
+   * sufficient.
+   */
   measure?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
-  /** Memory for chunks in flight, in bytes. Default: the `copies` part of the default memory budget. */
+  /**
+   * Memory for chunks in flight, in bytes. Default: the `copies` part of the default memory budget.
+   */
   copyBytesMax?: number;
-  /** Whether deletion of an obsolete log is deferred. If so, the provider must call `segmentsRemoved()` later. */
+  /**
+   * Whether deletion of an obsolete log is deferred. If so, the provider must call
+   * `segmentsRemoved()` later.
+   */
   isDeleteDeferred: (name: string) => boolean;
-  /** Names of logs that may use the reserved space on a full disk, because a recovery is waiting for their tails. */
+  /**
+   * Names of logs that may use the reserved space on a full disk, because a recovery is waiting for
+   * their tails.
+   */
   urgent?: Set<string>;
   clock: Clock;
   logger: Logger;

@@ -195,7 +195,8 @@ Deno.test("Replicas completes the former leader's replica if its disk rolls back
   const log = store.create(segmentLogName("t", 1));
   await log.append(located(0, "a").batch);
   drive.fail({ op: "write", code: "NoSpace" });
-  // The followers have the record. The local disk is stalled, so the segment is sealed before the write completes.
+  // The followers have the record. The local disk is stalled, so the segment is sealed before the
+  // write completes.
   const late = log.append(located(1, "b").batch);
   sealAt(state, 2);
   replicas.recheck(state.partitions.get("t")!, 1);

@@ -8,20 +8,26 @@ import { bisect, type Clock } from "../../../world/mod.ts";
 import { COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 
 /**
- * How long an unregistered copy is retained, in milliseconds. Within this time, the repair either verifies and
- * registers the copy, or fails. If the copy were deleted earlier, metadata could list a replica that doesn't exist.
+ * How long an unregistered copy is retained, in milliseconds. Within this time, the repair either
+ * verifies and registers the copy, or fails. If the copy were deleted earlier, metadata could list
+ * a replica that doesn't exist.
  */
 const RETENTION_MS = COMPLETE_TIMEOUT_MS + 2 * REQUEST_TIMEOUT_MS;
 
 /**
- * Tracks copies of sealed segments that metadata doesn't assign to this node yet. `Replicas` excludes them from garbage
- * collection, because a repair may be about to register them.
+ * Tracks copies of sealed segments that metadata doesn't assign to this node yet. `Replicas`
+ * excludes them from garbage collection, because a repair may be about to register them.
  */
 export class UnregisteredCopies {
   readonly #clock: Pick<Clock, "nowMs">;
-  /** By log name: the number of copies in progress, and the expiry time after the last one has finished. */
+  /**
+   * By log name: the number of copies in progress, and the expiry time after the last one has
+   * finished.
+   */
   readonly #copies: Map<string, { running: number; untilMs: number }> = new Map();
-  /** ⛔ All logs of the previous process: any of them may be a copy that is about to be registered. */
+  /**
+   * ⛔ All logs of the previous process: any of them may be a copy that is about to be registered.
+   */
   #startupLogs: readonly string[];
   readonly #startupExpiryMs: number;
 

@@ -14,15 +14,23 @@ interface AppendOwner {
   onNotWritten(append: AcceptedAppend, error: Error): void;
 }
 
-/** An append in flight to the local and remote replicas. It is also the callback for the local log. */
+/**
+ * An append in flight to the local and remote replicas. It is also the callback for the local log.
+ */
 export class AcceptedAppend implements AppendWaiter, SegmentPoint {
   readonly entries: number;
-  /** Whether it has messages other than a transaction marker. A full disk still accepts appends without messages. */
+  /**
+   * Whether it has messages other than a transaction marker. A full disk still accepts appends
+   * without messages.
+   */
   hasMessages = false;
   readonly lengthBytes: number;
   firstOffset = 0;
   acceptedMs = Infinity;
-  /** The append's caller, and any callers of `SegmentWriter.allCommitted`. Empty once the append has completed. */
+  /**
+   * The append's caller, and any callers of `SegmentWriter.allCommitted`. Empty once the append has
+   * completed.
+   */
   waiters: AppendWaiter[];
   readonly #writer: AppendOwner;
   /** The position after the append, or -1 if the log accepted nothing. */
@@ -30,7 +38,10 @@ export class AcceptedAppend implements AppendWaiter, SegmentPoint {
   offset = 0;
   bytes = 0;
   control: Control = NO_CONTROL;
-  /** Deadline for the write quorum, in integer milliseconds. -1 before the local write and after the timeout. */
+  /**
+   * Deadline for the write quorum, in integer milliseconds. -1 before the local write and after the
+   * timeout.
+   */
   deadlineMs = -1;
 
   constructor(writer: AppendOwner, caller: AppendWaiter, { bytes, entryCount }: RecordBatch) {
@@ -40,7 +51,10 @@ export class AcceptedAppend implements AppendWaiter, SegmentPoint {
     this.lengthBytes = bytes.length;
   }
 
-  /** Whether the append lies beyond the given segment end. A segment retains an append completely or not at all. */
+  /**
+   * Whether the append lies beyond the given segment end. A segment retains an append completely or
+   * not at all.
+   */
   isBeyond(end: { offset: number; position: number }): boolean {
     return this.entries > 0 ? this.firstOffset >= end.offset : this.position > end.position;
   }

@@ -14,7 +14,10 @@ const HISTORY_STEP_MS = 30_000;
 /** Maximum number of history samples: one hour. */
 const HISTORY_MAX = 120;
 
-/** Owns the node's produce counters and latencies. Segment writers update it once per batch, not per message. */
+/**
+ * Owns the node's produce counters and latencies. Segment writers update it once per batch, not per
+ * message.
+ */
 export class AppendMeter {
   readonly #latency = new LatencyWindow();
   readonly #buckets = new LatencyBuckets();
@@ -73,7 +76,10 @@ export class AppendMeter {
     }, 0);
   }
 
-  /** Returns totals since startup and recent latencies. `nowMs` must come from the same clock as the samples. */
+  /**
+   * Returns totals since startup and recent latencies. `nowMs` must come from the same clock as the
+   * samples.
+   */
   report(nowMs: number): AppendReport {
     const history = this.#history;
     return {

@@ -1,13 +1,13 @@
 /**
  * Appends record batches to an open segment, detects duplicates, and begins and ends transactions.
  *
- * Producer state is derived from the log alone. A segment has a snapshot of the producer table before its first batch
- * with a sequence number, and another after every 16 MiB. Replaying the log from the last snapshot rebuilds the table
- * (`read_producers.ts`). A leader therefore has no state that its successor can't recover, and it can evict an idle
- * table (`producer_budget.ts`).
+ * Producer state is derived from the log alone. A segment has a snapshot of the producer table
+ * before its first batch with a sequence number, and another after every 16 MiB. Replaying the log
+ * from the last snapshot rebuilds the table (`read_producers.ts`). A leader therefore has no state
+ * that its successor can't recover, and it can evict an idle table (`producer_budget.ts`).
  *
- * A producer's *tag* identifies the user who owns it, so that producers can be evicted per user. Only snapshots store
- * the tags.
+ * A producer's *tag* identifies the user who owns it, so that producers can be evicted per user.
+ * Only snapshots store the tags.
  *
  * @module
  */
@@ -57,21 +57,38 @@ import { requireUnmirrored, type TopicInfo } from "../../metadata/mod.ts";
 /** Payload bytes between snapshots of the producer table. It bounds the replay after a failover. */
 const TABLE_EVERY_BYTES = 16 * 1024 * 1024;
 
-/** Number of aborts after which one record lists all their ranges, so that reads can skip the individual records. */
+/**
+ * Number of aborts after which one record lists all their ranges, so that reads can skip the
+ * individual records.
+ */
 const ABORT_BATCH_SIZE = 256;
 
-/** Interval at which an active table reports its use to the budget, in milliseconds. It also reports size changes. */
+/**
+ * Interval at which an active table reports its use to the budget, in milliseconds. It also reports
+ * size changes.
+ */
 const USE_REPORT_MS = 1000;
 
-/** A table up to this size may be evicted without saving its producers' tags. It is far below `PRODUCERS_MAX`. */
+/**
+ * A table up to this size may be evicted without saving its producers' tags. It is far below
+ * `PRODUCERS_MAX`.
+ */
 export const UNTAGGED_PRODUCERS_MAX = 1000;
-/** A larger table is written when this fraction of its tags is unsaved. A failover loses at most those tags. */
+/**
+ * A larger table is written when this fraction of its tags is unsaved. A failover loses at most
+ * those tags.
+ */
 const UNSAVED_TAGS_RATIO = 1 / 8;
-/** A table is written when a third of its producers, and at least this number, have expired early. */
+/**
+ * A table is written when a third of its producers, and at least this number, have expired early.
+ */
 const UNSAVED_EXPIRIES_MIN = 16;
 /** Maximum age of the snapshot of a table that is in use, in milliseconds. */
 const TABLE_AGE_MS_MAX = 3600 * 1000;
-/** Minimum time between a snapshot and a following one that only saves the producers' tags, in milliseconds. */
+/**
+ * Minimum time between a snapshot and a following one that only saves the producers' tags, in
+ * milliseconds.
+ */
 export const TAGS_SAVE_MS_MIN = 60_000;
 
 /** Dependencies of a {@link BatchAppender}. */
@@ -87,8 +104,8 @@ export interface BatchAppenderDeps {
   /** Loads the producer state at the end of the previous segment. */
   inherited: () => Promise<ProducerTable>;
   /**
-   * Called if the table can't be reloaded from the local log. The callback must seal the segment, because the
-   * next segment can load the table from any replica.
+   * Called if the table can't be reloaded from the local log. The callback must seal the segment,
+   * because the next segment can load the table from any replica.
    */
   onUnreadable: () => void;
   /** Returns the offset at which the last seal with possible data loss ended, or 0. */
@@ -114,7 +131,8 @@ export interface StampedResult {
 }
 
 /**
- * Callbacks for an append of batches, as in `SegmentWriter.appendAtomically`. The argument of `resolve` is meaningless.
+ * Callbacks for an append of batches, as in `SegmentWriter.appendAtomically`. The argument of
+ * `resolve` is meaningless.
  */
 export interface BatchesWaiter extends AppendWaiter {
   /** One result per batch. ⛔ Valid only after `resolve` is called. */
@@ -126,7 +144,10 @@ export type VerifyTransaction = (batch: SequencedBatch) => Promise<TransactionNu
 
 /** Owns the producer table of one open segment on its leader. Created by `OpenSegment`. */
 export class BatchAppender {
-  /** Who has sent batches to the segment. One Kafka client suffices for `kafka`. Only this class sets it. */
+  /**
+   * Who has sent batches to the segment. One Kafka client suffices for `kafka`. Only this class
+   * sets it.
+   */
   producers: "none" | "kafka" | "others" = "none";
   readonly #deps: BatchAppenderDeps;
   readonly #intervalBytes: number;
@@ -147,7 +168,9 @@ export class BatchAppender {
   #reportedBytes = 0;
   #reportedMs = -Infinity;
   #isClosed = false;
-  /** The aborts since the last record that listed a full set of ranges, or `null` if there are none. */
+  /**
+   * The aborts since the last record that listed a full set of ranges, or `null` if there are none.
+   */
   #recentAborts: AbortList | null = null;
 
   constructor(deps: BatchAppenderDeps) {
@@ -156,8 +179,9 @@ export class BatchAppender {
   }
 
   /**
-   * Appends batches in order, and resolves with one result per batch when they are committed. Writes the offset, leader
-   * epoch and timestamp into `records`. The caller may reuse that buffer as soon as this method returns.
+   * Appends batches in order, and resolves with one result per batch when they are committed.
+   * Writes the offset, leader epoch and timestamp into `records`. The caller may reuse that buffer
+   * as soon as this method returns.
    *
    * @throws the errors of `SegmentWriter.appendAtomically`.
    */
@@ -170,9 +194,11 @@ export class BatchAppender {
   }
 
   /**
-   * Callback form of {@link append}. Returns false, with no effect, if the batches can't be appended immediately.
+   * Callback form of {@link append}. Returns false, with no effect, if the batches can't be
+   * appended immediately.
    *
-   * @param rollbacks Set if the batches must follow earlier ones: `SegmentWriter.rollbacks` when those were appended.
+   * @param rollbacks Set if the batches must follow earlier ones: `SegmentWriter.rollbacks` when
+   * those were appended.
    */
   maybeAppendFor(caller: BatchesWaiter, records: RecordBatch, rollbacks?: number): boolean {
     const { writer } = this.#deps;
@@ -190,9 +216,11 @@ export class BatchAppender {
   }
 
   /**
-   * Appends a mirror's batches and gap records as they are. Resolves when the log has accepted and copied them.
+   * Appends a mirror's batches and gap records as they are. Resolves when the log has accepted and
+   * copied them.
    *
-   * @throws {RejectedError} unless the log ends at `offset`, so a repeat is harmless, and the topic is still a copy.
+   * @throws {RejectedError} unless the log ends at `offset`, so a repeat is harmless, and the topic
+   * is still a copy.
    * @throws the errors of `SegmentWriter.appendAtomically`, as does `committed`.
    */
   async appendAt(offset: number, records: RecordBatch): Promise<{ committed: Promise<unknown> }> {
@@ -214,8 +242,8 @@ export class BatchAppender {
   }
 
   /**
-   * Appends transactional batches of one producer and epoch. If they begin a transaction, it is verified with the
-   * coordinator first. If that fails, all batches are rejected.
+   * Appends transactional batches of one producer and epoch. If they begin a transaction, it is
+   * verified with the coordinator first. If that fails, all batches are rejected.
    *
    * @throws the errors of {@link append}, `join` and `ProducerTable.validateBegin`.
    */
@@ -235,7 +263,8 @@ export class BatchAppender {
         if (!headers.some((header) => table.beginsTransaction(header))) {
           return await this.#appendNow(records, true);
         }
-        // Only the producer's entry shows that the transaction has ended since. It must not have expired meanwhile.
+        // Only the producer's entry shows that the transaction has ended since. It must not have
+        // expired meanwhile.
         if (verified?.table === table && verified.removals === table.removals) {
           const begins = { producerId, producerEpoch, transaction: verified.transaction };
           table.validateBegin(begins);
@@ -252,11 +281,12 @@ export class BatchAppender {
   }
 
   /**
-   * Ends a transaction, and resolves when that is committed. Writes a marker if the transaction has messages in this
-   * partition. A full disk accepts this append.
+   * Ends a transaction, and resolves when that is committed. Writes a marker if the transaction has
+   * messages in this partition. A full disk accepts this append.
    *
-   * Success requires a committed record even if there are no messages. A stale leader may be unaware of a transaction
-   * that is open on its successor. The record also prevents a late batch from opening the transaction.
+   * Success requires a committed record even if there are no messages. A stale leader may be
+   * unaware of a transaction that is open on its successor. The record also prevents a late batch
+   * from opening the transaction.
    *
    * @throws the errors of `SegmentWriter.appendAtomically`.
    */
@@ -269,8 +299,8 @@ export class BatchAppender {
     const hasEnded = latest !== null &&
       (latest.number > end.transaction || (latest.number === end.transaction && openFrom === null));
     if (hasEnded) return await writer.allCommitted();
-    // A seal with data loss dropped the end of an earlier transaction. That transaction may have had a different
-    // outcome, so it stays open until an administrator resolves it.
+    // A seal with data loss dropped the end of an earlier transaction. That transaction may have
+    // had a different outcome, so it stays open until an administrator resolves it.
     const isEarlier = latest !== null && openFrom !== null && latest.number < end.transaction &&
       latest.number !== UNKNOWN_TRANSACTION;
     const isHanging = isEarlier && latest.epoch < end.producerEpoch;
@@ -299,7 +329,8 @@ export class BatchAppender {
       firstUnstableOffset: this.#table!.firstUnstableOffset(end.producerId),
     };
     let aborts: AbortList | null = null;
-    // ⛔ In the same epoch, this transaction has continued the earlier one. Its commit must not reveal that part.
+    // ⛔ In the same epoch, this transaction has continued the earlier one. Its commit must not
+    // reveal that part.
     const unknownEnd = isEarlier ? this.#deps.lastLossOffset() : 0;
     const last = end.isCommit ? unknownEnd - 1 : offset;
     if (openFrom !== null && openFrom <= last) {
@@ -334,12 +365,16 @@ export class BatchAppender {
   async describe(): Promise<ProducerDescription[]> {
     for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
     const producers = this.#table!.describe(this.#deps.clock.nowMs());
-    // A reload may make a snapshot due. Write it now, or on an idle partition every call would replay the same batches.
+    // A reload may make a snapshot due. Write it now, or on an idle partition every call would
+    // replay the same batches.
     this.maintain();
     return producers;
   }
 
-  /** Describes the producer of the oldest open transaction. `null` if there is none, or the table isn't loaded. */
+  /**
+   * Describes the producer of the oldest open transaction. `null` if there is none, or the table
+   * isn't loaded.
+   */
   describeOldest(): ProducerDescription | null {
     return this.#table?.describeOldest(this.#deps.clock.nowMs()) ?? null;
   }
@@ -359,7 +394,9 @@ export class BatchAppender {
     });
   }
 
-  /** ⛔ Don't await between the last check of the table and the append: the table must match the log. */
+  /**
+   * ⛔ Don't await between the last check of the table and the append: the table must match the log.
+   */
   #appendFor(
     caller: BatchesWaiter,
     records: RecordBatch,
@@ -385,7 +422,9 @@ export class BatchAppender {
     if (isSequenced) this.#markUsed();
   }
 
-  /** A duplicate is acknowledged once the original is committed, which precedes the current log end. */
+  /**
+   * A duplicate is acknowledged once the original is committed, which precedes the current log end.
+   */
   #acknowledgeDuplicates(caller: BatchesWaiter): void {
     const { writer } = this.#deps;
     const originals = writer.allCommitted();
@@ -424,8 +463,8 @@ export class BatchAppender {
   }
 
   /**
-   * Writes a snapshot if one is due. Called several times per second while the segment is busy, because batches without
-   * sequence numbers also lengthen the replay after a failover.
+   * Writes a snapshot if one is due. Called several times per second while the segment is busy,
+   * because batches without sequence numbers also lengthen the replay after a failover.
    */
   async maintain(): Promise<void> {
     const { writer } = this.#deps;
@@ -440,8 +479,9 @@ export class BatchAppender {
   }
 
   /**
-   * Writes the table to this segment, and resolves when it is committed. Called if the segment with the last snapshot
-   * is about to be deleted, or if a transaction may be open. `evenIfEmpty` also writes a table without producers.
+   * Writes the table to this segment, and resolves when it is committed. Called if the segment with
+   * the last snapshot is about to be deleted, or if a transaction may be open. `evenIfEmpty` also
+   * writes a table without producers.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const { clock, writer } = this.#deps;
@@ -464,9 +504,10 @@ export class BatchAppender {
   }
 
   /**
-   * Called by the budget to evict the table. The table is retained while appends are in flight, because reloading it
-   * would wait for a disk that may be stalled. It is also retained while a transaction is open, because reports and
-   * alerts detect hanging transactions only in loaded tables.
+   * Called by the budget to evict the table. The table is retained while appends are in flight,
+   * because reloading it would wait for a disk that may be stalled. It is also retained while a
+   * transaction is open, because reports and alerts detect hanging transactions only in loaded
+   * tables.
    */
   maybeDropTable(): boolean {
     const { control, isQuiescent } = this.#deps.writer;
@@ -481,8 +522,9 @@ export class BatchAppender {
   }
 
   /**
-   * Schedules a snapshot, because only a snapshot contains the tags. After a reload without them, all new producers
-   * would count as belonging to a single user, so one user's producers could evict those of another.
+   * Schedules a snapshot, because only a snapshot contains the tags. After a reload without them,
+   * all new producers would count as belonging to a single user, so one user's producers could
+   * evict those of another.
    */
   #maybeSaveTags(): void {
     const { clock } = this.#deps;
@@ -521,17 +563,22 @@ export class BatchAppender {
     // Without a new snapshot, the next leader would load all expired producers again.
     const expiries = this.#table?.unsavedExpiries ?? 0;
     if (expiries >= UNSAVED_EXPIRIES_MIN && 2 * expiries >= this.#table!.size) return true;
-    // The next leader takes the producers' ages from the snapshot. With one per segment, they would never advance.
+    // The next leader takes the producers' ages from the snapshot. With one per segment, they would
+    // never advance.
     const ageMs = this.#usedMs - (this.#writtenMs ?? this.#usedMs);
     return control.tableAt === null || ageMs > TABLE_AGE_MS_MAX ||
       log.payloadBytes - this.#writtenAtBytes >= this.#intervalBytes;
   }
 
-  /** Returns a promise if the table must be loaded first. The table may be stale again when the promise resolves. */
+  /**
+   * Returns a promise if the table must be loaded first. The table may be stale again when the
+   * promise resolves.
+   */
   #loadIfNeeded(): Promise<void> | null {
     const { writer } = this.#deps;
     const rollbacks = writer.recordRollback();
-    // ⛔ The log has rolled back batches that the table includes. Their retries would be treated as duplicates.
+    // ⛔ The log has rolled back batches that the table includes. Their retries would be treated as
+    // duplicates.
     if (rollbacks !== this.#rollbacks) {
       this.#table = null;
       this.#recentAborts = null;
@@ -549,8 +596,8 @@ export class BatchAppender {
     else {
       await log.sync();
       const durable = new BoundedLog(log, log.durablePosition);
-      // The log has no last-use times. If each load reset them, producers in a frequently evicted table would never
-      // expire.
+      // The log has no last-use times. If each load reset them, producers in a frequently evicted
+      // table would never expire.
       const nowMs = this.#isDropped ? this.#usedMs : clock.nowMs();
       const tableMs = this.#isDropped ? this.#writtenMs ?? nowMs : nowMs;
       this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs, tableMs })
@@ -585,7 +632,10 @@ export class BatchAppender {
     return null;
   }
 
-  /** Validates each batch, and returns those to append. They are a view of `records` unless a batch is skipped. */
+  /**
+   * Validates each batch, and returns those to append. They are a view of `records` unless a batch
+   * is skipped.
+   */
   #validateAll(records: RecordBatch): { results: readonly BatchResult[]; accepted: RecordBatch } {
     const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#deps;
     const nowMs = clock.nowMs();
@@ -658,7 +708,8 @@ function headersIn(bytes: Uint8Array): SequencedBatch[] {
 /**
  * Loads the initial producer table of a new segment.
  *
- * @throws {UnavailableError} if no replica is readable. Without the table, a duplicate would be stored again.
+ * @throws {UnavailableError} if no replica is readable. Without the table, a duplicate would be
+ * stored again.
  */
 export async function inheritedProducers(
   deps: InheritedDeps,

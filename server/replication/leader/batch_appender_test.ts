@@ -400,7 +400,10 @@ Deno.test("BatchAppender.end() doesn't end an earlier transaction whose end reco
   assert.ok(writer.committed.position > position, "a committed record shows that it still leads");
 });
 
-/** Like {@link setUp}, with a budget that is always exceeded. `idle()` returns whether the table was evicted. */
+/**
+ * Like {@link setUp}, with a budget that is always exceeded. `idle()` returns whether the table was
+ * evicted.
+ */
 async function setUpOverBudget(replicas = [1]) {
   const parts = await setUp({ replicas, budgetBytes: 0 });
   const idle = async (ms = TABLE_IDLE_MS_MIN) => {

@@ -1,9 +1,9 @@
 /**
- * Tracks which appends of an open segment are committed (durable on a majority of the replica set), and which can be
- * acknowledged. Pure.
+ * Tracks which appends of an open segment are committed (durable on a majority of the replica set),
+ * and which can be acknowledged. Pure.
  *
- * Replicas count positions, which include control records. Consumers and seals count offsets, which don't. Each append
- * therefore has both.
+ * Replicas count positions, which include control records. Consumers and seals count offsets, which
+ * don't. Each append therefore has both.
  *
  * @module
  */
@@ -24,7 +24,10 @@ export interface SegmentPoint {
   control: Control;
 }
 
-/** Owns the commit position of one open segment. Called by its `SegmentWriter`. An append is identified by its end. */
+/**
+ * Owns the commit position of one open segment. Called by its `SegmentWriter`. An append is
+ * identified by its end.
+ */
 export class CommitTracker<Append extends SegmentPoint> {
   /** The end of the committed records. */
   committed: Readonly<SegmentPoint>;
@@ -97,7 +100,10 @@ export class CommitTracker<Append extends SegmentPoint> {
     }
   }
 
-  /** Removes and returns the next append that is committed and written locally, or `null` if there is none. */
+  /**
+   * Removes and returns the next append that is committed and written locally, or `null` if there
+   * is none.
+   */
   takeCompleted(): Append | null {
     const end = Math.min(this.committed.position, this.#writtenPosition);
     if ((this.waiting[0]?.position ?? Infinity) > end) return null;

@@ -1,6 +1,7 @@
 /**
- * Decides which short-lived producers expire early, because a node's producer tables outgrow their memory pool. An
- * application with a new producer or idempotency key for each request would otherwise exhaust the node's memory. Pure.
+ * Decides which short-lived producers expire early, because a node's producer tables outgrow their
+ * memory pool. An application with a new producer or idempotency key for each request would
+ * otherwise exhaust the node's memory. Pure.
  *
  * @module
  */
@@ -9,19 +10,31 @@ import { Counts } from "../../common/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
 import type { ShortLivedProducer } from "../segment/producer_table.ts";
 
-/** The part of the pool that short-lived producers may use for their full lifetime. The alert fires above it, at 0.8. */
+/**
+ * The part of the pool that short-lived producers may use for their full lifetime. The alert fires
+ * above it, at 0.8.
+ */
 export const RETAINED_POOL_RATIO = 0.7;
 
-/** Time during which a client may retry a batch, in milliseconds. librdkafka's default is 5 minutes, and Java's is 2. */
+/**
+ * Time during which a client may retry a batch, in milliseconds. librdkafka's default is 5 minutes,
+ * and Java's is 2.
+ */
 export const RETRY_WINDOW_MS = 300_000;
 
-/** Above this multiple of the pool, short-lived producers expire even within {@link RETRY_WINDOW_MS}. */
+/**
+ * Above this multiple of the pool, short-lived producers expire even within
+ * {@link RETRY_WINDOW_MS}.
+ */
 export const POOL_RATIO_MAX = 4;
 
 /** Resolution of the histograms, in milliseconds. */
 const BUCKET_MS = 1000;
 
-/** Histograms of the memory of short-lived producers by their last use. `ProducerBudget` fills one per scan. */
+/**
+ * Histograms of the memory of short-lived producers by their last use. `ProducerBudget` fills one
+ * per scan.
+ */
 export class EarlyExpiry {
   totalBytes = 0;
   /** For each user's tag, the bytes by the start of their bucket. */
@@ -37,8 +50,9 @@ export class EarlyExpiry {
   }
 
   /**
-   * Returns a time for each tag. Producers that were last used before it expire. ⛔ A user within its fair share loses
-   * none. Otherwise one user's new producers could turn another user's retries into duplicates.
+   * Returns a time for each tag. Producers that were last used before it expire. ⛔ A user within
+   * its fair share loses none. Otherwise one user's new producers could turn another user's retries
+   * into duplicates.
    */
   cutoffs({ nowMs, poolBytes }: { nowMs: number; poolBytes: number }): Map<number, number> {
     const totals = [...this.#histograms.keys()].map((tag) => this.#totals.of(tag));
@@ -54,7 +68,10 @@ export class EarlyExpiry {
   }
 }
 
-/** Returns the start of the bucket in which the newest producers exceed `bytes`, or -Infinity if they all fit. */
+/**
+ * Returns the start of the bucket in which the newest producers exceed `bytes`, or -Infinity if
+ * they all fit.
+ */
 function oldestRetainedMs(histogram: ReadonlyMap<number, number>, bytes: number): number {
   for (const startMs of Float64Array.from(histogram.keys()).sort().reverse()) {
     bytes -= histogram.get(startMs)!;

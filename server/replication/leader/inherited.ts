@@ -1,6 +1,6 @@
 /**
- * Loads the state that a segment inherits from an earlier sealed segment: the producer table, the queue state, or a
- * delay list (a queue's index of delayed messages).
+ * Loads the state that a segment inherits from an earlier sealed segment: the producer table, the
+ * queue state, or a delay list (a queue's index of delayed messages).
  *
  * @module
  */
@@ -40,8 +40,9 @@ export interface Inheritance<T> {
 }
 
 /**
- * Loads inherited state. Returns `null` if no earlier segment has it, or if a restore has lost that segment.
- * ⛔ Unreadable state never counts as empty. A forgotten open transaction would be visible even if it aborts.
+ * Loads inherited state. Returns `null` if no earlier segment has it, or if a restore has lost that
+ * segment. ⛔ Unreadable state never counts as empty. A forgotten open transaction would be visible
+ * even if it aborts.
  *
  * @throws {UnavailableError} if no replica is currently readable.
  */
@@ -67,7 +68,10 @@ export async function readInherited<T>(
   }
 }
 
-/** Tries the local replica first, and then the others and the bucket. Returns `null` if none is readable. */
+/**
+ * Tries the local replica first, and then the others and the bucket. Returns `null` if none is
+ * readable.
+ */
 async function readFromAnyReplica<T>(
   { metadata, nodeId, store, storedLogs }: InheritedDeps,
   { partition, sealed }: { partition: string; sealed: SegmentInfo },

@@ -25,7 +25,10 @@ export class LatencyWindow {
     this.#newer = this.#count;
   }
 
-  /** Returns the given quantile (0 to 1) of the latencies in milliseconds, or 0 if there are no samples. */
+  /**
+   * Returns the given quantile (0 to 1) of the latencies in milliseconds, or 0 if there are no
+   * samples.
+   */
   quantileMs(quantile: number): number {
     const size = Math.min(this.#count - this.#older, WINDOW);
     if (size === 0) return 0;

@@ -1,41 +1,52 @@
 /**
- * The leadership check that a leader runs before it reports a high watermark (docs/internals/partitions.md).
+ * The leadership check that a leader runs before it reports a high watermark
+ * (docs/internals/partitions.md).
  *
- * Other nodes may have just sealed the leader's segment and acknowledged messages in the next segment. No clock can
- * rule that out. A leader therefore reports the high watermark only after a Raft read index that started after the
- * client's request arrived. After the read index, local metadata includes every earlier seal, and the node checks again
- * that it is still the leader.
+ * Other nodes may have just sealed the leader's segment and acknowledged messages in the next
+ * segment. No clock can rule that out. A leader therefore reports the high watermark only after a
+ * Raft read index that started after the client's request arrived. After the read index, local
+ * metadata includes every earlier seal, and the node checks again that it is still the leader.
  *
  * @module
  */
 
 import { assert, type Clock, type Timer } from "../../../world/mod.ts";
 
-/** Initial interval at which waiters poll whether they still need the result, in milliseconds. It doubles. */
+/**
+ * Initial interval at which waiters poll whether they still need the result, in milliseconds. It
+ * doubles.
+ */
 export const LEADERSHIP_POLL_MS_MIN = 10;
 /** Maximum poll interval, in milliseconds. */
 export const LEADERSHIP_POLL_MS_MAX = 250;
 
 /**
- * Delay before the next check if at least {@link WAITERS_MIN} reads shared the last one, in milliseconds. A check
- * costs as much CPU as several empty polls. The delay ends early when {@link WAITERS_MAX} reads are waiting.
+ * Delay before the next check if at least {@link WAITERS_MIN} reads shared the last one, in
+ * milliseconds. A check costs as much CPU as several empty polls. The delay ends early when
+ * {@link WAITERS_MAX} reads are waiting.
  */
 const DELAY_MS = 1;
 const WAITERS_MIN = 4;
 const WAITERS_MAX = 24;
 
-/** One leadership check. It covers all of the node's partitions, and all requests that arrived before it was sent. */
+/**
+ * One leadership check. It covers all of the node's partitions, and all requests that arrived
+ * before it was sent.
+ */
 export interface LeadershipCheck {
   /** Whether local metadata includes everything that was committed when the check was requested. */
   readonly isConfirmed: boolean;
   /**
-   * Resolves with `isConfirmed` when the check succeeds or fails, or when `isWanted` returns false. `isWanted` is
-   * polled with the check's age in milliseconds.
+   * Resolves with `isConfirmed` when the check succeeds or fails, or when `isWanted` returns false.
+   * `isWanted` is polled with the check's age in milliseconds.
    */
   wait(isWanted: (ageMs: number) => boolean): Promise<boolean>;
 }
 
-/** The check of a sole voter. It always succeeds, because nothing can be committed without that node. */
+/**
+ * The check of a sole voter. It always succeeds, because nothing can be committed without that
+ * node.
+ */
 export const CONFIRMED: LeadershipCheck = { isConfirmed: true, wait: () => Promise.resolve(true) };
 
 /** Dependencies of {@link LeadershipChecks}. */
@@ -43,14 +54,23 @@ export interface LeadershipChecksDeps {
   clock: Clock;
   /** Whether this node is the Raft leader and the only voter. */
   isSoleVoter: () => boolean;
-  /** Resolves when this node has applied everything that was committed before the call. Rejects on timeout. */
+  /**
+   * Resolves when this node has applied everything that was committed before the call. Rejects on
+   * timeout.
+   */
   readIndex: () => Promise<unknown>;
 }
 
-/** Batches the node's leadership checks. Reads that arrive while a check is in flight share the next one. */
+/**
+ * Batches the node's leadership checks. Reads that arrive while a check is in flight share the next
+ * one.
+ */
 export class LeadershipChecks {
   readonly #deps: LeadershipChecksDeps;
-  /** The next check, not yet sent. A check in flight could miss a seal that the client has already observed. */
+  /**
+   * The next check, not yet sent. A check in flight could miss a seal that the client has already
+   * observed.
+   */
   #next: PendingLeadershipCheck | null = null;
   #inFlight = 0;
   /** Number of reads that wait for the next check. */

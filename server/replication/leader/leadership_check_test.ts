@@ -5,7 +5,9 @@ import { LeadershipChecks } from "./leadership_check.ts";
 
 const ROUND_TRIP_MS = 0.25;
 
-/** Returns when each check is sent, for one group of concurrent reads and another after `laterMs`. */
+/**
+ * Returns when each check is sent, for one group of concurrent reads and another after `laterMs`.
+ */
 async function sentMs(
   first: number,
   later: number,

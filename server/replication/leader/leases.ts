@@ -1,9 +1,10 @@
 /**
- * Leader leases, which determine whether this node may currently append (docs/internals/replication.md).
+ * Leader leases, which determine whether this node may currently append
+ * (docs/internals/replication.md).
  *
- * A node may append if metadata names it as the leader, and it has had recent contact with the Raft quorum. This file
- * checks the second condition, and `segments.ts` the first. A lease stops an isolated leader early. Safety never
- * depends on it.
+ * A node may append if metadata names it as the leader, and it has had recent contact with the Raft
+ * quorum. This file checks the second condition, and `segments.ts` the first. A lease stops an
+ * isolated leader early. Safety never depends on it.
  *
  * @module
  */
@@ -28,13 +29,15 @@ export interface LeasesDeps {
 }
 
 /**
- * Tracks whether the node's leases are valid. It checks when they are due to expire, every {@link LEASE_CHECK_MS} while
- * they are invalid, and whenever `check` is called.
+ * Tracks whether the node's leases are valid. It checks when they are due to expire, every
+ * {@link LEASE_CHECK_MS} while they are invalid, and whenever `check` is called.
  */
 export class Leases {
   readonly #deps: LeasesDeps;
   #isValid = false;
-  /** The last logged state of quorum contact, or `null` if there has been no contact since startup. */
+  /**
+   * The last logged state of quorum contact, or `null` if there has been no contact since startup.
+   */
   #loggedState: "contact" | "lost" | null = null;
   #timer: Timer | null = null;
 
@@ -63,7 +66,9 @@ export class Leases {
     if (isValid !== this.#isValid) this.#setValid(isValid);
   }
 
-  /** Re-evaluates the leases after a metadata change, which may change the segments that they cover. */
+  /**
+   * Re-evaluates the leases after a metadata change, which may change the segments that they cover.
+   */
   metadataChanged(): void {
     const isValid = this.#deps.quorumContactMs() <= this.#deps.timeouts.leaseMs;
     if (isValid || this.#isValid) this.#setValid(isValid);
@@ -77,8 +82,8 @@ export class Leases {
   }
 
   /**
-   * Logs changes of quorum contact. A loss is logged only if it lasts until the next check, because contact is briefly
-   * lost whenever a voter is added.
+   * Logs changes of quorum contact. A loss is logged only if it lasts until the next check, because
+   * contact is briefly lost whenever a voter is added.
    */
   #logChange(wasValid: boolean): void {
     const { logger } = this.#deps;

@@ -1,8 +1,9 @@
 /**
- * The leader side of replication. `segments.ts` opens and closes segments according to metadata. `open_segment.ts`
- * manages one segment until it is sealed. Its components are the writer (`segment_writer.ts`), commit tracking
- * (`commit_tracker.ts`), producer state (`batch_appender.ts`), the streams to the followers (`replica_feed.ts`), and
- * the read position of `GET` requests (`shared_cursor.ts`). Uses `segment/` and `follower/`.
+ * The leader side of replication. `segments.ts` opens and closes segments according to metadata.
+ * `open_segment.ts` manages one segment until it is sealed. Its components are the writer
+ * (`segment_writer.ts`), commit tracking (`commit_tracker.ts`), producer state
+ * (`batch_appender.ts`), the streams to the followers (`replica_feed.ts`), and the read position of
+ * `GET` requests (`shared_cursor.ts`). Uses `segment/` and `follower/`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * An open segment on its leader: the writer, the streams to the followers, the shared cursor that `GET` requests
- * advance, and the roll to the next segment.
+ * An open segment on its leader: the writer, the streams to the followers, the shared cursor that
+ * `GET` requests advance, and the roll to the next segment.
  *
  * @module
  */
@@ -38,15 +38,22 @@ import { withLimit } from "../../common/mod.ts";
 
 /** Backoff before a failed seal is proposed again, in milliseconds. */
 const SEAL_RETRY_MS = 50;
-/** Maximum wait for the sync before a seal, in milliseconds. A stalled disk must not block the next segment. */
+/**
+ * Maximum wait for the sync before a seal, in milliseconds. A stalled disk must not block the next
+ * segment.
+ */
 const SEAL_SYNC_MS_MAX = 3000;
 
 /**
- * A wall-clock time before this date means that the clock was never set, for example because its battery is dead.
+ * A wall-clock time before this date means that the clock was never set, for example because its
+ * battery is dead.
  */
 const VALID_WALL_MS_MIN = Date.UTC(2025, 0, 1);
 
-/** Owns the components of one open segment that metadata assigns to this node epoch. Created by `Segments`. */
+/**
+ * Owns the components of one open segment that metadata assigns to this node epoch. Created by
+ * `Segments`.
+ */
 export class OpenSegment {
   readonly writer: SegmentWriter;
   readonly #context: SegmentContext;
@@ -61,7 +68,10 @@ export class OpenSegment {
   #cursor: SharedCursor | null = null;
   #sealing: Promise<void> | null = null;
   #isEnded = false;
-  /** Wall-clock time at which `isOlderThan()` first observed a message, in milliseconds. `null` until then. */
+  /**
+   * Wall-clock time at which `isOlderThan()` first observed a message, in milliseconds. `null`
+   * until then.
+   */
   #firstMessageMs: number | null;
 
   private constructor(context: SegmentContext, partition: string, opened: OpenedReplica) {
@@ -84,9 +94,9 @@ export class OpenSegment {
   /**
    * Opens the local replica of the partition's open segment for writing.
    *
-   * ⛔ Metadata must name this node epoch as the leader. A writer never resumes a replicated segment. Only a sole
-   * replica can contain records from an earlier node epoch, since no other node can have different records at their
-   * positions.
+   * ⛔ Metadata must name this node epoch as the leader. A writer never resumes a replicated
+   * segment. Only a sole replica can contain records from an earlier node epoch, since no other
+   * node can have different records at their positions.
    */
   static async open(
     context: SegmentContext,
@@ -94,7 +104,8 @@ export class OpenSegment {
     deps: { log: Log; onBusy: (segment: OpenSegment) => void },
   ): Promise<OpenSegment> {
     const { log, onBusy } = deps;
-    // ⛔ Look this up before the first await: afterwards the partition may have a newer open segment with another log.
+    // ⛔ Look this up before the first await: afterwards the partition may have a newer open segment
+    // with another log.
     const info = openSegmentOf(partition);
     const inherited = partition.cursor;
     const transactions = inheritedTransactions(partition);
@@ -124,7 +135,10 @@ export class OpenSegment {
     });
   }
 
-  /** Appends internal messages atomically, and resolves when they are committed. Throws like `BatchAppender.append`. */
+  /**
+   * Appends internal messages atomically, and resolves when they are committed. Throws like
+   * `BatchAppender.append`.
+   */
   appendKeyedMessages(entries: KeyedMessages): Promise<unknown> {
     const { clock, values } = this.#context;
     return this.batches.append(values.pack(entries, values.dateMs(clock.nowMs())));
@@ -135,7 +149,10 @@ export class OpenSegment {
     return this.#batches ??= this.#makeAppender();
   }
 
-  /** Separate from the getter, because a function that creates closures allocates their context on every call. */
+  /**
+   * Separate from the getter, because a function that creates closures allocates their context on
+   * every call.
+   */
   #makeAppender(): BatchAppender {
     const context = this.#context;
     const appender = new BatchAppender({
@@ -202,8 +219,8 @@ export class OpenSegment {
   }
 
   /**
-   * The partition offset after the last committed message. Followers may serve that message before it is readable
-   * locally.
+   * The partition offset after the last committed message. Followers may serve that message before
+   * it is readable locally.
    */
   get highWatermark(): number {
     return this.#info.baseOffset + this.writer.committed.offset;
@@ -224,9 +241,10 @@ export class OpenSegment {
   }
 
   /**
-   * Rolls the segment. Closes the writer, waits until every accepted append is committed or rejected, and proposes a
-   * seal at exactly the committed count. Retries until metadata has the seal. `nextLeader` is the preferred leader of
-   * the next segment; with `null`, replica placement chooses one.
+   * Rolls the segment. Closes the writer, waits until every accepted append is committed or
+   * rejected, and proposes a seal at exactly the committed count. Retries until metadata has the
+   * seal. `nextLeader` is the preferred leader of the next segment; with `null`, replica placement
+   * chooses one.
    */
   seal(nextLeader: number | null = null): Promise<void> {
     this.#sealing ??= this.#seal(nextLeader);
@@ -254,19 +272,26 @@ export class OpenSegment {
   }
 
   /**
-   * Loads the producer table and writes it to this segment if a transaction may be open. A recovery may only have
-   * estimated the first unstable offset, and status reports need the producer. The periodic check retries failures.
+   * Loads the producer table and writes it to this segment if a transaction may be open. A recovery
+   * may only have estimated the first unstable offset, and status reports need the producer. The
+   * periodic check retries failures.
    */
   loadFirstUnstableOffset(): void {
     if (this.transactions.firstUnstableOffset !== null) this.batches.carryOver().catch(() => {});
   }
 
-  /** When the periodic check first saw a message in the segment, in Unix milliseconds, or `null` if it has not. */
+  /**
+   * When the periodic check first saw a message in the segment, in Unix milliseconds, or `null` if
+   * it has not.
+   */
   get firstMessageMs(): number | null {
     return this.#firstMessageMs;
   }
 
-  /** Whether the segment's first message is at least `ageMs` old. Call it periodically, with the wall-clock time. */
+  /**
+   * Whether the segment's first message is at least `ageMs` old. Call it periodically, with the
+   * wall-clock time.
+   */
   isOlderThan(ageMs: number, nowMs: number): boolean {
     if (this.writer.committed.offset === 0) return false;
     this.#firstMessageMs = Math.min(this.#firstMessageMs ?? nowMs, nowMs);
@@ -274,8 +299,9 @@ export class OpenSegment {
   }
 
   /**
-   * Times out appends and frees memory. Called several times per second while the segment is busy. Returns true if the
-   * segment is idle: all records are committed, and have been sent to all reachable followers.
+   * Times out appends and frees memory. Called several times per second while the segment is busy.
+   * Returns true if the segment is idle: all records are committed, and have been sent to all
+   * reachable followers.
    */
   maintain(nowMs: number): boolean {
     this.writer.expire(nowMs);
@@ -302,7 +328,10 @@ export class OpenSegment {
     return this.#isEnded;
   }
 
-  /** ⛔ Stops writing, because this node no longer leads the segment. No append is acknowledged after this call. */
+  /**
+   * ⛔ Stops writing, because this node no longer leads the segment. No append is acknowledged after
+   * this call.
+   */
   end(reason: string): void {
     this.#isEnded = true;
     this.writer.abandon(reason, this.#sealedEnd());
@@ -310,12 +339,15 @@ export class OpenSegment {
     this.#batches?.close();
   }
 
-  /** The sealed end according to metadata. `null` if the segment isn't sealed, or its end can't be determined. */
+  /**
+   * The sealed end according to metadata. `null` if the segment isn't sealed, or its end can't be
+   * determined.
+   */
   #sealedEnd(): SegmentEnd | null {
     const partition = this.#context.metadata.state.partitions.get(this.#partition);
     const sealed = partition && segmentOf(partition, this.number);
-    // A compacted segment's length excludes control records, so a committed cursor move would appear to lie beyond
-    // the sealed end.
+    // A compacted segment's length excludes control records, so a committed cursor move would
+    // appear to lie beyond the sealed end.
     if (sealed !== undefined && sealed.generation > 0) return null;
     const { count = null, length = null } = sealed ?? {};
     if (count !== null && length !== null) return { offset: count, position: length };
@@ -332,14 +364,17 @@ export class OpenSegment {
     } catch {
       return; // abandoned: a recovery seals it
     }
-    // After an early seal, the cursor move in flight isn't part of the segment, and is itself waiting for this seal.
+    // After an early seal, the cursor move in flight isn't part of the segment, and is itself
+    // waiting for this seal.
     if (!this.writer.isSealedEarly) await this.#cursor?.settled();
-    // With a weaker `fsync` setting, a power loss could otherwise leave all replicas shorter than the seal.
+    // With a weaker `fsync` setting, a power loss could otherwise leave all replicas shorter than
+    // the seal.
     const { committed, isSealedEarly, log } = this.writer;
     if (!isSealedEarly && log.durablePosition < committed.position) {
       await withLimit(clock, SEAL_SYNC_MS_MAX, log.sync().catch(() => {}));
     }
-    // If a recovery has fenced this node, the recovery determines the count. Its seal may not be in local metadata yet.
+    // If a recovery has fenced this node, the recovery determines the count. Its seal may not be in
+    // local metadata yet.
     while (!this.#hasSealStarted() && !this.writer.isAbandoned) {
       try {
         await rolloverJob.track(this.#proposeSeal(nextLeader), this.#partition);
@@ -389,7 +424,8 @@ export class OpenSegment {
 
   #nextLeadership(): "keep" | "rotate" | "leave" | "return" {
     if (this.writer.isSealedEarly) return "leave";
-    // Kafka's producers stay on one node, so after a rotation it would have to forward all their batches.
+    // Kafka's producers stay on one node, so after a rotation it would have to forward all their
+    // batches.
     if (this.#batches?.producers === "kafka") return "return";
     return this.#batches?.producers === "others" ? "rotate" : "keep";
   }
@@ -431,8 +467,8 @@ export class OpenSegment {
 }
 
 /**
- * Requests the recovery of a segment that this node can't write. The Raft leader starts the recovery once metadata
- * marks the segment as sealing.
+ * Requests the recovery of a segment that this node can't write. The Raft leader starts the
+ * recovery once metadata marks the segment as sealing.
  */
 export async function requestRecovery(
   { events, metadata, warnings }: Pick<SegmentContext, "events" | "metadata" | "warnings">,

@@ -1,9 +1,9 @@
 /**
- * Bounds the memory of a node's producer tables. A table is derived from its partition's log, so an idle table can be
- * evicted and reloaded on demand.
+ * Bounds the memory of a node's producer tables. A table is derived from its partition's log, so an
+ * idle table can be evicted and reloaded on demand.
  *
- * Active tables can't be evicted. They shrink when short-lived producers expire early (`early_expiry.ts`). Other
- * producers are retained regardless of their size, so the limit is soft.
+ * Active tables can't be evicted. They shrink when short-lived producers expire early
+ * (`early_expiry.ts`). Other producers are retained regardless of their size, so the limit is soft.
  *
  * @module
  */
@@ -14,12 +14,21 @@ import { PRODUCERS_MAX, type ProducerTable } from "../segment/producer_table.ts"
 import { poolBytes } from "../../common/mod.ts";
 import { EarlyExpiry, POOL_RATIO_MAX, RETAINED_POOL_RATIO } from "./early_expiry.ts";
 
-/** Minimum idle time before a table can be evicted, in milliseconds. It limits how often a table is reloaded. */
+/**
+ * Minimum idle time before a table can be evicted, in milliseconds. It limits how often a table is
+ * reloaded.
+ */
 export const TABLE_IDLE_MS_MIN = 5000;
-/** Maximum number of tables that one call scans. The next use of a table, or the periodic check, continues the scan. */
+/**
+ * Maximum number of tables that one call scans. The next use of a table, or the periodic check,
+ * continues the scan.
+ */
 const SCANNED_MAX = 256;
 
-/** An early expiry is due after `intervalMs`, or when the tables have grown by `growthRatio` of the pool. */
+/**
+ * An early expiry is due after `intervalMs`, or when the tables have grown by `growthRatio` of the
+ * pool.
+ */
 const EARLY_EXPIRY = { intervalMs: 60_000, growthRatio: 0.25 };
 
 /** The owner of a table. */
@@ -41,7 +50,10 @@ interface Entry {
   usedMs: number;
 }
 
-/** Tracks the loaded tables, and evicts the least recently used ones above the limit. Called by `BatchAppender`. */
+/**
+ * Tracks the loaded tables, and evicts the least recently used ones above the limit. Called by
+ * `BatchAppender`.
+ */
 export class ProducerBudget {
   readonly #clock: Pick<Clock, "nowMs" | "scheduler">;
   readonly #bytesMax: number;

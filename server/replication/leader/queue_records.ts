@@ -1,7 +1,8 @@
 /**
- * Leader-side access to a partition's queue state records. The last snapshot and the changes after it form the complete
- * state. A *delay list* is an index of delayed messages, stored as several records (parts) before a state record.
- * `server/features/queues/` defines the content of all these records.
+ * Leader-side access to a partition's queue state records. The last snapshot and the changes after
+ * it form the complete state. A *delay list* is an index of delayed messages, stored as several
+ * records (parts) before a state record. `server/features/queues/` defines the content of all these
+ * records.
  *
  * @module
  */
@@ -24,10 +25,16 @@ import { readInherited } from "./inherited.ts";
 import type { SegmentContext } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
-/** A one-byte record that replaces queue state whose replicas are all lost. No other record starts with this byte. */
+/**
+ * A one-byte record that replaces queue state whose replicas are all lost. No other record starts
+ * with this byte.
+ */
 export const LOST_QUEUES = 0;
 
-/** Identifies a queue state record. The position alone is ambiguous, because a log rolls back failed appends. */
+/**
+ * Identifies a queue state record. The position alone is ambiguous, because a log rolls back failed
+ * appends.
+ */
 export interface RecordLocation {
   readonly segment: number;
   readonly position: number;
@@ -47,7 +54,8 @@ export class QueueRecords {
   }
 
   /**
-   * Returns the last snapshot and the changes after it, no bytes if there is no state, or {@link LOST_QUEUES}.
+   * Returns the last snapshot and the changes after it, no bytes if there is no state, or
+   * {@link LOST_QUEUES}.
    *
    * @throws {NotLeaderError | SegmentClosedError | UnavailableError}
    */
@@ -59,7 +67,8 @@ export class QueueRecords {
       const record = queuesAt === null
         ? await this.#readInherited()
         : await this.#readOwn(queuesAt);
-      // During the read, the record may have been carried over and its segment deleted. The result is then invalid.
+      // During the read, the record may have been carried over and its segment deleted. The result
+      // is then invalid.
       writer.ensureWritable();
       if (writer.control.queuesAt === queuesAt) return record;
     }
@@ -96,7 +105,8 @@ export class QueueRecords {
   }
 
   /**
-   * Returns a committed part of a delay list, `null` if its segment is gone, or no bytes if a salvage gave it up.
+   * Returns a committed part of a delay list, `null` if its segment is gone, or no bytes if a
+   * salvage gave it up.
    *
    * @throws {UnavailableError | CorruptionError}
    */
@@ -116,19 +126,27 @@ export class QueueRecords {
     return !this.#context.diskSpace.isFull && !this.#writer.isClusterDiskFull;
   }
 
-  /** The position at which {@link append} would write the first part. @throws {SegmentClosedError} */
+  /**
+   * The position at which {@link append} would write the first part.
+   * @throws {SegmentClosedError}
+   */
   nextPosition(): number {
     this.#writer.recordRollback();
     return this.#writer.log.endPosition;
   }
 
-  /** The location of the record that {@link append} would write after `parts` parts. @throws {SegmentClosedError} */
+  /**
+   * The location of the record that {@link append} would write after `parts` parts.
+   * @throws {SegmentClosedError}
+   */
   nextLocation(parts: number): RecordLocation {
     const position = this.nextPosition() + parts;
     return { segment: this.#target.segment, position, rollbacks: this.#writer.rollbacks };
   }
 
-  /** Whether this is the segment's last queue state record, so that a change record can follow it. */
+  /**
+   * Whether this is the segment's last queue state record, so that a change record can follow it.
+   */
   isLast({ position, segment, rollbacks }: RecordLocation): boolean {
     const writer = this.#writer;
     return segment === this.#target.segment && rollbacks === writer.rollbacks &&
@@ -136,7 +154,8 @@ export class QueueRecords {
   }
 
   /**
-   * Appends a record synchronously, and resolves when it is committed. Throws like `SegmentWriter.appendAtomically`.
+   * Appends a record synchronously, and resolves when it is committed. Throws like
+   * `SegmentWriter.appendAtomically`.
    */
   append(queues: Uint8Array, { isChange = false, listsFrom, parts }: DelayListRefs): Promise<void> {
     assert(
@@ -149,8 +168,9 @@ export class QueueRecords {
   }
 
   /**
-   * Copies the latest state to this segment before the segment that contains it is deleted. Resolves when the copy is
-   * committed. `evenIfEmpty` also copies it if the topic no longer has queues.
+   * Copies the latest state to this segment before the segment that contains it is deleted.
+   * Resolves when the copy is committed. `evenIfEmpty` also copies it if the topic no longer has
+   * queues.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const writer = this.#writer;

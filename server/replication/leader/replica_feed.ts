@@ -1,7 +1,7 @@
 /**
- * Streams an open segment from its leader to a follower, in order, with several requests in flight. An in-sync follower
- * receives an append immediately. A slightly lagging follower is served from memory, and a follower that is further
- * behind is served from the log.
+ * Streams an open segment from its leader to a follower, in order, with several requests in flight.
+ * An in-sync follower receives an append immediately. A slightly lagging follower is served from
+ * memory, and a follower that is further behind is served from the log.
  *
  * @module
  */
@@ -27,15 +27,20 @@ import type { StreamWindow, WaitingStream } from "./stream_window.ts";
 const MESSAGE_BYTES = 1024 * 1024;
 /** Maximum number of requests in flight to one follower. */
 const WINDOW_REQUESTS = 8;
-/** With this many requests in flight, the appends of an event loop turn are batched into one request. */
+/**
+ * With this many requests in flight, the appends of an event loop turn are batched into one
+ * request.
+ */
 const UNBATCHED_MAX = 2;
-/** An append of this size is never batched, in bytes. Buffering it would cost more than a request. */
+/**
+ * An append of this size is never batched, in bytes. Buffering it would cost more than a request.
+ */
 const UNBATCHED_BYTES_MIN = 8 * 1024;
 /** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /**
- * Backoff before a broken stream is restarted. It starts short, because followers learn of a new segment slightly after
- * the leader, and fail its requests until then.
+ * Backoff before a broken stream is restarted. It starts short, because followers learn of a new
+ * segment slightly after the leader, and fail its requests until then.
  */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 500 });
 
@@ -46,7 +51,10 @@ const NO_BYTES = new Uint8Array(0);
 /** Maximum size of the tail that an open segment buffers in memory for its followers, in bytes. */
 const TAIL_BYTES = 4 * 1024 * 1024;
 
-/** Owns the tail buffer of an open segment and the streams to its followers. Called by the segment writer. */
+/**
+ * Owns the tail buffer of an open segment and the streams to its followers. Called by the segment
+ * writer.
+ */
 export class ReplicaStreams {
   readonly #tail: TailBuffer;
   #feeds: readonly ReplicaFeed[] = [];
@@ -143,12 +151,12 @@ export interface FeedDeps {
 /**
  * Streams one open segment to one follower until it is stopped. Owned by `ReplicaStreams`.
  *
- * Only the segment writer appends to the replicas of an open segment. The replicas of a new segment are therefore
- * empty, and the stream needs no probe or connection before the first append. A node may have thousands of idle
- * segments.
+ * Only the segment writer appends to the replicas of an open segment. The replicas of a new segment
+ * are therefore empty, and the stream needs no probe or connection before the first append. A node
+ * may have thousands of idle segments.
  *
- * While streaming, the feed is driven by {@link wake} and by responses, and awaits nothing. A node may write thousands
- * of segments concurrently, and each suspended async function costs a kilobyte.
+ * While streaming, the feed is driven by {@link wake} and by responses, and awaits nothing. A node
+ * may write thousands of segments concurrently, and each suspended async function costs a kilobyte.
  */
 export class ReplicaFeed implements TurnTask, WaitingStream {
   readonly #log: Log;
@@ -197,8 +205,8 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   /**
-   * Restarts an idle stream. In a power loss, a follower may lose acknowledged records or become uncertain. The stream
-   * wouldn't detect that before the next append.
+   * Restarts an idle stream. In a power loss, a follower may lose acknowledged records or become
+   * uncertain. The stream wouldn't detect that before the next append.
    */
   probeIfIdle(): void {
     const isIdle = this.#requestCount === 0 && this.#next === this.#log.endPosition;
@@ -213,16 +221,18 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   /**
-   * Position of the next record that the feed needs from memory. `null` if it isn't streaming, since it will then read
-   * from the log. Also `null` while it waits for the window, or thousands of segments would buffer for one slow node.
+   * Position of the next record that the feed needs from memory. `null` if it isn't streaming,
+   * since it will then read from the log. Also `null` while it waits for the window, or thousands
+   * of segments would buffer for one slow node.
    */
   get next(): number | null {
     return this.#isStreaming && !this.#window.isQueued(this) ? this.#next : null;
   }
 
   /**
-   * Offers a batch that the log has accepted at `position`. Returns true if it was sent, or if the next stream will
-   * read it from the log. Otherwise the caller must buffer it and call {@link wake}.
+   * Offers a batch that the log has accepted at `position`. Returns true if it was sent, or if the
+   * next stream will read it from the log. Otherwise the caller must buffer it and call
+   * {@link wake}.
    */
   offer(position: number, batch: RecordBatch): boolean {
     if (!this.#isStreaming) return true;
@@ -235,8 +245,8 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   /**
-   * Signals that more records are available. They are sent at the end of the event loop turn, so that one request
-   * carries all appends of that turn.
+   * Signals that more records are available. They are sent at the end of the event loop turn, so
+   * that one request carries all appends of that turn.
    */
   wake(): void {
     this.#wasWoken = true;
@@ -291,8 +301,8 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     if (this.#isStopped) return;
     const connected = this.#deps.link.connected(this.#deps.node);
     if (connected === null) this.#probe();
-    // If the node is down, thousands of feeds are waiting for it. They share one wait, because retrying in each feed
-    // would saturate a CPU core.
+    // If the node is down, thousands of feeds are waiting for it. They share one wait, because
+    // retrying in each feed would saturate a CPU core.
     else this.#window.awaitConnection(connected, this);
   }
 
@@ -396,8 +406,8 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
       const run = await readWholeBatches(this.#log, this.#next, { maxBytes: readBytes });
       if (epoch === this.#epoch && this.#isStreaming) {
         if (run.count > 0) this.#send(run);
-        // The records are still being written. `wake` is called when they are on disk, which may already have happened
-        // during the read.
+        // The records are still being written. `wake` is called when they are on disk, which may
+        // already have happened during the read.
         else isWaiting = !this.#wasWoken;
       }
     } catch {
@@ -420,7 +430,8 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     const { link, node, target: { partition, segment }, writer } = this.#deps;
     // The high watermark and the transaction state at that offset must be sent in the same request.
     const { control: { transactions }, offset: committed } = writer.committed;
-    // The listener doesn't reference the batch, because a few records could pin a large read buffer.
+    // The listener doesn't reference the batch, because a few records could pin a large read
+    // buffer.
     const position = this.#next;
     const epoch = this.#epoch;
     const lengthBytes = batch.bytes.length;
@@ -435,7 +446,9 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     });
   }
 
-  /** Handles the response to a request. `lengthBytes` is 0 if it only propagated the high watermark. */
+  /**
+   * Handles the response to a request. `lengthBytes` is 0 if it only propagated the high watermark.
+   */
   #onResponse(
     response: ReplicateResponse,
     { end, epoch, lengthBytes }: { end: number; epoch: number; lengthBytes: number },
@@ -455,7 +468,10 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     else this.#sendPending();
   }
 
-  /** Handles the response to a request that ends at `end`. Returns whether the follower may have missed its records. */
+  /**
+   * Handles the response to a request that ends at `end`. Returns whether the follower may have
+   * missed its records.
+   */
   #hasMissedRecords(response: ReplicateResponse, end: number): boolean {
     this.#isRejected ||= response === "rejected";
     if (typeof response === "string") return true;
@@ -472,11 +488,11 @@ export interface TailSlice {
 }
 
 /**
- * Buffers the newest records of an open segment for the streams to its followers. Each batch is copied once, regardless
- * of the number of followers. Older records are read from the log.
+ * Buffers the newest records of an open segment for the streams to its followers. Each batch is
+ * copied once, regardless of the number of followers. Older records are read from the log.
  *
- * It holds batches in order up to a byte limit, and evicts the oldest first. An empty instance allocates no buffer,
- * since a node may have thousands of idle segments.
+ * It holds batches in order up to a byte limit, and evicts the oldest first. An empty instance
+ * allocates no buffer, since a node may have thousands of idle segments.
  */
 export class TailBuffer {
   readonly #capacityBytes: number;
@@ -499,7 +515,10 @@ export class TailBuffer {
     return this.#positions.at(-1)!;
   }
 
-  /** Buffers a batch that was appended to the log at `position`. A batch above the capacity clears the buffer. */
+  /**
+   * Buffers a batch that was appended to the log at `position`. A batch above the capacity clears
+   * the buffer.
+   */
   append(position: number, batch: RecordBatch): void {
     if (position !== this.endPosition) this.#restart(position);
     const length = batch.bytes.length;
@@ -512,8 +531,8 @@ export class TailBuffer {
   }
 
   /**
-   * Returns at least one batch starting at `position`, up to about `maxBytes`. Returns `null` if no buffered batch
-   * starts at that position.
+   * Returns at least one batch starting at `position`, up to about `maxBytes`. Returns `null` if no
+   * buffered batch starts at that position.
    */
   from(position: number, maxBytes: number): TailSlice | null {
     const first = this.#bisect((index) => this.#positions[index]! < position);
@@ -529,7 +548,10 @@ export class TailBuffer {
     };
   }
 
-  /** Drops the batches before `position`, which no follower needs. Shrinks the buffer if it is mostly empty. */
+  /**
+   * Drops the batches before `position`, which no follower needs. Shrinks the buffer if it is
+   * mostly empty.
+   */
   trim(position: number): void {
     this.#drop(this.#bisect((index) => this.#positions[index + 1]! <= position));
     const usedBytes = this.#end - this.#start;
@@ -538,7 +560,10 @@ export class TailBuffer {
     }
   }
 
-  /** Returns the index of the first batch for which `isBefore` is false, or else that of the sentinel. */
+  /**
+   * Returns the index of the first batch for which `isBefore` is false, or else that of the
+   * sentinel.
+   */
   #bisect(isBefore: (index: number) => boolean): number {
     return bisect(this.#positions.length - 1, isBefore);
   }
@@ -571,7 +596,10 @@ export class TailBuffer {
     this.#start = 0;
   }
 
-  /** Drops batches until half of the buffer, and at least `length` bytes, are free. This keeps moves rare. */
+  /**
+   * Drops batches until half of the buffer, and at least `length` bytes, are free. This keeps moves
+   * rare.
+   */
   #dropOldest(length: number): void {
     const keepBytes = Math.max(0, Math.min(this.#capacityBytes >> 1, this.#capacityBytes - length));
     this.#drop(this.#bisect((index) => this.#end - this.#offsets[index]! > keepBytes));

@@ -1,5 +1,6 @@
 /**
- * Decides which sealed segments a partition can delete or offload, and when to seal its open segment. Pure.
+ * Decides which sealed segments a partition can delete or offload, and when to seal its open
+ * segment. Pure.
  *
  * @module
  */
@@ -26,14 +27,14 @@ import {
 import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
 
 /**
- * Minimum size at which an open segment is sealed because all its messages are below the log start offset, in bytes.
- * Some clients, such as Kafka Streams, call DeleteRecords every few seconds.
+ * Minimum size at which an open segment is sealed because all its messages are below the log start
+ * offset, in bytes. Some clients, such as Kafka Streams, call DeleteRecords every few seconds.
  */
 const DELETED_BYTES_MIN = 16 * 1024 * 1024;
 /**
- * A segment below {@link DELETED_BYTES_MIN} is sealed once all its messages have been below the log start offset for
- * this many consecutive checks (one minute by default). Without this seal, an idle partition would retain deleted
- * messages indefinitely.
+ * A segment below {@link DELETED_BYTES_MIN} is sealed once all its messages have been below the log
+ * start offset for this many consecutive checks (one minute by default). Without this seal, an idle
+ * partition would retain deleted messages indefinitely.
  */
 export const DELETED_CHECKS_MIN = 6;
 
@@ -41,9 +42,10 @@ export const DELETED_CHECKS_MIN = 6;
 const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
 
 /**
- * Bounds the number of small segments that a short local retention creates, since each becomes an object in the bucket.
- * Each segment beyond `count` in a partition adds `ageMs` to the minimum age for sealing a segment smaller than
- * `bytes`. That allows about 8,000 such segments in one year, and 25,000 in ten.
+ * Bounds the number of small segments that a short local retention creates, since each becomes an
+ * object in the bucket. Each segment beyond `count` in a partition adds `ageMs` to the minimum age
+ * for sealing a segment smaller than `bytes`. That allows about 8,000 such segments in one year,
+ * and 25,000 in ten.
  */
 const SMALL_SEGMENTS = { bytes: 16 * 1024 * 1024, count: 100, ageMs: 1000 } as const;
 
@@ -58,8 +60,8 @@ export interface OpenSize {
 }
 
 /**
- * Whether metadata has reached `METADATA_SOFT_LIMIT_RATIO`. If so, a segment is sealed because of its age only if that
- * allows data to be deleted.
+ * Whether metadata has reached `METADATA_SOFT_LIMIT_RATIO`. If so, a segment is sealed because of
+ * its age only if that allows data to be deleted.
  */
 export interface MetadataPressure {
   isMetadataLarge?: boolean;
@@ -75,14 +77,17 @@ export interface RetentionView extends OpenSize {
   promotedEnd?: number | undefined;
 }
 
-/** Returns the limits that delete the topic's segments. ⛔ MR12. Only the source's start offset trims a copy. */
+/**
+ * Returns the limits that delete the topic's segments. ⛔ MR12. Only the source's start offset trims
+ * a copy.
+ */
 export function enforcedRetentionOf(topic: TopicInfo): Retention {
   return topic.mirror === undefined ? retentionOf(topic) : KEEP_ALL;
 }
 
 /**
- * Returns a segment's payload bytes without control records. ⛔ Each `GET` adds a control record. If those counted
- * toward retention, consuming a partition would delete unread messages.
+ * Returns a segment's payload bytes without control records. ⛔ Each `GET` adds a control record. If
+ * those counted toward retention, consuming a partition would delete unread messages.
  */
 export function entryBytesOf(
   { bytes, length, count }: { bytes: number; length: number; count: number },
@@ -91,9 +96,9 @@ export function entryBytesOf(
 }
 
 /**
- * Returns the number of the first segment to retain. As in Kafka, one exceeded limit is enough to delete a segment: it
- * is old enough, or the newer segments reach the limit for bytes or messages. A segment without a seal timestamp
- * expires with the next segment.
+ * Returns the number of the first segment to retain. As in Kafka, one exceeded limit is enough to
+ * delete a segment: it is old enough, or the newer segments reach the limit for bytes or messages.
+ * A segment without a seal timestamp expires with the next segment.
  */
 export function firstRetained(partition: PartitionInfo, view: RetentionView): number {
   const { bytes, ms, entries } = view.retention ?? enforcedRetentionOf(partition.topic);
@@ -104,7 +109,8 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
   let messagesLeft = view.openEntries;
   let sealedMs = view.wallMs;
   let first = open.number;
-  // Scan from newest to oldest, because the newer segments determine whether a segment can be deleted.
+  // Scan from newest to oldest, because the newer segments determine whether a segment can be
+  // deleted.
   for (let i = partition.segments.length - 2; i >= 0; i--) {
     const segment = partition.segments[i]!;
     if (segment.sealedMs > 0) sealedMs = Math.min(sealedMs, segment.sealedMs);
@@ -120,8 +126,9 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
 }
 
 /**
- * Whether the source of a promoted partition might still serve the expired segments before `first`. Kafka deletes a
- * segment only when its last record expires. Without this delay, a lagging group would skip records after its move.
+ * Whether the source of a promoted partition might still serve the expired segments before `first`.
+ * Kafka deletes a segment only when its last record expires. Without this delay, a lagging group
+ * would skip records after its move.
  */
 function maySourceRetain(
   partition: PartitionInfo,
@@ -138,15 +145,16 @@ function maySourceRetain(
 export function firstRetainedLocally(partition: PartitionInfo, view: RetentionView): number {
   const retention = localRetentionOf(partition.topic) ?? KEEP_ALL;
   const first = firstRetained(partition, { ...view, retention });
-  // A burst can fill a segment far beyond the limit. Offload it now, because no newer data may arrive to displace it.
+  // A burst can fill a segment far beyond the limit. Offload it now, because no newer data may
+  // arrive to displace it.
   const oversizeBytes = 2 * Math.max(retention.bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
   const isOversize = (segmentOf(partition, first)?.bytes ?? 0) > oversizeBytes;
   return isOversize ? partition.segments.find(({ number }) => number > first)!.number : first;
 }
 
 /**
- * Returns the age of the first message at which local retention seals the open segment, in milliseconds, or Infinity.
- * Only sealed segments can be offloaded.
+ * Returns the age of the first message at which local retention seals the open segment, in
+ * milliseconds, or Infinity. Only sealed segments can be offloaded.
  */
 export function localSealAgeMs(
   partition: PartitionInfo,
@@ -162,15 +170,24 @@ export function localSealAgeMs(
   );
 }
 
-/** State that must be copied to the open segment, so that the sealed segments that contain it can be offloaded. */
+/**
+ * State that must be copied to the open segment, so that the sealed segments that contain it can be
+ * offloaded.
+ */
 export interface Unpinning {
   readonly hasProducers: boolean;
   readonly hasQueues: boolean;
-  /** Whether to seal the open segment afterwards. Only a seal records the state's new location in metadata. */
+  /**
+   * Whether to seal the open segment afterwards. Only a seal records the state's new location in
+   * metadata.
+   */
   readonly mustSeal: boolean;
 }
 
-/** Returns the state to copy, or `null` if no segment beyond local retention is pinned by producer or queue state. */
+/**
+ * Returns the state to copy, or `null` if no segment beyond local retention is pinned by producer
+ * or queue state.
+ */
 export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpinning | null {
   if (localRetentionOf(partition.topic) === null) return null;
   const first = firstRetainedLocally(partition, view);
@@ -181,7 +198,8 @@ export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpi
     },
   );
   if (!producers && !queues) return null;
-  // Without a minimum size, a steady producer would cause a seal at every check if the limit is 0 bytes.
+  // Without a minimum size, a steady producer would cause a seal at every check if the limit is 0
+  // bytes.
   const isLarge = Math.max(producers?.bytes ?? 0, queues?.bytes ?? 0) >= LOCAL_SEAL_BYTES_MIN;
   return {
     hasProducers: !!producers,
@@ -190,7 +208,10 @@ export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpi
   };
 }
 
-/** Returns the number of the first segment with a message at or above the log start offset, or of the open segment. */
+/**
+ * Returns the number of the first segment with a message at or above the log start offset, or of
+ * the open segment.
+ */
 function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number {
   const isVisible = ({ baseOffset, count }: SegmentInfo) =>
     count === null || baseOffset + count > deleteRecordsOffset;
@@ -200,8 +221,9 @@ function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number 
 }
 
 /**
- * Returns the maximum age of an open segment's first message, in milliseconds. Only sealed segments are compacted or
- * get their own object in the bucket. If neither applies, the default `segment.ms` would only bloat metadata.
+ * Returns the maximum age of an open segment's first message, in milliseconds. Only sealed segments
+ * are compacted or get their own object in the bucket. If neither applies, the default `segment.ms`
+ * would only bloat metadata.
  */
 export function openAgeMsMax(
   topic: TopicInfo,
@@ -216,8 +238,8 @@ export function openAgeMsMax(
 }
 
 /**
- * Whether to seal an open segment before it is full, so that it can be deleted. That applies if the topic's segment
- * size was lowered, or if DeleteRecords has deleted all of its messages.
+ * Whether to seal an open segment before it is full, so that it can be deleted. That applies if the
+ * topic's segment size was lowered, or if DeleteRecords has deleted all of its messages.
  */
 export function shouldSealBySize(
   partition: PartitionInfo,

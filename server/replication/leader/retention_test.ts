@@ -6,7 +6,10 @@ import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/m
 
 const SEGMENT_MS = 1000;
 
-/** A partition whose segment n was sealed at n seconds. Each segment has the given number of 10-byte messages. */
+/**
+ * A partition whose segment n was sealed at n seconds. Each segment has the given number of 10-byte
+ * messages.
+ */
 function partitionWith(counts: readonly number[], retention: Partial<Retention>) {
   const limits = Object.entries(retention).filter(([, limit]) => limit !== null)
     .map(([name, limit]) => [`retention.${name === "entries" ? "messages" : name}`, `${limit}`]);

@@ -29,16 +29,19 @@ import type { StreamWindow } from "./stream_window.ts";
 
 /** The values of consecutive messages, encoded as log entries. */
 export interface SourceValues extends Entries {
-  /** Offset of the first message. If there is none, the offset after the unreadable messages that were skipped. */
+  /**
+   * Offset of the first message. If there is none, the offset after the unreadable messages that
+   * were skipped.
+   */
   readonly firstOffset: number;
 }
 
 /** Reads a partition's committed messages by offset, from any node and segment. */
 export interface MessageSource {
   /**
-   * Reads up to `limits.count` messages starting at `offset`, which must be committed. Stops early at
-   * `limits.maxBytes`, at the end of a segment, or at unreadable messages. The result is empty only if it skips
-   * unreadable messages.
+   * Reads up to `limits.count` messages starting at `offset`, which must be committed. Stops early
+   * at `limits.maxBytes`, at the end of a segment, or at unreadable messages. The result is empty
+   * only if it skips unreadable messages.
    */
   read(offset: number, limits: { count: number; maxBytes: number }): Promise<SourceValues>;
 }
@@ -56,14 +59,17 @@ export interface Succession {
   /** The preferred leader, which is used if it is available. Kafka clients move to it. */
   leader?: number | null;
   /**
-   * `leave`: another node leads, and Kafka clients leave this one. `rotate`, for a topic with one partition: the next
-   * node leads, and they stay on their node. `return`: their node leads if it can, and otherwise they move. Default:
-   * `keep`, which prefers their node but doesn't move them.
+   * `leave`: another node leads, and Kafka clients leave this one. `rotate`, for a topic with one
+   * partition: the next node leads, and they stay on their node. `return`: their node leads if it
+   * can, and otherwise they move. Default: `keep`, which prefers their node but doesn't move them.
    */
   leadership?: "keep" | "rotate" | "leave" | "return";
 }
 
-/** A clock with an optional `earliestWallMs`, a lower bound of the time for computing ages (`cluster_clock.ts`). */
+/**
+ * A clock with an optional `earliestWallMs`, a lower bound of the time for computing ages
+ * (`cluster_clock.ts`).
+ */
 export type SegmentClock = Clock & { earliestWallMs?: () => number };
 
 /** Receives a follower's response to an append. */
@@ -124,16 +130,23 @@ export interface SegmentContext {
   /** Absent on a node without a bucket. */
   storedLogs?: StoredLogs | undefined;
   manifests?: Manifests | undefined;
-  /** Rebuilds a damaged segment's producer table. Returns `null` unless every transaction's state is known. */
+  /**
+   * Rebuilds a damaged segment's producer table. Returns `null` unless every transaction's state is
+   * known.
+   */
   salvagedProducers?: (target: SegmentTarget) => Promise<ProducerTable | null>;
   /** Chooses the leader and replica set of the partition's next segment. */
   placeNext: (partition: PartitionInfo, succession?: Succession) => Placement;
   sourceOf: (partition: string) => MessageSource;
   /**
-   * Called when the committed messages before `endOffset` become readable locally, or the transaction state changes.
+   * Called when the committed messages before `endOffset` become readable locally, or the
+   * transaction state changes.
    */
   onReadable: (partition: string, endOffset: number, lastStableOffset: number) => void;
-  /** Called just before a segment is closed for a segment roll. The segment may still accept a record. */
+  /**
+   * Called just before a segment is closed for a segment roll. The segment may still accept a
+   * record.
+   */
   onSealing?: (partition: string) => void;
   events?: SegmentEvents | undefined;
 }
@@ -143,8 +156,14 @@ export interface Entries {
   readonly bytes: Uint8Array;
   /** Number of messages. */
   readonly count: number;
-  /** Releases the memory and invalidates `bytes`. Call it at most once; omit the call to retain the bytes. */
+  /**
+   * Releases the memory and invalidates `bytes`. Call it at most once; omit the call to retain the
+   * bytes.
+   */
   readonly release?: (() => void) | undefined;
-  /** Number of bytes before `bytes` in the same buffer that may be overwritten, such as with a header. Default: 0. */
+  /**
+   * Number of bytes before `bytes` in the same buffer that may be overwritten, such as with a
+   * header. Default: 0.
+   */
   readonly headroomBefore?: number;
 }

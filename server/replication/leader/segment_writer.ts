@@ -1,6 +1,7 @@
 /**
- * The writer of an open segment. It is the only component that appends to the segment, and it determines what is
- * committed. `open_segment.ts` connects it to the replication streams and the segment roll.
+ * The writer of an open segment. It is the only component that appends to the segment, and it
+ * determines what is committed. `open_segment.ts` connects it to the replication streams and the
+ * segment roll.
  *
  * @module
  */
@@ -41,7 +42,9 @@ import type { ReplicaStreams } from "./replica_feed.ts";
 import type { SegmentContext } from "./segment_context.ts";
 import { StallDetector } from "./stall_detector.ts";
 
-/** How long a leader with a full disk retains leadership of a replicated segment, in milliseconds. */
+/**
+ * How long a leader with a full disk retains leadership of a replicated segment, in milliseconds.
+ */
 export const DISK_FULL_GRACE_MS = 2000;
 
 const STALLED_QUORUM = "a write quorum has stopped acknowledging";
@@ -71,7 +74,10 @@ export interface SegmentWriterDeps {
   replicas: readonly number[];
   /** The local replica. All of its existing records are committed. */
   log: Log;
-  /** The state in the log's last control record, or else the state inherited from the previous segment. */
+  /**
+   * The state in the log's last control record, or else the state inherited from the previous
+   * segment.
+   */
   control: Control;
   /** The maximum timestamp in the log. */
   timestampMsMax?: number;
@@ -94,7 +100,10 @@ export interface SegmentEnd {
   position: number;
 }
 
-/** Orders the appends of an open segment, and completes them when they are committed. Closing is permanent. */
+/**
+ * Orders the appends of an open segment, and completes them when they are committed. Closing is
+ * permanent.
+ */
 export class SegmentWriter {
   readonly #tracker: CommitTracker<AcceptedAppend>;
   readonly #context: WriterContext;
@@ -102,7 +111,8 @@ export class SegmentWriter {
   #closing: PromiseWithResolvers<void> | null = null;
   readonly baseOffset: number;
   /**
-   * The error message if the segment is abandoned. Errors are created lazily: thousands of segments may end together.
+   * The error message if the segment is abandoned. Errors are created lazily: thousands of segments
+   * may end together.
    */
   #abandoned: string | null = null;
   /** Whether a stream is reading from the log, and must be woken after the next local write. */
@@ -130,8 +140,8 @@ export class SegmentWriter {
   /** Set on abandonment: when appends last made progress, or else the time of abandonment. */
   #waitingSinceMs = 0;
   /**
-   * Callbacks that wake the appends waiting for a backlogged log store. They stay in the set until the backlog drains,
-   * even if the segment is abandoned.
+   * Callbacks that wake the appends waiting for a backlogged log store. They stay in the set until
+   * the backlog drains, even if the segment is abandoned.
    */
   #storeWaits: Set<() => void> | null = null;
   readonly #stalls: StallDetector;
@@ -164,16 +174,16 @@ export class SegmentWriter {
   }
 
   /**
-   * The end of the committed records. Reads must also take the transaction state from here, because an uncommitted
-   * transaction end may be lost.
+   * The end of the committed records. Reads must also take the transaction state from here, because
+   * an uncommitted transaction end may be lost.
    */
   get committed(): Readonly<SegmentPoint> {
     return this.#tracker.committed;
   }
 
   /**
-   * Number of committed messages that are written to the local log. It can lag behind `committed`, because the
-   * followers may form a quorum before the local write completes.
+   * Number of committed messages that are written to the local log. It can lag behind `committed`,
+   * because the followers may form a quorum before the local write completes.
    */
   get readableOffset(): number {
     return this.#tracker.readable.offset;
@@ -195,8 +205,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Whether a stalled disk made the writer end the segment at the commit position, before the log end. ⛔ No record
-   * beyond that position is ever acknowledged.
+   * Whether a stalled disk made the writer end the segment at the commit position, before the log
+   * end. ⛔ No record beyond that position is ever acknowledged.
    */
   get isSealedEarly(): boolean {
     return this.#isSealedEarly;
@@ -207,7 +217,10 @@ export class SegmentWriter {
     return this.#abandoned !== null;
   }
 
-  /** Whether the segment is abandoned, and local disk operations that started earlier are still pending. */
+  /**
+   * Whether the segment is abandoned, and local disk operations that started earlier are still
+   * pending.
+   */
   get isDiskLagging(): boolean {
     return this.#abandoned !== null && (this.#inFlight > 0 || !!this.#storeWaits?.size);
   }
@@ -224,25 +237,26 @@ export class SegmentWriter {
   }
 
   /**
-   * Whether `committed` was the high watermark at most one lease duration ago. Without a lease, other nodes may have
-   * sealed the segment and continued in the next one.
+   * Whether `committed` was the high watermark at most one lease duration ago. Without a lease,
+   * other nodes may have sealed the segment and continued in the next one.
    */
   get hasLease(): boolean {
     return this.#context.leases.isValid;
   }
 
   /**
-   * Whether local state indicates that this is the partition's last segment. Only {@link confirmHighWatermark} proves
-   * it. False once the segment is closed, because the next segment may accept appends before this node applies the
-   * seal.
+   * Whether local state indicates that this is the partition's last segment. Only
+   * {@link confirmHighWatermark} proves it. False once the segment is closed, because the next
+   * segment may accept appends before this node applies the seal.
    */
   get isActiveLeader(): boolean {
     return this.#context.leases.isValid && !this.#isClosed;
   }
 
   /**
-   * Runs a leadership check (leadership_check.ts). Returns true if `committed` includes everything that was
-   * acknowledged before this call. Returns false if that can't be confirmed now, or if `isWanted` returned false.
+   * Runs a leadership check (leadership_check.ts). Returns true if `committed` includes everything
+   * that was acknowledged before this call. Returns false if that can't be confirmed now, or if
+   * `isWanted` returned false.
    */
   async confirmHighWatermark(isWanted: () => boolean): Promise<boolean> {
     if (!this.isActiveLeader) return false;
@@ -264,8 +278,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Returns `null` if the segment and the log store can accept an append now, or else a promise. After awaiting it,
-   * call this again, and await nothing else before the append: another waiting append may have filled the segment.
+   * Returns `null` if the segment and the log store can accept an append now, or else a promise.
+   * After awaiting it, call this again, and await nothing else before the append: another waiting
+   * append may have filled the segment.
    *
    * @throws {NotLeaderError | SegmentClosedError}
    */
@@ -275,17 +290,18 @@ export class SegmentWriter {
   }
 
   /**
-   * Appends records atomically, even beyond the segment's limit. Call it only when {@link mustWait} returns `null`. The
-   * records are copied before this returns. When they are committed, `caller` is resolved with the first offset
-   * relative to the segment. If the append fails, `caller` is rejected with:
+   * Appends records atomically, even beyond the segment's limit. Call it only when {@link mustWait}
+   * returns `null`. The records are copied before this returns. When they are committed, `caller`
+   * is resolved with the first offset relative to the segment. If the append fails, `caller` is
+   * rejected with:
    *
    * - `NotLeaderError`, `SegmentClosedError`: nothing was appended.
-   * - `OutcomeUnknownError`: the write quorum timed out, a recovery started, or the local disk failed after a follower
-   *   may have stored the records.
+   * - `OutcomeUnknownError`: the write quorum timed out, a recovery started, or the local disk
+   *   failed after a follower may have stored the records.
    * - `DiskFullError` or another storage error: no replica retains the records.
    *
-   * `caller` must ignore all outcomes after the first. It is called inside the writer's operations, so it must not
-   * throw or call the writer.
+   * `caller` must ignore all outcomes after the first. It is called inside the writer's operations,
+   * so it must not throw or call the writer.
    */
   appendAtomically(caller: AppendWaiter, batch: RecordBatch): void {
     this.#append(batch, caller);
@@ -309,9 +325,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Rejects a batch if no write quorum has disk space for it. Such a batch could not commit, and would block all later
-   * `GET` cursor moves until a recovery copied it into the reserved space of the full disks. Also rejects the batch if
-   * the partition has run out of segment numbers.
+   * Rejects a batch if no write quorum has disk space for it. Such a batch could not commit, and
+   * would block all later `GET` cursor moves until a recovery copied it into the reserved space of
+   * the full disks. Also rejects the batch if the partition has run out of segment numbers.
    */
   requireCapacityFor(lengthBytes: number): void {
     requireWritable(this.#deps.partition, this.#deps.number);
@@ -326,8 +342,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Waits until the log store accepts appends again, or the segment is abandoned. After `diskStallMs` it
-   * abandons a replicated segment, so that another node becomes leader.
+   * Waits until the log store accepts appends again, or the segment is abandoned. After
+   * `diskStallMs` it abandons a replicated segment, so that another node becomes leader.
    */
   async #waitForStore(): Promise<void> {
     const { clock, store, timeouts } = this.#context;
@@ -353,7 +369,10 @@ export class SegmentWriter {
     return this.appendControl((before) => [encodeMove(before, offset)]);
   }
 
-  /** Appends a snapshot of the producer table, which also carries the cursor. `isUrgent` skips the free space check. */
+  /**
+   * Appends a snapshot of the producer table, which also carries the cursor. `isUrgent` skips the
+   * free space check.
+   */
   appendTable(
     table: ProducerTable,
     { isUrgent, nowMs }: { isUrgent: boolean; nowMs: number },
@@ -366,8 +385,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Appends the record that begins or ends a transaction. Call it only when {@link mustWait} returns `null`. The
-   * record and the batches after it form one append, so no replica has one without the other.
+   * Appends the record that begins or ends a transaction. Call it only when {@link mustWait}
+   * returns `null`. The record and the batches after it form one append, so no replica has one
+   * without the other.
    *
    * @param batches The transaction's first batches, its marker, or `null`.
    */
@@ -384,7 +404,10 @@ export class SegmentWriter {
     return caller.promise;
   }
 
-  /** Appends control records synchronously. `encode` receives the previous control state and the records' position. */
+  /**
+   * Appends control records synchronously. `encode` receives the previous control state and the
+   * records' position.
+   */
   async appendControl(
     encode: (before: Control, position: number) => readonly Uint8Array[],
   ): Promise<void> {
@@ -400,7 +423,9 @@ export class SegmentWriter {
     await caller.promise;
   }
 
-  /** Resolves when all records currently in the log are committed. Rejects if the last append fails. */
+  /**
+   * Resolves when all records currently in the log are committed. Rejects if the last append fails.
+   */
   async allCommitted(): Promise<void> {
     this.recordRollback();
     if (this.isQuiescent) return;
@@ -411,9 +436,10 @@ export class SegmentWriter {
   }
 
   /**
-   * Detects a new rollback, and returns the total number of rollbacks. When an append fails, the log removes all
-   * records that aren't durable and continues from there. ⛔ A replicated segment is abandoned instead: followers may
-   * have the removed records, so their positions must not be reused.
+   * Detects a new rollback, and returns the total number of rollbacks. When an append fails, the
+   * log removes all records that aren't durable and continues from there. ⛔ A replicated segment is
+   * abandoned instead: followers may have the removed records, so their positions must not be
+   * reused.
    *
    * @throws {SegmentClosedError}
    */
@@ -431,7 +457,9 @@ export class SegmentWriter {
     return this.#rollbacks;
   }
 
-  /** The number of rollbacks, or -1 if {@link recordRollback} has not recorded the latest one yet. */
+  /**
+   * The number of rollbacks, or -1 if {@link recordRollback} has not recorded the latest one yet.
+   */
   get rollbacks(): number {
     return this.log.endPosition === this.#endPosition ? this.#rollbacks : -1;
   }
@@ -460,12 +488,18 @@ export class SegmentWriter {
     this.#maybeFinishClose();
   }
 
-  /** Records that calls of {@link expire} have stopped. The next append calls `onBusy` to resume them. */
+  /**
+   * Records that calls of {@link expire} have stopped. The next append calls `onBusy` to resume
+   * them.
+   */
   markIdle(): void {
     this.#isBusy = false;
   }
 
-  /** Times out appends that wait for the write quorum or a disk. Abandons the segment if commits have stalled. */
+  /**
+   * Times out appends that wait for the write quorum or a disk. Abandons the segment if commits
+   * have stalled.
+   */
   expire(nowMs: number): void {
     this.#maybeHandleStall(nowMs);
     const timeoutError = () =>
@@ -481,8 +515,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Stops accepting appends. Resolves when every accepted append is committed or rejected, which makes `committed`
-   * final. ⛔ Nothing is acknowledged after that (docs/internals/replication.md).
+   * Stops accepting appends. Resolves when every accepted append is committed or rejected, which
+   * makes `committed` final. ⛔ Nothing is acknowledged after that (docs/internals/replication.md).
    *
    * @throws {OutcomeUnknownError} if the segment is abandoned meanwhile.
    */
@@ -495,8 +529,8 @@ export class SegmentWriter {
   }
 
   /**
-   * ⛔ Stops accepting and acknowledging appends. Called if a recovery is sealing the segment, or if the local log lost
-   * records that followers may have.
+   * ⛔ Stops accepting and acknowledging appends. Called if a recovery is sealing the segment, or if
+   * the local log lost records that followers may have.
    *
    * @param end The sealed end, or `null` if unknown. Appends beyond it are known to be discarded.
    */
@@ -511,7 +545,8 @@ export class SegmentWriter {
     this.#tracker.finish();
     let discarded: Error | undefined;
     let unknown: Error | undefined;
-    // Complete the appends now. Otherwise even the committed ones would wait for the local disk, which may be stalled.
+    // Complete the appends now. Otherwise even the committed ones would wait for the local disk,
+    // which may be stalled.
     for (const next of this.#tracker.waiting) {
       if (end !== null && next.isBeyond(end)) {
         next.fail(
@@ -549,9 +584,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Ends the segment at the commit position, as a roll does. The seal proves that the later appends are discarded, so
-   * they can be retried on the next segment instead of failing with an unknown outcome. If the seal isn't committed
-   * soon, the writer abandons the segment.
+   * Ends the segment at the commit position, as a roll does. The seal proves that the later appends
+   * are discarded, so they can be retried on the next segment instead of failing with an unknown
+   * outcome. If the seal isn't committed soon, the writer abandons the segment.
    */
   #sealEarly(): void {
     this.#isSealedEarly = true;
@@ -561,8 +596,8 @@ export class SegmentWriter {
   }
 
   /**
-   * If full disks caused the stall, records the size of the blocked append. The next segment that this node leads can
-   * then reject an append of that size immediately.
+   * If full disks caused the stall, records the size of the blocked append. The next segment that
+   * this node leads can then reject an append of that size immediately.
    */
   #markStalled(): void {
     const [first] = this.#tracker.waiting;
@@ -618,7 +653,8 @@ export class SegmentWriter {
       "a replicated segment never reuses a position",
     );
     log.appendFor(append, batch);
-    // The log rejected the batch (the store has failed, or the batch is too large). `onNotWritten` gets the error.
+    // The log rejected the batch (the store has failed, or the batch is too large). `onNotWritten`
+    // gets the error.
     if (log.endPosition === position) return;
     this.#endPosition = log.endPosition;
     append.position = this.#endPosition;
@@ -633,7 +669,9 @@ export class SegmentWriter {
     this.#inFlight++;
   }
 
-  /** Called when the local write has completed, which counts as one replica toward the write quorum. */
+  /**
+   * Called when the local write has completed, which counts as one replica toward the write quorum.
+   */
   onWritten(append: AcceptedAppend): void {
     const { position } = append;
     if (position < 0) return append.succeed(); // the batch was empty
@@ -663,8 +701,9 @@ export class SegmentWriter {
       this.recordRollback();
       append.fail(asOutcome(error));
     } else {
-      // ⛔ Followers may have the records that the local log rolled back, so their positions must not be reused. A
-      // recovery may also commit them, so the client must get an unknown outcome instead of a rejection.
+      // ⛔ Followers may have the records that the local log rolled back, so their positions must
+      // not be reused. A recovery may also commit them, so the client must get an unknown outcome
+      // instead of a rejection.
       this.abandon(`a local disk write failed (${error.message})`);
       append.fail(new OutcomeUnknownError(this.#abandoned!));
     }
@@ -682,8 +721,9 @@ export class SegmentWriter {
   }
 
   /**
-   * A leader with a full disk abandons the segment to a node with free space, after a grace period in which space may
-   * be freed. A sole replica can't fail over, so it reports the full disk immediately.
+   * A leader with a full disk abandons the segment to a node with free space, after a grace period
+   * in which space may be freed. A sole replica can't fail over, so it reports the full disk
+   * immediately.
    */
   #recordImmediateRejection({ lengthBytes }: AcceptedAppend, error: Error): void {
     if (!(error instanceof DiskFullError)) return;
@@ -726,13 +766,18 @@ export class SegmentWriter {
   }
 }
 
-/** A larger append could never be replicated, so the segment could neither advance nor be sealed. */
+/**
+ * A larger append could never be replicated, so the segment could neither advance nor be sealed.
+ */
 function validateAppendSize({ bytes: { length } }: RecordBatch): void {
   if (length <= APPEND_BYTES_MAX) return;
   throw new TooLargeError(`append of ${length} bytes exceeds the limit of ${APPEND_BYTES_MAX}`);
 }
 
-/** After a failed sync, the records may still be present after a restart (docs/internals/crash-recovery.md). */
+/**
+ * After a failed sync, the records may still be present after a restart
+ * (docs/internals/crash-recovery.md).
+ */
 function asOutcome(error: unknown): unknown {
   if (!(error instanceof StoreFailedError)) return error;
   return new OutcomeUnknownError(

@@ -1,6 +1,6 @@
 /**
- * The segments that a node leads. It opens the segments that metadata assigns to this node, and ends those that the
- * node no longer leads.
+ * The segments that a node leads. It opens the segments that metadata assigns to this node, and
+ * ends those that the node no longer leads.
  *
  * @module
  */
@@ -63,34 +63,48 @@ import { DelayLimit } from "../flow_control/mod.ts";
 const MAINTENANCE_MS = 250;
 
 /**
- * Maximum number of segments that propagate their high watermark per interval. A follower that lacks the high watermark
- * queries the leader instead. With thousands of active partitions, unlimited updates would cost as much as the records.
+ * Maximum number of segments that propagate their high watermark per interval. A follower that
+ * lacks the high watermark queries the leader instead. With thousands of active partitions,
+ * unlimited updates would cost as much as the records.
  */
 const PROPAGATIONS_MAX = 64;
-/** Maximum number of busy segments that are maintained per interval. Above that, they are served round-robin. */
+/**
+ * Maximum number of busy segments that are maintained per interval. Above that, they are served
+ * round-robin.
+ */
 const MAINTAINED_MAX = 1024;
 /**
- * Estimated cost of opening a segment, in milliseconds. A node may be assigned thousands at once. If it opened them
- * without yielding, its peers would declare it down.
+ * Estimated cost of opening a segment, in milliseconds. A node may be assigned thousands at once.
+ * If it opened them without yielding, its peers would declare it down.
  */
 const OPEN_COST_MS = 1 / 16;
 /**
- * Maximum number of concurrent seals during a check or a shutdown. The other segments keep accepting appends. A joining
- * node can trigger thousands of seals, and Raft applies all seals of one commit in one event loop turn.
+ * Maximum number of concurrent seals during a check or a shutdown. The other segments keep
+ * accepting appends. A joining node can trigger thousands of seals, and Raft applies all seals of
+ * one commit in one event loop turn.
  */
 const SEAL_BATCH_SIZE = 128;
-/** Maximum wait for a seal before the next one starts, in milliseconds. A segment may never reach its write quorum. */
+/**
+ * Maximum wait for a seal before the next one starts, in milliseconds. A segment may never reach
+ * its write quorum.
+ */
 const SEAL_WAIT_MS_MAX = 250;
 
 /** Placement decisions that the periodic check needs for the partitions that this node leads. */
 export interface PlacementAdvice {
-  /** Whether the next segment needs a different replica set from `replicas`, the set of the open segment. */
+  /**
+   * Whether the next segment needs a different replica set from `replicas`, the set of the open
+   * segment.
+   */
   isMisplaced(partition: PartitionInfo, replicas: readonly number[]): boolean;
   /** The node that leadership should be transferred to, or `null`. */
   nextLeaderOf(partition: PartitionInfo): number | null;
 }
 
-/** Owns an {@link OpenSegment} for each segment that metadata assigns to this node epoch, and applies retention. */
+/**
+ * Owns an {@link OpenSegment} for each segment that metadata assigns to this node epoch, and
+ * applies retention.
+ */
 export class Segments {
   readonly replicas: Replicas;
   readonly #context: SegmentContext;
@@ -98,7 +112,10 @@ export class Segments {
   /** Tracks failures per partition. */
   readonly #retentionJob: BackgroundJob;
   readonly #leaderSegments: Map<string, OpenSegment> = new Map();
-  /** A writer whose segment has ended with local writes still pending, which indicates a stalled disk. */
+  /**
+   * A writer whose segment has ended with local writes still pending, which indicates a stalled
+   * disk.
+   */
   #stalledWriter: SegmentWriter | null = null;
   /** Partitions whose segment is being opened. */
   readonly #opening: Set<string> = new Set();
@@ -110,7 +127,10 @@ export class Segments {
   readonly #toPropagate: Set<OpenSegment> = new Set();
   #timer: Timer | null = null;
   #isHandingOver = false;
-  /** Number of consecutive checks at which all of a segment's messages were below the log start offset. */
+  /**
+   * Number of consecutive checks at which all of a segment's messages were below the log start
+   * offset.
+   */
   readonly #deletedChecks: WeakMap<OpenSegment, number> = new WeakMap();
   #isStopped = false;
   readonly metrics: Metrics = [
@@ -187,7 +207,10 @@ export class Segments {
     this.#context.warnings.flush();
   }
 
-  /** Whether this node has recent quorum contact. Otherwise any leader in its metadata may have been replaced. */
+  /**
+   * Whether this node has recent quorum contact. Otherwise any leader in its metadata may have been
+   * replaced.
+   */
   get hasLease(): boolean {
     return this.#context.leases.isValid;
   }
@@ -213,12 +236,18 @@ export class Segments {
     return lag;
   }
 
-  /** Target size of the records in one response to another replica, in bytes. A larger append is sent unsplit. */
+  /**
+   * Target size of the records in one response to another replica, in bytes. A larger append is
+   * sent unsplit.
+   */
   get messageBytes(): number {
     return this.#context.limits.messageBytes ?? READ_BYTES_MAX;
   }
 
-  /** Returns the log of the local replica of a segment. @throws {UnavailableError} if there is none. */
+  /**
+   * Returns the log of the local replica of a segment.
+   * @throws {UnavailableError} if there is none.
+   */
   requireReplica(target: SegmentTarget): Log {
     const log = this.#context.store.get(logNameOf(target));
     if (log) return log;
@@ -242,7 +271,9 @@ export class Segments {
     return this.#context.manifests;
   }
 
-  /** Returns the event emitter for local reads of a segment, or `undefined` if there is no listener. */
+  /**
+   * Returns the event emitter for local reads of a segment, or `undefined` if there is no listener.
+   */
   emitterOf(target: SegmentTarget): SegmentEmitter {
     return emitterOf(this.#context.events, target);
   }
@@ -250,14 +281,18 @@ export class Segments {
   /** Reconciles all partitions with metadata. */
   metadataChanged(): void {
     const { partitions } = this.#context.metadata.state;
-    // A snapshot doesn't list deleted partitions, so also check the partitions that this node leads.
+    // A snapshot doesn't list deleted partitions, so also check the partitions that this node
+    // leads.
     for (const name of [...this.#leaderSegments.keys()]) {
       if (!partitions.has(name)) this.partitionChanged(name, null);
     }
     for (const name of partitions.keys()) this.partitionChanged(name, null);
   }
 
-  /** Handles a metadata change of one segment, or of any segment of the partition if `segment` is `null`. */
+  /**
+   * Handles a metadata change of one segment, or of any segment of the partition if `segment` is
+   * `null`.
+   */
   partitionChanged(name: string, segment: number | null): void {
     const partition = this.#context.metadata.state.partitions.get(name);
     if (!partition) {
@@ -295,7 +330,8 @@ export class Segments {
   #scheduleOpen(name: string): void {
     this.#toOpen.push(name);
     const open = () => {
-      // Newest first: a busy partition's next segment must not wait for thousands of new partitions.
+      // Newest first: a busy partition's next segment must not wait for thousands of new
+      // partitions.
       const name = this.#toOpen.pop()!;
       const partition = this.#context.metadata.state.partitions.get(name);
       if (partition && !this.#isStopped && this.#isOwnedLocally(openSegmentOf(partition))) {
@@ -308,11 +344,12 @@ export class Segments {
   }
 
   /**
-   * The periodic check. Retries failed opens and seals. Rolls segments that are misplaced, or that must be sealed
-   * before they can be deleted. It yields to the event loop, so partitions may be created or deleted meanwhile.
+   * The periodic check. Retries failed opens and seals. Rolls segments that are misplaced, or that
+   * must be sealed before they can be deleted. It yields to the event loop, so partitions may be
+   * created or deleted meanwhile.
    *
-   * Returns the number of segment rolls that only transfer leadership. The most recently acquired partitions are
-   * transferred first, so idle partitions keep their leader while busy ones move.
+   * Returns the number of segment rolls that only transfer leadership. The most recently acquired
+   * partitions are transferred first, so idle partitions keep their leader while busy ones move.
    */
   async check(advice: PlacementAdvice): Promise<number> {
     const { clock, metadata } = this.#context;
@@ -342,7 +379,9 @@ export class Segments {
     return transferred;
   }
 
-  /** Retries opening the partition's segment. Metadata changes handle all other cases immediately. */
+  /**
+   * Retries opening the partition's segment. Metadata changes handle all other cases immediately.
+   */
   #checkLeader(name: string): void {
     const partition = this.#context.metadata.state.partitions.get(name);
     if (partition === undefined || this.#isStopped) return;
@@ -380,7 +419,8 @@ export class Segments {
     const isMisplaced = () =>
       !segment.isSealingLocally && advice.isMisplaced(partition, segment.replicas);
     if (isOld || isOversize || isDue || isDeleted || isMisplaced()) segment.seal();
-    // Call this even for a segment that is being sealed: metadata still counts this node as its leader.
+    // Call this even for a segment that is being sealed: metadata still counts this node as its
+    // leader.
     const nextLeader = advice.nextLeaderOf(partition);
     const isTransferred = nextLeader !== null && !segment.isSealingLocally;
     if (isTransferred) segment.seal(nextLeader);
@@ -405,7 +445,10 @@ export class Segments {
     return checks >= DELETED_CHECKS_MIN;
   }
 
-  /** Copies producer and queue state to the open segment, so that the sealed segments that hold it can be offloaded. */
+  /**
+   * Copies producer and queue state to the open segment, so that the sealed segments that hold it
+   * can be offloaded.
+   */
   async #unpin(partition: string, segment: OpenSegment, unpinning: Unpinning): Promise<void> {
     try {
       if (unpinning.hasProducers) await segment.batches.carryOver({ evenIfEmpty: true });
@@ -446,9 +489,10 @@ export class Segments {
   }
 
   /**
-   * Copies producer state to the open segment, and returns whether the sealed segment that holds the state can be
-   * deleted. On a full disk the copy fails, and that deletion may be the only way to free space. The deletion is then
-   * allowed one hour after the seal, because all of the segment's producers have been idle for that long.
+   * Copies producer state to the open segment, and returns whether the sealed segment that holds
+   * the state can be deleted. On a full disk the copy fails, and that deletion may be the only way
+   * to free space. The deletion is then allowed one hour after the seal, because all of the
+   * segment's producers have been idle for that long.
    */
   async #mayDeleteProducerState(partition: PartitionInfo, segment: OpenSegment): Promise<boolean> {
     const { clock } = this.#context;
@@ -463,7 +507,10 @@ export class Segments {
     }
   }
 
-  /** Called when a read finds a corrupt frame in a local replica. Only a sealed segment can be repaired. */
+  /**
+   * Called when a read finds a corrupt frame in a local replica. Only a sealed segment can be
+   * repaired.
+   */
   damaged({ partition, segment }: SegmentTarget): void {
     if (this.#isStopped) return;
     const led = this.#leaderSegments.get(partition);
@@ -472,7 +519,9 @@ export class Segments {
     this.replicas.repairCorrupt();
   }
 
-  /** Called when the local replica is fenced. Stops the segment's writer if this node is the leader. */
+  /**
+   * Called when the local replica is fenced. Stops the segment's writer if this node is the leader.
+   */
   fenced(partition: string, segment: number): void {
     const led = this.#leaderSegments.get(partition);
     if (led?.number !== segment) return;
@@ -480,19 +529,24 @@ export class Segments {
     led.end("it was fenced by a recovery");
   }
 
-  /** Logs that a recovery has taken over the segment. If the writer abandoned it earlier, that is already logged. */
+  /**
+   * Logs that a recovery has taken over the segment. If the writer abandoned it earlier, that is
+   * already logged.
+   */
   #logLeadershipLost(partition: string, { number: segment, writer }: OpenSegment): void {
     if (writer.isAbandoned) return;
     this.#context.warnings.add("leadershipLost", { partition, segment }, {});
   }
 
   /**
-   * Controlled shutdown: seals all segments that this node leads, so that other nodes lead their successors. Segments
-   * that are assigned later are also sealed, because another node may choose this one before it learns of the shutdown.
-   * Otherwise such a partition would accept no appends until a failover.
+   * Controlled shutdown: seals all segments that this node leads, so that other nodes lead their
+   * successors. Segments that are assigned later are also sealed, because another node may choose
+   * this one before it learns of the shutdown. Otherwise such a partition would accept no appends
+   * until a failover.
    *
-   * @param options `isLast`: the node stops after this call, even if seals are pending. All segments then reject
-   * appends immediately, so that other nodes get a definite failure and retry on the next leader.
+   * @param options `isLast`: the node stops after this call, even if seals are pending. All
+   * segments then reject appends immediately, so that other nodes get a definite failure and retry
+   * on the next leader.
    */
   async handOver({ isLast = false }: { isLast?: boolean } = {}): Promise<void> {
     this.#isHandingOver = true;
@@ -521,8 +575,8 @@ export class Segments {
   }
 
   /**
-   * Whether another node would lead the next segment. Without this check, the last node in a cluster-wide shutdown
-   * would repeatedly transfer each partition to itself.
+   * Whether another node would lead the next segment. Without this check, the last node in a
+   * cluster-wide shutdown would repeatedly transfer each partition to itself.
    */
   #hasSuccessor(partition: PartitionInfo): boolean {
     return this.#context.placeNext(partition, { leadership: "leave" }).leader !==
@@ -570,8 +624,8 @@ export class Segments {
     } finally {
       this.#opening.delete(partition.name);
     }
-    // During the open, the segment may have been fenced, or metadata may have changed. A snapshot replaces the
-    // `PartitionInfo` object.
+    // During the open, the segment may have been fenced, or metadata may have changed. A snapshot
+    // replaces the `PartitionInfo` object.
     if (this.#fences.has(logNameOf(target))) this.fenced(partition.name, info.number);
     const current = this.#context.metadata.state.partitions.get(partition.name);
     if (!current || openSegmentOf(current) !== info || !this.#isOwnedLocally(info)) {
@@ -586,11 +640,13 @@ export class Segments {
   }
 
   /**
-   * ⛔ A replica that may have lost acknowledged records (an *uncertain* replica) accepts no appends, even from the
-   * local writer. A node opens no segment until it has determined which of its replicas are uncertain.
+   * ⛔ A replica that may have lost acknowledged records (an *uncertain* replica) accepts no
+   * appends, even from the local writer. A node opens no segment until it has determined which of
+   * its replicas are uncertain.
    *
-   * This node can be the leader of such a segment only if it is the sole replica. A recovery then seals the segment and
-   * records possible data loss. If the writer resumed instead, that loss would go unreported.
+   * This node can be the leader of such a segment only if it is the sole replica. A recovery then
+   * seals the segment and records possible data loss. If the writer resumed instead, that loss
+   * would go unreported.
    */
   #mayWrite(target: SegmentTarget): boolean {
     const certainty = this.replicas.certaintyOf(target);
@@ -611,7 +667,10 @@ export class Segments {
     emitterOf(events, target)?.({ kind: "openWriter", length });
   }
 
-  /** Schedules maintenance of the busy segments. The timer runs from the first append until all segments are idle. */
+  /**
+   * Schedules maintenance of the busy segments. The timer runs from the first append until all
+   * segments are idle.
+   */
   #armMaintenance(): void {
     if (this.#timer !== null || this.#isStopped) return;
     this.#timer = this.#context.clock.after(MAINTENANCE_MS, () => {
@@ -648,8 +707,8 @@ export class Segments {
 }
 
 /**
- * Returns the size of the open segment for retention. ⛔ Counts only committed messages, because retention must not
- * delete older messages on account of newer messages that may still be lost.
+ * Returns the size of the open segment for retention. ⛔ Counts only committed messages, because
+ * retention must not delete older messages on account of newer messages that may still be lost.
  */
 export function openSizeOf({ writer }: OpenSegment): OpenSize {
   const { offset: count, position: length } = writer.committed;

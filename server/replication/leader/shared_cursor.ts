@@ -1,10 +1,11 @@
 /**
- * The shared cursor: the one read position that all plain `GET` requests for a partition advance. It is owned by the
- * leader of the open segment. A *cursor update* is a control record that stores the cursor's new offset.
+ * The shared cursor: the one read position that all plain `GET` requests for a partition advance.
+ * It is owned by the leader of the open segment. A *cursor update* is a control record that stores
+ * the cursor's new offset.
  *
- * A `GET` completes when the cursor update that covers its messages is committed. All waiting `GET`s share one read and
- * one update. ⛔ The update is appended only after its messages are read. Otherwise a read that fails after a durable
- * update would skip messages permanently.
+ * A `GET` completes when the cursor update that covers its messages is committed. All waiting
+ * `GET`s share one read and one update. ⛔ The update is appended only after its messages are read.
+ * Otherwise a read that fails after a durable update would skip messages permanently.
  *
  * @module
  */
@@ -22,7 +23,10 @@ import {
 
 /** The messages for one consumer, up to its requested count. */
 export interface ConsumedEntries extends Entries {
-  /** Whether the result is short because no more messages are committed, rather than because of a size limit. */
+  /**
+   * Whether the result is short because no more messages are committed, rather than because of a
+   * size limit.
+   */
   readonly isExhausted: boolean;
 }
 
@@ -41,7 +45,10 @@ interface ServedConsumer {
 
 const EMPTY_RESULT: ConsumedEntries = { bytes: new Uint8Array(0), count: 0, isExhausted: true };
 
-/** Owns the shared cursor of one open segment, and serves its `GET` requests. Created by `OpenSegment`. */
+/**
+ * Owns the shared cursor of one open segment, and serves its `GET` requests. Created by
+ * `OpenSegment`.
+ */
 export class SharedCursor {
   readonly #writer: SegmentWriter;
   readonly #source: MessageSource;
@@ -91,18 +98,18 @@ export class SharedCursor {
   }
 
   /**
-   * The initial cursor of the next segment. Valid once the writer is closed and `settled` has resolved. It is the
-   * last update in the log, which a recovery would also use. It is committed once the writer is drained, even if
-   * its consumers got an unknown outcome.
+   * The initial cursor of the next segment. Valid once the writer is closed and `settled` has
+   * resolved. It is the last update in the log, which a recovery would also use. It is committed
+   * once the writer is drained, even if its consumers got an unknown outcome.
    */
   get finalOffset(): number {
     return this.#recorded;
   }
 
   /**
-   * Resolves when the update in flight, if any, has been applied. A seal must await this. The writer drains in the
-   * event loop turn that commits the last update, before `finalOffset` is updated. Without the wait, the next segment
-   * would deliver the same messages again.
+   * Resolves when the update in flight, if any, has been applied. A seal must await this. The
+   * writer drains in the event loop turn that commits the last update, before `finalOffset` is
+   * updated. Without the wait, the next segment would deliver the same messages again.
    */
   async settled(): Promise<void> {
     await this.#moving;
@@ -134,8 +141,9 @@ export class SharedCursor {
   }
 
   /**
-   * Serves all waiting consumers with one read and one update. The read overlaps with the previous update. Only one
-   * update is in flight, so a commit cycle has one update regardless of the number of consumers.
+   * Serves all waiting consumers with one read and one update. The read overlaps with the previous
+   * update. Only one update is in flight, so a commit cycle has one update regardless of the number
+   * of consumers.
    */
   async #serveWaiting(): Promise<void> {
     const consumers = this.#waiting;
@@ -149,7 +157,8 @@ export class SharedCursor {
       const lastStableOffset = this.#lastStableOffset;
       const requested = consumers.reduce((sum, { count }) => sum + count, 0);
       const count = Math.min(requested, lastStableOffset - from, CONSUME_ENTRIES_MAX);
-      // Don't block later consumers: the leadership check may take seconds, and a message may arrive meanwhile.
+      // Don't block later consumers: the leadership check may take seconds, and a message may
+      // arrive meanwhile.
       if (count <= 0) {
         void this.#respondEmpty(consumers);
         return;
@@ -157,7 +166,8 @@ export class SharedCursor {
       reading = from;
       const entries = await this.#source.read(from, { count, maxBytes: READ_BYTES_MAX });
       reading = Infinity;
-      // The topic may have been re-created during the read, which then has returned the new topic's messages.
+      // The topic may have been re-created during the read, which then has returned the new topic's
+      // messages.
       this.#writer.ensureWritable();
       if (entries.bytes.length > READ_BYTES_MAX) { // a single message
         const others = rejectOversized(entries, consumers);
@@ -184,13 +194,19 @@ export class SharedCursor {
     }
   }
 
-  /** The delivery limit. Messages from this offset on are uncommitted, or may belong to an open transaction. */
+  /**
+   * The delivery limit. Messages from this offset on are uncommitted, or may belong to an open
+   * transaction.
+   */
   get #lastStableOffset(): number {
     const { control, offset } = this.#writer.committed;
     return control.transactions.firstUnstableOffset ?? this.#baseOffset + offset;
   }
 
-  /** Returns an empty result once leadership is confirmed. Serves the consumers again if messages arrive first. */
+  /**
+   * Returns an empty result once leadership is confirmed. Serves the consumers again if messages
+   * arrive first.
+   */
   async #respondEmpty(consumers: WaitingConsumer[]): Promise<void> {
     const end = this.#lastStableOffset;
     const isEmpty = () => this.#lastStableOffset === end;
@@ -226,8 +242,8 @@ export class SharedCursor {
 }
 
 /**
- * Rejects the consumers whose size limit a large message exceeds, and returns the others. ⛔ Call it before the cursor
- * moves, or the message would be lost.
+ * Rejects the consumers whose size limit a large message exceeds, and returns the others. ⛔ Call it
+ * before the cursor moves, or the message would be lost.
  */
 function rejectOversized(
   { bytes: { length } }: Entries,
@@ -246,8 +262,9 @@ function rejectOversized(
 }
 
 /**
- * Distributes messages to consumers in order. The last consumer served may get fewer than it requested. The remaining
- * consumers wait for the next read, or get an empty result if `isAll` indicates that no more messages are committed.
+ * Distributes messages to consumers in order. The last consumer served may get fewer than it
+ * requested. The remaining consumers wait for the next read, or get an empty result if `isAll`
+ * indicates that no more messages are committed.
  */
 function distribute(
   entries: Entries,

@@ -24,8 +24,9 @@ export interface Stall {
   /** Whether the local disk is the cause. Otherwise the records haven't reached a write quorum. */
   readonly isLocalDisk: boolean;
   /**
-   * `sealEarly`: seal the segment at the commit position. `abandon`: let a recovery seal it. `failAppends`: there is no
-   * node to fail over to, so only the pending appends fail, and the writer resumes when the disk recovers.
+   * `sealEarly`: seal the segment at the commit position. `abandon`: let a recovery seal it.
+   * `failAppends`: there is no node to fail over to, so only the pending appends fail, and the
+   * writer resumes when the disk recovers.
    */
   readonly action: "sealEarly" | "abandon" | "failAppends";
 }

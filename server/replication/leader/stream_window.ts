@@ -18,21 +18,24 @@ export interface WaitingStream {
 }
 
 /**
- * Limits the total bytes that the streams of all segments have in flight to one node. Each stream also has its own
- * window, but there may be thousands of streams. While the node is disconnected, they share one wait for the
- * connection.
+ * Limits the total bytes that the streams of all segments have in flight to one node. Each stream
+ * also has its own window, but there may be thousands of streams. While the node is disconnected,
+ * they share one wait for the connection.
  *
- * Without this limit, other partitions and RPCs would queue behind a full connection buffer. After a follower of many
- * partitions reconnected, the connection would reject most of the records read for it, and they would be read again.
+ * Without this limit, other partitions and RPCs would queue behind a full connection buffer. After
+ * a follower of many partitions reconnected, the connection would reject most of the records read
+ * for it, and they would be read again.
  *
- * A {@link DelayLimit} lowers the limit for a slow follower. The quorum may not need that follower, so nothing else
- * would keep a backlog from its disk and its link.
+ * A {@link DelayLimit} lowers the limit for a slow follower. The quorum may not need that follower,
+ * so nothing else would keep a backlog from its disk and its link.
  */
 export class StreamWindow {
   #bytes = 0;
   /** The part of those bytes that log reads have reserved, but probably won't use. */
   #spareBytes = 0;
-  /** The bytes that have completed while a stream waited. Light streams may pass it with one window. */
+  /**
+   * The bytes that have completed while a stream waited. Light streams may pass it with one window.
+   */
   #passedBytes = 0;
   /** Streams waiting for capacity, in FIFO order. */
   readonly #waiting: Set<WaitingStream> = new Set();
@@ -42,7 +45,10 @@ export class StreamWindow {
 
   constructor(readonly delay: DelayLimit) {}
 
-  /** Whether the stream may send another request. If not, it is queued and resumed later. A light one passes the queue. */
+  /**
+   * Whether the stream may send another request. If not, it is queued and resumed later. A light
+   * one passes the queue.
+   */
   hasCapacityFor(stream: WaitingStream, isLight: boolean = false): boolean {
     const mayPass = isLight && this.#passedBytes < this.delay.limitBytes;
     if (mayPass ? this.#bytes < STREAMED_BYTES_MAX : !this.#isFull) return true;
@@ -81,8 +87,9 @@ export class StreamWindow {
   }
 
   /**
-   * Reconnects the stream when `connected` resolves. The node may never return, and new segments start every few
-   * seconds. All streams therefore share one promise handler, so that stopped streams aren't retained.
+   * Reconnects the stream when `connected` resolves. The node may never return, and new segments
+   * start every few seconds. All streams therefore share one promise handler, so that stopped
+   * streams aren't retained.
    */
   awaitConnection(connected: Promise<void>, stream: WaitingStream): void {
     this.#disconnected.add(stream);

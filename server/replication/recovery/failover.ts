@@ -1,5 +1,6 @@
 /**
- * Monitors the leaders of open segments, and recovers the segments of failed leaders. Runs on the Raft leader.
+ * Monitors the leaders of open segments, and recovers the segments of failed leaders. Runs on the
+ * Raft leader.
  *
  * @module
  */
@@ -18,25 +19,28 @@ import { wallTimestampMs } from "../leader/mod.ts";
 import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
 import { neededResponses, recoverSegment, type RecoveryDeps } from "./recovery.ts";
 
-/** Delay of the check after a change, and the check interval while recoveries are pending, in milliseconds. */
+/**
+ * Delay of the check after a change, and the check interval while recoveries are pending, in
+ * milliseconds.
+ */
 const CHECK_MS = 100;
 /** Minimum interval between checks, in milliseconds. A timer may fire slightly early. */
 const CHECK_MS_MIN = 5;
 /**
- * Maximum number of concurrent recoveries. A recovery mostly waits for disks and other nodes, and shares syncs and
- * network messages with the others.
+ * Maximum number of concurrent recoveries. A recovery mostly waits for disks and other nodes, and
+ * shares syncs and network messages with the others.
  */
 const RECOVERIES_MAX = 1024;
 /**
- * Maximum number of recoveries that the scheduler admits in one batch. If all started together, they would all wait for
- * the disks at the same time and leave the CPUs idle.
+ * Maximum number of recoveries that the scheduler admits in one batch. If all started together,
+ * they would all wait for the disks at the same time and leave the CPUs idle.
  */
 const RECOVERY_BATCH_SIZE_MAX = 64;
 /** Estimated cost of starting one recovery, in milliseconds. */
 const START_COST_MS = 1 / 32;
 /**
- * A check that is late by more than this many milliseconds is skipped. This process was busy or paused, and hasn't
- * processed the messages that other nodes sent in the meantime.
+ * A check that is late by more than this many milliseconds is skipped. This process was busy or
+ * paused, and hasn't processed the messages that other nodes sent in the meantime.
  */
 const LATE_MS = 250;
 /** Backoff before a failed recovery is retried. A change in any node's state resets it. */
@@ -71,7 +75,10 @@ export interface FailoverDeps
   random: Random;
   jobs: BackgroundJobs;
   isRaftLeader: () => boolean;
-  /** Time until the node is considered down, in milliseconds. 0 or less if it is down, and Infinity for this node. */
+  /**
+   * Time until the node is considered down, in milliseconds. 0 or less if it is down, and Infinity
+   * for this node.
+   */
   failoverMsLeft: (node: number) => number;
   /** See `Liveness.mustYield`. */
   mustYield: (node: number) => boolean;
@@ -89,14 +96,20 @@ interface DueRecovery {
   open: SegmentInfo;
 }
 
-/** Starts and retries segment recoveries. Every node has one instance, which is active only on the Raft leader. */
+/**
+ * Starts and retries segment recoveries. Every node has one instance, which is active only on the
+ * Raft leader.
+ */
 export class Failover {
   readonly #deps: FailoverDeps & RecoveryDeps;
   readonly #log: AggregatedLog<keyof typeof LOG_MESSAGES>;
   /** Tracks failures per partition. */
   readonly #job: BackgroundJob;
   readonly #running: Set<string> = new Set();
-  /** Recoveries that the last check found and that haven't started yet. The next one to start is last. */
+  /**
+   * Recoveries that the last check found and that haven't started yet. The next one to start is
+   * last.
+   */
   #due: DueRecovery[] = [];
   /** Failed recoveries, by partition. */
   readonly #failures: Map<string, Failure> = new Map();
@@ -143,7 +156,10 @@ export class Failover {
     this.#log.flush();
   }
 
-  /** Schedules a check. Called when this node becomes the Raft leader, or segment leaders or node epochs change. */
+  /**
+   * Schedules a check. Called when this node becomes the Raft leader, or segment leaders or node
+   * epochs change.
+   */
   changed(): void {
     if (this.#hasChanged || !this.#deps.isRaftLeader()) return;
     this.#hasChanged = true;
@@ -175,11 +191,14 @@ export class Failover {
     });
   }
 
-  /** Starts the recoveries that are due. Returns the delay until the next check, in milliseconds. */
+  /**
+   * Starts the recoveries that are due. Returns the delay until the next check, in milliseconds.
+   */
   #check(): number {
     const { metadata: { state } } = this.#deps;
-    // Query each node's liveness only once, because time advances during the check. A node that was first live and
-    // then down would get neither a failover nor a timer, and its segments would stay leaderless.
+    // Query each node's liveness only once, because time advances during the check. A node that was
+    // first live and then down would get neither a failover nor a timer, and its segments would
+    // stay leaderless.
     const waitsMs: Map<number, number> = new Map();
     const waitMsOf = (node: number) => {
       const waitMs = waitsMs.get(node) ?? this.#deps.failoverMsLeft(node);
@@ -189,17 +208,20 @@ export class Failover {
     const isAlive = (node: number) => waitMsOf(node) > 0;
     const haveNodesChanged = this.#maybeResetBackoffs(isAlive);
     const leaders = [...state.nodes.keys()].filter((id) => state.leads.of(id) > 0);
-    // While all leaders are live, only a metadata change can require a recovery. The exception is a failed recovery
-    // whose leader has returned: its backoff state was just cleared, and it must still complete.
+    // While all leaders are live, only a metadata change can require a recovery. The exception is a
+    // failed recovery whose leader has returned: its backoff state was just cleared, and it must
+    // still complete.
     if (this.#hasChanged || haveNodesChanged || this.#isBusy || !leaders.every(isAlive)) {
-      // Defer the next scan until the recoveries from the last one have started. There may be thousands.
+      // Defer the next scan until the recoveries from the last one have started. There may be
+      // thousands.
       if (haveNodesChanged || this.#due.length === 0) {
         this.#hasChanged = false;
         this.#due = this.#findDue(isAlive).reverse();
       }
       this.#startDue();
     }
-    // A failed leader with unreplicated segments needs no timer: it registers a new node epoch when it restarts.
+    // A failed leader with unreplicated segments needs no timer: it registers a new node epoch when
+    // it restarts.
     const waits = leaders.map(waitMsOf).filter((waitMs) => waitMs > 0);
     return Math.min(...waits, this.#isBusy ? CHECK_MS : Infinity);
   }
@@ -223,7 +245,8 @@ export class Failover {
       if (this.#running.has(partition)) continue;
       const open = openSegmentOf(info);
       const isLost = state.declaredLost.has(open.leader) && !isAlive(open.leader);
-      // An impaired leader may still work. Stop it only if the other replicas can recover without its help.
+      // An impaired leader may still work. Stop it only if the other replicas can recover without
+      // its help.
       const mustMove = yielding.has(open.leader) &&
         open.replicas.filter((id) => id !== open.leader && isAlive(id)).length >=
           neededResponses(open.replicas.length);
@@ -239,14 +262,16 @@ export class Failover {
       else if (failure.notBeforeMs <= nowMs) retries.push({ partition, open, failure });
     }
     this.#job.retain((partition) => this.#failures.has(partition));
-    // Retries go last, longest-waiting first. An unrecoverable segment must not block recoverable ones.
+    // Retries go last, longest-waiting first. An unrecoverable segment must not block recoverable
+    // ones.
     retries.sort((a, b) => a.failure.notBeforeMs - b.failure.notBeforeMs);
     return [...due, ...retries];
   }
 
   #startDue(): void {
-    // Drop the queue if this node is no longer the Raft leader. Otherwise the last node in a cluster-wide shutdown
-    // would run thousands of recoveries, each until its request timeout. The next leader finds these segments again.
+    // Drop the queue if this node is no longer the Raft leader. Otherwise the last node in a
+    // cluster-wide shutdown would run thousands of recoveries, each until its request timeout. The
+    // next leader finds these segments again.
     if (!this.#deps.isRaftLeader()) this.#due = [];
     while (this.#startableCount > 0 && !this.#awaitsScheduler) {
       const count = Math.min(this.#startableCount, RECOVERY_BATCH_SIZE_MAX);
@@ -273,8 +298,8 @@ export class Failover {
   }
 
   /**
-   * Resets all backoffs if any node's state has changed, and returns whether it has. A failed recovery may succeed once
-   * a node returns or is declared lost.
+   * Resets all backoffs if any node's state has changed, and returns whether it has. A failed
+   * recovery may succeed once a node returns or is declared lost.
    */
   #maybeResetBackoffs(isAlive: (node: number) => boolean): boolean {
     const { declaredLost, nodes } = this.#deps.metadata.state;
@@ -310,9 +335,9 @@ export class Failover {
 }
 
 /**
- * Whether the open segment needs a recovery: its seal has started, its leader has restarted with a new node epoch
- * (which must not write to the segment), or its leader is unresponsive. An unreplicated segment waits for its node
- * instead, since no other node has the data. Pure.
+ * Whether the open segment needs a recovery: its seal has started, its leader has restarted with a
+ * new node epoch (which must not write to the segment), or its leader is unresponsive. An
+ * unreplicated segment waits for its node instead, since no other node has the data. Pure.
  *
  * @param leader `undefined` if the node never returns, because it was removed or declared lost.
  */

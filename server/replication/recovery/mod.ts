@@ -1,6 +1,6 @@
 /**
- * Failover of a segment's leader. `failover.ts` detects the failure, and `recovery.ts` fences the replicas, chooses the
- * length, and seals the segment. Uses `segment/`, `follower/` and `leader/`.
+ * Failover of a segment's leader. `failover.ts` detects the failure, and `recovery.ts` fences the
+ * replicas, chooses the length, and seals the segment. Uses `segment/`, `follower/` and `leader/`.
  *
  * @module
  */

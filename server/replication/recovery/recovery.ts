@@ -1,10 +1,12 @@
 /**
- * Recovery of a segment whose leader has failed (docs/internals/failover.md): begin the seal, fence the replicas,
- * choose the length, copy the tail, and seal. Any node can repeat any step, and recoveries may run concurrently. The
- * first `SealSegment` wins, and every length that a recovery can choose includes all acknowledged messages.
+ * Recovery of a segment whose leader has failed (docs/internals/failover.md): begin the seal, fence
+ * the replicas, choose the length, copy the tail, and seal. Any node can repeat any step, and
+ * recoveries may run concurrently. The first `SealSegment` wins, and every length that a recovery
+ * can choose includes all acknowledged messages.
  *
- * A replica is *uncertain* if it may have lost acknowledged records, for example in a power loss, and *certain*
- * otherwise. Only certain replicas count toward the recovery's quorum, except in {@link maybePresumeCertain}.
+ * A replica is *uncertain* if it may have lost acknowledged records, for example in a power loss,
+ * and *certain* otherwise. Only certain replicas count toward the recovery's quorum, except in
+ * {@link maybePresumeCertain}.
  *
  * @module
  */
@@ -30,7 +32,10 @@ import type { Placement } from "../leader/mod.ts";
 import { emitterOf, type SegmentEvents, type SegmentTarget } from "../segment/mod.ts";
 import type { FenceResponse } from "../follower/mod.ts";
 
-/** How long to wait for the remaining replicas after a quorum of certain replicas has responded, in milliseconds. */
+/**
+ * How long to wait for the remaining replicas after a quorum of certain replicas has responded, in
+ * milliseconds.
+ */
 const STRAGGLER_MS = 100;
 
 /** The requests that a recovery sends to replicas, including the local one. */
@@ -82,7 +87,10 @@ interface NodeFenceResponse extends FenceResponse {
 export interface SealDecision {
   /** The response with the greatest length. The other replicas copy from that replica. */
   longest: NodeFenceResponse;
-  /** Whether acknowledged messages may be missing, because too few of the responding replicas were certain. */
+  /**
+   * Whether acknowledged messages may be missing, because too few of the responding replicas were
+   * certain.
+   */
   mayHaveLost: boolean;
   /** See `SegmentInfo.isPresumed`. */
   isPresumed?: true;
@@ -125,11 +133,12 @@ export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget):
 }
 
 /**
- * Counts the replicas as certain whose end is merely unproven, so that a power loss needs no operator. They have
- * all acknowledged records, unless a disk has lost what it had synced.
+ * Counts the replicas as certain whose end is merely unproven, so that a power loss needs no
+ * operator. They have all acknowledged records, unless a disk has lost what it had synced.
  *
- * ⛔ An absent replica may have the last copy of such records. It therefore gets some time to respond, and otherwise
- * keeps its tail when it returns (`kept_tails.ts`). A replica with evidence of damage never counts.
+ * ⛔ An absent replica may have the last copy of such records. It therefore gets some time to
+ * respond, and otherwise keeps its tail when it returns (`kept_tails.ts`). A replica with evidence
+ * of damage never counts.
  *
  * @throws {UnavailableError} during that time.
  */
@@ -206,20 +215,25 @@ async function sealLongest(
   } catch (error) {
     const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
-    // ⛔ Drop a tail that can't be copied only if the other responses are a quorum, which proves that the tail was never
-    // acknowledged (`Reconsider` in spec/Walrus.tla). A plain retry would choose the same tail again.
-    // A presumed replica is no such proof, unless the longest one is the damaged minority.
+    // ⛔ Drop a tail that can't be copied only if the other responses are a quorum, which proves
+    // that the tail was never acknowledged (`Reconsider` in spec/Walrus.tla). A plain retry would
+    // choose the same tail again. A presumed replica is no such proof, unless the longest one is
+    // the damaged minority.
     const witnesses = isCorrupt ? others : others.filter(({ isPresumed }) => !isPresumed);
     if (isQuorum(witnesses, segment)) {
       return await sealLongest(deps, target, { ...segment, responses: others });
     }
-    // No further response can help. Seal the tail with its damage, which only an operator can give up.
+    // No further response can help. Seal the tail with its damage, which only an operator can give
+    // up.
     if (!isCorrupt || !decision.mayHaveLost) throw error;
   }
   await seal(deps, target, decision);
 }
 
-/** Whether enough of the responses are certain, so that the longest one has all acknowledged records. */
+/**
+ * Whether enough of the responses are certain, so that the longest one has all acknowledged
+ * records.
+ */
 function isQuorum(responses: readonly NodeFenceResponse[], segment: ReplicaSet): boolean {
   return decideSeal(responses, segment)?.mayHaveLost === false;
 }
@@ -258,16 +272,18 @@ const EMPTY_SEAL = {
 };
 
 /**
- * Whether all nodes of the replica set were removed before the segment was opened, which a previous leader with stale
- * metadata can cause. Metadata then names no node epoch as the writer, and never will once the seal has started.
+ * Whether all nodes of the replica set were removed before the segment was opened, which a previous
+ * leader with stale metadata can cause. Metadata then names no node epoch as the writer, and never
+ * will once the seal has started.
  */
 function hasNoReplicaLeft(info: SegmentInfo, { state }: Metadata): boolean {
   return info.leaderNodeEpoch === "" && info.replicas.every((id) => !state.nodes.has(id));
 }
 
 /**
- * A replica is permanently lost if its node was declared lost, or was removed before the segment was opened. The latter
- * happens only if the previous leader had stale metadata, since a node with replicas can't be removed.
+ * A replica is permanently lost if its node was declared lost, or was removed before the segment
+ * was opened. The latter happens only if the previous leader had stale metadata, since a node with
+ * replicas can't be removed.
  */
 function replicaSetOf({ replicas }: SegmentInfo, { state }: Metadata): ReplicaSet {
   const lost = replicas.filter((id) => state.declaredLost.has(id) || !state.nodes.has(id));
@@ -277,10 +293,12 @@ function replicaSetOf({ replicas }: SegmentInfo, { state }: Metadata): ReplicaSe
 /**
  * Chooses the segment's end, or returns `null` if more responses are needed. Pure.
  *
- * ⛔ With replication factor R and write quorum W (a majority of R), any R − W + 1 certain responses include a replica
- * with every acknowledged message. Records of uncertain replicas are used, but they don't count toward that quorum.
+ * ⛔ With replication factor R and write quorum W (a majority of R), any R − W + 1 certain responses
+ * include a replica with every acknowledged message. Records of uncertain replicas are used, but
+ * they don't count toward that quorum.
  *
- * Without that quorum, every replica must respond, except those on nodes that an operator has declared lost.
+ * Without that quorum, every replica must respond, except those on nodes that an operator has
+ * declared lost.
  */
 export function decideSeal(
   responses: readonly NodeFenceResponse[],
@@ -302,17 +320,21 @@ export function decideSeal(
   return { longest, mayHaveLost, responses, ...isPresumed && { isPresumed } };
 }
 
-/** Returns how many replicas must have the tail before the seal, and which replicas count toward that number. */
+/**
+ * Returns how many replicas must have the tail before the seal, and which replicas count toward
+ * that number.
+ */
 function copiesFor(
   decision: SealDecision,
   segment: ReplicaSet,
 ): { copies: number; counts: (node: number) => boolean } {
   const needed = neededResponses(segment.replicas.length);
-  // If no loss is reported, require the usual number of copies even if a node was declared lost. Otherwise a later loss
-  // would go undetected.
+  // If no loss is reported, require the usual number of copies even if a node was declared lost.
+  // Otherwise a later loss would go undetected.
   if (!decision.mayHaveLost) return { copies: needed, counts: () => true };
   const remaining = segment.replicas.filter((id) => !segment.permanentlyLost.has(id));
-  // Require at most the remaining replicas. If none remain, accept the replica that has the records.
+  // Require at most the remaining replicas. If none remain, accept the replica that has the
+  // records.
   if (remaining.length === 0) return { copies: 1, counts: () => true };
   return { copies: Math.min(needed, remaining.length), counts: (node) => remaining.includes(node) };
 }
@@ -322,7 +344,9 @@ export function neededResponses(replicas: number): number {
   return replicas - majorityOf(replicas) + 1;
 }
 
-/** Commits `beginSeal`, which stops the old leader. Returns false if the segment is already sealed. */
+/**
+ * Commits `beginSeal`, which stops the old leader. Returns false if the segment is already sealed.
+ */
 export async function beginSeal(
   { events, metadata }: Pick<RecoveryDeps, "events" | "metadata">,
   target: SegmentTarget,
@@ -340,7 +364,9 @@ export async function beginSeal(
   }
 }
 
-/** Fences all replicas concurrently. Waits only briefly for stragglers once a quorum has responded. */
+/**
+ * Fences all replicas concurrently. Waits only briefly for stragglers once a quorum has responded.
+ */
 function fenceReplicas(
   deps: RecoveryDeps,
   target: SegmentTarget,
@@ -381,9 +407,9 @@ function fenceReplicas(
 }
 
 /**
- * ⛔ Makes all records up to the sealed length durable on R − W + 1 replicas before the seal. A sealed record then
- * survives the same failures as a committed one. A majority of the live replicas is not enough, because a replica may
- * fail after it has responded.
+ * ⛔ Makes all records up to the sealed length durable on R − W + 1 replicas before the seal. A
+ * sealed record then survives the same failures as a committed one. A majority of the live replicas
+ * is not enough, because a replica may fail after it has responded.
  *
  * @returns the number of replicas that have the tail.
  */
@@ -394,8 +420,8 @@ async function copyTail(
 ): Promise<number> {
   let holders = 0;
   let reason: unknown = "too few replicas are available";
-  // After a long outage, a replica may have a large backlog. If enough others are complete, it catches up in the
-  // background.
+  // After a long outage, a replica may have a large backlog. If enough others are complete, it
+  // catches up in the background.
   await new Promise<void>((resolve) => {
     const copying = responses.map(async ({ node, length }) => {
       try {
@@ -426,8 +452,8 @@ async function seal(
   if (!partition || deps.metadata.state.isGone(target)) return;
   const next = deps.placeNext(partition);
   const { longest } = decision;
-  // ⛔ Clamp the cursor to the sealed end. The offsets of lost messages are reused, and `GET` would skip the new
-  // messages.
+  // ⛔ Clamp the cursor to the sealed end. The offsets of lost messages are reused, and `GET` would
+  // skip the new messages.
   const end = openSegmentOf(partition).baseOffset + longest.entries;
   const cursor = newestCursor(decision.responses) ?? partition.cursor;
   const command = {
@@ -471,23 +497,24 @@ async function seal(
 }
 
 /**
- * Returns the `GET` cursor from the longest replica whose last control record is readable. A longer replica has all
- * records of a shorter replica, but its last control record may be corrupt.
+ * Returns the `GET` cursor from the longest replica whose last control record is readable. A longer
+ * replica has all records of a shorter replica, but its last control record may be corrupt.
  */
 function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
   const readable = responses.filter(({ cursor }) => cursor !== null);
   const exact = readable.sort((a, b) => b.length - a.length).findIndex(({ transactions }) =>
     transactions !== null
   );
-  // The cursor of a longer replica is from an older record, which may still be newer than the exact one.
+  // The cursor of a longer replica is from an older record, which may still be newer than the exact
+  // one.
   const cursors = readable.slice(0, exact < 0 ? undefined : exact + 1).map(({ cursor }) => cursor!);
   return cursors.length === 0 ? null : Math.max(...cursors);
 }
 
 /**
- * Whether the sealed segment contains producer or queue state. After a false positive, the next leader would search
- * this segment and lose the state in earlier ones. A replica that can't read its last control record only estimates the
- * flag.
+ * Whether the sealed segment contains producer or queue state. After a false positive, the next
+ * leader would search this segment and lose the state in earlier ones. A replica that can't read
+ * its last control record only estimates the flag.
  */
 function sealedFlag(
   { responses, longest }: SealDecision,
@@ -500,8 +527,9 @@ function sealedFlag(
 }
 
 /**
- * Returns the oldest segment with a delay list (an index of delayed messages) that is still in use. ⛔ Only a replica of
- * exactly the sealed length has the current value. If no such replica is readable, all lists are assumed to be in use.
+ * Returns the oldest segment with a delay list (an index of delayed messages) that is still in use.
+ * ⛔ Only a replica of exactly the sealed length has the current value. If no such replica is
+ * readable, all lists are assumed to be in use.
  */
 function listsFromAtEnd(
   { responses, longest }: SealDecision,
@@ -514,9 +542,9 @@ function listsFromAtEnd(
 }
 
 /**
- * Returns the transaction state at the sealed length. Only a replica of exactly that length is reliable, because a
- * shorter replica may be missing the start of a transaction. If no such replica is readable, all messages count as
- * unstable until the next leader has loaded the producer table.
+ * Returns the transaction state at the sealed length. Only a replica of exactly that length is
+ * reliable, because a shorter replica may be missing the start of a transaction. If no such replica
+ * is readable, all messages count as unstable until the next leader has loaded the producer table.
  */
 function transactionsAtEnd(
   { responses, longest }: SealDecision,

@@ -321,7 +321,8 @@ Deno.test("recoverSegment() uses the newest cursor that any replica can read", a
 
 // 1. A client deletes all ten messages, so the shared cursor is at 10.
 // 2. All nodes lose power, and eight unsynced messages are lost.
-// 3. New messages get offsets starting at 2. If the cursor stayed at 10, GET would skip eight of them.
+// 3. New messages get offsets starting at 2. If the cursor stayed at 10, GET would skip eight of
+//    them.
 Deno.test("recoverSegment() clamps the cursor to the surviving messages", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   const trim = { kind: "trimPartition" as const, partition: "t", firstSegment: 1, firstOffset: 10 };

@@ -1,6 +1,7 @@
 /**
- * Logs segment events individually, or as a count and one example if there are many. If an event affects thousands of
- * partitions, one log line per partition would cost more than handling the event.
+ * Logs segment events individually, or as a count and one example if there are many. If an event
+ * affects thousands of partitions, one log line per partition would cost more than handling the
+ * event.
  *
  * @module
  */

@@ -2,15 +2,17 @@
  * The only interface for reading a sealed segment, or the committed part of an open one
  * (docs/internals/replication.md).
  *
- * ⛔ A replica's log end doesn't determine the segment's end. An unfenced replica can grow at any time:
+ * ⛔ A replica's log end doesn't determine the segment's end. An unfenced replica can grow at any
+ * time:
  *
  * 1. A batch doesn't reach a write quorum, and the leader seals the segment before that batch.
- * 2. The next leader requests the producer state from a replica, which has exactly the sealed length.
+ * 2. The next leader requests the producer state from a replica, which has exactly the sealed
+ *    length.
  * 3. The batch arrives at that replica during the read, and is added to the producer table.
  * 4. The producer's retry is treated as a duplicate. It is acknowledged, but never stored.
  *
- * Every read therefore specifies its bound first, and returns nothing beyond it. The lint rule `bounded-log-reads`
- * enforces this.
+ * Every read therefore specifies its bound first, and returns nothing beyond it. The lint rule
+ * `bounded-log-reads` enforces this.
  *
  * @module
  */
@@ -33,15 +35,19 @@ export type LogSource =
   & Partial<Pick<Log, "locate">>;
 
 /**
- * A view of a log's records before a fixed position. Each method throws {@link UnavailableError} if the source can't
- * serve it now, so that the caller tries another replica. Errors from the source, such as corruption, propagate.
+ * A view of a log's records before a fixed position. Each method throws {@link UnavailableError} if
+ * the source can't serve it now, so that the caller tries another replica. Errors from the source,
+ * such as corruption, propagate.
  */
 export class BoundedLog {
   /** The bound: the sealed length, or a committed position. */
   readonly length: number;
   readonly #source: LogSource;
 
-  /** @param source The log, which may be shorter or longer than `length`. `undefined` if there is no local replica. */
+  /**
+   * @param source The log, which may be shorter or longer than `length`. `undefined` if there is no
+   * local replica.
+   */
   constructor(source: LogSource | undefined, length: number) {
     if (source === undefined) throw new UnavailableError("no local replica of the segment");
     this.#source = source;
@@ -67,15 +73,18 @@ export class BoundedLog {
     return readWholeBatches(bounded, position, { maxBytes, maxRecords: this.length - position });
   }
 
-  /** Returns the disk location of the records from `position` on, or `null` if only {@link readAt} can read them. */
+  /**
+   * Returns the disk location of the records from `position` on, or `null` if only {@link readAt}
+   * can read them.
+   */
   async locateAt(position: number): Promise<LocatedFrames | null> {
     this.#requirePosition(position);
     return await this.#source.locate?.(position, this.length) ?? null;
   }
 
   /**
-   * Returns the payload of the last control record before the bound, or `null` if there is none. A log indexes only its
-   * last control record, so the replica must end exactly at the bound.
+   * Returns the payload of the last control record before the bound, or `null` if there is none. A
+   * log indexes only its last control record, so the replica must end exactly at the bound.
    */
   async readLastControl(): Promise<Uint8Array | null> {
     const source = this.#source;
@@ -107,7 +116,10 @@ export interface BoundedMessages {
   bytes: Uint8Array;
   /** Number of offsets. */
   count: number;
-  /** Segment-relative offset of the first message. It is lower than the requested offset if that is inside a batch. */
+  /**
+   * Segment-relative offset of the first message. It is lower than the requested offset if that is
+   * inside a batch.
+   */
   firstOffset: number;
 }
 
@@ -122,8 +134,8 @@ export interface MessageRange {
 }
 
 /**
- * Reads by offset, for consumers. The result has no record that starts at or after `end`. It is empty if the record at
- * `offset` isn't written yet.
+ * Reads by offset, for consumers. The result has no record that starts at or after `end`. It is
+ * empty if the record at `offset` isn't written yet.
  *
  * For `isCutShort`, see {@link ReadResult}.
  *
@@ -141,7 +153,10 @@ export async function readMessagesBefore(
   return { messages: messagesIn(own, end), isCutShort: read.isCutShort === true };
 }
 
-/** Like {@link readMessagesBefore}, but returns `null` unless the rest of the log is in memory and within the limit. */
+/**
+ * Like {@link readMessagesBefore}, but returns `null` unless the rest of the log is in memory and
+ * within the limit.
+ */
 export function readTailBefore(
   source: Pick<Log, "readTail">,
   { end, limits, offset }: { offset: number; end: number; limits: TailLimits },
@@ -151,8 +166,8 @@ export function readTailBefore(
 }
 
 /**
- * Removes control records, and records at or after offset `end`, from a read result. The first record with messages is
- * always retained. The bytes are compacted in place.
+ * Removes control records, and records at or after offset `end`, from a read result. The first
+ * record with messages is always retained. The bytes are compacted in place.
  */
 function messagesIn(read: ReadResult, end: number): BoundedMessages {
   const { bytes, firstOffset } = read;

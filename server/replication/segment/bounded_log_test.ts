@@ -34,7 +34,9 @@ async function sealedReplica(): Promise<{ clock: SimClock; log: Log }> {
   return { clock, log };
 }
 
-/** Delivers records beyond the seal after each bounds check, just before the log serves the read. */
+/**
+ * Delivers records beyond the seal after each bounds check, just before the log serves the read.
+ */
 function withLateAppends(log: Log): Log {
   const arrive = async () => {
     await log.append(batchRecord("late"));

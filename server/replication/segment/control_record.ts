@@ -1,7 +1,8 @@
 /**
- * Control records: the log records of a segment that are not messages. The last control record is sufficient to find
- * the shared cursor (the read position of `GET` requests), the first unstable offset, and the positions of the producer
- * and queue state. A *delay list* is a queue's index of delayed messages, stored in one or more parts.
+ * Control records: the log records of a segment that are not messages. The last control record is
+ * sufficient to find the shared cursor (the read position of `GET` requests), the first unstable
+ * offset, and the positions of the producer and queue state. A *delay list* is a queue's index of
+ * delayed messages, stored in one or more parts.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -19,7 +20,8 @@
  * | 8, 4, 8 | kinds 3, 4: producer id, producer epoch, transaction number |
  * | 1… | kinds 3, 4: a flag for whether it aborts messages, and if so an {@link abortList} |
  *
- * Future kinds must have the same header as kind 2, so that this version can recover segments of a newer version.
+ * Future kinds must have the same header as kind 2, so that this version can recover segments of a
+ * newer version.
  *
  * @module
  */
@@ -50,11 +52,17 @@ const KIND_LIST_PART = 6;
 const KIND_QUEUE_CHANGES = 7;
 const KIND_LOST = 8;
 
-/** The transaction state that reads need, at one position in a segment. Offsets are partition offsets. */
+/**
+ * The transaction state that reads need, at one position in a segment. Offsets are partition
+ * offsets.
+ */
 export interface TransactionSummary {
   /** First offset of the oldest open transaction, or `null` if none is open. */
   readonly firstUnstableOffset: number | null;
-  /** First offset of the oldest transaction that was aborted in this segment, or `null` if there is none. */
+  /**
+   * First offset of the oldest transaction that was aborted in this segment, or `null` if there is
+   * none.
+   */
   readonly abortedFrom: number | null;
   /** Position of the last record with an {@link AbortList}. */
   readonly abortsAt: number | null;
@@ -131,11 +139,20 @@ export interface Control {
   readonly tableAt: number | null;
   /** Position of the last queue state record, or `null` if the segment has none yet. */
   readonly queuesAt: number | null;
-  /** The oldest segment with a delay list that the queue state references, or `null` if there is none. */
+  /**
+   * The oldest segment with a delay list that the queue state references, or `null` if there is
+   * none.
+   */
   readonly listsFrom: number | null;
-  /** Total bytes by which the control records up to this one exceed {@link CURSOR_RECORD_BYTES} each. */
+  /**
+   * Total bytes by which the control records up to this one exceed {@link CURSOR_RECORD_BYTES}
+   * each.
+   */
   readonly extraBytes: number;
-  /** The transaction state. It is inherited from the previous segment until this segment has a producer table. */
+  /**
+   * The transaction state. It is inherited from the previous segment until this segment has a
+   * producer table.
+   */
   readonly transactions: TransactionSummary;
 }
 
@@ -152,14 +169,20 @@ export const NO_CONTROL: Control = {
 /** Payload bytes of a record of kind 1. */
 export const CURSOR_RECORD_BYTES = 9;
 
-/** Encodes a record that moves the shared cursor to `offset`. `before` is the previous control state. */
+/**
+ * Encodes a record that moves the shared cursor to `offset`. `before` is the previous control
+ * state.
+ */
 export function encodeMove(before: Control, offset: number): Uint8Array {
   return before.tableAt === null && before.queuesAt === null
     ? new ByteWriter(CURSOR_RECORD_BYTES).u8(KIND_CURSOR).u64(offset).view
     : beginRecord(KIND_PRODUCERS, { ...before, cursor: offset }).view;
 }
 
-/** Encodes a record at `position` with a snapshot of the producer table. `before` is the previous control state. */
+/**
+ * Encodes a record at `position` with a snapshot of the producer table. `before` is the previous
+ * control state.
+ */
 export function encodeTable(
   before: Control,
   { table, position, nowMs }: { table: ProducerTable; position: number; nowMs: number },
@@ -170,7 +193,10 @@ export function encodeTable(
   return writer.view;
 }
 
-/** Encodes a transaction's begin or end, in a segment with a producer table. `transactions` is the resulting state. */
+/**
+ * Encodes a transaction's begin or end, in a segment with a producer table. `transactions` is the
+ * resulting state.
+ */
 export function encodeStep(
   before: Control,
   { step, transactions }: { step: TransactionStep; transactions: TransactionSummary },
@@ -180,7 +206,10 @@ export function encodeStep(
   return writer.view;
 }
 
-/** Encodes the placeholder that keeps the position of a lost control record. It is never a log's last one. */
+/**
+ * Encodes the placeholder that keeps the position of a lost control record. It is never a log's
+ * last one.
+ */
 export function encodePlaceholder(): Uint8Array {
   return beginRecord(KIND_LOST, NO_CONTROL).view;
 }
@@ -196,7 +225,10 @@ export interface DelayListRefs {
   readonly parts: readonly Uint8Array[];
   /** See {@link Control}. */
   readonly listsFrom: number | null;
-  /** Whether the record has only the changes since the segment's last queue state record. Default: a snapshot. */
+  /**
+   * Whether the record has only the changes since the segment's last queue state record. Default: a
+   * snapshot.
+   */
   readonly isChange?: boolean;
 }
 
@@ -221,7 +253,8 @@ export function encodeQueuesRecords(
 }
 
 /**
- * Returns the content of a record of kind 5, 6 or 7. For kind 7, also returns the position of the previous record.
+ * Returns the content of a record of kind 5, 6 or 7. For kind 7, also returns the position of the
+ * previous record.
  *
  * @throws {MalformedError}
  */
@@ -261,7 +294,10 @@ export function bodyReaderOf(payload: Uint8Array): ByteReader {
   return reader;
 }
 
-/** Decodes a transaction's begin or end. Returns `null` for other kinds of records. @throws {MalformedError} */
+/**
+ * Decodes a transaction's begin or end. Returns `null` for other kinds of records.
+ * @throws {MalformedError}
+ */
 export function decodeStep(payload: Uint8Array): TransactionStep | null {
   const kind = payload[0];
   if (kind !== KIND_BEGINS && kind !== KIND_ENDED) return null;
@@ -289,9 +325,9 @@ function positionOf(stored: number): number | null {
 }
 
 /**
- * Returns the state in the last control record, or `null` if there is none or it is unreadable. Throwing would prevent
- * the seal and block the partition. The log records any corruption, so a recovery excludes this replica from its
- * quorum.
+ * Returns the state in the last control record, or `null` if there is none or it is unreadable.
+ * Throwing would prevent the seal and block the partition. The log records any corruption, so a
+ * recovery excludes this replica from its quorum.
  */
 export async function lastControlOf(
   log: Pick<Log, "endOffset" | "endPosition" | "lastControl"> | undefined,

@@ -11,7 +11,10 @@ import { BoundedLog } from "./bounded_log.ts";
 /** Size of one read, in bytes. */
 const READ_BYTES = 1024 * 1024;
 
-/** How long a digest computed during a copy is cached, in milliseconds. The comparison immediately follows the copy. */
+/**
+ * How long a digest computed during a copy is cached, in milliseconds. The comparison immediately
+ * follows the copy.
+ */
 const CACHE_TTL_MS = 2000;
 
 /** Two replicas with equal digests hold the same records. */
@@ -30,8 +33,8 @@ export function isSameDigest(a: Digest, b: Digest): boolean {
 }
 
 /**
- * Computes the digest up to the current log end. It includes the length, so a replica that isn't aligned with the seal
- * differs from the others.
+ * Computes the digest up to the current log end. It includes the length, so a replica that isn't
+ * aligned with the seal differs from the others.
  *
  * @throws {CorruptionError} if a frame is corrupt.
  * @throws {UnavailableError} if the log is truncated during the read.
@@ -58,9 +61,9 @@ interface CachedDigest {
 }
 
 /**
- * Computes and caches the digests that other nodes request. A large segment on a slow disk takes longer than the RPC
- * timeout, so retries share the read in progress. If each retry started another read, none would finish in time, and
- * the replicas of a lost node would never be replaced.
+ * Computes and caches the digests that other nodes request. A large segment on a slow disk takes
+ * longer than the RPC timeout, so retries share the read in progress. If each retry started another
+ * read, none would finish in time, and the replicas of a lost node would never be replaced.
  */
 export class SharedDigests {
   readonly #crc32c: Crc32c;
@@ -87,7 +90,8 @@ export class SharedDigests {
     const digest = digestOf(log, this.#crc32c);
     const cached = { length: log.endPosition, digest, untilMs: Infinity };
     this.#cached.set(log, cached);
-    // Cache the digest for as long as it took to compute, because only slow computations cause retries.
+    // Cache the digest for as long as it took to compute, because only slow computations cause
+    // retries.
     digest.then(() => cached.untilMs = 2 * this.#clock.nowMs() - startMs, () => cached.untilMs = 0);
     return digest;
   }

@@ -6,8 +6,8 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { digestOf, SharedDigests } from "./digest.ts";
 
 Deno.test("digestOf() throws if the log is truncated during the read", async () => {
-  // Seed 3035 of the cluster simulation: the tail was truncated after the log end was read. Every later read
-  // returned nothing, which caused an infinite busy loop.
+  // Seed 3035 of the cluster simulation: the tail was truncated after the log end was read. Every
+  // later read returned nothing, which caused an infinite busy loop.
   let reads = 0;
   const batch = batchOf(new Uint8Array([1]));
   const log = {

@@ -1,6 +1,7 @@
 /**
- * Tracks whether the local disk is full. A node with a full disk announces that it accepts no new segments, since their
- * first append would fail. It then detects free space with probe writes, because it may receive no more appends.
+ * Tracks whether the local disk is full. A node with a full disk announces that it accepts no new
+ * segments, since their first append would fail. It then detects free space with probe writes,
+ * because it may receive no more appends.
  *
  * @module
  */
@@ -15,7 +16,10 @@ import { type Clock, type Logger, sleep } from "../../../world/mod.ts";
 
 /** The log for probe writes. It is deleted after a successful probe. */
 const PROBE_LOG = "trial";
-/** Minimum size of a probe write. It must allocate new disk space; a smaller write may fit into allocated space. */
+/**
+ * Minimum size of a probe write. It must allocate new disk space; a smaller write may fit into
+ * allocated space.
+ */
 const PROBE_BYTES_MIN = 64 * 1024;
 /** Interval between probe writes, in milliseconds. */
 const PROBE_INTERVAL_MS = 500;
@@ -24,20 +28,26 @@ const PROBE_INTERVAL_MS = 500;
 export interface DiskSpaceDeps {
   store: LogStore;
   clock: Clock;
-  /** Notifies the other nodes. A full disk is announced repeatedly, since a node may have started in the meantime. */
+  /**
+   * Notifies the other nodes. A full disk is announced repeatedly, since a node may have started in
+   * the meantime.
+   */
   availability: { announceDiskFull(): void; announceDiskFree(): void };
   logger: Logger;
 }
 
-/** Owns the node's disk-full state. Segment writers and replicas report the outcome of their appends to it. */
+/**
+ * Owns the node's disk-full state. Segment writers and replicas report the outcome of their appends
+ * to it.
+ */
 export class DiskSpace {
   readonly #deps: DiskSpaceDeps;
   #isFull = false;
   /** Size of the largest append that the local disk has rejected. */
   #rejectedBytes = 0;
   /**
-   * Size of the smallest append that was rejected for lack of space, locally or by the quorum. It is reset when an
-   * append of at least that size is committed.
+   * Size of the smallest append that was rejected for lack of space, locally or by the quorum. It
+   * is reset when an append of at least that size is committed.
    */
   #tooLargeBytes = Infinity;
 
@@ -65,7 +75,10 @@ export class DiskSpace {
     this.#tooLargeBytes = Math.min(this.#tooLargeBytes, lengthBytes);
   }
 
-  /** Records that the local disk had no space for an append. The first call probes until space is free again. */
+  /**
+   * Records that the local disk had no space for an append. The first call probes until space is
+   * free again.
+   */
   async rejectedLocally(lengthBytes: number): Promise<void> {
     const { clock, availability, logger } = this.#deps;
     this.rejectedByReplicas(lengthBytes);
@@ -85,7 +98,10 @@ export class DiskSpace {
     availability.announceDiskFree();
   }
 
-  /** Runs a probe write. Also returns true if it fails for another reason, such as a closed log store. */
+  /**
+   * Runs a probe write. Also returns true if it fails for another reason, such as a closed log
+   * store.
+   */
   async #hasCapacityFor(lengthBytes: number): Promise<boolean> {
     const { store } = this.#deps;
     try {

@@ -1,6 +1,7 @@
 /**
- * Reads what is left of a damaged replica (docs/internals/salvage.md). A frame can hold thousands of record batches, and
- * each has a checksum of its own. A corrupt frame therefore loses only the records that no checksum vouches for.
+ * Reads what is left of a damaged replica (docs/internals/salvage.md). A frame can hold thousands
+ * of record batches, and each has a checksum of its own. A corrupt frame therefore loses only the
+ * records that no checksum vouches for.
  *
  * @module
  */
@@ -72,7 +73,10 @@ export function intactRunsIn(range: CorruptBytes, check: BatchCheck): IntactRun[
   return verifiedRecords(range, check.crc32c) ?? verifiedBatches(range, check);
 }
 
-/** Returns the newest readable control state of an open segment, and whether it is the last one that was written. */
+/**
+ * Returns the newest readable control state of an open segment, and whether it is the last one that
+ * was written.
+ */
 export async function lastIntactControl(
   log: Log | undefined,
   crc32c: Crc32c,
@@ -101,10 +105,12 @@ export function controlCountOf({ offset, position }: { position: number; offset:
 }
 
 /**
- * Returns a frame's records except its corrupt batches, one per run, or `null` unless all damage is inside batches.
+ * Returns a frame's records except its corrupt batches, one per run, or `null` unless all damage is
+ * inside batches.
  *
- * A CRC is linear. So damage changes the running checksum of the frame by the same bits as the checksum of its batch.
- * If the frame's checksum matches after that correction, all other bytes are intact, including the control records.
+ * A CRC is linear. So damage changes the running checksum of the frame by the same bits as the
+ * checksum of its batch. If the frame's checksum matches after that correction, all other bytes are
+ * intact, including the control records.
  */
 function verifiedRecords(range: CorruptBytes, crc32c: Crc32c): IntactRun[] | null {
   const { first, frame, next } = range;
@@ -131,8 +137,8 @@ interface BatchCheck {
 /**
  * Returns the batches of a corrupt range whose own checksum and offset are right.
  *
- * ⛔ A chain of records must link each batch to the start or the end of the range. Bytes that merely look like a batch
- * may be a message's value, or stale data of another log.
+ * ⛔ A chain of records must link each batch to the start or the end of the range. Bytes that merely
+ * look like a batch may be a message's value, or stale data of another log.
  */
 function verifiedBatches({ bytes, first, next }: CorruptBytes, check: BatchCheck): IntactRun[] {
   const { runs, verifiedEnd } = walk(bytes, { ...check, ...first, at: 0 });
@@ -157,7 +163,10 @@ function verifiedBatches({ bytes, first, next }: CorruptBytes, check: BatchCheck
   });
 }
 
-/** Follows record headers from byte `at` until one is invalid. Returns the verified batches, and where it stopped. */
+/**
+ * Follows record headers from byte `at` until one is invalid. Returns the verified batches, and
+ * where it stopped.
+ */
 function walk(
   bytes: Uint8Array,
   { at, baseOffset, crc32c, offset, position }:

@@ -1,7 +1,7 @@
 /**
- * Code shared by a segment's leader and followers: log names, control records, producer state, bounded reads, digests,
- * disk space, logging, and the trace events that are checked against the TLA+ specification. Uses `storage/` and
- * `server/metadata`.
+ * Code shared by a segment's leader and followers: log names, control records, producer state,
+ * bounded reads, digests, disk space, logging, and the trace events that are checked against the
+ * TLA+ specification. Uses `storage/` and `server/metadata`.
  *
  * @module
  */

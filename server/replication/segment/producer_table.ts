@@ -1,6 +1,6 @@
 /**
- * The state of a partition's idempotent producers: each one's last batches and latest transaction. A leader uses it to
- * detect duplicates, sequence gaps, and the first batch of a transaction. Pure.
+ * The state of a partition's idempotent producers: each one's last batches and latest transaction.
+ * A leader uses it to detect duplicates, sequence gaps, and the first batch of a transaction. Pure.
  *
  * The encoding in control records and RPC responses:
  *
@@ -18,8 +18,8 @@
  * | 4 | if it has a tag: the tag of its user |
  * | … | if it has a transaction: {@link STORED_TRANSACTION} |
  *
- * The table stores ages instead of timestamps, so that a clock jump can't expire a producer. A producer's *tag*
- * identifies the user who owns it. docs/internals/restore.md defines rule M9.
+ * The table stores ages instead of timestamps, so that a clock jump can't expire a producer. A
+ * producer's *tag* identifies the user who owns it. docs/internals/restore.md defines rule M9.
  *
  * @module
  */
@@ -49,7 +49,10 @@ import {
 import { SEQUENCE_HINTS, SEQUENCE_MODULUS } from "../../records/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
-/** Number of batches retained per producer. Kafka's idempotent clients have at most this many in flight. */
+/**
+ * Number of batches retained per producer. Kafka's idempotent clients have at most this many in
+ * flight.
+ */
 export const BATCHES_MAX = 5;
 /** Idle time after which a producer expires, in milliseconds. */
 const PRODUCER_EXPIRY_MS = 24 * 3600 * 1000;
@@ -58,21 +61,27 @@ export const PRODUCERS_RETAINED = 10_000;
 /** The shortened idle timeout, in milliseconds. */
 export const PRODUCER_IDLE_MS_MIN: number = 3600 * 1000;
 /**
- * Above `FINISHED_RETAINED` producers, those that can no longer retry a batch expire after `FINISHED_MS_MAX`
- * milliseconds, because each HTTP transaction may use a new producer.
+ * Above `FINISHED_RETAINED` producers, those that can no longer retry a batch expire after
+ * `FINISHED_MS_MAX` milliseconds, because each HTTP transaction may use a new producer.
  */
 const FINISHED_RETAINED = 1000;
 const FINISHED_MS_MAX = 300_000;
-/** Maximum number of producers. Above it, the users with the most producers lose their longest-idle ones. */
+/**
+ * Maximum number of producers. Above it, the users with the most producers lose their longest-idle
+ * ones.
+ */
 export const PRODUCERS_MAX = 100_000;
 /** Number of new producers that triggers an expiry scan. */
 const SWEEP_EVERY = 10_000;
 /**
- * Interval between expiry scans, in milliseconds. Every client restart creates a producer, so without periodic scans,
- * thousands of low-traffic partitions would exhaust memory within months.
+ * Interval between expiry scans, in milliseconds. Every client restart creates a producer, so
+ * without periodic scans, thousands of low-traffic partitions would exhaust memory within months.
  */
 export const SWEEP_MS: number = 3600 * 1000;
-/** Measured heap size of a table, of a producer (with its map entry and transaction), and of a batch, in bytes. */
+/**
+ * Measured heap size of a table, of a producer (with its map entry and transaction), and of a
+ * batch, in bytes.
+ */
 const TABLE_BYTES = 400;
 const PRODUCER_BYTES = 150;
 const BATCH_BYTES = 90;
@@ -113,7 +122,10 @@ export interface ProducerTransaction {
 /** A producer's latest transaction in this partition. */
 export interface LatestTransaction {
   readonly number: TransactionNumber;
-  /** The producer epoch of its batches while it is open, and afterwards of its end. Older epochs are fenced. */
+  /**
+   * The producer epoch of its batches while it is open, and afterwards of its end. Older epochs are
+   * fenced.
+   */
   readonly epoch: number;
   /** Offset of its first message, or `null` if it has ended. */
   readonly openFrom: number | null;
@@ -145,25 +157,39 @@ interface RetainedBatch {
 interface Producer {
   readonly id: bigint;
   lastSeenMs: number;
-  /** Identifies the owning user. 0 if there is none, or if the producer was replayed from the log after a snapshot. */
+  /**
+   * Identifies the owning user. 0 if there is none, or if the producer was replayed from the log
+   * after a snapshot.
+   */
   tag: number;
   /** The latest batch, or `null` if only the end of a transaction is recorded. */
   last: RetainedBatch | null;
   transaction: LatestTransaction | null;
 }
 
-/** A producer that may never write again: its transaction has ended, or it has sent fewer than {@link BATCHES_MAX} batches. */
+/**
+ * A producer that may never write again: its transaction has ended, or it has sent fewer than
+ * {@link BATCHES_MAX} batches.
+ */
 export interface ShortLivedProducer {
   readonly tag: number;
   readonly lastSeenMs: number;
   readonly memoryBytes: number;
 }
 
-/** The producer state of one open segment. Owned by `BatchAppender`. All `nowMs` values use one monotonic clock. */
+/**
+ * The producer state of one open segment. Owned by `BatchAppender`. All `nowMs` values use one
+ * monotonic clock.
+ */
 export class ProducerTable {
-  /** Number of tags that {@link accept} has changed. The caller resets it when it writes a snapshot. */
+  /**
+   * Number of tags that {@link accept} has changed. The caller resets it when it writes a snapshot.
+   */
   unsavedTags = 0;
-  /** Number of producers that {@link expireEarly} has removed. The caller resets it when it writes a snapshot. */
+  /**
+   * Number of producers that {@link expireEarly} has removed. The caller resets it when it writes a
+   * snapshot.
+   */
   unsavedExpiries = 0;
   /** Number of producers that this object has expired or evicted. */
   removals = 0;
@@ -188,11 +214,13 @@ export class ProducerTable {
   }
 
   /**
-   * Validates a batch that would be appended at `offset`. Returns the original offset for a duplicate, and `offset` for
-   * a new batch. Append a new batch, and then call {@link commit}, or {@link undo} if the log rejected it.
+   * Validates a batch that would be appended at `offset`. Returns the original offset for a
+   * duplicate, and `offset` for a new batch. Append a new batch, and then call {@link commit}, or
+   * {@link undo} if the log rejected it.
    *
    * @throws {OutOfOrderSequenceError | ProducerFencedError | InvalidTransactionStateError}
-   * @throws {UnavailableError} if the batch may have overtaken an earlier one. The producer must retry.
+   * @throws {UnavailableError} if the batch may have overtaken an earlier one. The producer must
+   * retry.
    */
   accept(batch: SequencedBatch, { offset, nowMs }: { offset: number; nowMs: number }): number {
     const producer = this.#producers.get(batch.producerId);
@@ -210,7 +238,10 @@ export class ProducerTable {
     return offset;
   }
 
-  /** Returns the log append time of a duplicate's original, or −1 if it has none or the batch is unknown. */
+  /**
+   * Returns the log append time of a duplicate's original, or −1 if it has none or the batch is
+   * unknown.
+   */
   appendMsOf(batch: SequencedBatch): number {
     const producer = this.#producers.get(batch.producerId);
     return (producer && findDuplicate(producer, batch))?.appendMs ?? -1;
@@ -222,7 +253,9 @@ export class ProducerTable {
     this.#accepted.length = 0;
   }
 
-  /** Removes the batches accepted since the last {@link commit}, after the log has rejected them. */
+  /**
+   * Removes the batches accepted since the last {@link commit}, after the log has rejected them.
+   */
   undo(): void {
     for (const producer of this.#accepted.splice(0).reverse()) {
       producer.last = producer.last!.before;
@@ -239,8 +272,9 @@ export class ProducerTable {
   }
 
   /**
-   * Whether a transactional batch would begin a transaction. A batch with a higher epoch doesn't continue the open
-   * one: under KIP-890, a producer begins its next transaction while the previous marker is still in flight.
+   * Whether a transactional batch would begin a transaction. A batch with a higher epoch doesn't
+   * continue the open one: under KIP-890, a producer begins its next transaction while the previous
+   * marker is still in flight.
    */
   beginsTransaction(batch: SequencedBatch): boolean {
     const producer = this.#producers.get(batch.producerId);
@@ -254,12 +288,16 @@ export class ProducerTable {
   }
 
   /**
-   * A batch may open a transaction only if it is newer than the last one that ended in this partition. Otherwise:
-   * 1. The coordinator confirms to this leader that transaction 7 is open, and then commits or aborts it.
+   * A batch may open a transaction only if it is newer than the last one that ended in this
+   * partition. Otherwise:
+   * 1. The coordinator confirms to this leader that transaction 7 is open, and then commits or
+   *    aborts it.
    * 2. This partition has no batch of transaction 7, and acknowledges its end.
-   * 3. The delayed confirmation arrives, and the batch opens transaction 7, which is now a hanging transaction.
+   * 3. The delayed confirmation arrives, and the batch opens transaction 7, which is now a hanging
+   *    transaction.
    *
-   * @throws {ConcurrentTransactionsError | UnavailableError} The producer retries, and the coordinator is queried again.
+   * @throws {ConcurrentTransactionsError | UnavailableError} The producer retries, and the
+   * coordinator is queried again.
    */
   validateBegin({ producerId, transaction }: ProducerTransaction): void {
     const latest = this.transactionOf(producerId);
@@ -279,7 +317,9 @@ export class ProducerTable {
     );
   }
 
-  /** Records that a transaction begins at `openFrom`, or that it has ended if `openFrom` is `null`. */
+  /**
+   * Records that a transaction begins at `openFrom`, or that it has ended if `openFrom` is `null`.
+   */
   recordTransaction(
     { producerEpoch: epoch, producerId, transaction: number }: ProducerTransaction,
     { openFrom, nowMs }: { openFrom: number | null; nowMs: number },
@@ -291,7 +331,10 @@ export class ProducerTable {
     else (this.#open ??= new Set()).add(producer);
   }
 
-  /** Returns the first offset of the oldest open transaction, ignoring producer `exceptId`. `null` if there is none. */
+  /**
+   * Returns the first offset of the oldest open transaction, ignoring producer `exceptId`. `null`
+   * if there is none.
+   */
   firstUnstableOffset(exceptId: bigint | null = null): number | null {
     for (const { id, transaction } of this.#open ?? []) {
       if (id !== exceptId) return transaction!.openFrom;
@@ -308,8 +351,9 @@ export class ProducerTable {
   }
 
   /**
-   * Lets each producer's next batch skip sequence numbers, after a restore (M9). Otherwise a surviving producer that
-   * sends 501 to a log that was restored to 450 would be rejected permanently.
+   * Lets each producer's next batch skip sequence numbers, after a restore (M9). Otherwise a
+   * surviving producer that sends 501 to a log that was restored to 450 would be rejected
+   * permanently.
    */
   allowGaps(): void {
     for (const { last } of this.#producers.values()) if (last !== null) last.mayLeaveGap = true;
@@ -333,8 +377,8 @@ export class ProducerTable {
   }
 
   /**
-   * Expires idle producers. An unknown producer may continue at any sequence number, so this is safe unless a batch
-   * is retried after its producer has expired.
+   * Expires idle producers. An unknown producer may continue at any sequence number, so this is
+   * safe unless a batch is retried after its producer has expired.
    */
   expire(nowMs: number): void {
     this.#expireIdle(nowMs, PRODUCER_EXPIRY_MS);
@@ -468,8 +512,8 @@ export class ProducerTable {
   }
 
   /**
-   * Evicts per user. Otherwise one user's new producers would evict those of all other users, and retries of the
-   * evicted producers would be stored as duplicates.
+   * Evicts per user. Otherwise one user's new producers would evict those of all other users, and
+   * retries of the evicted producers would be stored as duplicates.
    */
   #evict(): void {
     const closed = this.#producers.values().filter((producer) => !this.#open?.has(producer));
@@ -487,7 +531,8 @@ export class ProducerTable {
   #expireIdle(nowMs: number, idleMs: number): void {
     const isMany = this.size > FINISHED_RETAINED;
     for (const producer of this.#producers.values()) {
-      // Never expire an open transaction: its messages would become visible, and an abort couldn't filter them.
+      // Never expire an open transaction: its messages would become visible, and an abort couldn't
+      // filter them.
       if (this.#open?.has(producer)) continue;
       const limitMs = isMany && isFinished(producer) ? Math.min(idleMs, FINISHED_MS_MAX) : idleMs;
       if (nowMs - producer.lastSeenMs >= limitMs) this.#remove(producer);
@@ -505,7 +550,10 @@ export class ProducerTable {
   }
 }
 
-/** Whether the producer's transaction ended with a higher epoch than its batches, so that none can be retried. */
+/**
+ * Whether the producer's transaction ended with a higher epoch than its batches, so that none can
+ * be retried.
+ */
 function isFinished({ last, transaction }: Producer): boolean {
   return transaction !== null && transaction.epoch > (last?.epoch ?? -1);
 }
@@ -576,7 +624,8 @@ function validateSequence(producer: Producer | undefined, batch: SequencedBatch)
       `out-of-order sequence number ${sequence} for producer ${id}: expected ${expected}`,
     );
   }
-  // ⛔ Either the earlier batches are forgotten, or one of them is missing. Only the producer's retry tells which.
+  // ⛔ Either the earlier batches are forgotten, or one of them is missing. Only the producer's
+  // retry tells which.
   if (batch.baseOffset === SEQUENCE_HINTS.isOldest) return;
   throw new UnavailableError(
     `the batch before sequence number ${sequence} of producer ${id} is unknown: ` +

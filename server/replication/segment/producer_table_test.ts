@@ -16,7 +16,9 @@ import {
 
 const HOUR_MS = 3600 * 1000;
 
-/** A batch of `messages` messages, starting at `sequence`. Its producer has no older batch pending. */
+/**
+ * A batch of `messages` messages, starting at `sequence`. Its producer has no older batch pending.
+ */
 const batchOf = (sequence: number, messages = 1, { epoch = 0, id = 7n } = {}) => ({
   producerId: id,
   producerEpoch: epoch,
@@ -146,7 +148,10 @@ Deno.test("ProducerTable.read() preserves idle times, and rejects malformed byte
   assert.throws(() => ProducerTable.read(new ByteReader(many), 0), MalformedError);
 });
 
-/** A producer's action: its next batch, a duplicate, a gap, or a new epoch. The log may reject an accepted batch. */
+/**
+ * A producer's action: its next batch, a duplicate, a gap, or a new epoch. The log may reject an
+ * accepted batch.
+ */
 const step = fc.record({
   id: fc.constantFrom(1n, 2n ** 63n - 1n),
   back: fc.integer({ min: -1, max: 7 }),

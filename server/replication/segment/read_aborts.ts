@@ -1,6 +1,6 @@
 /**
- * Reads a segment's aborted transactions. Each abort record links to the previous one, so the lists are read from
- * newest to oldest.
+ * Reads a segment's aborted transactions. Each abort record links to the previous one, so the lists
+ * are read from newest to oldest.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import { UnavailableError } from "../../common/mod.ts";
 import { BoundedLog, type LogSource } from "./bounded_log.ts";
 import { type AbortedRange, type AbortList, decodeControl, decodeStep } from "./control_record.ts";
 
-/** Number of ranges at which a result ends with a continuation position. The last record's ranges may exceed it. */
+/**
+ * Number of ranges at which a result ends with a continuation position. The last record's ranges
+ * may exceed it.
+ */
 const RANGES_MAX = 16 * 1024;
 
 /** Specifies which abort lists to read. */
@@ -26,7 +29,8 @@ export interface AbortListQuery {
 /**
  * Returns the newest aborted ranges. They may overlap with those that the caller already has.
  *
- * @throws {UnavailableError} if the replica is missing the records, or isn't aligned with the seal yet.
+ * @throws {UnavailableError} if the replica is missing the records, or isn't aligned with the seal
+ * yet.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readAborts(source: LogSource, query: AbortListQuery): Promise<AbortList> {

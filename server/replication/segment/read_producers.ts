@@ -1,6 +1,6 @@
 /**
- * Rebuilds producer state from a log: loads the last snapshot, and replays the batches and transaction records after
- * it.
+ * Rebuilds producer state from a log: loads the last snapshot, and replays the batches and
+ * transaction records after it.
  *
  * @module
  */
@@ -21,8 +21,8 @@ export interface SealedEnd {
 }
 
 /**
- * Returns the producer table at the end of a sealed segment. It is empty if the log has no snapshot, since a snapshot
- * precedes the first batch with a sequence number.
+ * Returns the producer table at the end of a sealed segment. It is empty if the log has no
+ * snapshot, since a snapshot precedes the first batch with a sequence number.
  *
  * @throws {UnavailableError} if the replica isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}
@@ -38,9 +38,9 @@ export async function readProducers(
 }
 
 /**
- * Loads the snapshot at position `tableAt`, and replays all later records. Throws like {@link readProducers}. The
- * snapshot's ages are relative to `tableMs`, and later records get the time `nowMs`. If either time is too early,
- * producers expire early.
+ * Loads the snapshot at position `tableAt`, and replays all later records. Throws like
+ * {@link readProducers}. The snapshot's ages are relative to `tableMs`, and later records get the
+ * time `nowMs`. If either time is too early, producers expire early.
  */
 export async function replayProducers(
   log: BoundedLog,

@@ -1,5 +1,6 @@
 /**
- * Reads a partition's queue state records, and the parts of its delay lists (indexes of delayed messages).
+ * Reads a partition's queue state records, and the parts of its delay lists (indexes of delayed
+ * messages).
  *
  * @module
  */
@@ -10,11 +11,12 @@ import type { BoundedLog } from "./bounded_log.ts";
 import { decodeControl, decodeQueues } from "./control_record.ts";
 
 /**
- * Returns the content of the record at `position`, or of the last queue state record if `position` is `null`. The
- * result is empty if there is no such record. For a change record, the result is the last snapshot followed by all
- * changes up to that record.
+ * Returns the content of the record at `position`, or of the last queue state record if `position`
+ * is `null`. The result is empty if there is no such record. For a change record, the result is the
+ * last snapshot followed by all changes up to that record.
  *
- * @throws {UnavailableError} if the replica is missing the record, or isn't aligned with the seal yet.
+ * @throws {UnavailableError} if the replica is missing the record, or isn't aligned with the seal
+ * yet.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readQueues(log: BoundedLog, position: number | null): Promise<Uint8Array> {
@@ -36,7 +38,10 @@ export async function readQueues(log: BoundedLog, position: number | null): Prom
   return joinBytes(chain.reverse());
 }
 
-/** Identifies a record in a sealed segment of this length. A `null` position selects the last queue state record. */
+/**
+ * Identifies a record in a sealed segment of this length. A `null` position selects the last queue
+ * state record.
+ */
 export interface QueueRecordQuery {
   readonly length: number;
   readonly position: number | null;

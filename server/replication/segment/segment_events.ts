@@ -1,12 +1,14 @@
 /**
- * Trace events that map the code's steps to the actions of `spec/Walrus.tla`. `tests/conformance/replication/` checks
- * them against the specification. An event is emitted when its step takes effect locally, before another node can
- * observe it. The comment of each event starts with the names of the corresponding actions.
+ * Trace events that map the code's steps to the actions of `spec/Walrus.tla`.
+ * `tests/conformance/replication/` checks them against the specification. An event is emitted when
+ * its step takes effect locally, before another node can observe it. The comment of each event
+ * starts with the names of the corresponding actions.
  *
- * A replica is *uncertain* if it may have lost acknowledged records or a fence, and *certain* otherwise.
+ * A replica is *uncertain* if it may have lost acknowledged records or a fence, and *certain*
+ * otherwise.
  *
- * Events cost nothing without a listener, because emitters are optional and called as `emit?.({ … })`. Appends emit one
- * event per batch.
+ * Events cost nothing without a listener, because emitters are optional and called as
+ * `emit?.({ … })`. Appends emit one event per batch.
  *
  * @module
  */
@@ -57,7 +59,10 @@ export type SegmentEventBody =
   | { kind: "replicaAppend"; position: number; batch: RecordBatch }
   /** `CopyTail`, `CatchUp`: a replica appends records that it copied from another one. */
   | { kind: "copy"; position: number; batch: RecordBatch; from: number }
-  /** `Sync`, as reported to the leader: the records before this position are durable under the fsync policy. */
+  /**
+   * `Sync`, as reported to the leader: the records before this position are durable under the fsync
+   * policy.
+   */
   | { kind: "acknowledge"; length: number }
   /** `Sync` of copied records. */
   | { kind: "sync"; length: number }
@@ -68,8 +73,8 @@ export type SegmentEventBody =
   /** `TimeOutGet`: a `GET` fails with an unknown outcome. Its cursor move remains in the log. */
   | { kind: "doNotWait" }
   /**
-   * `Readable`: the local replica was read, starting at segment offset `offset`. `known` is the segment's committed
-   * message count according to the node that issued the read.
+   * `Readable`: the local replica was read, starting at segment offset `offset`. `known` is the
+   * segment's committed message count according to the node that issued the read.
    */
   | { kind: "read"; offset: number; known: number; batch: { bytes: Uint8Array } }
   /** `ProposeRollover`: the leader is about to propose its seal. */
@@ -78,7 +83,10 @@ export type SegmentEventBody =
   | { kind: "startRecovery" }
   /** `Fence`: the fence is durable. */
   | { kind: "fence" }
-  /** `HandleFence`: the response that a replica is about to send. `cursor` is from its last control record. */
+  /**
+   * `HandleFence`: the response that a replica is about to send. `cursor` is from its last control
+   * record.
+   */
   | {
     kind: "handleFence";
     length: number;
@@ -113,18 +121,25 @@ export type SegmentEvent =
     logs: StartupLog[];
   }
   /**
-   * `Restart`: the persisted fences and uncertain segments. If `isCertain` is false, all segments are uncertain.
+   * `Restart`: the persisted fences and uncertain segments. If `isCertain` is false, all segments
+   * are uncertain.
    */
   | { kind: "remember"; fenced: SegmentId[]; uncertain: SegmentId[]; isCertain: boolean }
   /** `Restart`: the node has determined its uncertain segments. */
   | { kind: "ready"; uncertain: SegmentId[] }
-  /** `RefreshLease`: whether this node may now append to the segments that it leads according to its metadata. */
+  /**
+   * `RefreshLease`: whether this node may now append to the segments that it leads according to its
+   * metadata.
+   */
   | { kind: "refreshLease"; isHeld: boolean }
-  /** `CommitCommand`, `Learn`: the command at this index was applied. `isDone` is false if it was rejected. */
+  /**
+   * `CommitCommand`, `Learn`: the command at this index was applied. `isDone` is false if it was
+   * rejected.
+   */
   | { kind: "learn"; index: number; command: Command; isDone: boolean }
   /**
-   * `Learn`: a snapshot up to this index was installed. `segments` counts the segments of each topic's partition 0,
-   * including deleted ones. `runs` has each node's node epoch.
+   * `Learn`: a snapshot up to this index was installed. `segments` counts the segments of each
+   * topic's partition 0, including deleted ones. `runs` has each node's node epoch.
    */
   | { kind: "restore"; index: number; segments: number; sealing: number; runs: [number, string][] };
 
@@ -159,7 +174,10 @@ export function restoreEvent(index: number, state: MetadataState): SegmentEvent 
 /** Emits the events of one segment. `undefined` if there is no listener. */
 export type SegmentEmitter = ((event: SegmentEventBody) => void) | undefined;
 
-/** Returns the emitter for a segment. Compacted logs have none, because the specification doesn't model them. */
+/**
+ * Returns the emitter for a segment. Compacted logs have none, because the specification doesn't
+ * model them.
+ */
 export function emitterOf(events: SegmentEvents | undefined, where: SegmentTarget): SegmentEmitter {
   if (events === undefined || where.generation) return undefined;
   const { partition, segment } = where;

@@ -19,14 +19,17 @@ const GENERATION_MARK = "~";
 const REPLACEMENT_PREFIX = "spare/";
 
 /**
- * Returns the log name of a segment's replica. With `""`, returns the prefix of a partition's log names. That prefix
- * can also match other partitions: `segment/logs/3/1` is segment 1 of `logs/3`.
+ * Returns the log name of a segment's replica. With `""`, returns the prefix of a partition's log
+ * names. That prefix can also match other partitions: `segment/logs/3/1` is segment 1 of `logs/3`.
  */
 export function segmentLogName(partition: string, segment: number | ""): string {
   return `${PREFIX}${partition}/${segment}`;
 }
 
-/** Returns the log name for any generation. For example, `segment/logs/7~2` was written by compaction. */
+/**
+ * Returns the log name for any generation. For example, `segment/logs/7~2` was written by
+ * compaction.
+ */
 export function logNameOf({ generation, partition, segment }: SegmentTarget): string {
   const name = segmentLogName(partition, segment);
   return generation ? `${name}${GENERATION_MARK}${generation}` : name;
@@ -40,7 +43,10 @@ export function targetOf(
   return generation ? { partition, segment, generation } : { partition, segment };
 }
 
-/** Whether a log is a segment replica. Faster than {@link parseSegmentLogName}, which matters with 100,000 logs. */
+/**
+ * Whether a log is a segment replica. Faster than {@link parseSegmentLogName}, which matters with
+ * 100,000 logs.
+ */
 export function isSegmentLogName(name: string): boolean {
   return name.startsWith(PREFIX);
 }
@@ -63,7 +69,10 @@ export function replicaOfReplacement(name: string): string | null {
   return name.startsWith(REPLACEMENT_PREFIX) ? name.slice(REPLACEMENT_PREFIX.length) : null;
 }
 
-/** Opens the local replica of a segment, and creates it if needed. A `null` durability selects the node's default. */
+/**
+ * Opens the local replica of a segment, and creates it if needed. A `null` durability selects the
+ * node's default.
+ */
 export function openSegmentLog(
   store: LogStore,
   target: SegmentTarget,

@@ -1,7 +1,7 @@
 /**
- * Converts segment events to plain values, which can be stored, written as JSON lines, and checked offline. A record
- * becomes a number, as in `spec/Walrus.tla`: a message is a positive hash of its payload, and a move of the shared
- * cursor to offset k is −(k + 1).
+ * Converts segment events to plain values, which can be stored, written as JSON lines, and checked
+ * offline. A record becomes a number, as in `spec/Walrus.tla`: a message is a positive hash of its
+ * payload, and a move of the shared cursor to offset k is −(k + 1).
  *
  * @module
  */

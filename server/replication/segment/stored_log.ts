@@ -1,5 +1,6 @@
 /**
- * The read interface for sealed segments in the bucket. `server/features/backup/` implements it on nodes with a bucket.
+ * The read interface for sealed segments in the bucket. `server/features/backup/` implements it on
+ * nodes with a bucket.
  *
  * @module
  */
@@ -11,23 +12,36 @@ import type { LogSource } from "./bounded_log.ts";
 import type { Digest } from "./digest.ts";
 import type { SegmentTarget } from "./segment_name.ts";
 
-/** The pseudo node id of the bucket as a copy source. No node has this id. ⛔ It never counts toward a quorum. */
+/**
+ * The pseudo node id of the bucket as a copy source. No node has this id. ⛔ It never counts toward
+ * a quorum.
+ */
 export const BUCKET = 0;
 
-/** A segment's log in the bucket. Each call throws {@link UnavailableError} if the bucket doesn't respond in time. */
+/**
+ * A segment's log in the bucket. Each call throws {@link UnavailableError} if the bucket doesn't
+ * respond in time.
+ */
 export interface StoredLog extends LogSource {
-  /** Here `maxRecords` counts offsets. The returned bytes are shared, so copy them before the next `await`. */
+  /**
+   * Here `maxRecords` counts offsets. The returned bytes are shared, so copy them before the next
+   * `await`.
+   */
   readFromOffset: Log["readFromOffset"];
   /** Returns the digest from the object's index. */
   digest(): Promise<Digest>;
-  /** Returns the segment offset range in which the maximum timestamp first reaches `timestampMs`, or `null`. */
+  /**
+   * Returns the segment offset range in which the maximum timestamp first reaches `timestampMs`, or
+   * `null`.
+   */
   offsetsAt(timestampMs: number): Promise<{ start: number; end: number } | null>;
 }
 
 /**
- * Opens a log in the bucket, or returns `null` if metadata doesn't list it as uploaded. With `isNonBlocking`, a call
- * that would wait throws {@link WouldBlockError}. `known` supplies the segment if only a manifest in the bucket lists
- * it, because it is part of a folded range (see `metadata/folds.ts`).
+ * Opens a log in the bucket, or returns `null` if metadata doesn't list it as uploaded. With
+ * `isNonBlocking`, a call that would wait throws {@link WouldBlockError}. `known` supplies the
+ * segment if only a manifest in the bucket lists it, because it is part of a folded range (see
+ * `metadata/folds.ts`).
  */
 export type StoredLogs = (
   target: SegmentTarget,
@@ -37,11 +51,17 @@ export type StoredLogs = (
 /** The segments of a folded range, from its manifest. */
 export interface RangeSegments {
   all(): FoldedSegment[];
-  /** Yields the segments whose maximum timestamp is unknown, or at least `timestampMs`. They are decoded lazily. */
+  /**
+   * Yields the segments whose maximum timestamp is unknown, or at least `timestampMs`. They are
+   * decoded lazily.
+   */
   reaching(timestampMs: number): Iterable<FoldedSegment>;
   /** Returns the segment that contains `offset`, which must be in the range. */
   at(offset: number): FoldedSegment;
-  /** Returns `undefined` if the segment was dropped as empty, or compaction merged it into an earlier one. */
+  /**
+   * Returns `undefined` if the segment was dropped as empty, or compaction merged it into an
+   * earlier one.
+   */
   withNumber(number: number): FoldedSegment | undefined;
   /** Returns the segments with an aborted transaction that may overlap `[start, end)`. */
   aborting(offsets: { start: number; end: number }): FoldedSegment[];
@@ -53,7 +73,10 @@ export type Manifests = (
   options?: { isNonBlocking?: boolean | undefined },
 ) => Promise<RangeSegments>;
 
-/** Reads the manifest of a folded range. Throws if `manifests` is `undefined`, as on a node without a bucket. */
+/**
+ * Reads the manifest of a folded range. Throws if `manifests` is `undefined`, as on a node without
+ * a bucket.
+ */
 export async function requireManifest(
   manifests: Manifests | undefined,
   ...[folded, options]: Parameters<Manifests>
@@ -73,7 +96,10 @@ export class WouldBlockError extends UnavailableError {
   }
 }
 
-/** Opens a log that must be in the bucket. `logs` is `undefined` on a node without one. @throws {UnavailableError} */
+/**
+ * Opens a log that must be in the bucket. `logs` is `undefined` on a node without one.
+ * @throws {UnavailableError}
+ */
 export function openStoredLog(
   logs: StoredLogs | undefined,
   ...[target, options]: Parameters<StoredLogs>

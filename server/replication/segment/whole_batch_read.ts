@@ -1,9 +1,10 @@
 /**
  * Reads a segment's log for another replica.
  *
- * Every read ends at an append boundary, and a client's batch is one append. Replicas therefore contain only complete
- * batches, and so does the sealed segment, since a recovery uses one replica's length. If a batch were split across two
- * requests, the leader could fail between them, and half of the batch would be sealed.
+ * Every read ends at an append boundary, and a client's batch is one append. Replicas therefore
+ * contain only complete batches, and so does the sealed segment, since a recovery uses one
+ * replica's length. If a batch were split across two requests, the leader could fail between them,
+ * and half of the batch would be sealed.
  *
  * @module
  */
@@ -12,8 +13,8 @@ import type { Log, RecordBatch } from "../../../storage/mod.ts";
 import { concatBytes } from "../../../world/mod.ts";
 
 /**
- * Reads about `maxBytes` of records starting at `position`, including control records. Returns more if one append is
- * larger, and nothing at the log end. `maxRecords` must end at an append boundary.
+ * Reads about `maxBytes` of records starting at `position`, including control records. Returns more
+ * if one append is larger, and nothing at the log end. `maxRecords` must end at an append boundary.
  */
 export async function readWholeBatches(
   log: Pick<Log, "read">,

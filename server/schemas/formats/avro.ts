@@ -1,6 +1,6 @@
 /**
- * Avro. `avsc` parses schemas, and reads and writes the binary encoding. This module maps its values to plain JSON, in
- * which a union has no wrapper.
+ * Avro. `avsc` parses schemas, and reads and writes the binary encoding. This module maps its
+ * values to plain JSON, in which a union has no wrapper.
  *
  * @module
  */
@@ -35,7 +35,10 @@ interface Tap {
   readLong(): number;
 }
 
-/** Number of items that a payload may have in addition to one per byte. Nulls and empty records take no bytes. */
+/**
+ * Number of items that a payload may have in addition to one per byte. Nulls and empty records take
+ * no bytes.
+ */
 const FREE_ITEMS_MAX = 10_000;
 
 const LONG = avro.types.LongType.__with({
@@ -57,7 +60,8 @@ Reflect.set(Object.getPrototypeOf(LONG), "_read", (tap: Tap) => {
   return READ_EXACT_LONG.call(LONG, tap);
 });
 
-// The library trusts the item count of an array or a map. The sandbox would survive that, but only by a restart.
+// The library trusts the item count of an array or a map. The sandbox would survive that, but only
+// by a restart.
 for (
   const [{ prototype }, member] of [[avro.types.ArrayType, "itemsType"], [
     avro.types.MapType,
@@ -136,7 +140,10 @@ export function avroCodec({ references, text }: SchemaSource): Codec {
   };
 }
 
-/** The library turns names into code, so it refuses these characters. Other implementations accept them. */
+/**
+ * The library turns names into code, so it refuses these characters. Other implementations accept
+ * them.
+ */
 function identifierOf(name: string): string {
   return name.replace(/[-\P{ASCII}]|(?<=^|\.)\d/gu, (char) => `_u${char.codePointAt(0)}_`);
 }
@@ -256,7 +263,10 @@ function recordOf(
   return named.get(type)!;
 }
 
-/** It encodes with the first branch that fits, if possible without rounding. Avro's notation `{"BRANCH": VALUE}` selects another. */
+/**
+ * It encodes with the first branch that fits, if possible without rounding. Avro's notation
+ * `{"BRANCH": VALUE}` selects another.
+ */
 function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
   return {
     print: (value: Members | null) => {

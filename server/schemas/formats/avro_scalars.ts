@@ -41,7 +41,10 @@ const OMITTED: Readonly<Record<string, readonly [string, string]>> = {
   "time": ["1970-01-01T", "Z"],
 };
 
-/** Returns the conversion of a scalar. An unknown logical type is ignored, as the specification requires. */
+/**
+ * Returns the conversion of a scalar. An unknown logical type is ignored, as the specification
+ * requires.
+ */
 export function scalarOf(schema: ScalarSchema): Scalar {
   const { logicalType = "", size, type } = schema;
   if (type === "int" || type === "long") {
@@ -101,7 +104,10 @@ function decimalOf({ precision = Infinity, scale = 0, size }: ScalarSchema): Sca
   };
 }
 
-/** A time has a fixed number of digits, so that searches can compare it as text. Out of range, it stays a number. */
+/**
+ * A time has a fixed number of digits, so that searches can compare it as text. Out of range, it
+ * stays a number.
+ */
 function timeOf([before, after]: readonly [string, string], unitNs: bigint): Scalar {
   const fractionDigits = Math.max(3, 10 - `${unitNs}`.length);
   const perDay = UNITS.days! / unitNs;

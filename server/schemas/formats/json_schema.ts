@@ -1,5 +1,6 @@
 /**
- * JSON Schema. The payload is the JSON itself, so only encoding needs the schema. The library fetches no URL.
+ * JSON Schema. The payload is the JSON itself, so only encoding needs the schema. The library
+ * fetches no URL.
  *
  * @module
  */
@@ -25,7 +26,8 @@ export function jsonSchemaCodec(source: SchemaSource): Codec {
       return json;
     },
     encode: (json, message) => {
-      // A lookup passes a stored key. Producers need not validate, so it must also find an invalid one.
+      // A lookup passes a stored key. Producers need not validate, so it must also find an invalid
+      // one.
       if (message instanceof Uint8Array) return new TextEncoder().encode(json);
       const { errors, valid } = (validator ??= validatorOf(source))(JSON.parse(json));
       if (valid) return new TextEncoder().encode(json);

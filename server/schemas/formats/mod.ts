@@ -1,6 +1,6 @@
 /**
- * The conversions of the sandbox. ⛔ Never import this in a node's process: schemas become code, and payloads can take
- * any time and memory.
+ * The conversions of the sandbox. ⛔ Never import this in a node's process: schemas become code, and
+ * payloads can take any time and memory.
  *
  * @module
  */
@@ -18,7 +18,10 @@ const BATCH_CHARS = 256 * 1024;
 /** Time after which a batch ends, so that other clients get their turn, in milliseconds. */
 const BATCH_MS = 20;
 const ERROR_CHARS_MAX = 500;
-/** Maximum total length of the cached schemas, in characters. Each counts with at least {@link SCHEMA_CHARS_MIN}. */
+/**
+ * Maximum total length of the cached schemas, in characters. Each counts with at least
+ * {@link SCHEMA_CHARS_MIN}.
+ */
 const CACHE_CHARS_MAX = 1024 * 1024;
 const SCHEMA_CHARS_MIN = 4096;
 

@@ -1,5 +1,6 @@
 /**
- * Exact conversions of integers and decimals. A decimal is an unscaled integer in big-endian two's complement.
+ * Exact conversions of integers and decimals. A decimal is an unscaled integer in big-endian two's
+ * complement.
  *
  * @module
  */
@@ -44,7 +45,10 @@ export function decimalBytes(unscaled: bigint, lengthBytes = 1): Uint8Array {
   );
 }
 
-/** Returns the shortest decimal that stands for the same 32-bit float, so that 0.1 isn't shown as 0.10000000149. */
+/**
+ * Returns the shortest decimal that stands for the same 32-bit float, so that 0.1 isn't shown as
+ * 0.10000000149.
+ */
 export function shortFloat(value: number): number {
   return [6, 7, 8].map((digits) => Number(value.toPrecision(digits))).find((each) =>
     Object.is(Math.fround(each), value)

@@ -1,9 +1,10 @@
 /**
- * Protobuf, by `protobufjs`. The JSON is ProtoJSON, adapted for searches: fields have their declared names, zero
- * values are present, and 64-bit integers and Confluent's decimals are numbers.
+ * Protobuf, by `protobufjs`. The JSON is ProtoJSON, adapted for searches: fields have their
+ * declared names, zero values are present, and 64-bit integers and Confluent's decimals are
+ * numbers.
  *
- * A payload begins with the path to its message in the file: a count and the indexes, as zigzag varints. A count of 0
- * selects the first message.
+ * A payload begins with the path to its message in the file: a count and the indexes, as zigzag
+ * varints. A count of 0 selects the first message.
  *
  * @module
  */
@@ -20,7 +21,10 @@ type Members = Record<string, unknown>;
 const DECIMAL = ".confluent.type.Decimal";
 const TIME_TYPES = ["Duration", "Timestamp"] as const;
 
-/** Stands in for an `Any`'s type if the schema lacks it. Its JSON is `value`, with the bytes in Base64. */
+/**
+ * Stands in for an `Any`'s type if the schema lacks it. Its JSON is `value`, with the bytes in
+ * Base64.
+ */
 const OPAQUE: protobuf.Type = Object.create(
   protobuf.Root.fromJSON(protobuf.common.get("google/protobuf/wrappers.proto")!).lookupType(
     "BytesValue",
@@ -50,7 +54,10 @@ export function protobufCodec(source: SchemaSource): Codec {
   };
 }
 
-/** ProtoJSON has no text for a time that is out of range. Under another name, it is shown as `seconds` and `nanos`. */
+/**
+ * ProtoJSON has no text for a time that is out of range. Under another name, it is shown as
+ * `seconds` and `nanos`.
+ */
 function plainTimesCodecOf(source: SchemaSource): Codec {
   const types = load(source);
   for (const name of TIME_TYPES) {
@@ -177,7 +184,10 @@ function zeroOf(
   return resolvedType ? resolvedType.valuesById[typeDefault] : bytes ? "" : typeDefault;
 }
 
-/** Converts the JSON of this module to ProtoJSON, which it also accepts. It leaves invalid values for the library. */
+/**
+ * Converts the JSON of this module to ProtoJSON, which it also accepts. It leaves invalid values
+ * for the library.
+ */
 function accepted(json: unknown, type: protobuf.Type): unknown {
   const packed = packedType(json, type);
   if (packed && !isWellKnown(packed)) return accepted(json, packed);
@@ -201,7 +211,8 @@ function accepted(json: unknown, type: protobuf.Type): unknown {
     isWellKnown(type) || typeof json !== "object" || json === null || Array.isArray(json) ||
     isNumber(json)
   ) {
-    // Only `Struct` and its parts are doubles. For the others, ProtoJSON takes an exact number as a string.
+    // Only `Struct` and its parts are doubles. For the others, ProtoJSON takes an exact number as a
+    // string.
     const isDouble = /^(Struct|Value|ListValue)$/.test(type.name);
     return JSON.parse(
       JSON.stringify(json),

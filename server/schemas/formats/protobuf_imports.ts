@@ -1,6 +1,6 @@
 /**
- * The `.proto` files that registries know without a reference, apart from those in `protobufjs`. Confluent's
- * serializers send no reference for them.
+ * The `.proto` files that registries know without a reference, apart from those in `protobufjs`.
+ * Confluent's serializers send no reference for them.
  *
  * @module
  */
@@ -70,7 +70,10 @@ const FILES: Readonly<Record<string, string>> = {
   "google/type/timeofday.proto": message("TimeOfDay", TIME),
 };
 
-/** An unknown import is empty, because most define only options. A missing type is an error when it is resolved. */
+/**
+ * An unknown import is empty, because most define only options. A missing type is an error when it
+ * is resolved.
+ */
 export function builtInImport(path: string): string {
   if (!Object.hasOwn(FILES, path)) return "";
   return `syntax = "proto3"; package ${path.split("/", 2).join(".")}; ${FILES[path]}`;

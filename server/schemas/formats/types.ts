@@ -12,13 +12,19 @@ export interface SchemaSource {
   readonly references: readonly { readonly name: string; readonly text: string }[];
 }
 
-/** A batch of conversions. The response is an array of {@link Outcome} for the first inputs, at least one. */
+/**
+ * A batch of conversions. The response is an array of {@link Outcome} for the first inputs, at
+ * least one.
+ */
 export interface CodecRequest {
   readonly operation: "decode" | "encode";
   readonly schema: SchemaSource;
   /** The Protobuf message to encode. Default: the first in the file. */
   readonly messageName?: string | undefined;
-  /** The beginning of a payload, in Base64. It selects the Protobuf message instead of `messageName`. */
+  /**
+   * The beginning of a payload, in Base64. It selects the Protobuf message instead of
+   * `messageName`.
+   */
   readonly like?: string | undefined;
   /** Whether the inputs may be windowed keys. */
   readonly mayHaveWindow?: boolean | undefined;

@@ -1,6 +1,6 @@
 /**
- * The windowed keys of Kafka Streams, as in `{"key":{"id":7},"windowStart":1798000000000}`. Big-endian numbers follow
- * the key's payload:
+ * The windowed keys of Kafka Streams, as in `{"key":{"id":7},"windowStart":1798000000000}`.
+ * Big-endian numbers follow the key's payload:
  *
  * | window | bytes |
  * | --- | --- |

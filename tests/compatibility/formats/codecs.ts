@@ -1,6 +1,6 @@
 /**
- * Collects the binary codecs: each top-level `Field`, each table of fields, each RPC, and the hand-written pairs of
- * an encoder and a decoder.
+ * Collects the binary codecs: each top-level `Field`, each table of fields, each RPC, and the
+ * hand-written pairs of an encoder and a decoder.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * What the last release declares only for the release before it. It never sends these to this build.
+ * What the last release declares only for the release before it. It never sends these to this
+ * build.
  *
  * @module
  */
@@ -18,7 +19,9 @@ const TYPES: Readonly<Record<string, string>> = {
   "status.report response/saturatedMs": "undefined",
 };
 
-/** Whether a codec or a table of any release served only an RPC that is gone. Nothing stores those. */
+/**
+ * Whether a codec or a table of any release served only an RPC that is gone. Nothing stores those.
+ */
 export function isExpiredCodec(name: string): boolean {
   return /^RPC health\.probe |health_calls\.ts PROBE_FIELDS/.test(name);
 }

@@ -1,5 +1,6 @@
 /**
- * Describes JSON formats by their TypeScript types: the bodies of RPCs, and the JSON that is stored.
+ * Describes JSON formats by their TypeScript types: the bodies of RPCs, and the JSON that is
+ * stored.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import type { Declarations } from "./codecs.ts";
 /** The possible types of each value, by path. An optional field includes `undefined`. */
 export type JsonShapes = Record<string, string[]>;
 
-/** Returns the shapes of this build. @throws {Error} if the type of a JSON RPC can't be determined. */
+/**
+ * Returns the shapes of this build.
+ * @throws {Error} if the type of a JSON RPC can't be determined.
+ */
 export function jsonShapes(methods: Declarations["methods"]): JsonShapes {
   return callWithTools(new URL("./type_reader.ts", import.meta.url), {
     name: "readShapes",
@@ -18,7 +22,10 @@ export function jsonShapes(methods: Declarations["methods"]): JsonShapes {
   });
 }
 
-/** Lists the changes that break an older peer, or that an older peer breaks. New optional fields and RPCs pass. */
+/**
+ * Lists the changes that break an older peer, or that an older peer breaks. New optional fields and
+ * RPCs pass.
+ */
 export function shapeChanges(frozen: JsonShapes, current: JsonShapes): string[] {
   const changed = Object.entries(frozen).filter(([path, types]) =>
     `${types}` !== `${current[path]}`

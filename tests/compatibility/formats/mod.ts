@@ -1,6 +1,6 @@
 /**
- * Freezes the bytes that a release reads and writes: on disk, in the bucket and between nodes. No cluster runs, so a
- * change of timing affects nothing here.
+ * Freezes the bytes that a release reads and writes: on disk, in the bucket and between nodes. No
+ * cluster runs, so a change of timing affects nothing here.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Generates valid inputs for any decoder that uses `ByteReader`. Whenever the decoder reads past the end of the input,
- * a random value of the type that it asked for is appended, and the decoder runs again.
+ * Generates valid inputs for any decoder that uses `ByteReader`. Whenever the decoder reads past
+ * the end of the input, a random value of the type that it asked for is appended, and the decoder
+ * runs again.
  *
  * @module
  */
@@ -42,7 +43,10 @@ const REJECTIONS_MAX = 200;
 const READS_MAX = 400;
 const RECORD = batchOf(Uint8Array.of(1, 2, 3)).bytes;
 
-/** Numbers are often small, because they may be tags or counts. Strings are valid addresses, and bytes log records. */
+/**
+ * Numbers are often small, because they may be tags or counts. Strings are valid addresses, and
+ * bytes log records.
+ */
 const WRITERS = {
   u8: (out, random) => out.u8(random.below(random.pick([2, 4, 8, 16, 32]))),
   bool: (out, random) => out.bool(random.chance(0.6)),
@@ -56,7 +60,10 @@ const WRITERS = {
   rest: (out) => out.raw(RECORD),
 } satisfies Record<string, (out: ByteWriter, random: SeededRandom, count: number) => ByteWriter>;
 
-/** Thrown instead of a read past the end. It is no `Error`, because stack traces would dominate the run time. */
+/**
+ * Thrown instead of a read past the end. It is no `Error`, because stack traces would dominate the
+ * run time.
+ */
 class MissingValue {
   constructor(readonly type: keyof typeof WRITERS, readonly count: number) {}
 }
@@ -163,7 +170,10 @@ function* attempts(codec: SampledCodec): Generator<Sample | Uint8Array> {
   }
 }
 
-/** Yields the type or enum value of each field, and each pair of fields that differ, which reveals a swap. */
+/**
+ * Yields the type or enum value of each field, and each pair of fields that differ, which reveals a
+ * swap.
+ */
 function* variantsOf(value: unknown, path: string): Generator<string> {
   if (!(value instanceof Object)) {
     yield `${path}=${/^(h:\d+|[-\da-f]{2,}|[1-9])$/.test(`${value}`) ? typeof value : value}`;

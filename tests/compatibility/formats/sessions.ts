@@ -1,5 +1,6 @@
 /**
- * Records connections between two nodes with fixed keys and nonces: the handshake, a request, and an error response.
+ * Records connections between two nodes with fixed keys and nonces: the handshake, a request, and
+ * an error response.
  *
  * @module
  */

@@ -15,7 +15,10 @@ export function formatSources(): Map<string, string> {
   return new Map(paths.sort().map((path) => [path, Deno.readTextFileSync(new URL(path, ROOT))]));
 }
 
-/** Returns the top-level constants of a module, including private ones. It imports a copy that exports them. */
+/**
+ * Returns the top-level constants of a module, including private ones. It imports a copy that
+ * exports them.
+ */
 export async function constantsOf(path: string, text: string): Promise<Record<string, unknown>> {
   const names = [...text.matchAll(/^(?:export )?const (\w+)/gm)].map(([, name]) => name);
   return (await importCopy<{ default: Record<string, unknown> }>(
@@ -24,7 +27,10 @@ export async function constantsOf(path: string, text: string): Promise<Record<st
   )).default;
 }
 
-/** Imports a changed text of the module at `path`. The copy shares its dependencies with the original. */
+/**
+ * Imports a changed text of the module at `path`. The copy shares its dependencies with the
+ * original.
+ */
 export function importCopy<Module>(path: string, text: string): Promise<Module> {
   const copy = text.replace(
     / from "(\.[^"]+)"/g,

@@ -14,7 +14,10 @@ import type { JsonShapes } from "./json_shapes.ts";
 /** The interfaces that are stored as JSON. */
 const STORED = /^export interface (Identity|SavedClassic|SavedConsumers|SegmentHeader)\b/m;
 
-/** Returns the shapes of this build. @throws {Error} if the type of a JSON RPC can't be determined. */
+/**
+ * Returns the shapes of this build.
+ * @throws {Error} if the type of a JSON RPC can't be determined.
+ */
 export function readShapes(methods: Declarations["methods"]): JsonShapes {
   const files = [...formatSources()].filter(([, text]) =>
     text.includes("defineService(") || STORED.test(text)

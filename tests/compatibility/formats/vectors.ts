@@ -1,5 +1,6 @@
 /**
- * Fixed inputs for the encoders whose samples can't be generated, and for names and hashes that are stored.
+ * Fixed inputs for the encoders whose samples can't be generated, and for names and hashes that are
+ * stored.
  *
  * Each release stores the outputs, so don't change an input. Add another vector instead.
  *
@@ -75,7 +76,10 @@ export function written(write: (out: ByteWriter) => unknown): Uint8Array {
   return out.view;
 }
 
-/** Returns what this build writes at a metadata version. Pass `format` to each encoder that depends on it. */
+/**
+ * Returns what this build writes at a metadata version. Pass `format` to each encoder that depends
+ * on it.
+ */
 export async function vectorsAt(format: number): Promise<unknown> {
   return plainOf({
     disk: { ...files(), ...committedEnds(), logs: await internalLogs() },

@@ -1,6 +1,7 @@
 /**
- * Checks the contents of a cluster that started from frozen data. Each release stores the probes to run and their
- * required results, so add a probe for a new feature, and don't change the meaning of an existing one.
+ * Checks the contents of a cluster that started from frozen data. Each release stores the probes to
+ * run and their required results, so add a probe for a new feature, and don't change the meaning of
+ * an existing one.
  *
  * @module
  */
@@ -183,7 +184,10 @@ const PROBES = {
     const copied = aclsFromSource(site.metadata.mirrors.get(MIRROR)!, user);
     return commonAcls(site.metadata.users.acls.get(user), copied);
   },
-  /** Starts the mirror's source, and resumes the mirror until it has copied another message of the topic. */
+  /**
+   * Starts the mirror's source, and resumes the mirror until it has copied another message of the
+   * topic.
+   */
   async resumeMirror(site, topic, { mirrorSource }) {
     const source = await startMirrorSource(site, mirrorSource);
     try {
@@ -235,7 +239,10 @@ export async function awaitLeaders(site: Site): Promise<void> {
   }
 }
 
-/** 0.3.0 narrowed a pattern that the source revoked after a promotion. Now the user must keep the same ACLs (MR15). */
+/**
+ * 0.3.0 narrowed a pattern that the source revoked after a promotion. Now the user must keep the
+ * same ACLs (MR15).
+ */
 function withCurrentAclRule(contents: Contents): Contents {
   const isTeam = ([probe, argument]: Contents[number]) => probe === "user" && argument === "team";
   return contents.map((each) => isTeam(each) ? contents.find(isTeam)! : each);

@@ -1,6 +1,6 @@
 /**
- * Starts simulated clusters from frozen data. Their clock continues from the time of the freeze, so today's date
- * doesn't affect retention, leases or timeouts.
+ * Starts simulated clusters from frozen data. Their clock continues from the time of the freeze, so
+ * today's date doesn't affect retention, leases or timeouts.
  *
  * @module
  */
@@ -28,7 +28,10 @@ import type { Contents } from "./contents.ts";
 /** The files of a data directory by name, in hexadecimal, which compresses better than Base64. */
 export type Files = Record<string, string>;
 
-/** A stopped cluster. Node 1 was killed, node 2 lost power, and node 3 stopped cleanly before the last write. */
+/**
+ * A stopped cluster. Node 1 was killed, node 2 lost power, and node 3 stopped cleanly before the
+ * last write.
+ */
 export interface FrozenCluster {
   clusterId: string;
   wallMs: number;
@@ -38,7 +41,10 @@ export interface FrozenCluster {
   mirrorSource?: Files;
   /** The result of `restore --from-dir` for node 1, before its first start. */
   restoredDirectory?: Files;
-  /** The required contents after a start from the directories, after a restore, and after a restore years later. */
+  /**
+   * The required contents after a start from the directories, after a restore, and after a restore
+   * years later.
+   */
   contents: Record<"opened" | "restored" | "restoredLater", Contents>;
 }
 
@@ -52,7 +58,10 @@ export function putFiles(drive: SimDrive, files: Files): void {
   for (const [name, hex] of Object.entries(files)) drive.putFile(name, Uint8Array.fromHex(hex));
 }
 
-/** Returns empty machines. Their limits are so low that a few messages use every kind of file and object. */
+/**
+ * Returns empty machines. Their limits are so low that a few messages use every kind of file and
+ * object.
+ */
 export function newSite(seed: string, nodes: number = 3): Site {
   const shape: Shape = {
     ...drawBucketShape(new SeededRandom("frozen"), "briefBucket"),
@@ -91,7 +100,8 @@ export async function startMirrorSource(
   putFiles(drive, files);
   const disk = drive.mount();
   const identity = await clock.settle(readIdentity(disk));
-  // The source only stands in for Kafka, so it may bypass UP5. A restore would change the ids that the mirror checks.
+  // The source only stands in for Kafka, so it may bypass UP5. A restore would change the ids that
+  // the mirror checks.
   const isExpired = identity !== null && identity.format < METADATA_FORMAT_MIN;
   if (isExpired) {
     await clock.settle(new IdentityFile(disk, { ...identity, format: METADATA_FORMAT_MIN }).save());

@@ -1,6 +1,6 @@
 /**
- * Uses every feature that stores data, and freezes the cluster. Each feature states its required contents, so they
- * don't depend on the code that reads them.
+ * Uses every feature that stores data, and freezes the cluster. Each feature states its required
+ * contents, so they don't depend on the code that reads them.
  *
  * @module
  */
@@ -47,13 +47,18 @@ import {
   startMirrorSource,
 } from "./site.ts";
 
-/** The contents of a feature. `always` and `last` apply to every start, before and after the others. */
+/**
+ * The contents of a feature. `always` and `last` apply to every start, before and after the others.
+ */
 type FeatureContents = Partial<
   FrozenCluster["contents"] & { always: Contents; last: Contents; mirrorSource: Files }
 >;
 
 const ENCODER = new TextEncoder();
-/** Restarts and long waits come first, because they would end the sessions and transactions of other features. */
+/**
+ * Restarts and long waits come first, because they would end the sessions and transactions of other
+ * features.
+ */
 const FEATURES = [
   acceptedLoss,
   presumedSeal,
@@ -320,7 +325,10 @@ async function classicGroup(site: Site): Promise<FeatureContents> {
   };
 }
 
-/** Offset 0 precedes the group, 1 and 3 are accepted, 2 is released, and 4 is new. Members are not stored. */
+/**
+ * Offset 0 precedes the group, 1 and 3 are accepted, 2 is released, and 4 is new. Members are not
+ * stored.
+ */
 async function shareGroup(site: Site): Promise<FeatureContents> {
   const { topic } = SHARE_GROUP;
   await createTopic(site, topic);
@@ -357,7 +365,10 @@ async function transactions(site: Site): Promise<FeatureContents> {
   };
 }
 
-/** Offset 0 is accepted, 1 is a dead letter, 2 is leased, 3 to 8 are delayed, 9 is accepted, and 10 is available. */
+/**
+ * Offset 0 is accepted, 1 is a dead letter, 2 is leased, 3 to 8 are delayed, 9 is accepted, and 10
+ * is available.
+ */
 async function queue(site: Site): Promise<FeatureContents> {
   const { topic } = QUEUE;
   const delayed = [3, 4, 5, 6, 7, 8];
@@ -512,7 +523,10 @@ async function presumedSeal(site: Site): Promise<FeatureContents> {
   return { always: [["messages", topic, [message]]], opened: [["isPresumed", topic, true]] };
 }
 
-/** A paused mirror with three topics: one lags, one has stopped at deleted records, and one is promoted. Another mirror is removed. */
+/**
+ * A paused mirror with three topics: one lags, one has stopped at deleted records, and one is
+ * promoted. Another mirror is removed.
+ */
 async function mirror(site: Site): Promise<FeatureContents> {
   const source = await startMirrorSource(site);
   const { administer } = source;

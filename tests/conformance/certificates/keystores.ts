@@ -1,5 +1,6 @@
 /**
- * Creates the clients' keystores as `NAME.p12`. Go reads no PKCS #12, so `NAME.pem` has the same contents.
+ * Creates the clients' keystores as `NAME.p12`. Go reads no PKCS #12, so `NAME.pem` has the same
+ * contents.
  *
  * @module
  */

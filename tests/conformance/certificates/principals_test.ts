@@ -1,9 +1,11 @@
 /**
- * Three clients log in to Kafka and to Walrus with the same keystores. Each topic has an ACL for exactly one principal,
- * so a write that both servers allow proves that they derive the same principal.
+ * Three clients log in to Kafka and to Walrus with the same keystores. Each topic has an ACL for
+ * exactly one principal, so a write that both servers allow proves that they derive the same
+ * principal.
  *
- * A driver takes `FOLDER ATTEMPT…`, where an attempt is `ADDRESS PROTOCOL KEYSTORE TOPIC`. For each, it writes to all
- * partitions, and prints `allowed`, `denied` or the error. Its last producer repeats this until it is killed.
+ * A driver takes `FOLDER ATTEMPT…`, where an attempt is `ADDRESS PROTOCOL KEYSTORE TOPIC`. For
+ * each, it writes to all partitions, and prints `allowed`, `denied` or the error. Its last producer
+ * repeats this until it is killed.
  *
  * @module
  */
@@ -42,7 +44,10 @@ interface Site {
   readonly clientAuthority: string;
 }
 
-/** Creates the ACLs, and checks all attempts. The last producers must then survive `disturb` without an error. */
+/**
+ * Creates the ACLs, and checks all attempts. The last producers must then survive `disturb` without
+ * an error.
+ */
 async function checkClients(
   { folder, goDriver, jars }: Site,
   { disturb, sasl, ssl }: { ssl: string; sasl: string; disturb?: () => Promise<void> },

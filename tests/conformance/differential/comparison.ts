@@ -1,6 +1,6 @@
 /**
- * Compares two responses. It ignores only what also differs between two Kafka clusters: ids, addresses, times, texts
- * and the order of lists. Beside an error code, no other field counts.
+ * Compares two responses. It ignores only what also differs between two Kafka clusters: ids,
+ * addresses, times, texts and the order of lists. Beside an error code, no other field counts.
  *
  * @module
  */
@@ -23,7 +23,9 @@ export interface Difference extends Pick<RequestStep, "api" | "version"> {
   readonly request: Body;
   /** The requests of the sequence so far, one per line. */
   readonly history: string;
-  /** Whether the request is EndTxn or InitProducerId, and Kafka had an open transaction before it. */
+  /**
+   * Whether the request is EndTxn or InitProducerId, and Kafka had an open transaction before it.
+   */
   readonly hadOpenTransaction: boolean;
   /** What Kafka's clients know after the response. */
   readonly known: Session["known"];
@@ -101,7 +103,10 @@ export function normalize(
   return visit(response, "");
 }
 
-/** Describes a subscription or an assignment, with the number of partitions instead of their indexes. */
+/**
+ * Describes a subscription or an assignment, with the number of partitions instead of their
+ * indexes.
+ */
 function embeddedText(bytes: Uint8Array, field: string): string {
   const decoded = /assignment/i.test(field) ? decodeAssignment(bytes) : decodeSubscription(bytes);
   if (decoded === null) return bytes.toHex();
@@ -125,7 +130,8 @@ function isEmptyTopic(
 function listOf(items: Body[]): Body {
   if (items.length > 0 && !isStruct(items[0])) return items.sort().join();
   const list = new Map<string, Body>();
-  // Clients key the items of a response, so a repeated one changes nothing. Members are the exception.
+  // Clients key the items of a response, so a repeated one changes nothing. Members are the
+  // exception.
   const texts = items.map((item) => [textOf(plain(item)), item]).sort(([a], [b]) => a < b ? -1 : 1);
   for (const [i, [text, item]] of texts.entries()) {
     if (text === texts[i - 1]?.[0] && !("memberId" in item)) continue;
@@ -144,7 +150,10 @@ export function plain(value: Body): Body {
     : value;
 }
 
-/** Replaces a fetched partition's records with what a consumer gets from them, and an assignment with its size. */
+/**
+ * Replaces a fetched partition's records with what a consumer gets from them, and an assignment
+ * with its size.
+ */
 function withMessages(value: Body, request: Body): Body {
   if ("topicPartitions" in value) {
     return { assigned: value.topicPartitions.flatMap((each: Body) => each.partitions).length };

@@ -1,6 +1,6 @@
 /**
- * The subscriptions and assignments that classic consumers embed in JoinGroup and SyncGroup. The schemas are separate
- * from the server's, so that Kafka checks both.
+ * The subscriptions and assignments that classic consumers embed in JoinGroup and SyncGroup. The
+ * schemas are separate from the server's, so that Kafka checks both.
  *
  * @module
  */

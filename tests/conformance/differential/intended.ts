@@ -1,6 +1,6 @@
 /**
- * The intended differences from Kafka's responses. Any other difference fails the test. `deno task reference` copies
- * the list to docs/reference/kafka-compatibility.md.
+ * The intended differences from Kafka's responses. Any other difference fails the test.
+ * `deno task reference` copies the list to docs/reference/kafka-compatibility.md.
  *
  * @module
  */
@@ -15,7 +15,10 @@ export interface Intended {
   readonly walrus: string;
   readonly reason: string;
   readonly matches?: Matcher;
-  /** Whether the states diverge although the responses are equal. `summary` is "API version response". */
+  /**
+   * Whether the states diverge although the responses are equal. `summary` is "API version
+   * response".
+   */
   readonly divergesAt?: (
     summary: string,
     context: RequestContext,

@@ -1,6 +1,7 @@
 /**
- * The differential test. It sends the same generated requests to one Kafka broker and to four Walrus nodes, and fails on
- * any difference that `intended.ts` doesn't list. Run `deno task test:differential --help`.
+ * The differential test. It sends the same generated requests to one Kafka broker and to four
+ * Walrus nodes, and fails on any difference that `intended.ts` doesn't list. Run
+ * `deno task test:differential --help`.
  *
  * @module
  */

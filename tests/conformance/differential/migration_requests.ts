@@ -1,6 +1,6 @@
 /**
- * Generates the requests of a classic member and a KIP-848 member of the same group. A third member would make the
- * responses depend on the assignor's free choices.
+ * Generates the requests of a classic member and a KIP-848 member of the same group. A third member
+ * would make the responses depend on the assignor's free choices.
  *
  * @module
  */

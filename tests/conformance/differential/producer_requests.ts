@@ -117,7 +117,9 @@ export const IDEMPOTENCE: Area = {
   ),
 };
 
-/** A producer uses one protocol: the newest versions are KIP-890, and the oldest ones precede it. */
+/**
+ * A producer uses one protocol: the newest versions are KIP-890, and the oldest ones precede it.
+ */
 export function transactions(version: RequestStep["version"]): Area {
   const addWeight = Number(version === "oldest");
   const groupId = named("g");

@@ -24,7 +24,9 @@ import { pause } from "../../cluster/load.ts";
 const CHANGES_METADATA = /^(Create|DeleteTopics|DeleteAcls|DeleteRecords|.*AlterConfigs)/;
 const READS = /Describe|^List|Fetch$|^Metadata|^Find|^OffsetFor/;
 const WAITS_FOR_MEMBERS = /^(Join|Sync)Group$/;
-/** A request waits for other members if neither server responds within this time, in milliseconds. */
+/**
+ * A request waits for other members if neither server responds within this time, in milliseconds.
+ */
 const WAITING_MS = 200;
 const RESPONSE_MS_MAX = 20_000;
 const WATERMARK_AGE_MS_MAX = 260;
@@ -42,7 +44,10 @@ interface Exchange {
   readonly responses: readonly Promise<Body>[];
 }
 
-/** Returns the unlisted differences, each with the number of steps before it. Stops where the states diverge. */
+/**
+ * Returns the unlisted differences, each with the number of steps before it. Stops where the states
+ * diverge.
+ */
 export async function play(
   pair: Pair,
   { area, steps }: { area: Area; steps: readonly Step[] },
@@ -206,7 +211,10 @@ class Sequence {
   }
 }
 
-/** Whether a fetch has another watermark than Kafka's, but still tells its consumer that there is more to read. */
+/**
+ * Whether a fetch has another watermark than Kafka's, but still tells its consumer that there is
+ * more to read.
+ */
 function isStaleWatermark(
   { field, walrusItem }: Pick<Difference, "field" | "walrusItem">,
   { isolationLevel }: Body,

@@ -1,5 +1,6 @@
 /**
- * Sends requests to Kafka or to Walrus as a client does: it follows redirects, and waits while a coordinator loads.
+ * Sends requests to Kafka or to Walrus as a client does: it follows redirects, and waits while a
+ * coordinator loads.
  *
  * @module
  */
@@ -12,7 +13,10 @@ import { pause } from "../../cluster/load.ts";
 import { type Body, isStruct, type RequestStep } from "./steps.ts";
 import { errorNameOf } from "../../sim/clients/fetched.ts";
 
-/** After these errors, the request had no effect, and clients repeat it. A lasting one is a difference. */
+/**
+ * After these errors, the request had no effect, and clients repeat it. A lasting one is a
+ * difference.
+ */
 const TRANSIENT =
   /^(NOT_COORDINATOR|NOT_CONTROLLER|NOT_LEADER_OR_FOLLOWER|LEADER_NOT_AVAILABLE|COORDINATOR_.*|CONCURRENT_TRANSACTIONS)$/;
 const TRANSIENT_MS_MAX = 15_000;

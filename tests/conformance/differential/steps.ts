@@ -1,5 +1,6 @@
 /**
- * The steps of a generated sequence. A request may contain placeholders, because each server issues its own ids.
+ * The steps of a generated sequence. A request may contain placeholders, because each server issues
+ * its own ids.
  *
  * @module
  */

@@ -1,13 +1,14 @@
 /**
- * `deno task test:kafka [SUITE [TEST…]]`: starts a node, and runs the Kafka client test suites against it.
+ * `deno task test:kafka [SUITE [TEST…]]`: starts a node, and runs the Kafka client test suites
+ * against it.
  *
  * | option | meaning |
  * | ------ | ------- |
  * | `--server HOST:PORT` | tests this running server instead |
  * | `--results FILE` | also writes the results as JSON |
  *
- * Each suite runs against a new node. Tests are never retried. The last line is a summary, in which expected failures
- * (`results.ts`) count as skipped.
+ * Each suite runs against a new node. Tests are never retried. The last line is a summary, in which
+ * expected failures (`results.ts`) count as skipped.
  *
  * @module
  */

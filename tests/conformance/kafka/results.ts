@@ -1,6 +1,6 @@
 /**
- * Parses the results of a suite, and compares them with the expected ones. All tests must pass, as they do with Apache
- * Kafka 4.4.0, except for those in {@link EXPECTED}.
+ * Parses the results of a suite, and compares them with the expected ones. All tests must pass, as
+ * they do with Apache Kafka 4.4.0, except for those in {@link EXPECTED}.
  *
  * @module
  */
@@ -49,7 +49,10 @@ export interface Expectation {
   why: string;
 }
 
-/** The expected failures and skips. The run reports any that pass unexpectedly. Remove those from this list. */
+/**
+ * The expected failures and skips. The run reports any that pass unexpectedly. Remove those from
+ * this list.
+ */
 const EXPECTED: readonly Expectation[] = [
   {
     suite: "franz-go",

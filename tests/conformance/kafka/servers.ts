@@ -14,11 +14,19 @@ import { makeCertificates } from "../../cluster/certificates.ts";
 import { LONG_FAILURE_TIMEOUT } from "../../cluster/running_cluster.ts";
 import { usersBy } from "../../helpers/users.ts";
 
-/** Initial rebalance delay. Shorter than the default, but consumers that start together still share one rebalance. */
+/**
+ * Initial rebalance delay. Shorter than the default, but consumers that start together still share
+ * one rebalance.
+ */
 const GROUP_DELAY_MS = 100;
-/** A short monitor interval, because some tests wait several intervals for a topic to be compacted. */
+/**
+ * A short monitor interval, because some tests wait several intervals for a topic to be compacted.
+ */
 const CHECK_MS = 1000;
-/** `clients/zones.py` fills one segment of each partition before its consumer starts, and one while it reads. */
+/**
+ * `clients/zones.py` fills one segment of each partition before its consumer starts, and one while
+ * it reads.
+ */
 const ZONE_SEGMENT_ENTRIES = 250;
 /** A generous timeout, because other tests run concurrently. */
 const READY_TIMEOUT_MS = 120_000;
@@ -83,7 +91,10 @@ export async function withOpenNode<T>(
   });
 }
 
-/** Calls `use` with a single node that has a bucket, and with the variables that `defaults.sh` needs. */
+/**
+ * Calls `use` with a single node that has a bucket, and with the variables that `defaults.sh`
+ * needs.
+ */
 export function withBackup<T>(
   options: ServerOptions,
   use: (server: Server) => Promise<T>,
@@ -149,7 +160,10 @@ export async function withSecuredCluster<T>(
   });
 }
 
-/** Calls `use` with nodes in the zones a, b and c. Segments are small, so that consumers encounter rollovers. */
+/**
+ * Calls `use` with nodes in the zones a, b and c. Segments are small, so that consumers encounter
+ * rollovers.
+ */
 export async function withZones<T>(
   options: ServerOptions & { readonly nodes: number },
   use: (server: Server) => Promise<T>,

@@ -40,7 +40,10 @@ export class Application implements AsyncDisposable {
   }
 }
 
-/** Installs the Java applications, unless they are cached. Returns a function that starts a main class. */
+/**
+ * Installs the Java applications, unless they are cached. Returns a function that starts a main
+ * class.
+ */
 export async function installApplications(): Promise<
   (main: string, ...args: string[]) => Application
 > {

@@ -1,5 +1,6 @@
 /**
- * The Kafka clients of the mirror tests. Java administers and fills a cluster. Java, librdkafka and franz-go read it.
+ * The Kafka clients of the mirror tests. Java administers and fills a cluster. Java, librdkafka and
+ * franz-go read it.
  *
  * @module
  */
@@ -42,7 +43,10 @@ export class Clients implements AsyncDisposable {
     this.#output = readLines(this.#java.stdout)[Symbol.asyncIterator]();
   }
 
-  /** Runs a command of `Mirror.java`, and returns its sorted output. @throws with the Java exception. */
+  /**
+   * Runs a command of `Mirror.java`, and returns its sorted output.
+   * @throws with the Java exception.
+   */
   async run({ addresses }: Side, command: string): Promise<string[]> {
     await this.#input.write(new TextEncoder().encode(`${addresses} ${command}\n`));
     for (const lines: string[] = [], decoder = new TextDecoder();;) {
@@ -54,7 +58,9 @@ export class Clients implements AsyncDisposable {
     }
   }
 
-  /** Asserts that all clients read the same committed records from both sides. Returns their number. */
+  /**
+   * Asserts that all clients read the same committed records from both sides. Returns their number.
+   */
   async assertSameRecords(
     topics: readonly string[],
     sides: { source: Side; target: Side },

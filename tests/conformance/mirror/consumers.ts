@@ -71,7 +71,10 @@ export class Consumer implements AsyncDisposable {
     this.#reading = this.#read();
   }
 
-  /** Waits until the consumer has reached the end offset. Returns the offset, key and value of each record. */
+  /**
+   * Waits until the consumer has reached the end offset. Returns the offset, key and value of each
+   * record.
+   */
   async readToEnd(): Promise<string[]> {
     await until(`${this.#name} has reached the end`, () => this.#status !== null);
     assert.ok(this.#status!.success, `${this.#name} has failed`);

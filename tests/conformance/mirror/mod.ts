@@ -18,11 +18,17 @@ export interface MirrorSite {
   readonly operator: MirrorOperator;
   /** Runs commands of `Mirror.java` on Kafka, in order. */
   onKafka(...commands: string[]): Promise<void>;
-  /** Waits for equal start offsets and last stable offsets, and compares the records. Returns their number. */
+  /**
+   * Waits for equal start offsets and last stable offsets, and compares the records. Returns their
+   * number.
+   */
   assertCopied(...topics: string[]): Promise<number>;
 }
 
-/** Starts two clusters of equal size, runs the test, and always stops them. `environment` is for Walrus. */
+/**
+ * Starts two clusters of equal size, runs the test, and always stops them. `environment` is for
+ * Walrus.
+ */
 export async function withMirrorSite(
   environment: Record<string, string>,
   test: (site: MirrorSite) => Promise<void>,

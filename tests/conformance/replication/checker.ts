@@ -1,6 +1,6 @@
 /**
- * Validates the nodes' traces against `spec/Walrus.tla`. Each event must correspond to an action that is enabled in the
- * model's state, and must have the same effect.
+ * Validates the nodes' traces against `spec/Walrus.tla`. Each event must correspond to an action
+ * that is enabled in the model's state, and must have the same effect.
  *
  * @module
  */
@@ -22,7 +22,10 @@ export interface Violation {
   /** The violated rule or property, by its name in the specification if it has one. */
   rule: string;
   why: string;
-  /** Whether the event violates a safety property. If so, no other event order would be accepted either. */
+  /**
+   * Whether the event violates a safety property. If so, no other event order would be accepted
+   * either.
+   */
   isFinal: boolean;
 }
 
@@ -37,7 +40,10 @@ export class ConformanceChecker {
     return this.#count;
   }
 
-  /** Checks one event. Returns `null` if the specification allows it. A rejected event does not change the model. */
+  /**
+   * Checks one event. Returns `null` if the specification allows it. A rejected event does not
+   * change the model.
+   */
   accept(event: TraceEvent): Violation | null {
     try {
       step(this.model, event);

@@ -84,7 +84,10 @@ function lastMove(segment: SegmentModel, length: number): number | null {
   return null;
 }
 
-/** `Decide`. Requires a quorum of responses that replicas actually sent. The longest log determines the length. */
+/**
+ * `Decide`. Requires a quorum of responses that replicas actually sent. The longest log determines
+ * the length.
+ */
 export function decide(model: Model, event: EventOf<"decide">): void {
   const { node, segment } = mustKnow(model, event, "Decide");
   need(
@@ -103,7 +106,8 @@ export function decide(model: Model, event: EventOf<"decide">): void {
       () => `node ${answer.node} never reported length ${answer.length}`,
     );
   }
-  // Traces have no clock, so the wait is not checked. Their disks honor fsync, so an unproven replica has lost nothing.
+  // Traces have no clock, so the wait is not checked. Their disks honor fsync, so an unproven
+  // replica has lost nothing.
   for (const answer of answers.filter(({ isPresumed }) => isPresumed)) {
     need(
       answer.length >= (segment.acks.get(answer.node) ?? 0) || segment.isSealed ||
@@ -152,13 +156,15 @@ export function proposeSeal(model: Model, event: EventOf<"proposeSeal">): void {
     "LossIsReported",
     "it contradicts the responses",
   );
-  // A node that has already applied a seal uses that seal's cursor. Its proposal is obsolete anyway.
+  // A node that has already applied a seal uses that seal's cursor. Its proposal is obsolete
+  // anyway.
   need(
     segment.isSealedAt(node.applied) || isCarriedOver(segment, { length, cursor }),
     "CursorIsCarriedOver",
     () => `the cursor is at ${segment.cursorAfter(length)}`,
   );
-  // Nodes delete their replicas of a deleted segment. A proposal from a node with older metadata is obsolete.
+  // Nodes delete their replicas of a deleted segment. A proposal from a node with older metadata is
+  // obsolete.
   const isOver = segment.isSealed || segment.goneAt !== Infinity;
   need(
     isOver || model.holding(segment, length) >= segment.responsesNeeded,

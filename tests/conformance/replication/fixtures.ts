@@ -88,7 +88,10 @@ export function lease(node: number, isHeld = true): TraceEvent {
   return { node, kind: "refreshLease", isHeld };
 }
 
-/** The writer appends records. The given followers also append them, and all these nodes acknowledge. */
+/**
+ * The writer appends records. The given followers also append them, and all these nodes
+ * acknowledge.
+ */
 export function write(
   position: number,
   records: readonly number[],

@@ -1,11 +1,13 @@
 /**
- * Merges the traces of several nodes into one order that the checker accepts, or reports that none exists.
+ * Merges the traces of several nodes into one order that the checker accepts, or reports that none
+ * exists.
  *
- * Each node's events are ordered, but the nodes have no common clock. The next event can therefore be the next enabled
- * event of any node, and the choice does not matter. An action's guards on its own node depend only on that node's
- * order. Its guards on other nodes (a record was streamed, a response was sent, a command was committed, a length was
- * acknowledged) stay true once they hold. An event that is not enabled is retried later. If no node's next event is
- * enabled, a node has violated the specification.
+ * Each node's events are ordered, but the nodes have no common clock. The next event can therefore
+ * be the next enabled event of any node, and the choice does not matter. An action's guards on its
+ * own node depend only on that node's order. Its guards on other nodes (a record was streamed, a
+ * response was sent, a command was committed, a length was acknowledged) stay true once they hold.
+ * An event that is not enabled is retried later. If no node's next event is enabled, a node has
+ * violated the specification.
  *
  * @module
  */
@@ -26,8 +28,8 @@ export interface MergeResult {
 const RESTART = '{"kind":"restart"';
 
 /**
- * Parses one node's events, one JSON object per line. A killed process may leave an incomplete line, which is skipped.
- * The next process's first event then starts in the middle of that line.
+ * Parses one node's events, one JSON object per line. A killed process may leave an incomplete
+ * line, which is skipped. The next process's first event then starts in the middle of that line.
  */
 export function parseTrace(text: string): TraceEvent[] {
   const events: TraceEvent[] = [];

@@ -1,6 +1,6 @@
 /**
- * Rules for metadata: `CommitCommand` and `Learn`. A command counts as committed at an index when the first node
- * applies it. All other nodes must apply the same command at that index.
+ * Rules for metadata: `CommitCommand` and `Learn`. A command counts as committed at an index when
+ * the first node applies it. All other nodes must apply the same command at that index.
  *
  * @module
  */
@@ -76,8 +76,9 @@ export function restore(model: Model, event: EventOf<"restore">): void {
   const node = model.node(event.node);
   need(node.isUp, "Learn", "the node is down");
   need(event.index >= node.applied, "Learn", `the applied index is already ${node.applied}`);
-  // For merged traces: the model must have committed everything that the snapshot contains. Only partition 0 of each
-  // topic is counted. With the other partitions, the sum would decrease when a topic is deleted.
+  // For merged traces: the model must have committed everything that the snapshot contains. Only
+  // partition 0 of each topic is counted. With the other partitions, the sum would decrease when a
+  // topic is deleted.
   const partitions = [...model.partitions.values()].filter(({ name }) =>
     parsePartitionName(name).index === 0
   );
@@ -122,8 +123,8 @@ function commit(model: Model, { index, command, isDone }: EventOf<"learn">): voi
 }
 
 /**
- * The last part of `Restart`. A registered node epoch may lead segments that are opened later. It may also lead an open
- * segment of which it has the only replica.
+ * The last part of `Restart`. A registered node epoch may lead segments that are opened later. It
+ * may also lead an open segment of which it has the only replica.
  */
 function register(
   model: Model,
@@ -188,7 +189,8 @@ function openPartitions(
 }
 
 /**
- * Not in the specification. Segment numbers are never reused, because old records and fences may still be on disk.
+ * Not in the specification. Segment numbers are never reused, because old records and fences may
+ * still be on disk.
  */
 function deleteTopic(
   model: Model,
@@ -207,7 +209,10 @@ function deleteTopic(
   model.deleted.set(topic, last + 1);
 }
 
-/** Not in the specification. Only sealed segments are trimmed, and a client's trim retains the producer state. */
+/**
+ * Not in the specification. Only sealed segments are trimmed, and a client's trim retains the
+ * producer state.
+ */
 function trimPartition(
   model: Model,
   command: Command & { kind: "trimPartition" },
@@ -289,7 +294,8 @@ function beginSeal(
 }
 
 /**
- * `MatchesState`: a recovery's seal requires a sealing segment. A leader's seal requires its own open segment.
+ * `MatchesState`: a recovery's seal requires a sealing segment. A leader's seal requires its own
+ * open segment.
  */
 export function isForThisState(segment: SegmentModel, proposal: Proposal): boolean {
   if (segment.isSealed || segment.goneAt !== Infinity) return false;
@@ -355,7 +361,8 @@ function sealSegment(
     base: segment!.base + seal.count,
     cursor: Math.max(seal.cursor, partition.firstOffset),
   });
-  // Not in the specification: metadata drops a segment without messages, and nodes delete their replicas.
+  // Not in the specification: metadata drops a segment without messages, and nodes delete their
+  // replicas.
   const isUnneeded = seal.count === 0 && !seal.mayHaveLost && !seal.isPresumed &&
     !command.hasProducers &&
     !command.hasQueues;
@@ -368,8 +375,8 @@ function isSameSeal(a: Proposal, b: Proposal): boolean {
 }
 
 /**
- * Not in the specification, where replica sets never change. A node with a complete copy of a sealed segment can be
- * added to its replica set.
+ * Not in the specification, where replica sets never change. A node with a complete copy of a
+ * sealed segment can be added to its replica set.
  */
 function changeReplica(
   model: Model,
@@ -384,7 +391,8 @@ function changeReplica(
   const isWhole = (id: number) =>
     (model.nodes.get(id)?.replicas.get(segment!)?.length ?? 0) >= segment!.seal!.length;
   if (command.kind === "addReplica") {
-    // The replica may also have been complete, on a disk that was lost before the command committed.
+    // The replica may also have been complete, on a disk that was lost before the command
+    // committed.
     need(
       isWhole(command.node) || segment!.lostWholeOn.delete(command.node),
       "RepairCopiesAll",

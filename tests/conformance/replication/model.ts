@@ -1,7 +1,7 @@
 /**
- * The state of `spec/Walrus.tla` for any number of partitions, nodes and segments, optimized for cheap steps. The
- * specification has one record sequence per replica. No step may make replicas diverge, so this model stores one
- * sequence per segment and only a length per replica.
+ * The state of `spec/Walrus.tla` for any number of partitions, nodes and segments, optimized for
+ * cheap steps. The specification has one record sequence per replica. No step may make replicas
+ * diverge, so this model stores one sequence per segment and only a length per replica.
  *
  * @module
  */
@@ -9,17 +9,26 @@
 /** Records are encoded as in server/replication/segment/segment_trace.ts. */
 export const isMove = (record: number): boolean => record < 0;
 
-/** One node's replica of a segment: the specification's `log`, `durable`, `fence` and `uncertainUpTo`. */
+/**
+ * One node's replica of a segment: the specification's `log`, `durable`, `fence` and
+ * `uncertainUpTo`.
+ */
 export interface ReplicaModel {
   length: number;
   /** Number of records that are guaranteed to survive a crash. */
   durable: number;
-  /** Number of acknowledged records that the replica still has. A power loss may remove unsynced ones. */
+  /**
+   * Number of acknowledged records that the replica still has. A power loss may remove unsynced
+   * ones.
+   */
   told: number;
   /** Records up to this length were rolled back after a disk error, but may still be on disk. */
   ghost: number;
   isFenced: boolean;
-  /** Whether the replica is uncertain. If so, it rejects appends and does not count toward a recovery quorum. */
+  /**
+   * Whether the replica is uncertain. If so, it rejects appends and does not count toward a
+   * recovery quorum.
+   */
   isUncertain: boolean;
   /** Whether the replica has lost acknowledged records. If so, it must be uncertain. */
   mustBeUncertain: boolean;
@@ -38,8 +47,8 @@ export interface NodeModel {
   /** Whether the node has yet to determine in which segments it may have lost data. */
   hasUnclearedPowerLoss: boolean;
   /**
-   * The specification's `lease`, for all partitions. The node may append to the segments that it leads according to
-   * metadata up to this index. −1 means no lease.
+   * The specification's `lease`, for all partitions. The node may append to the segments that it
+   * leads according to metadata up to this index. −1 means no lease.
    */
   leaseAt: number;
   replicas: Map<SegmentModel, ReplicaModel>;
@@ -71,7 +80,10 @@ export interface Decision {
   mayHaveLost: boolean;
 }
 
-/** A segment: its part of `meta`, `streamed`, `acks`, `committed`, `writer`, `recovery` and `proposals`. */
+/**
+ * A segment: its part of `meta`, `streamed`, `acks`, `committed`, `writer`, `recovery` and
+ * `proposals`.
+ */
 export class SegmentModel {
   readonly partition: PartitionModel;
   readonly number: number;
@@ -90,7 +102,10 @@ export class SegmentModel {
   /** Whether a compacted log has replaced the segment. Its offsets still exist. */
   isReplaced = false;
   seal: Proposal | null = null;
-  /** History of the replica set and of the node epoch that may write, each entry valid from a Raft index. */
+  /**
+   * History of the replica set and of the node epoch that may write, each entry valid from a Raft
+   * index.
+   */
   readonly holders: { index: number; nodes: readonly number[] }[];
   readonly runs: { index: number; run: string }[];
   /** All records that its writer appended, by position. */
@@ -104,16 +119,16 @@ export class SegmentModel {
   /** Nodes that have lost durable records of the segment. */
   readonly lostOn: Set<number> = new Set();
   /**
-   * Nodes that had a complete copy on a disk that has since been replaced. A command that adds them as replicas may
-   * still commit.
+   * Nodes that had a complete copy on a disk that has since been replaced. A command that adds them
+   * as replicas may still commit.
    */
   readonly lostWholeOn: Set<number> = new Set();
   /** Number of writers that the segment has had. */
   opened = 0;
   writer: { node: number; phase: "open" | "closed" | "counted"; readTo: number } | null = null;
   /**
-   * The cursor moves up to `length` have timed out. The first one started at `from`, and the next move may start there
-   * again. Reset to `null` when that move commits.
+   * The cursor moves up to `length` have timed out. The first one started at `from`, and the next
+   * move may start there again. Reset to `null` when that move commits.
    */
   unawaited: { length: number; from: number } | null = null;
   isBeginProposed = false;
@@ -163,7 +178,10 @@ export class SegmentModel {
     return this.seal !== null;
   }
 
-  /** Whether the segment has a single replica. If so, its writer may resume and overwrite unsynced positions. */
+  /**
+   * Whether the segment has a single replica. If so, its writer may resume and overwrite unsynced
+   * positions.
+   */
   get isAlone(): boolean {
     return this.members.length === 1;
   }
@@ -211,8 +229,8 @@ export class SegmentModel {
   }
 
   /**
-   * Number of messages that a node may read: the sealed ones, or those that the writer has committed. After reported
-   * data loss, other nodes may still read the committed ones for a while.
+   * Number of messages that a node may read: the sealed ones, or those that the writer has
+   * committed. After reported data loss, other nodes may still read the committed ones for a while.
    */
   get readableEntries(): number {
     return Math.max(this.seal?.count ?? 0, this.entriesBefore(this.committed));
@@ -237,8 +255,8 @@ export class SegmentModel {
 }
 
 /**
- * A partition and its segments, in order. Segment numbers start at 1, or continue from a deleted partition with the
- * same name.
+ * A partition and its segments, in order. Segment numbers start at 1, or continue from a deleted
+ * partition with the same name.
  */
 export class PartitionModel {
   readonly name: string;
@@ -276,9 +294,13 @@ export class PartitionModel {
 export class Model {
   readonly nodes: Map<number, NodeModel> = new Map();
   readonly partitions: Map<string, PartitionModel> = new Map();
-  /** All segments, including deleted ones, keyed by `partition/number`. Numbers are never reused. */
+  /**
+   * All segments, including deleted ones, keyed by `partition/number`. Numbers are never reused.
+   */
   readonly segments: Map<string, SegmentModel> = new Map();
-  /** For each deleted partition, the first segment number of the next partition with the same name. */
+  /**
+   * For each deleted partition, the first segment number of the next partition with the same name.
+   */
   readonly deleted: Map<string, number> = new Map();
   /** The metadata log: the Raft indexes in order, and the serialized command at each index. */
   readonly #indexes: number[] = [];
@@ -287,7 +309,10 @@ export class Model {
   readonly runs: Map<number, string> = new Map();
   /** All node epochs that were ever registered, as `id epoch`. */
   readonly allRuns: Set<string> = new Set();
-  /** Whether messages are synced before they are acknowledged, for partitions without their own durability setting. */
+  /**
+   * Whether messages are synced before they are acknowledged, for partitions without their own
+   * durability setting.
+   */
   isSyncedByDefault = true;
 
   addIndex(index: number, text: string): void {
@@ -349,7 +374,10 @@ export class Model {
     return replica;
   }
 
-  /** Returns how many nodes have the first `length` records, synced if the partition's durability requires it. */
+  /**
+   * Returns how many nodes have the first `length` records, synced if the partition's durability
+   * requires it.
+   */
   holding(segment: SegmentModel, length: number): number {
     let count = 0;
     for (const id of segment.members) {

@@ -1,8 +1,10 @@
 /**
- * Rules for processes: `Crash`, `LoseDisk`, `Restart`. The disk state after a crash is reported only at the restart.
+ * Rules for processes: `Crash`, `LoseDisk`, `Restart`. The disk state after a crash is reported
+ * only at the restart.
  *
- * A restart consists of four events: `restart` (the logs on disk), `remember` (the fences), `ready` (the uncertain
- * segments), and the command that registers the node epoch (which determines the segments that the node may lead).
+ * A restart consists of four events: `restart` (the logs on disk), `remember` (the fences), `ready`
+ * (the uncertain segments), and the command that registers the node epoch (which determines the
+ * segments that the node may lead).
  *
  * @module
  */
@@ -27,7 +29,10 @@ function end(model: Model, node: NodeModel): void {
   }
 }
 
-/** `RefreshLease`. The lease covers the segments that the node leads according to its current metadata. */
+/**
+ * `RefreshLease`. The lease covers the segments that the node leads according to its current
+ * metadata.
+ */
 export function refreshLease(model: Model, event: EventOf<"refreshLease">): void {
   const node = model.node(event.node);
   need(node.isUp, "RefreshLease", "the node is down");
@@ -72,8 +77,9 @@ interface Kept {
 }
 
 /**
- * All durable records and any prefix of the others survive a crash. The exception is a corrupt disk, after which the
- * node must report that it is uncertain in that log or in all logs (`remember`).
+ * All durable records and any prefix of the others survive a crash. The exception is a corrupt
+ * disk, after which the node must report that it is uncertain in that log or in all logs
+ * (`remember`).
  */
 function mustKeep(
   { segment, replica, kept, node }: Kept & {
@@ -128,7 +134,10 @@ function keep({ segment, replica, node }: Kept, left: { length: number; isWiped:
 const nameOf = (at: { partition: string; segment: number }): string =>
   `${at.partition}/${at.segment}`;
 
-/** `Restart`. The node must have every fence that it confirmed, or report that it is uncertain in all segments. */
+/**
+ * `Restart`. The node must have every fence that it confirmed, or report that it is uncertain in
+ * all segments.
+ */
 export function remember(model: Model, event: EventOf<"remember">): void {
   const node = model.node(event.node);
   need(node.isUp, "Restart", "the node is down");

@@ -1,10 +1,12 @@
 /**
- * The safety properties of `spec/WalrusProperties.tla`. Each is checked after the steps that could violate it.
+ * The safety properties of `spec/WalrusProperties.tla`. Each is checked after the steps that could
+ * violate it.
  *
- * Some properties hold by construction, because the checker rejects any step that would violate them:
+ * Some properties hold by construction, because the checker rejects any step that would violate
+ * them:
  *
- * - `ReplicasAgree`, `SealedReplicasAreEqual` and `SealedReplicasAreImmutable`: a replica appends only the writer's
- *   records at its log end, and is truncated only to the sealed length.
+ * - `ReplicasAgree`, `SealedReplicasAreEqual` and `SealedReplicasAreImmutable`: a replica appends
+ *   only the writer's records at its log end, and is truncated only to the sealed length.
  * - `SingleWriterPerSegment` and `NoWritesPastOpenSegment`: see `OpenWriter`.
  * - `SealedCountsStable`: see `Learn`.
  *

@@ -1,5 +1,6 @@
 /**
- * Rules for replicas: `ReplicaAppend`, `Sync`, `CopyTail`, `CatchUp`, and truncation at the sealed length.
+ * Rules for replicas: `ReplicaAppend`, `Sync`, `CopyTail`, `CatchUp`, and truncation at the sealed
+ * length.
  *
  * @module
  */
@@ -51,7 +52,8 @@ export function replicaAppend(model: Model, event: EventOf<"replicaAppend">): vo
 }
 
 /**
- * A replica appends only at its log end, and only the writer's record for that position, so replicas never diverge.
+ * A replica appends only at its log end, and only the writer's record for that position, so
+ * replicas never diverge.
  */
 function extend(
   segment: SegmentModel,
@@ -79,7 +81,10 @@ function extend(
   replica.ghost = 0;
 }
 
-/** `CatchUp` up to the sealed length, otherwise `CopyTail`. During a repair, the node may not have applied the seal. */
+/**
+ * `CatchUp` up to the sealed length, otherwise `CopyTail`. During a repair, the node may not have
+ * applied the seal.
+ */
 export function copy(model: Model, event: EventOf<"copy">): void {
   const place = placeOf(model, event, "CopyTail");
   const { node, segment, replica } = place;
@@ -106,7 +111,10 @@ export function copy(model: Model, event: EventOf<"copy">): void {
   extend(segment, replica, event);
 }
 
-/** `Sync` of one segment, and its acknowledgement. Fenced and uncertain replicas acknowledge nothing. */
+/**
+ * `Sync` of one segment, and its acknowledgement. Fenced and uncertain replicas acknowledge
+ * nothing.
+ */
 export function acknowledge(model: Model, event: EventOf<"acknowledge">): void {
   const { node, segment } = mustKnow(model, event, "Sync");
   const replica = model.replica(node, segment);
@@ -121,8 +129,8 @@ export function acknowledge(model: Model, event: EventOf<"acknowledge">): void {
 }
 
 /**
- * `Readable`, on any replica. A read must return only committed messages, exactly as the writer appended them, so two
- * reads never differ.
+ * `Readable`, on any replica. A read must return only committed messages, exactly as the writer
+ * appended them, so two reads never differ.
  */
 export function read(model: Model, event: EventOf<"read">): void {
   const { segment } = placeOf(model, event, "Readable");
@@ -155,7 +163,8 @@ export function takeBack(model: Model, event: EventOf<"takeBack">): void {
   const { length } = event;
   need(length <= replica.length, "RollBack", `the log ends at ${replica.length}`);
   const kept = Math.max(replica.durable, replica.told);
-  // A deleted segment needs no records, but a node that has not applied the deletion continues at this length.
+  // A deleted segment needs no records, but a node that has not applied the deletion continues at
+  // this length.
   need(
     segment.goneAt !== Infinity || length >= Math.min(kept, replica.length),
     "AckedIsReplicated",
@@ -188,7 +197,10 @@ export function deleted(model: Model, event: EventOf<"deleted">): void {
   replica.isGoing = false;
 }
 
-/** A corrupt replica is deleted and copied again from a complete one. The specification models this as `LoseDisk`. */
+/**
+ * A corrupt replica is deleted and copied again from a complete one. The specification models this
+ * as `LoseDisk`.
+ */
 export function discard(model: Model, event: EventOf<"discard">): void {
   const { node, segment, replica } = placeOf(model, event, "Discard");
   need(segment.isSealedAt(node.applied), "Discard", "the node has not applied the seal");

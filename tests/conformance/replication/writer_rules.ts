@@ -1,5 +1,6 @@
 /**
- * Rules for a segment's writer: `OpenWriter`, `AppendMessage`, `Consume`, `Commit`, `ProposeRollover`.
+ * Rules for a segment's writer: `OpenWriter`, `AppendMessage`, `Consume`, `Commit`,
+ * `ProposeRollover`.
  *
  * @module
  */
@@ -101,12 +102,15 @@ export function append(model: Model, event: EventOf<"append">): void {
   replica.ghost = 0;
 }
 
-/** At most one cursor move is in flight. The messages that it passes must be committed and read, or trimmed. */
+/**
+ * At most one cursor move is in flight. The messages that it passes must be committed and read, or
+ * trimmed.
+ */
 function mustBeTake(segment: SegmentModel, { records, position }: EventOf<"append">): void {
   const cursor = segment.cursorAfter(position);
   const to = -records[0]! - 1;
-  // These records only repeat the cursor: a producer state table, the start or end of a transaction with its related
-  // records, or queue state with its new delay lists.
+  // These records only repeat the cursor: a producer state table, the start or end of a transaction
+  // with its related records, or queue state with its new delay lists.
   if (to === cursor && records.every((record) => !isMove(record) || record === records[0])) return;
   need(records.length === 1, "Consume", "a cursor move must be appended alone");
   const { unawaited } = segment;
@@ -198,7 +202,8 @@ export function abandon(model: Model, event: EventOf<"abandon">): void {
 }
 
 /**
- * Whether a seal has the correct cursor: the one after `length` records, or a later one if those messages were trimmed.
+ * Whether a seal has the correct cursor: the one after `length` records, or a later one if those
+ * messages were trimmed.
  */
 export function isCarriedOver(
   segment: SegmentModel,

@@ -1,11 +1,11 @@
 /**
- * Runs `Rolling.java`, `rolling.py` or `rolling.go`. Each consumes the topic `input` until SIGTERM, and exits with a
- * failure if its library reports an error. The arguments are:
+ * Runs `Rolling.java`, `rolling.py` or `rolling.go`. Each consumes the topic `input` until SIGTERM,
+ * and exits with a failure if its library reports an error. The arguments are:
  *
  *     BOOTSTRAP GROUP classic|consumer eager|cooperative INSTANCE_ID TRANSACTIONAL_ID
  *
- * The ids may be empty. A member with a transactional id is a copier: it writes the position of each record,
- * `PARTITION/OFFSET`, to the topic `GROUP`. The output lines are:
+ * The ids may be empty. A member with a transactional id is a copier: it writes the position of
+ * each record, `PARTITION/OFFSET`, to the topic `GROUP`. The output lines are:
  *
  *     assigned|revoked|lost PARTITION TIME_US
  *     lost generation
@@ -53,7 +53,9 @@ export async function installMembers(): Promise<Commands> {
 export class Member {
   readonly processed: string[] = [];
   readonly ownerships: Ownership[] = [];
-  /** What the member has lost without a regular revocation, except through an interrupted JoinGroup. */
+  /**
+   * What the member has lost without a regular revocation, except through an interrupted JoinGroup.
+   */
   readonly losses: string[] = [];
   readonly #owned: Map<string, Ownership> = new Map();
   readonly #program: Program;

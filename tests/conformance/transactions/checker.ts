@@ -1,6 +1,7 @@
 /**
- * Validates the nodes' appends against `spec/Transactions.tla`. It decodes the appended records, so the product emits
- * no extra events for it. The checker for `spec/Walrus.tla` provides the committed and sealed lengths.
+ * Validates the nodes' appends against `spec/Transactions.tla`. It decodes the appended records, so
+ * the product emits no extra events for it. The checker for `spec/Walrus.tla` provides the
+ * committed and sealed lengths.
  *
  * @module
  */
@@ -77,7 +78,8 @@ export class TransactionChecker {
         steps.push({ ...step, isCommitted, isInLog });
       }
     }
-    // The specification guarantees nothing after data loss, and an operator may abort hanging transactions.
+    // The specification guarantees nothing after data loss, and an operator may abort hanging
+    // transactions.
     if (steps.length === 0 || this.#model.partitions.values().some(({ hasLost }) => hasLost)) {
       return null;
     }

@@ -1,13 +1,17 @@
 /**
- * The guards of the actions in `spec/Transactions.tla`, applied to the appends of coordinators and partition leaders.
- * Each violation carries the name of the corresponding rule in the specification.
+ * The guards of the actions in `spec/Transactions.tla`, applied to the appends of coordinators and
+ * partition leaders. Each violation carries the name of the corresponding rule in the
+ * specification.
  *
  * @module
  */
 
 import { need } from "../replication/violation.ts";
 
-/** A coordinator entry. `partitions` lists those in which the transaction is open or has no marker yet. */
+/**
+ * A coordinator entry. `partitions` lists those in which the transaction is open or has no marker
+ * yet.
+ */
 export interface IdEntry {
   readonly kind: "id";
   readonly name: string;
@@ -22,7 +26,10 @@ export interface IdEntry {
   readonly pending: readonly string[];
 }
 
-/** An entry that only adds to the open transaction. The specification models it as an entry with the complete state. */
+/**
+ * An entry that only adds to the open transaction. The specification models it as an entry with the
+ * complete state.
+ */
 export interface Addition extends Pick<IdEntry, "name" | "partitions" | "pending"> {
   readonly kind: "added";
 }
@@ -67,7 +74,8 @@ export class TransactionRules {
   /** Keyed by partition and producer. */
   readonly #tables: Map<string, Placed<Table>[]> = new Map();
   /**
-   * Offset commits that followed a pending transactional offset and may supersede it, by offset key and transaction.
+   * Offset commits that followed a pending transactional offset and may supersede it, by offset key
+   * and transaction.
    */
   readonly #laterMoves: Map<string, Map<bigint, Place[]>> = new Map();
   readonly #isDeleted: (partition: string) => boolean;
@@ -76,7 +84,10 @@ export class TransactionRules {
     this.#isDeleted = isDeleted;
   }
 
-  /** Checks one append. `partition` must be unique across recreated topics. @throws {RejectedEventError} */
+  /**
+   * Checks one append. `partition` must be unique across recreated topics.
+   * @throws {RejectedEventError}
+   */
   append(partition: string, steps: readonly Placed[]): void {
     for (const [i, step] of steps.entries()) {
       if (step.kind === "id") this.#entry(step, steps);
@@ -131,7 +142,8 @@ export class TransactionRules {
     if (entry.state !== "idle" && !isSame) {
       need(entry.transaction > transaction, "NumberHasSegment", `${transaction} is not lower`);
     }
-    // An idle id retains its transaction number, even if its producer later aborts an empty transaction.
+    // An idle id retains its transaction number, even if its producer later aborts an empty
+    // transaction.
     if (isSame && last.isCommit !== null && entry.state !== "idle") {
       need(entry.isCommit === last.isCommit, "DecidedOnce", `${transaction} is already decided`);
     }
@@ -194,7 +206,10 @@ export class TransactionRules {
     return this.#transactions.get(transaction)?.filter(({ isCommitted }) => isCommitted()) ?? [];
   }
 
-  /** Derives the table from the log alone. A leader whose in-memory state differs violates one of the rules. */
+  /**
+   * Derives the table from the log alone. A leader whose in-memory state differs violates one of
+   * the rules.
+   */
   #table(partition: string, producerId: bigint): Table {
     return this.#tables.get(`${partition} ${producerId}`)?.findLast(({ isInLog }) => isInLog()) ??
       { open: null, epoch: 0, ended: 0n };

@@ -24,7 +24,10 @@ const NEXT = id({ transaction: 6n });
 /** A complete transaction, and the start of the next one. */
 const APPENDS = [[OPEN], [BEGINS, BATCH], [BATCH], [COMMIT, MOVE], [ENDED, MARKER], [NEXT]];
 
-/** Returns the rule that rejects one of the appends. `uncommitted` is the index of an uncommitted append. */
+/**
+ * Returns the rule that rejects one of the appends. `uncommitted` is the index of an uncommitted
+ * append.
+ */
 function ruleOf(appends: readonly Step[][], uncommitted = -1): string | null {
   const rules = new TransactionRules(() => false);
   try {

@@ -1,6 +1,6 @@
 /**
- * The bucket of an aged cluster (`aged_metadata.ts`). Its initial objects are generated on demand when they are listed
- * or read. New objects and deletions are stored in memory.
+ * The bucket of an aged cluster (`aged_metadata.ts`). Its initial objects are generated on demand
+ * when they are listed or read. New objects and deletions are stored in memory.
  *
  * @module
  */
@@ -35,7 +35,10 @@ interface Stored {
   slice(start: number, end: number): Uint8Array;
 }
 
-/** The initial objects of one partition in `segments/` or `manifests/`. All partitions share the sorted `files`. */
+/**
+ * The initial objects of one partition in `segments/` or `manifests/`. All partitions share the
+ * sorted `files`.
+ */
 interface Directory {
   readonly prefix: string;
   readonly files: readonly { name: string; stored: Stored }[];
@@ -200,7 +203,10 @@ function infoOf(name: string, { lengthBytes, modifiedMs }: Stored): ObjectInfo {
   return { name, lengthBytes, modifiedMs, isArchived: false };
 }
 
-/** Binary search: returns the index of the first item that satisfies `test`. All later items must satisfy it, too. */
+/**
+ * Binary search: returns the index of the first item that satisfies `test`. All later items must
+ * satisfy it, too.
+ */
 function firstWhere<T>(items: readonly T[], test: (item: T) => boolean): number {
   let low = 0;
   for (let high = items.length; low < high;) {

@@ -1,8 +1,9 @@
 /**
- * Generates the metadata of a cluster with millions of offloaded segments, folded as the server would fold them.
+ * Generates the metadata of a cluster with millions of offloaded segments, folded as the server
+ * would fold them.
  *
- * All partitions have the same history, and all segments have the same content. A few manifests and one object can
- * therefore represent all of them (`aged_bucket.ts`).
+ * All partitions have the same history, and all segments have the same content. A few manifests and
+ * one object can therefore represent all of them (`aged_bucket.ts`).
  *
  * @module
  */
@@ -43,16 +44,25 @@ const UNFOLDED = 3;
 /** Options of {@link agedMetadata}. */
 export interface AgedOptions {
   readonly clusterId: string;
-  /** The current time. Local segments were sealed in the last week, and offloaded segments in the year before. */
+  /**
+   * The current time. Local segments were sealed in the last week, and offloaded segments in the
+   * year before.
+   */
   readonly wallMs: number;
   readonly partitions: number;
   /** Number of offloaded segments per partition. */
   readonly offloaded: number;
   /** Number of sealed segments per partition that also have local replicas. Default: 0. */
   readonly held?: number;
-  /** Returns the replica set of a partition's local and open segments, leader first. Default: node 1. */
+  /**
+   * Returns the replica set of a partition's local and open segments, leader first. Default:
+   * node 1.
+   */
   readonly replicasOf?: (partition: number) => readonly number[];
-  /** Size of a segment, in MiB. Generating the content takes a few seconds per GiB, once. Default: 16. */
+  /**
+   * Size of a segment, in MiB. Generating the content takes a few seconds per GiB, once.
+   * Default: 16.
+   */
   readonly segmentMib?: number;
   readonly crc32c?: Crc32c | undefined;
 }
@@ -146,7 +156,10 @@ function historyOf(
   });
 }
 
-/** Writes the data directory of node 1 of a new aged cluster, as a restore does. The caller closes the disk. */
+/**
+ * Writes the data directory of node 1 of a new aged cluster, as a restore does. The caller closes
+ * the disk.
+ */
 export async function writeAgedNode(
   world: { disk: Disk; clock: Clock; random: Random },
   options: Omit<AgedOptions, "clusterId" | "wallMs">,

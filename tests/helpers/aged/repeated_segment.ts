@@ -12,8 +12,9 @@ import { keyedBatch } from "../records/mod.ts";
 const BLOCK = { batches: 4, messages: 256, valueBytes: 1024 } as const;
 
 /**
- * A generated segment object. Its messages have the current time, so a timestamp lookup ends in the first segment that
- * the metadata allows. Its header identifies no real segment, but the server never reads those fields.
+ * A generated segment object. Its messages have the current time, so a timestamp lookup ends in the
+ * first segment that the metadata allows. Its header identifies no real segment, but the server
+ * never reads those fields.
  */
 export class RepeatedSegment {
   /** Number of messages. */

@@ -1,6 +1,7 @@
 /**
- * Serves an {@link ObjectStore} over the S3 API as the bucket `backups`, so that real nodes can use a generated bucket.
- * It supports pagination, ranges, sizes and timestamps. It doesn't verify signatures or store checksums.
+ * Serves an {@link ObjectStore} over the S3 API as the bucket `backups`, so that real nodes can use
+ * a generated bucket. It supports pagination, ranges, sizes and timestamps. It doesn't verify
+ * signatures or store checksums.
  *
  * @module
  */
@@ -82,7 +83,10 @@ async function responseForBucket(
   ]);
 }
 
-/** Formats a timestamp, with a cache. Otherwise formatting would dominate a listing of millions of objects. */
+/**
+ * Formats a timestamp, with a cache. Otherwise formatting would dominate a listing of millions of
+ * objects.
+ */
 function dateText(dates: Map<number, string>, ms: number): string {
   if (dates.size > DATES_MAX) dates.clear();
   if (!dates.has(ms)) dates.set(ms, new Date(ms).toISOString());

@@ -1,7 +1,9 @@
 /**
- * Writes terabytes of sealed logs into a data directory within seconds, using the production encoders.
+ * Writes terabytes of sealed logs into a data directory within seconds, using the production
+ * encoders.
  *
- * ⚠ The frames are holes in sparse files, and fail their checksums. Run nodes with `WALRUS_SCRUB_BYTES_PER_SECOND=0`.
+ * ⚠ The frames are holes in sparse files, and fail their checksums. Run nodes with
+ * `WALRUS_SCRUB_BYTES_PER_SECOND=0`.
  *
  * @module
  */
@@ -27,7 +29,10 @@ import { readCheckpoint } from "../../../storage/recovery/mod.ts";
 import { assert, type Clock, type Disk, type Random } from "../../../world/mod.ts";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 
-/** Number of logs that appear to have been written concurrently. Their extents are interleaved in the files. */
+/**
+ * Number of logs that appear to have been written concurrently. Their extents are interleaved in
+ * the files.
+ */
 const CONCURRENT_LOGS = 50;
 const FIRST_EXTENT_BYTES = 64 * 1024;
 const BATCH_BYTES = 8 << 20;
@@ -59,8 +64,8 @@ export interface SealedLogsTarget {
 }
 
 /**
- * Adds cold logs to the log store in `directory`, and creates the store if necessary. An existing store must not be in
- * use, must have been closed cleanly, and must have no cold logs yet.
+ * Adds cold logs to the log store in `directory`, and creates the store if necessary. An existing
+ * store must not be in use, must have been closed cleanly, and must have no cold logs yet.
  */
 export async function writeSealedLogs(
   directory: string,
@@ -122,7 +127,10 @@ function* groupsOf(logs: Iterable<SealedLog>): Generator<SealedLog[]> {
   yield group;
 }
 
-/** Fills data files of the maximum size with extents. As in a real log store, a log's extents double in size. */
+/**
+ * Fills data files of the maximum size with extents. As in a real log store, a log's extents double
+ * in size.
+ */
 class SparseFiles {
   count = 0;
   extents = 0;

@@ -1,6 +1,6 @@
 /**
- * A fake node for testing the text protocol client. It stores topics in memory, uses the real codec, and works on any
- * network. It can simulate the failures that a client must handle.
+ * A fake node for testing the text protocol client. It stores topics in memory, uses the real
+ * codec, and works on any network. It can simulate the failures that a client must handle.
  *
  * @module
  */
@@ -55,12 +55,18 @@ export class FakeNode {
   /** The response to `METRICS`. */
   metrics: Record<string, unknown> = { id: 1, state: "Leader" };
   readonly topics = new Map<string, FakeTopic>();
-  /** Returns the response to a request such as `GET /v1/nodes` (without its query string), or `null` to stall. */
+  /**
+   * Returns the response to a request such as `GET /v1/nodes` (without its query string), or `null`
+   * to stall.
+   */
   httpResponse: (request: string, head: string) => string | null = (request) =>
     request === "GET /v1/node"
       ? `HTTP/1.1 200 OK\r\n\r\n{"id":1,"raftLeader":1,"nodeCount":1}`
       : "HTTP/1.1 404 Not Found\r\n\r\n{}";
-  /** Received requests as `COMMAND topic argument`, without payloads. Omits `PING`, `GET /live` and empty requests. */
+  /**
+   * Received requests as `COMMAND topic argument`, without payloads. Omits `PING`, `GET /live` and
+   * empty requests.
+   */
   readonly requests: string[] = [];
   pings = 0;
   /** Largest number of requests that arrived in one read. */
@@ -144,7 +150,9 @@ export class FakeNode {
     }
   }
 
-  /** Serves one HTTP request. The connection can't be reused, because the request body is not read. */
+  /**
+   * Serves one HTTP request. The connection can't be reused, because the request body is not read.
+   */
   async #respondHttp(connection: Connection, head: Uint8Array): Promise<void> {
     const [, request] = /^(\w+ [^ ?]+)/.exec(text(head))!;
     const isProbe = request === "GET /live";

@@ -1,5 +1,6 @@
 /**
- * Fake nodes for tests and examples. They store topics in memory, use the real codec, and can simulate failures.
+ * Fake nodes for tests and examples. They store topics in memory, use the real codec, and can
+ * simulate failures.
  *
  * @module
  */

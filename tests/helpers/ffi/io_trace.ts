@@ -1,6 +1,6 @@
 /**
- * Reads the I/O trace of a process that runs with the recording shim (recorder.h). The trace shows which bytes were
- * submitted to the kernel, and when they became durable.
+ * Reads the I/O trace of a process that runs with the recording shim (recorder.h). The trace shows
+ * which bytes were submitted to the kernel, and when they became durable.
  *
  * @module
  */
@@ -17,7 +17,10 @@ const END = 3;
 /** The ring id that denotes a plain system call. */
 const CALL = -1;
 
-/** How a request was submitted: by system call, by io_uring or AIO, or as the linked pair of an inline commit. */
+/**
+ * How a request was submitted: by system call, by io_uring or AIO, or as the linked pair of an
+ * inline commit.
+ */
 export type Submission = "call" | "ring" | "linked";
 
 /** A write that was submitted to the kernel. */
@@ -34,14 +37,20 @@ export interface SubmittedWrite {
 /** A successful sync. */
 export interface CompletedSync {
   file: number;
-  /** The writes that it made durable: those that completed before it started, and that no earlier sync covered. */
+  /**
+   * The writes that it made durable: those that completed before it started, and that no earlier
+   * sync covered.
+   */
   writes: readonly SubmittedWrite[];
   way: Submission;
   /** Byte position of its completion in the trace. */
   position: number;
 }
 
-/** Returns the environment for a traced process. It needs a shim from `buildShim({ isRecording: true })`. */
+/**
+ * Returns the environment for a traced process. It needs a shim from
+ * `buildShim({ isRecording: true })`.
+ */
 export function recordedEnvironment(
   { shim, record }: { shim: string; record: string },
 ): Record<string, string> {

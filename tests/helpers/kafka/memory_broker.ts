@@ -38,7 +38,10 @@ import type {
   TimedOffset,
 } from "../../../server/partitions/mod.ts";
 
-/** The leader epoch, which is the number of the only segment. It is 2, so that an earlier epoch exists. */
+/**
+ * The leader epoch, which is the number of the only segment. It is 2, so that an earlier epoch
+ * exists.
+ */
 const EPOCH = 2;
 
 interface StoredBatch {
@@ -64,7 +67,8 @@ interface Topic {
 /** Stores topics in memory. Tests of Kafka sessions use it in place of a cluster. */
 export class MemoryBroker implements Partial<Broker> {
   static {
-    // An API may use calls that this class doesn't implement. They fail as unavailable, and the API must report that.
+    // An API may use calls that this class doesn't implement. They fail as unavailable, and the API
+    // must report that.
     Object.setPrototypeOf(this.prototype, unavailableBroker("this is not in memory"));
   }
 
@@ -83,7 +87,10 @@ export class MemoryBroker implements Partial<Broker> {
   readonly tables = unavailableBroker("there are no tables in memory").tables;
   readonly queues = unavailableBroker("there are no queues in memory").queues;
   readonly users = unavailableBroker("there are no users in memory").users;
-  /** Events about batches that the client must retry: the partition, and when the client was notified. */
+  /**
+   * Events about batches that the client must retry: the partition, and when the client was
+   * notified.
+   */
   readonly postponed: string[] = [];
   /** Appends resolve only after this promise. */
   committing: Promise<void> = Promise.resolve();

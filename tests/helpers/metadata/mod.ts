@@ -37,7 +37,10 @@ export function creation(
   };
 }
 
-/** Seals a segment of topic `t` at the given length. By default the command comes from its unregistered leader. */
+/**
+ * Seals a segment of topic `t` at the given length. By default the command comes from its
+ * unregistered leader.
+ */
 export function sealing(
   segment: number,
   count: number,

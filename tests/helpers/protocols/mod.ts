@@ -19,7 +19,9 @@ import {
 } from "../../../server/protocols/mod.ts";
 import { connectedEnds } from "../world/mod.ts";
 
-/** Returns memory budgets for one session. Those for reads and large responses are empty by default. */
+/**
+ * Returns memory budgets for one session. Those for reads and large responses are empty by default.
+ */
 export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {}): SessionBudgets {
   return {
     memory: new MemoryBudget(clock),

@@ -1,6 +1,6 @@
 /**
- * An in-memory log store for tests of the Raft driver. The test decides when appends become durable. A crash loses all
- * other appends.
+ * An in-memory log store for tests of the Raft driver. The test decides when appends become
+ * durable. A crash loses all other appends.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Helpers for Raft tests: simulated groups of nodes, an in-memory log store, a state machine, and a runner for scenario
- * files.
+ * Helpers for Raft tests: simulated groups of nodes, an in-memory log store, a state machine, and a
+ * runner for scenario files.
  *
  * @module
  */

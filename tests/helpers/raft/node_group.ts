@@ -1,5 +1,6 @@
 /**
- * In-process Raft nodes with a simulated clock and a network that can be partitioned, for tests of the driver.
+ * In-process Raft nodes with a simulated clock and a network that can be partitioned, for tests of
+ * the driver.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * Runs Raft scenarios from text files. A file contains commands (`> …`) with their transcripts, and comments (`# …`).
- * The transcript of a command with `>>` is not shown.
+ * Runs Raft scenarios from text files. A file contains commands (`> …`) with their transcripts, and
+ * comments (`# …`). The transcript of a command with `>>` is not shown.
  *
- * Nothing happens automatically: messages stay pending until a command delivers them, and writes to a slow disk until a
- * command syncs them. After each step the simulation's checker verifies the invariants.
+ * Nothing happens automatically: messages stay pending until a command delivers them, and writes to
+ * a slow disk until a command syncs them. After each step the simulation's checker verifies the
+ * invariants.
  *
  * | command | what it does |
  * | ------- | ------------ |
@@ -53,7 +54,9 @@ const MAX_SETTLE_MESSAGES = 2000;
 /** Fixed limits, so that the tick counts in scenarios don't depend on the defaults. */
 const SCENARIO_LIMITS: Partial<CoreLimits> = { electionTicks: 10, heartbeatTicks: 2 };
 
-/** Always selects the shortest timeout, so that the scenario controls which node starts an election. */
+/**
+ * Always selects the shortest timeout, so that the scenario controls which node starts an election.
+ */
 const noRandom: Random = { nextU32: () => 0, below: () => 0, uuid: () => "" };
 
 interface ScenarioNode extends Observed {
@@ -416,7 +419,10 @@ function handMade(args: readonly string[], options: ReadonlyMap<string, string>)
   };
 }
 
-/** Creates a log that starts with the group's configuration, followed by commands with the given terms. */
+/**
+ * Creates a log that starts with the group's configuration, followed by commands with the given
+ * terms.
+ */
 function prepared(options: ReadonlyMap<string, string>): RestoredState {
   const number = (name: string, otherwise: number) => Number(options.get(name) ?? otherwise);
   const voters = options.get("voters")!.split(",").map(Number);

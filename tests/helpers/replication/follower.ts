@@ -63,7 +63,8 @@ export class TestFollower {
 
   async open({ isReady = true, copyBytesMax = poolBytes("copies") } = {}): Promise<void> {
     const { clock, random, state } = this;
-    // The store has its own clock, so a test that replaces the timers sees only those of `Replicas`.
+    // The store has its own clock, so a test that replaces the timers sees only those of
+    // `Replicas`.
     this.store = await openLogStore({ disk: this.drive.mount(), clock: new RealClock(), random });
     this.fences = await Fences.open(this.store);
     this.replicas = new Replicas({

@@ -30,7 +30,10 @@ export interface Damage {
 const LENGTH_BITS_MAX = 22;
 const EMPTY = new Uint8Array(0);
 
-/** Damages a copy of `content` at or around byte `at`. `older` is an earlier content of the same file. */
+/**
+ * Damages a copy of `content` at or around byte `at`. `older` is an earlier content of the same
+ * file.
+ */
 export function damageFile(
   content: Uint8Array,
   options: { at: number; fault: Fault; older: Uint8Array | undefined; random: SeededRandom },
@@ -55,7 +58,10 @@ export function damageFile(
   return { bytes, description: `${range.length} bytes of ${fault} at byte ${start}` };
 }
 
-/** Damages one file of a directory. Prefers the sectors that have changed since `older`, where the logs end. */
+/**
+ * Damages one file of a directory. Prefers the sectors that have changed since `older`, where the
+ * logs end.
+ */
 export function damageDirectory(
   files: Files,
   { older, random }: { older: Files; random: SeededRandom },

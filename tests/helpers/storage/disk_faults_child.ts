@@ -1,6 +1,7 @@
 /**
- * The child process that `disk_faults_test.ts` runs under strace. It commits to the files f0, f1 … of a directory in
- * order, and prints the outcomes. Arguments: directory, backend, writes per commit, offset of the first write.
+ * The child process that `disk_faults_test.ts` runs under strace. It commits to the files f0, f1 …
+ * of a directory in order, and prints the outcomes. Arguments: directory, backend, writes per
+ * commit, offset of the first write.
  *
  * @module
  */
@@ -27,7 +28,8 @@ async function commitAll(): Promise<string[]> {
       length: DIRECT_BLOCK_BYTES,
       throughCache: writesPerCommit === "1",
     }));
-    // Inline commits make no system call that strace could fail. An extra empty write forces a regular commit.
+    // Inline commits make no system call that strace could fail. An extra empty write forces a
+    // regular commit.
     if (writes.length === 1) writes.push({ ...writes[0]!, length: 0 });
     try {
       await disk.commit(writes, [file]);

@@ -49,7 +49,9 @@ export interface TestStoreOptions extends LogStoreOptions {
   wrap?: (disk: Disk) => Disk;
 }
 
-/** Opens the drive's log store, with small limits by default. Kills the process that had it open. */
+/**
+ * Opens the drive's log store, with small limits by default. Kills the process that had it open.
+ */
 export function open(
   drive: SimDrive,
   { wrap = (disk) => disk, logger = silentLogger, ...options }: TestStoreOptions = {},

@@ -42,7 +42,10 @@ export class TestIssuer {
     return this;
   }
 
-  /** Returns a token. By default it has the subject `billing`, the audience `walrus`, and lasts an hour. */
+  /**
+   * Returns a token. By default it has the subject `billing`, the audience `walrus`, and lasts an
+   * hour.
+   */
   token(
     { lifetimeS = 3600, ...claims }: { lifetimeS?: number; [claim: string]: unknown } = {},
     header: Record<string, unknown> = {},

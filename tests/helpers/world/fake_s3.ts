@@ -1,6 +1,6 @@
 /**
- * A small in-process S3 server with the bucket `backups`. A test can add the quirks of a real object store. It doesn't
- * verify signatures or paginate listings.
+ * A small in-process S3 server with the bucket `backups`. A test can add the quirks of a real
+ * object store. It doesn't verify signatures or paginate listings.
  *
  * @module
  */

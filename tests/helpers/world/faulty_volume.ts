@@ -1,5 +1,6 @@
 /**
- * A real file system with injectable disk faults: ext4 on a memory-backed loop device. It requires permission to mount.
+ * A real file system with injectable disk faults: ext4 on a memory-backed loop device. It requires
+ * permission to mount.
  *
  * @module
  */
@@ -13,8 +14,9 @@ const MIB = 1024 * KIB;
 /** Memory that the device may use in addition to its blocks. */
 const SPARE_KIB = 4096;
 /**
- * The page size, which is also the file system's block size. The device reports success for a request that it wrote
- * only partially. With smaller blocks, a request could start in an allocated page and end in one that gets no memory.
+ * The page size, which is also the file system's block size. The device reports success for a
+ * request that it wrote only partially. With smaller blocks, a request could start in an allocated
+ * page and end in one that gets no memory.
  */
 const PAGE_BYTES = 4096;
 /** Size of the ext4 journal: enough for a few directory entries, and smaller than any data file. */
@@ -22,7 +24,9 @@ const JOURNAL_MIB = 4;
 /** `EXT4_IOC_SHUTDOWN`, and its flag that flushes neither data nor the journal. */
 const SHUTDOWN = 0x8004587d;
 const SHUTDOWN_NO_LOG_FLUSH = 2;
-/** Maximum time for which an exiting or forking process keeps a file system busy, in milliseconds. */
+/**
+ * Maximum time for which an exiting or forking process keeps a file system busy, in milliseconds.
+ */
 const BUSY_MS_MAX = 5000;
 /** Timeout for the kernel to release a device, in milliseconds. */
 const RELEASE_MS_MAX = 60_000;
@@ -74,8 +78,8 @@ export class FaultyVolume {
   }
 
   /**
-   * Makes the device fail writes to unallocated blocks. The file system still reports free space, so the page cache
-   * accepts such a write, and the sync fails. A few more pages may still succeed.
+   * Makes the device fail writes to unallocated blocks. The file system still reports free space,
+   * so the page cache accepts such a write, and the sync fails. A few more pages may still succeed.
    */
   async refuseNewBlocks(): Promise<void> {
     // The limit can't be below the current usage, which may grow concurrently.
@@ -111,13 +115,19 @@ export class FaultyVolume {
     await Deno.remove(this.#ballast).catch(() => {}); // it may not exist
   }
 
-  /** Blocks all writes without failing them. Returns a function that unblocks them. Until then no writer can exit. */
+  /**
+   * Blocks all writes without failing them. Returns a function that unblocks them. Until then no
+   * writer can exit.
+   */
   async hang(): Promise<() => Promise<unknown>> {
     await run("fsfreeze", "--freeze", this.path);
     return () => run("fsfreeze", "--unfreeze", this.path);
   }
 
-  /** Simulates a power failure: no more writes reach the device, and all calls on the volume's files fail. */
+  /**
+   * Simulates a power failure: no more writes reach the device, and all calls on the volume's files
+   * fail.
+   */
   cutPower(): void {
     const libc = openLibc({
       ioctl: { parameters: ["i32", "usize", "buffer"], result: "i32" },
@@ -162,7 +172,8 @@ export class FaultyVolume {
     const journal = sizeKiB * KIB > 4 * JOURNAL_MIB * MIB ? ["-J", `size=${JOURNAL_MIB}`] : [];
     const layout = ["-b", `${PAGE_BYTES}`, "-m", "0", "-E", options, ...journal];
     await run("mkfs.ext4", "-q", "-F", ...layout, this.#image);
-    // Allocate all blocks, and then deallocate the empty ones. The file system's metadata blocks stay allocated.
+    // Allocate all blocks, and then deallocate the empty ones. The file system's metadata blocks
+    // stay allocated.
     await run("fallocate", "--length", `${sizeKiB}K`, this.#image);
     await this.#mount();
     await run("fstrim", this.path);
@@ -178,13 +189,15 @@ export class FaultyVolume {
   }
 
   /**
-   * Resolves only when the kernel has released the file system and its device. Otherwise a test sees corruption
-   * that no power failure causes:
+   * Resolves only when the kernel has released the file system and its device. Otherwise a test
+   * sees corruption that no power failure causes:
    *
    * 1. Another test creates a mount namespace, which copies all mounts.
-   * 2. This volume is unmounted. Its file system stays mounted in that namespace, with dirty metadata blocks.
+   * 2. This volume is unmounted. Its file system stays mounted in that namespace, with dirty
+   *    metadata blocks.
    * 3. The volume is mounted again, and the test writes to it.
-   * 4. The namespace is destroyed. The old file system writes its blocks to the image, over newer extent trees.
+   * 4. The namespace is destroyed. The old file system writes its blocks to the image, over newer
+   *    extent trees.
    */
   async #unmount(): Promise<void> {
     if (this.#device === "") return;
@@ -212,10 +225,11 @@ async function run(command: string, ...args: string[]): Promise<string> {
 }
 
 /**
- * Unmounts a file system in all mount namespaces: Linux detaches the copies when the mount point is removed (rmdir(2)).
+ * Unmounts a file system in all mount namespaces: Linux detaches the copies when the mount point is
+ * removed (rmdir(2)).
  *
- * Another test's worker may be spawning a child process, which inherits all open files until it calls exec. Until then
- * the file system is busy.
+ * Another test's worker may be spawning a child process, which inherits all open files until it
+ * calls exec. Until then the file system is busy.
  */
 async function unmount(path: string): Promise<void> {
   const endMs = performance.now() + BUSY_MS_MAX;

@@ -7,7 +7,10 @@
 import { crc32cByTables } from "../../../storage/common/crc32c.ts";
 import { ByteReader, getU32, putU32, SHA256_BYTES, sha256Of } from "../../../world/mod.ts";
 
-/** The CRC-32C polynomial as bytes. XOR with it at any position preserves every CRC that covers all five bytes. */
+/**
+ * The CRC-32C polynomial as bytes. XOR with it at any position preserves every CRC that covers all
+ * five bytes.
+ */
 const POLYNOMIAL = [0xf1, 0x76, 0xec, 0x05, 0x01] as const;
 /** Size of an entry in a segment's index, and the position of its length field, in bytes. */
 const ENTRY_BYTES = 88;
@@ -16,7 +19,8 @@ const ENTRY_PLACE_AT = 32;
 /**
  * Returns a copy of a segment object with five modified bytes at the end of its first block.
  *
- * @param options.withIndex Also updates the block's SHA-256 in the index, so that the object is self-consistent.
+ * @param options.withIndex Also updates the block's SHA-256 in the index, so that the object is
+ * self-consistent.
  */
 export function forgedSegment(object: Uint8Array, { withIndex = false } = {}): Uint8Array {
   const bytes = object.slice();

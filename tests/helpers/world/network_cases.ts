@@ -34,8 +34,8 @@ function receive(connection: Connection, into: Uint8Array): Promise<number | nul
 }
 
 /**
- * Registers the tests. `open` creates a network and a function that closes it. For `whyNot`, see {@link skippable}.
- * `isDirect` specifies whether the connections support synchronous I/O.
+ * Registers the tests. `open` creates a network and a function that closes it. For `whyNot`, see
+ * {@link skippable}. `isDirect` specifies whether the connections support synchronous I/O.
  */
 export function testNetwork(
   name: string,

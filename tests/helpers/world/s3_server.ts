@@ -1,5 +1,6 @@
 /**
- * Runs real S3-compatible servers for tests. `tests/conformance/kafka/install.sh s3 versitygw` installs them.
+ * Runs real S3-compatible servers for tests. `tests/conformance/kafka/install.sh s3 versitygw`
+ * installs them.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 const CACHE = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walrus-checks`;
 const START_MS_MAX = 60_000;
 
-/** gofakes3 runs in memory, and validates little. versitygw uses files, and verifies signatures and checksums. */
+/**
+ * gofakes3 runs in memory, and validates little. versitygw uses files, and verifies signatures and
+ * checksums.
+ */
 export type S3ServerName = "gofakes3" | "versitygw";
 
 /** A server with the empty bucket `backups`. */
@@ -34,7 +38,10 @@ export function whyNoS3Server(name: S3ServerName = "gofakes3"): string | null {
   return hasGo ? "tests/conformance/kafka/install.sh was not run" : "go is not installed";
 }
 
-/** Returns the environment variables for a server at `endpoint`. They override all of the user's AWS settings. */
+/**
+ * Returns the environment variables for a server at `endpoint`. They override all of the user's AWS
+ * settings.
+ */
 export function s3Environment(endpoint: string): Record<string, string> {
   return {
     AWS_ENDPOINT_URL_S3: endpoint,

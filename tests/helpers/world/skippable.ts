@@ -16,7 +16,10 @@ const VARIANTS: Readonly<Record<string, { name: string; args: string[]; output: 
 /** The skip reason of a test that needs Linux, or `null` on Linux. */
 export const WHY_NOT_LINUX: string | null = Deno.build.os === "linux" ? null : "it needs Linux";
 
-/** Returns a test's `name` and `ignore` options. `whyNot` is a skip reason or `null`. CI reads it from the name. */
+/**
+ * Returns a test's `name` and `ignore` options. `whyNot` is a skip reason or `null`. CI reads it
+ * from the name.
+ */
 export function skippable(
   name: string,
   whyNot: string | null,
@@ -27,7 +30,10 @@ export function skippable(
   };
 }
 
-/** Returns a skip reason if one of these programs is not on `PATH` or is an unsuitable variant, or else `null`. */
+/**
+ * Returns a skip reason if one of these programs is not on `PATH` or is an unsuitable variant, or
+ * else `null`.
+ */
 export function whyNotInstalled(...programs: readonly string[]): string | null {
   const folders = (Deno.env.get("PATH") ?? "").split(delimiter);
   const missing = programs.find((name) =>
@@ -44,7 +50,10 @@ function whyUnsuitable(program: string): string | null {
   return output.test(new TextDecoder().decode(stdout)) ? null : `${program} is not ${name}`;
 }
 
-/** Returns a replacement for `Deno.test` that skips its tests if one of these programs is not installed. */
+/**
+ * Returns a replacement for `Deno.test` that skips its tests if one of these programs is not
+ * installed.
+ */
 export function testThatNeeds(
   ...programs: readonly string[]
 ): (name: string, fn: (t: Deno.TestContext) => void | Promise<void>) => void {

@@ -1,6 +1,6 @@
 /**
- * The seeds and counts of randomized tests. They never depend on the clock, so a test gives the same result on every
- * host. Two variables change them, and `deno task nightly` sets both:
+ * The seeds and counts of randomized tests. They never depend on the clock, so a test gives the
+ * same result on every host. Two variables change them, and `deno task nightly` sets both:
  *
  * | variable | default | meaning |
  * | -------- | ------- | ------- |

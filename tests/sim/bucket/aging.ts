@@ -30,13 +30,18 @@ const PERSONAL = "personal";
 /** Every value in the topic `personal` contains this string. */
 const MARK = "personal-data";
 const NO_LOCAL_COPIES = { "local.retention.bytes": "0" };
-/** Zone layouts, with one letter per node. An added node starts a new zone or joins an existing one. */
+/**
+ * Zone layouts, with one letter per node. An added node starts a new zone or joins an existing one.
+ */
 const ZONE_LAYOUTS: readonly string[] = ["", "abcab", "abcca", "aabcc", "abacb"];
 /** Number of sealed segments in each of these topics before the faults start. */
 const FIRST_SEGMENTS = 4;
 /** Values for `repairAfterMs`: slightly longer than a failover, or longer than any run. */
 const REPAIR_AFTER_MS = { soon: 1100, never: 3_600_000 } as const;
-/** Metadata commands that can trigger a power loss. Manifest uploads and replica copy chunks are also triggers. */
+/**
+ * Metadata commands that can trigger a power loss. Manifest uploads and replica copy chunks are
+ * also triggers.
+ */
 const TRIGGERS: ReadonlySet<Command["kind"]> = new Set([
   "addReplica",
   "dropReplica",
@@ -49,7 +54,10 @@ const TRIGGERS: ReadonlySet<Command["kind"]> = new Set([
 const FIRST_MOVE_MS_MAX = 2500;
 /** Probability that a trigger causes a power loss. */
 const CUT_CHANCE = 0.15;
-/** Maximum number of triggered power losses. With more, the cluster would spend most of its time starting. */
+/**
+ * Maximum number of triggered power losses. With more, the cluster would spend most of its time
+ * starting.
+ */
 const CUTS_MAX = 2;
 
 /** Drives and checks the background work of one simulation. Create it before the nodes start. */
@@ -109,7 +117,10 @@ export class Aging {
     await site.until("the added nodes run", () => site.machines.every(({ node }) => node !== null));
   }
 
-  /** Starts the clients, the operator and the power losses. Call it after the other faults install their hooks. */
+  /**
+   * Starts the clients, the operator and the power losses. Call it after the other faults install
+   * their hooks.
+   */
   start(): void {
     const site = this.#site;
     const random = this.#random;
@@ -144,12 +155,15 @@ export class Aging {
     if (machines.every(({ powerCuts }) => powerCuts === 0)) this.#cutPower(machines);
   }
 
-  /** Checks the replicas and erasure. Call it when all nodes are up and the clients have stopped. */
+  /**
+   * Checks the replicas and erasure. Call it when all nodes are up and the clients have stopped.
+   */
   async check(): Promise<void> {
     const site = this.#site;
     const { history: { truth: { state } }, machines } = site;
     await site.settle("the operator is done", Promise.all(this.#operations));
-    // Faults may have prevented all moves. A reassignment or offloading may have made them unnecessary.
+    // Faults may have prevented all moves. A reassignment or offloading may have made them
+    // unnecessary.
     const untilMs = site.clock.nowMs() + FIRST_MOVE_MS_MAX;
     await site.until(
       "a segment moves",

@@ -1,6 +1,7 @@
 /**
- * The source cluster of a backup simulation, with its clients and their history. It records every change to its bucket,
- * so that a test can restore the cluster as if it had been destroyed at any time.
+ * The source cluster of a backup simulation, with its clients and their history. It records every
+ * change to its bucket, so that a test can restore the cluster as if it had been destroyed at any
+ * time.
  *
  * @module
  */
@@ -35,11 +36,16 @@ export interface BucketChange {
 export interface RestoreOptions {
   /** Number of bucket changes after which the cluster is lost. Default: all changes so far. */
   readonly changes?: number;
-  /** Selects the `--at` time from the available restore points. Default: the latest complete one. */
+  /**
+   * Selects the `--at` time from the available restore points. Default: the latest complete one.
+   */
   readonly at?: ((timesMs: readonly number[]) => number) | undefined;
   /** Delay before the restore, in milliseconds. Default: 0. */
   readonly laterMs?: number;
-  /** All data acknowledged before this time must be restored. Default: the time of the restore point. */
+  /**
+   * All data acknowledged before this time must be restored. Default: the time of the restore
+   * point.
+   */
   readonly sinceMs?: number;
   /** Number of nodes in the restored cluster. Default: 1. */
   readonly nodes?: number;
@@ -54,7 +60,9 @@ export class BackedUpSite extends Site {
   readonly changes: BucketChange[] = [];
   /** Number of restores that were verified, and number of partial ones among them. */
   readonly restores = { whole: 0, partial: 0 };
-  /** Start time of the backup cycle of the last complete restore point, by the object store's clock. */
+  /**
+   * Start time of the backup cycle of the last complete restore point, by the object store's clock.
+   */
   newestStartMs = 0;
   readonly #onLine: SiteOptions["onLine"];
   /** Past content by object name. */
@@ -113,7 +121,10 @@ export class BackedUpSite extends Site {
     this.#prefix = (await this.settle("the backup moves", moved)).prefix;
   }
 
-  /** Writes keys until an object whose name contains the given string is uploaded. Returns the object's name. */
+  /**
+   * Writes keys until an object whose name contains the given string is uploaded. Returns the
+   * object's name.
+   */
   async awaitObject(text: string): Promise<string> {
     let looked = this.changes.length;
     let found: string | undefined;
@@ -127,7 +138,10 @@ export class BackedUpSite extends Site {
     return found!;
   }
 
-  /** Writes keys until a backup cycle that starts after this call has written a complete restore point. */
+  /**
+   * Writes keys until a backup cycle that starts after this call has written a complete restore
+   * point.
+   */
   awaitRestorePoint(): Promise<void> {
     const sinceMs = this.bucket.nowMs;
     return this.#writeUntil(
@@ -173,7 +187,10 @@ export class BackedUpSite extends Site {
     }
   }
 
-  /** Restores the cluster in a new `World` and checks it against the history. Returns false without a restore point. */
+  /**
+   * Restores the cluster in a new `World` and checks it against the history. Returns false without
+   * a restore point.
+   */
   async restore(options: RestoreOptions = {}): Promise<boolean> {
     const { changes = this.changes.length, laterMs = 0, nodes = 1 } = options;
     const objects = new Map<string, SimObject>();

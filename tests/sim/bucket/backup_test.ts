@@ -1,6 +1,6 @@
 /**
- * Directed tests of what the backup writes to the bucket, and when. Segments hold four messages, and a backup cycle
- * runs every second.
+ * Directed tests of what the backup writes to the bucket, and when. Segments hold four messages,
+ * and a backup cycle runs every second.
  *
  * @module
  */

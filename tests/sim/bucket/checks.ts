@@ -33,7 +33,10 @@ export interface ObservedCluster {
   readonly positions: ReadonlyMap<string, number>;
   /** The shared cursor of the topic `orders`. */
   readonly cursor: number;
-  /** The orders that the queue delivers, and the number of delayed ones. `null` if the queue was not read. */
+  /**
+   * The orders that the queue delivers, and the number of delayed ones. `null` if the queue was not
+   * read.
+   */
   readonly queue: { readonly free: readonly number[]; readonly delayed: number } | null;
 }
 
@@ -45,7 +48,10 @@ export interface BackupCycle {
   readonly endMs: number;
   /** Data that was deleted by this time may be omitted. */
   readonly writtenMs: number;
-  /** False if a partition was unresponsive or objects were deleted externally. Any data may be missing then. */
+  /**
+   * False if a partition was unresponsive or objects were deleted externally. Any data may be
+   * missing then.
+   */
   readonly isWhole: boolean;
 }
 
@@ -88,7 +94,9 @@ function* checkCatalog(
   if (!texts.has(catalog)) yield `metadata is ${catalog}, and was ${[...texts].join(" or ")}`;
 }
 
-/** Checks that each message was committed at its offset, and was not sent after the backup cycle. */
+/**
+ * Checks that each message was committed at its offset, and was not sent after the backup cycle.
+ */
 export function* checkAuthentic(
   history: BucketHistory,
   name: string,
@@ -105,7 +113,9 @@ export function* checkAuthentic(
   }
 }
 
-/** Checks that leader epochs don't decrease, because clients treat a lower epoch as a stale leader. */
+/**
+ * Checks that leader epochs don't decrease, because clients treat a lower epoch as a stale leader.
+ */
 function* checkEpoch(
   history: BucketHistory,
   name: string,
@@ -120,7 +130,10 @@ function* checkEpoch(
   }
 }
 
-/** Checks that no transaction is open, and that no committed offset or cursor exceeds the high watermark. */
+/**
+ * Checks that no transaction is open, and that no committed offset or cursor exceeds the high
+ * watermark.
+ */
 function* checkEnds({ cursor, partitions, positions }: ObservedCluster): Iterable<string> {
   for (const [name, { next, stable }] of partitions) {
     if (stable < next) yield `a transaction is open in ${name} from ${stable} on`;
@@ -132,7 +145,10 @@ function* checkEnds({ cursor, partitions, positions }: ObservedCluster): Iterabl
   }
 }
 
-/** Checks that a partition lacks only messages that were deleted, compacted, or produced after the cycle started. */
+/**
+ * Checks that a partition lacks only messages that were deleted, compacted, or produced after the
+ * cycle started.
+ */
 export function* checkComplete(
   history: BucketHistory,
   name: string,
@@ -169,7 +185,10 @@ function tableOf(messages: readonly Sent[]): string {
   ).sort().join();
 }
 
-/** Checks that each committed offset is the last one acknowledged before the cycle, or one that was in flight. */
+/**
+ * Checks that each committed offset is the last one acknowledged before the cycle, or one that was
+ * in flight.
+ */
 function* checkPositions(
   { moves }: BucketHistory,
   { cursor, positions }: ObservedCluster,
@@ -189,7 +208,10 @@ function* checkPositions(
   if (cursor < least || cursor > most) yield `GET is at ${cursor}, not at ${least} to ${most}`;
 }
 
-/** Checks that each consumed message has its output: exactly once for copy jobs, at least once for other groups. */
+/**
+ * Checks that each consumed message has its output: exactly once for copy jobs, at least once for
+ * other groups.
+ */
 export function* checkOutputs({ partitions, positions }: ObservedCluster): Iterable<string> {
   const passedBy = (group: string, source: string) =>
     [...partitions.get(source)?.messages.keys() ?? []].filter((at) => at < positions.get(group)!);
@@ -206,7 +228,10 @@ export function* checkOutputs({ partitions, positions }: ObservedCluster): Itera
   if (unbilled.length > 0) yield `${BILLING} has passed the orders ${unbilled} without an invoice`;
 }
 
-/** Compares two views of an idle cluster or its restore. Only retention and compaction may cause differences. */
+/**
+ * Compares two views of an idle cluster or its restore. Only retention and compaction may cause
+ * differences.
+ */
 export function* checkSame(before: ObservedCluster, after: ObservedCluster): Iterable<string> {
   const textsOf = ({ catalog, cursor, partitions, positions }: ObservedCluster) => [
     `${catalog} ${cursor} ${[...positions]}`,

@@ -1,5 +1,6 @@
 /**
- * The clients of a cluster with a bucket. They call the brokers of random nodes, and record the results in a history.
+ * The clients of a cluster with a bucket. They call the brokers of random nodes, and record the
+ * results in a history.
  *
  * | topic | content | consumers |
  * | ----- | ------- | --------- |
@@ -58,9 +59,15 @@ const LEASE_MS = 36_000_000;
 /** Options for creating the topics. */
 export interface Topics {
   readonly hasLocalRetention: boolean;
-  /** Also offloads `brief`, which then retains enough to be folded, and toggles the local retention of `copies`. */
+  /**
+   * Also offloads `brief`, which then retains enough to be folded, and toggles the local retention
+   * of `copies`.
+   */
   readonly changesFolded?: boolean;
-  /** The leader of each partition; `all` applies to the remaining ones. Default: the cluster chooses. */
+  /**
+   * The leader of each partition; `all` applies to the remaining ones. Default: the cluster
+   * chooses.
+   */
   readonly leaders?: Readonly<Record<string, number>>;
 }
 
@@ -124,7 +131,10 @@ export class Clients {
     await broker.queues.create(QUEUE, { isShareGroup: false });
   }
 
-  /** Starts all clients. The delay between two steps is at most a multiple of the shape's `thinkMsMax`. */
+  /**
+   * Starts all clients. The delay between two steps is at most a multiple of the shape's
+   * `thinkMsMax`.
+   */
   start(): void {
     this.repeat("orders", 1, (random) => this.order(random));
     this.repeat(BILLING, 2, (random) => this.bill(random));
@@ -176,7 +186,10 @@ export class Clients {
     this.#done(ORDERS, messages);
   }
 
-  /** Consumes orders, produces an invoice for each, and commits the offset. Returns whether there were any orders. */
+  /**
+   * Consumes orders, produces an invoice for each, and commits the offset. Returns whether there
+   * were any orders.
+   */
   async bill(random: SeededRandom): Promise<boolean> {
     const { messages, next } = await this.#readOn({ name: BILLING, source: ORDERS }, random);
     if (messages.length === 0) return false;
@@ -193,7 +206,10 @@ export class Clients {
     return true;
   }
 
-  /** Acquires orders from the queue, produces a result for each, and accepts them. May leave them unacknowledged. */
+  /**
+   * Acquires orders from the queue, produces a result for each, and accepts them. May leave them
+   * unacknowledged.
+   */
   async work(random: SeededRandom): Promise<void> {
     const site = this.#site;
     const holder = `worker ${site.clock.nowMs()}`;
@@ -212,7 +228,10 @@ export class Clients {
     }
   }
 
-  /** Runs one transaction of a job. After an error the job fences itself. Returns whether there was input to copy. */
+  /**
+   * Runs one transaction of a job. After an error the job fences itself. Returns whether there was
+   * input to copy.
+   */
   async copy(
     job: typeof JOBS[number],
     random: SeededRandom,
@@ -311,7 +330,10 @@ export class Clients {
     });
   }
 
-  /** Reads old orders. Offloaded ones come from the bucket, so the read may fail with a transient error. */
+  /**
+   * Reads old orders. Offloaded ones come from the bucket, so the read may fail with a transient
+   * error.
+   */
   async #readOldOrders(random: SeededRandom): Promise<void> {
     const site = this.#site;
     const history = this.#history;

@@ -1,11 +1,11 @@
 /**
- * Corrupts a cluster's bucket at random under client load: objects are deleted, modified or replaced, the bucket is
- * emptied or rolled back, and a clone of the cluster writes to it. Whenever `check` passes, a restore must pass all
- * checks of the scenario `bucket`.
+ * Corrupts a cluster's bucket at random under client load: objects are deleted, modified or
+ * replaced, the bucket is emptied or rolled back, and a clone of the cluster writes to it. Whenever
+ * `check` passes, a restore must pass all checks of the scenario `bucket`.
  *
- * `check` reflects the last backup cycle and the last verification. After each corruption, either `check` must fail or
- * both must run again within a deadline. The test then restores as soon as `check` passes. Only the loss of an
- * offloaded segment may cause `check` to fail permanently.
+ * `check` reflects the last backup cycle and the last verification. After each corruption, either
+ * `check` must fail or both must run again within a deadline. The test then restores as soon as
+ * `check` passes. Only the loss of an offloaded segment may cause `check` to fail permanently.
  *
  * `WALRUS_TEST_EFFORT=20` runs more seeds, and `--filter "seed 7:"` replays one of them.
  *

@@ -1,6 +1,6 @@
 /**
- * Fault injection for the simulated bucket: deviations from S3, failures of single requests, outages, and externally
- * deleted objects. It also delays the backup planner between its RPCs.
+ * Fault injection for the simulated bucket: deviations from S3, failures of single requests,
+ * outages, and externally deleted objects. It also delays the backup planner between its RPCs.
  *
  * @module
  */
@@ -31,7 +31,10 @@ export class BucketFaults {
   readonly counts: Record<string, number> = {};
   readonly #site: BackedUpSite;
   readonly #random: SeededRandom;
-  /** Objects that a node has checked before offloading. The protocol can't survive their deletion after that check. */
+  /**
+   * Objects that a node has checked before offloading. The protocol can't survive their deletion
+   * after that check.
+   */
   readonly #looked: Set<string> = new Set();
   #outage: ((request: BucketRequest) => Fate | undefined) | null = null;
   #isRunning = false;
@@ -91,7 +94,10 @@ export class BucketFaults {
     this.#site.onStep = () => {};
   }
 
-  /** Applies one fault for some time to all requests or one kind of request, from one node or from all nodes. */
+  /**
+   * Applies one fault for some time to all requests or one kind of request, from one node or from
+   * all nodes.
+   */
   async #failForSome(): Promise<void> {
     const { clock, machines, transcript } = this.#site;
     const random = this.#random;

@@ -1,6 +1,7 @@
 /**
- * Directed tests of folded ranges (docs/internals/tiered-storage.md). A test with a rule id in its name detects its
- * planted bugs (`planted/fold_bugs.ts`). The scenario `bucket` combines folds with random faults.
+ * Directed tests of folded ranges (docs/internals/tiered-storage.md). A test with a rule id in its
+ * name detects its planted bugs (`planted/fold_bugs.ts`). The scenario `bucket` combines folds with
+ * random faults.
  *
  * @module
  */
@@ -37,7 +38,10 @@ const SWEEPS = { cycleMsMax: 400, sweepEveryMs: 500 };
 const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
 const keyOf = ({ key }: { key: Uint8Array | null }) => Number(new TextDecoder().decode(key!));
 
-/** Starts one node with the offloaded topic `t`: four messages per segment, four segments per manifest, serial keys. */
+/**
+ * Starts one node with the offloaded topic `t`: four messages per segment, four segments per
+ * manifest, serial keys.
+ */
 async function folding(
   seed: string,
   { keepMs = 400, ...bounds }: Partial<BucketBounds> & { keepMs?: number } = {},
@@ -99,7 +103,9 @@ async function folding(
         await until("a sweep ends", () => `${named("/sweeps/").at(-1)}` !== before);
       }
     },
-    /** Returns the keys of the committed messages, starting at an offset. An error ends the list. */
+    /**
+     * Returns the keys of the committed messages, starting at an offset. An error ends the list.
+     */
     keys: (offset = 0) =>
       call(async (broker) => {
         const found: unknown[] = [];

@@ -1,6 +1,6 @@
 /**
- * Records the requests and responses of a cluster's clients, and the actual content of its logs and metadata.
- * `checks.ts` compares each restore with this history. Times are simulated milliseconds.
+ * Records the requests and responses of a cluster's clients, and the actual content of its logs and
+ * metadata. `checks.ts` compares each restore with this history. Times are simulated milliseconds.
  *
  * @module
  */
@@ -39,7 +39,9 @@ export interface Content {
   readonly isTombstone?: boolean;
   /** The `walrus-deliver-after` header, in Unix milliseconds. */
   readonly dueMs?: number | undefined;
-  /** The timing of the transaction's commit. `sentMs` is `Infinity` until the commit is requested. */
+  /**
+   * The timing of the transaction's commit. `sentMs` is `Infinity` until the commit is requested.
+   */
   readonly transaction?: { sentMs: number; doneMs: number };
 }
 
@@ -79,7 +81,8 @@ export class BucketHistory {
   /** See `GroundTruthOptions.onCommand`. */
   onCommand: (command: Command) => void = () => {};
   /**
-   * The messages that each leader appended, by `partition segment` and relative offset. Excludes transaction markers.
+   * The messages that each leader appended, by `partition segment` and relative offset. Excludes
+   * transaction markers.
    */
   readonly #logs: Map<string, (Sent | undefined)[]> = new Map();
   readonly #nowMs: () => number;
@@ -133,8 +136,9 @@ export class BucketHistory {
   }
 
   /**
-   * Keeps a segment object in {@link neededObjects} until its segment is obsolete. A check at the end would miss an empty
-   * segment that was dropped before a fold, because metadata doesn't list the segments of a folded range.
+   * Keeps a segment object in {@link neededObjects} until its segment is obsolete. A check at the
+   * end would miss an empty segment that was dropped before a fold, because metadata doesn't list
+   * the segments of a folded range.
    */
   watchObject(name: string): void {
     this.neededObjects.add(name);

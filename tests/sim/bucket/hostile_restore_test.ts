@@ -1,6 +1,6 @@
 /**
- * Restores from a bucket that an attacker has modified, so all digests and CRCs are valid. Each restore must either
- * succeed or fail with a descriptive error.
+ * Restores from a bucket that an attacker has modified, so all digests and CRCs are valid. Each
+ * restore must either succeed or fail with a descriptive error.
  *
  * @module
  */
@@ -146,7 +146,8 @@ Deno.test("Random modifications with valid checksums fail a restore with a clear
       renewDigest(bytes);
     }
     replace(name, bytes);
-    // Reads it as a node's sweep does. There an assertion failure stops the node, even if it is caught.
+    // Reads it as a node's sweep does. There an assertion failure stops the node, even if it is
+    // caught.
     const broken: Error[] = [];
     const unsubscribe = onBrokenInvariant((error) => broken.push(error));
     const read = readRestorePoint(source, moment).then((moment) =>

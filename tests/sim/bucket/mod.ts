@@ -1,12 +1,15 @@
 /**
- * The scenarios `bucket`, `briefBucket` and `aging`. A cluster with a bucket serves clients while nodes and the bucket
- * fail. It is then restored as if it had been destroyed, at random times and at the end. Each restored cluster is
- * compared with the client history.
+ * The scenarios `bucket`, `briefBucket` and `aging`. A cluster with a bucket serves clients while
+ * nodes and the bucket fail. It is then restored as if it had been destroyed, at random times and
+ * at the end. Each restored cluster is compared with the client history.
  *
- * - `site.ts` is a cluster, `backed_up_site.ts` the source cluster, and `restored_site.ts` a restored cluster.
- * - `clients.ts` generates the load, `history.ts` records it, and `checks.ts` checks the guarantees.
+ * - `site.ts` is a cluster, `backed_up_site.ts` the source cluster, and `restored_site.ts` a
+ *   restored cluster.
+ * - `clients.ts` generates the load, `history.ts` records it, and `checks.ts` checks the
+ *   guarantees.
  * - `shape.ts` and `faults.ts` derive the configuration and the faults from the seed.
- * - `aging.ts` adds replica moves, folds, reassignments and erasure. `replica_changes.ts` checks the moves.
+ * - `aging.ts` adds replica moves, folds, reassignments and erasure. `replica_changes.ts` checks
+ *   the moves.
  *
  * @module
  */
@@ -27,7 +30,10 @@ import { GuaranteeViolationError } from "./site.ts";
 
 export { BUCKET_SCENARIOS, type BucketScenarioName, isBucketScenario } from "./shape.ts";
 
-/** Without faults, all acknowledged data reaches a restore point within this number of backup cycles and requests. */
+/**
+ * Without faults, all acknowledged data reaches a restore point within this number of backup cycles
+ * and requests.
+ */
 const WINDOW_ROUNDS = 2;
 const WINDOW_REQUESTS = 40;
 
@@ -109,12 +115,15 @@ async function stopClients(site: BackedUpSite): Promise<void> {
   await site.until("all clients end", () => clients.running === 0);
 }
 
-/** Waits for the backup to catch up after the faults. Returns the time of the last acknowledgement. */
+/**
+ * Waits for the backup to catch up after the faults. Returns the time of the last acknowledgement.
+ */
 async function catchUp(site: BackedUpSite): Promise<number> {
   const { bucket, clients, clock, shape } = site;
   await site.awaitUploadedAgain();
   await site.awaitRestorePoint();
-  // The last write is in no restore point yet. A backup that wrongly considers the cluster idle would never write one.
+  // The last write is in no restore point yet. A backup that wrongly considers the cluster idle
+  // would never write one.
   await site.settle("the last order", clients.order(site.random.fork("last")));
   const sinceMs = clock.nowMs() + 1;
   const dateMs = bucket.nowMs;
@@ -158,7 +167,10 @@ async function restoreAll(
   }
 }
 
-/** Returns coverage counters. `seedsWithAll` counts runs that had moves, folds, power losses and restores. */
+/**
+ * Returns coverage counters. `seedsWithAll` counts runs that had moves, folds, power losses and
+ * restores.
+ */
 function reachedBy(site: BackedUpSite, aging: Aging | null): Record<string, number> {
   const { changes, history, machines, restores } = site;
   const count = (text: string, isWritten: boolean) =>

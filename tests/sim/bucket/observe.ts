@@ -15,7 +15,10 @@ import { committedOffset } from "../clients/committed_offset.ts";
 
 const PAUSE_MS = 10;
 
-/** Reads the state. `mayHaveHoles` skips unreadable segments. `readsQueue` acquires all available orders. */
+/**
+ * Reads the state. `mayHaveHoles` skips unreadable segments. `readsQueue` acquires all available
+ * orders.
+ */
 export function observeCluster(
   site: Site,
   history: BucketHistory,

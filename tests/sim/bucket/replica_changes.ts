@@ -1,5 +1,6 @@
 /**
- * Checks each removal of a sealed replica when it commits (rules V2 to V4), and counts replica moves.
+ * Checks each removal of a sealed replica when it commits (rules V2 to V4), and counts replica
+ * moves.
  *
  * @module
  */
@@ -19,19 +20,27 @@ export interface ReplicaChangesDeps {
   /** Metadata after the last committed command. */
   readonly state: MetadataState;
   readonly machines: readonly Machine[];
-  /** Whether repair may declare a node lost. A majority then suffices to drop its replica, even a zone's last one. */
+  /**
+   * Whether repair may declare a node lost. A majority then suffices to drop its replica, even a
+   * zone's last one.
+   */
   readonly mayLoseNodes: boolean;
   readonly onFailure: (message: string) => void;
 }
 
-/** Tracks the replica sets of sealed segments. The scenario `aging` passes it each applied command. */
+/**
+ * Tracks the replica sets of sealed segments. The scenario `aging` passes it each applied command.
+ */
 export class ReplicaChanges {
   /** Number of replica removals that followed an addition beyond the replication factor. */
   moves = 0;
   readonly #deps: ReplicaChangesDeps;
   /** Segments whose last change was such an addition. */
   readonly #moving: WeakSet<SegmentInfo> = new WeakSet();
-  /** The lowest replication factor that each topic has had. A removal may commit after the factor was raised. */
+  /**
+   * The lowest replication factor that each topic has had. A removal may commit after the factor
+   * was raised.
+   */
   readonly #factorsMin: Map<string, number> = new Map();
 
   constructor(deps: ReplicaChangesDeps) {

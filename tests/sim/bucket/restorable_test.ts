@@ -1,6 +1,7 @@
 /**
- * Directed tests that a healthy backup status implies a restorable latest restore point. They cover backup rules 12 and
- * 13 (docs/internals/backup.md), and a full bucket. `corruption_test.ts` combines the same faults at random.
+ * Directed tests that a healthy backup status implies a restorable latest restore point. They cover
+ * backup rules 12 and 13 (docs/internals/backup.md), and a full bucket. `corruption_test.ts`
+ * combines the same faults at random.
  *
  * @module
  */
@@ -143,7 +144,10 @@ class Cluster extends Site {
     return values;
   }
 
-  /** Checks that every restore point under the first prefix has the leading values of one and the same cluster. */
+  /**
+   * Checks that every restore point under the first prefix has the leading values of one and the
+   * same cluster.
+   */
   async mustHaveOneHistory(clone: Cluster): Promise<void> {
     const prefix = this.bucket.names()[0]!.slice(0, 36);
     const dumps: string[][] = [];
@@ -190,7 +194,8 @@ test(
     await clone.start();
     await clone.write("TEST", 1);
     await clone.backedUp();
-    // The original's Raft index and lengths overtake those of the clone before it reaches the bucket.
+    // The original's Raft index and lengths overtake those of the clone before it reaches the
+    // bucket.
     site.bucket.intercept = ({ from }) => from === "n1" ? "refused" : undefined;
     for (let left = 8; left > 0; left--) await site.restart();
     await site.write("real", 1);
@@ -512,7 +517,8 @@ for (const error of ["archived", "missing"] as const) {
   }
 }
 
-// An object store reports the checksum that it computed at upload. A forgery has the same effect as later corruption.
+// An object store reports the checksum that it computed at upload. A forgery has the same effect as
+// later corruption.
 test("Rule 13: a repair does not trust the object store's checksum of a corrupt segment", {
   entries: 6,
   bounds: { blockBytes: 1 },
@@ -546,7 +552,8 @@ test("Verification: tail objects that a concurrent sweep replaces are not report
   await site.verified();
   const { objects } = site.bucket;
   const originals = site.names("tail/minutes/");
-  // Replaces objects as `reduceTail()` does: one before each inspection lists the tail objects, and one after.
+  // Replaces objects as `reduceTail()` does: one before each inspection lists the tail objects, and
+  // one after.
   const reduceNext = () => {
     const name = originals.pop();
     if (name === undefined) return;

@@ -1,5 +1,6 @@
 /**
- * Directed restore tests: interrupted restores, backups with missing objects, and restores of single topics.
+ * Directed restore tests: interrupted restores, backups with missing objects, and restores of
+ * single topics.
  *
  * @module
  */
@@ -41,7 +42,10 @@ import { damageOf } from "../../../server/reports/mod.ts";
 const EVERY_MS = 200;
 const DAY_MS = 86_400_000;
 
-/** Starts one node with the topic `t`, with four messages per segment. The key of each message is its offset. */
+/**
+ * Starts one node with the topic `t`, with four messages per segment. The key of each message is
+ * its offset.
+ */
 async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Shape> = {}) {
   const bucketConfig = { everyMs: EVERY_MS, keepMs: DAY_MS };
   const cluster = await setUp(seed, settings, { nodes, bucket: bucketConfig, ...more });
@@ -87,7 +91,9 @@ async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Sh
   };
 }
 
-/** Returns `OFFSET` for each message whose key equals its offset, up to the end or the first error. */
+/**
+ * Returns `OFFSET` for each message whose key equals its offset, up to the end or the first error.
+ */
 async function keysFrom(broker: Broker, topic: string, offset: number): Promise<unknown[]> {
   const keys: unknown[] = [];
   try {

@@ -1,5 +1,6 @@
 /**
- * A cluster that is restored from a copy of a bucket. Checks the restored state, and that clients can resume.
+ * A cluster that is restored from a copy of a bucket. Checks the restored state, and that clients
+ * can resume.
  *
  * @module
  */
@@ -51,7 +52,10 @@ export class RestoredSite extends Site {
     };
   }
 
-  /** Omits the nodes that have yet to join. Retries would delay the first read until retention has run. */
+  /**
+   * Omits the nodes that have yet to join. Retries would delay the first read until retention has
+   * run.
+   */
   protected override get targets(): readonly Machine[] {
     return this.machines.filter(({ state }, at) => at === 0 || state !== "off");
   }
@@ -65,8 +69,8 @@ export class RestoredSite extends Site {
   }
 
   /**
-   * Restores to the first machine and starts it. Half of the restores download only the required data. Returns the
-   * number of holes.
+   * Restores to the first machine and starts it. Half of the restores download only the required
+   * data. Returns the number of holes.
    */
   async restore(plan: RestorePlan): Promise<number> {
     const { drive } = this.machines[0]!;
@@ -81,7 +85,10 @@ export class RestoredSite extends Site {
     return holes.length;
   }
 
-  /** Resumes the source cluster's clients against this cluster. `seen` is the state right after the restore. */
+  /**
+   * Resumes the source cluster's clients against this cluster. `seen` is the state right after the
+   * restore.
+   */
   async goOn(old: Clients, seen: ObservedCluster): Promise<void> {
     await this.start();
     await this.settle("the producer goes on", this.#produce(old, seen));
@@ -114,7 +121,10 @@ export class RestoredSite extends Site {
     }
   }
 
-  /** Checks that a restored batch is still detected as a duplicate, and that one sequence gap is accepted. */
+  /**
+   * Checks that a restored batch is still detected as a duplicate, and that one sequence gap is
+   * accepted.
+   */
   async #produce({ orders }: Clients, seen: ObservedCluster): Promise<void> {
     const append = (batch: Uint8Array) =>
       this.insist(
@@ -141,8 +151,8 @@ export class RestoredSite extends Site {
   }
 
   /**
-   * Deletes the old prefix once no segment depends on it, then destroys this cluster too. Its own backup must contain
-   * all its data.
+   * Deletes the old prefix once no segment depends on it, then destroys this cluster too. Its own
+   * backup must contain all its data.
    */
   async restoreInTurn(): Promise<void> {
     const { clusterId: prefix } = this.broker.describeCluster(0);
@@ -169,7 +179,9 @@ export class RestoredSite extends Site {
     }
   }
 
-  /** Advances time past the delays, and checks that the queue delivers the delayed orders of `seen`. */
+  /**
+   * Advances time past the delays, and checks that the queue delivers the delayed orders of `seen`.
+   */
   async awaitDelayed(seen: ObservedCluster): Promise<void> {
     // A running node would ignore such a clock jump.
     this.end();

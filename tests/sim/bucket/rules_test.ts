@@ -1,6 +1,7 @@
 /**
- * Directed schedules for the backup rules (docs/internals/backup.md), most of which random faults rarely produce. The
- * tests use the checks of the scenario `bucket`, and each detects a planted bug (`planted/bucket_bugs.ts`).
+ * Directed schedules for the backup rules (docs/internals/backup.md), most of which random faults
+ * rarely produce. The tests use the checks of the scenario `bucket`, and each detects a planted bug
+ * (`planted/bucket_bugs.ts`).
  *
  * Node 1 is the Raft leader and the backup planner. By default, node 2 leads all partitions.
  *
@@ -73,7 +74,10 @@ class Play extends BackedUpSite {
     for (const job of JOBS) await clients.copy(job, own);
   }
 
-  /** Runs `work` before each planner step of the next backup cycle. Resolves when the restore point is written. */
+  /**
+   * Runs `work` before each planner step of the next backup cycle. Resolves when the restore point
+   * is written.
+   */
   async slowRound(work: (step: number) => Promise<unknown>): Promise<void> {
     await this.awaitRestorePoint();
     // The planner notifies the nodes when a cycle starts.
@@ -309,7 +313,8 @@ test("M1 and M3: clients make progress between all RPCs of a backup cycle", {}, 
 test("M1: a queue's restored state is older than the output of its workers", {
   leaders: { all: 1, [ORDERS]: 2 },
 }, async (site) => {
-  // In the second pass, node 1 has already reported the outputs when node 2 is queried for the queue.
+  // In the second pass, node 1 has already reported the outputs when node 2 is queried for the
+  // queue.
   const work = () => site.clients.order(site.own).then(() => site.clients.work(site.own));
   site.onStep = ({ kind }) => kind === "ends" ? work() : undefined;
   await site.awaitRestorePoint();
@@ -340,8 +345,8 @@ test(
     await site.wait(10);
     resume(undefined);
     site.machines[0]!.resume();
-    // It has queried itself by now. Its claim needs the other nodes, and its next cycle would mask the invalid restore
-    // point.
+    // It has queried itself by now. Its claim needs the other nodes, and its next cycle would mask
+    // the invalid restore point.
     await site.wait(10);
     let moments = 0;
     site.bucket.intercept = ({ from, kind, name }) => {
@@ -373,7 +378,8 @@ test("M3: open transactions are completed according to the coordinator's decisio
   await site.order(1);
   await site.times(1, (random) => site.clients.copy(JOBS[0], random));
   await site.order(1);
-  // The transaction of job b is open. That of job a is committed, but no partition has its marker yet.
+  // The transaction of job b is open. That of job a is committed, but no partition has its marker
+  // yet.
   site.clients.copy(JOBS[1], site.own, () => new Promise(() => {}));
   await site.wait(100);
   site.onMessage = (method) => method !== "endTransactions";

@@ -1,7 +1,7 @@
 /**
- * Derives the configuration of a cluster with a bucket from the seed. All backup intervals are scaled down to fractions
- * of a second: the minute between cycles, the one-hour cycle timeout, the day between sweeps, and the week of
- * retention.
+ * Derives the configuration of a cluster with a bucket from the seed. All backup intervals are
+ * scaled down to fractions of a second: the minute between cycles, the one-hour cycle timeout, the
+ * day between sweeps, and the week of retention.
  *
  * @module
  */
@@ -13,7 +13,10 @@ import type { SeededRandom } from "../world/mod.ts";
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The scenarios with a bucket. `restores` is the number of restores at random times, besides the final one. */
+/**
+ * The scenarios with a bucket. `restores` is the number of restores at random times, besides the
+ * final one.
+ */
 export const BUCKET_SCENARIOS = {
   /** The restored cluster has three nodes, and is itself restored. */
   bucket: { faultPhaseMs: 8000, restores: 6, isBrief: false },
@@ -62,7 +65,10 @@ export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioNa
   return scenario === "aging" ? withAging(shape, random) : shape;
 }
 
-/** Adds nodes, and makes moves, folds and checkpoints frequent. Slows the clients down to keep a seed cheap. */
+/**
+ * Adds nodes, and makes moves, folds and checkpoints frequent. Slows the clients down to keep a
+ * seed cheap.
+ */
 function withAging(shape: Shape, random: SeededRandom): Shape {
   const lateNodes = random.pick([1, 1, 1, 1, 1, 2]);
   const journalBytes = random.pick([4, 8, 16]) * KIB;

@@ -1,5 +1,6 @@
 /**
- * A simulated cluster with a bucket, in its own `World`: either the source cluster or one restored from its bucket.
+ * A simulated cluster with a bucket, in its own `World`: either the source cluster or one restored
+ * from its bucket.
  *
  * @module
  */
@@ -44,7 +45,8 @@ export interface SiteOptions extends Partial<Pick<MachineEnvironment, "onAppend"
   readonly shape: Shape;
   readonly onLine?: ((line: string) => void) | undefined;
   /**
-   * Shares the given site's clock and bucket, but not its network. The bucket identifies its nodes as `clone n1` etc.
+   * Shares the given site's clock and bucket, but not its network. The bucket identifies its nodes
+   * as `clone n1` etc.
    */
   readonly cloneOf?: Site;
 }
@@ -54,7 +56,10 @@ export function hasText(bytes: Uint8Array, text: string): boolean {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(text);
 }
 
-/** Owns the machines, network and bucket of one cluster. The constructor does not start the machines. */
+/**
+ * Owns the machines, network and bucket of one cluster. The constructor does not start the
+ * machines.
+ */
 export class Site {
   readonly clock: SimClock;
   readonly network: SimNetwork;
@@ -64,10 +69,15 @@ export class Site {
   readonly shape: Shape;
   readonly transcript: Transcript;
   readonly problems: string[] = [];
-  /** Called before a node sends a request to another node. Returns whether the request is delivered. */
+  /**
+   * Called before a node sends a request to another node. Returns whether the request is delivered.
+   */
   onMessage: (method: MethodName, from: Machine, to: Machine) => boolean = () => true;
 
-  /** Called before each backup step on a node. The step waits for the returned promise, and fails if it rejects. */
+  /**
+   * Called before each backup step on a node. The step waits for the returned promise, and fails if
+   * it rejects.
+   */
   onStep: StepListener = () => {};
   readonly #givenUp: Set<() => boolean> = new Set();
 
@@ -148,7 +158,10 @@ export class Site {
     );
   }
 
-  /** Snapshots all drives atomically. Returns a function that writes the snapshots to a site's drives. */
+  /**
+   * Snapshots all drives atomically. Returns a function that writes the snapshots to a site's
+   * drives.
+   */
   copyDrives(): (to: Site) => void {
     const copies = this.machines.map(({ drive }) =>
       drive.names().map((name) => [name, drive.copyFile(name)] as const)
@@ -196,7 +209,10 @@ export class Site {
     return this.machines;
   }
 
-  /** Calls the broker of a random node, as an HTTP handler does. Rejects if the node is down or the call times out. */
+  /**
+   * Calls the broker of a random node, as an HTTP handler does. Rejects if the node is down or the
+   * call times out.
+   */
   async call<T>(random: SeededRandom, call: (broker: ClusterBroker) => Promise<T>): Promise<T> {
     const machine = random.pick(this.targets);
     const { host, isPaused, node } = machine;
@@ -212,7 +228,10 @@ export class Site {
     throw new Error(`${host} doesn't response`);
   }
 
-  /** Waits for all calls that their clients have abandoned. Such a call may still append, or delete a topic. */
+  /**
+   * Waits for all calls that their clients have abandoned. Such a call may still append, or delete
+   * a topic.
+   */
   awaitAbandonedCalls(): Promise<void> {
     return this.until("all calls end", () => !this.#givenUp.values().some((isOpen) => isOpen()));
   }
@@ -228,7 +247,10 @@ export class Site {
     }
   }
 
-  /** Advances time until `condition` holds. @throws {GuaranteeViolationError} on a timeout or any other failure. */
+  /**
+   * Advances time until `condition` holds.
+   * @throws {GuaranteeViolationError} on a timeout or any other failure.
+   */
   async until(what: string | (() => string), condition: () => boolean): Promise<void> {
     const { clock, problems } = this;
     try {

@@ -1,6 +1,6 @@
 /**
- * A backup whose steps the simulation can delay. On a fast network, a backup cycle sends all its RPCs within a
- * millisecond, so client operations would rarely interleave with them.
+ * A backup whose steps the simulation can delay. On a fast network, a backup cycle sends all its
+ * RPCs within a millisecond, so client operations would rarely interleave with them.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import type { Clock } from "../../../world/mod.ts";
 
 /** The next step of the backup. */
 export interface Step {
-  /** `refresh` is a linearizable metadata read. The others are RPCs to the node `to` (`backup_calls.ts`). */
+  /**
+   * `refresh` is a linearizable metadata read. The others are RPCs to the node `to`
+   * (`backup_calls.ts`).
+   */
   readonly kind: "refresh" | keyof typeof BACKUP_RPC;
   readonly from: number;
   readonly to: number | null;

@@ -183,7 +183,8 @@ Deno.test("A segment is not offloaded if its object is missing, archived, corrup
   await set({ "local.retention.bytes": "0" });
   await clock.runFor(20_000);
   assert.deepEqual(released(), [6, 7]);
-  // Only an intact object with different records needs an operator, because another cluster may have written it.
+  // Only an intact object with different records needs an operator, because another cluster may
+  // have written it.
   bucket.intercept = () => undefined;
   await until(() => released().length === 6);
   assert.match(

@@ -1,9 +1,10 @@
 /**
- * The actual history of all topics, built from the nodes' trace events: each command of the metadata log once and in
- * order, and every record that any leader appended. Client responses are checked against it, even after messages are
- * trimmed and topics are deleted.
+ * The actual history of all topics, built from the nodes' trace events: each command of the
+ * metadata log once and in order, and every record that any leader appended. Client responses are
+ * checked against it, even after messages are trimmed and topics are deleted.
  *
- * A topic name starts a new _life_ each time the topic is recreated. The topic epoch identifies a life.
+ * A topic name starts a new _life_ each time the topic is recreated. The topic epoch identifies a
+ * life.
  *
  * @module
  */
@@ -26,7 +27,10 @@ export interface SegmentHistory {
   /** The topic epoch of the segment's topic. */
   readonly firstSegment: number;
   readonly baseOffset: number;
-  /** The records that its leader appended, by position. Messages are positive numbers; cursor records are not. */
+  /**
+   * The records that its leader appended, by position. Messages are positive numbers; cursor
+   * records are not.
+   */
   readonly records: number[];
   /** Number of committed records, and number of messages among them. */
   readonly committed: { length: number; entries: number };
@@ -155,7 +159,8 @@ export class GroundTruth {
   }
 
   #learn({ index, command, isDone }: TraceEvent & { kind: "learn" }): void {
-    // Another node has already reported this command. tests/conformance/replication checks that both reports are equal.
+    // Another node has already reported this command. tests/conformance/replication checks that
+    // both reports are equal.
     if (index <= this.#index) return;
     this.#index = index;
     const changes: Change[] = [];
@@ -251,8 +256,8 @@ export class GroundTruth {
   }
 
   /**
-   * After a failed write, the log on disk can be shorter than what was appended. Its length is known once it is
-   * reopened.
+   * After a failed write, the log on disk can be shorter than what was appended. Its length is
+   * known once it is reopened.
    */
   #openWriter(event: TraceEvent & { kind: "openWriter" }): void {
     const segment = this.segment(event.partition, event.segment);

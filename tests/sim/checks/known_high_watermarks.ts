@@ -14,7 +14,10 @@ export interface KnownHighWatermarksDeps {
   shape: Shape;
 }
 
-/** Tracks the observed high watermarks of one simulation. Clients update it, and check responses against it. */
+/**
+ * Tracks the observed high watermarks of one simulation. Clients update it, and check responses
+ * against it.
+ */
 export class KnownHighWatermarks {
   readonly #deps: KnownHighWatermarksDeps;
   /** The highest observed high watermark by topic. */

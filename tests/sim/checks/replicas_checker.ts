@@ -31,7 +31,10 @@ interface Seal {
   seenBy: string;
 }
 
-/** Compares each node's metadata with all earlier observations. The simulation calls it periodically. */
+/**
+ * Compares each node's metadata with all earlier observations. The simulation calls it
+ * periodically.
+ */
 export class MetadataChecker {
   readonly #seals = new Map<string, Seal>();
   readonly #writers = new Map<string, string>();
@@ -184,7 +187,9 @@ export interface TopicContent {
   problems: string[];
 }
 
-/** Reads a topic from all its replicas, and compares them byte by byte. All `machines` must be up. */
+/**
+ * Reads a topic from all its replicas, and compares them byte by byte. All `machines` must be up.
+ */
 export async function readTopic(
   machines: readonly Machine[],
   topic: PartitionInfo,

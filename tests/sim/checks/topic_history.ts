@@ -1,5 +1,6 @@
 /**
- * Compares the client responses for one topic with its actual history, and with its replicas at the end.
+ * Compares the client responses for one topic with its actual history, and with its replicas at the
+ * end.
  *
  * @module
  */
@@ -68,7 +69,8 @@ export interface HistoryReport {
  * - everything that `checkTopic()` and `checkCursor()` check;
  * - a batch is complete, in one segment, and at the acknowledged offset;
  * - a client reads only committed messages, at their offsets;
- * - a node neither serves nor acknowledges messages of a topic after it has applied the topic's deletion;
+ * - a node neither serves nor acknowledges messages of a topic after it has applied the topic's
+ *   deletion;
  * - the replicas hold what was appended.
  */
 export function checkHistory(history: TopicHistory): HistoryReport {

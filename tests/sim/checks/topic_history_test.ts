@@ -93,7 +93,10 @@ class TopicScript {
     this.takes.push(take);
   }
 
-  /** Returns the problems that the checker finds if the replicas hold these messages from `firstOffset` on. */
+  /**
+   * Returns the problems that the checker finds if the replicas hold these messages from
+   * `firstOffset` on.
+   */
   problems(entries: string[], firstOffset = 0): string[] {
     assert.deepEqual(this.failures, []);
     const { groundTruth, seen, sent, takes } = this;

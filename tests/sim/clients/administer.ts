@@ -12,7 +12,10 @@ import type { Machine } from "../machine.ts";
 /** Request timeout, in milliseconds. */
 const RESPONSE_TIMEOUT_MS = 12_000;
 
-/** Calls the broker of a machine's node, as an HTTP handler does. Rejects if the node is down or the call times out. */
+/**
+ * Calls the broker of a machine's node, as an HTTP handler does. Rejects if the node is down or the
+ * call times out.
+ */
 export async function administer<T>(
   clock: SimClock,
   machine: Machine,

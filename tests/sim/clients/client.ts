@@ -1,5 +1,6 @@
 /**
- * A text protocol client for the simulated cluster: one connection, with responses in request order.
+ * A text protocol client for the simulated cluster: one connection, with responses in request
+ * order.
  *
  * @module
  */
@@ -60,7 +61,10 @@ export class SimClient {
     return this.#isClosed;
   }
 
-  /** Sends the request that `write` adds, and returns the response as text. @throws {ConnectionEndedError} */
+  /**
+   * Sends the request that `write` adds, and returns the response as text.
+   * @throws {ConnectionEndedError}
+   */
   ask(write: (writer: RequestWriter) => void): Promise<string> {
     if (this.#isClosed) return Promise.reject(new ConnectionEndedError("closed before"));
     const writer = this.#gathered ?? new RequestWriter();

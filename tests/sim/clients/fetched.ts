@@ -35,7 +35,9 @@ export interface Fetched extends FetchedPartition {
    * - `pending`: it has none, and doesn't report that. The consumer fetches again.
    */
   readonly status: "records" | "end" | "pending" | ErrorName;
-  /** The records at or after the fetch offset, excluding aborted records and transaction markers. */
+  /**
+   * The records at or after the fetch offset, excluding aborted records and transaction markers.
+   */
   readonly messages: readonly (readonly [offset: number, value: string])[];
   /** The values of `messages`. */
   readonly values: readonly string[];
@@ -48,7 +50,9 @@ export function errorNameOf(errorCode: number): ErrorName {
   return ERROR_NAMES.get(errorCode)!;
 }
 
-/** Decodes the response to a fetch at `offset`, and drops aborted batches as Kafka's consumers do. */
+/**
+ * Decodes the response to a fetch at `offset`, and drops aborted batches as Kafka's consumers do.
+ */
 export function decodeFetched(
   response: FetchedPartition,
   offset: number,

@@ -4,7 +4,8 @@
  * @module
  */
 
-// Preloaded, because nodes import this on their first HTTP request, and simulated time would advance during the load.
+// Preloaded, because nodes import this on their first HTTP request, and simulated time would
+// advance during the load.
 import "../../../server/protocols/http/http_server.ts";
 import { concatBytes, type Connection } from "../../../world/mod.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
@@ -82,7 +83,10 @@ export async function sendHttpOn(
   };
 }
 
-/** Reads up to `count` committed messages of a partition, starting at `offset`. Returns `null` on an error. */
+/**
+ * Reads up to `count` committed messages of a partition, starting at `offset`. Returns `null` on an
+ * error.
+ */
 export async function readPage(
   cluster: Cluster,
   { count, offset, partition }: { partition: string; offset: number; count: number },

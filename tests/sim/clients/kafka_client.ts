@@ -1,6 +1,7 @@
 /**
- * A Kafka client for the simulated cluster. `ask()` sends any request. The other methods address one partition by its
- * internal name, such as `t` or `t/1`. All methods reject if the connection closes.
+ * A Kafka client for the simulated cluster. `ask()` sends any request. The other methods address
+ * one partition by its internal name, such as `t` or `t/1`. All methods reject if the connection
+ * closes.
  *
  * @module
  */

@@ -26,7 +26,10 @@ const CREDENTIAL = credentialOfSalted(
   pbkdf2Sync(PASSWORD, SALTING.salt, SALTING.iterations, 32, "sha256"),
   SALTING,
 );
-/** The user may read all topics and groups, and use all transactional ids, but may not write to any topic. */
+/**
+ * The user may read all topics and groups, and use all transactional ids, but may not write to any
+ * topic.
+ */
 const RIGHTS: readonly AclBinding[] = [
   { operation: "read", resource: "topic", name: "", isPrefix: true },
   { operation: "read", resource: "group", name: "", isPrefix: true },
@@ -38,7 +41,10 @@ const RIGHTS: readonly AclBinding[] = [
 /** See {@link limitedUser}. */
 export type LimitedUser = Awaited<ReturnType<typeof limitedUser>>;
 
-/** Starts three nodes, and creates the user. Clients are assigned to nodes round-robin by their number. */
+/**
+ * Starts three nodes, and creates the user. Clients are assigned to nodes round-robin by their
+ * number.
+ */
 // deno-lint-ignore explicit-module-boundary-types -- the type would repeat each call
 export async function limitedUser(seed: string, quota: Partial<Quota>) {
   const shape = { maxSegmentEntries: 1_000_000, maxSegmentBytes: 1e9, raftSnapshotEntries: 1e6 };
@@ -53,7 +59,8 @@ export async function limitedUser(seed: string, quota: Partial<Quota>) {
   await administer(({ users }) => users.put("admin", { credentials: [CREDENTIAL] }));
   await administer(({ users }) => users.put(USER, { credentials: [CREDENTIAL] }));
   await administer(({ users }) => users.alterAcls(USER, { add: RIGHTS }));
-  // A node verifies a new password on another thread, and simulated time doesn't wait for that. It caches the result.
+  // A node verifies a new password on another thread, and simulated time doesn't wait for that. It
+  // caches the result.
   for (let client = 0; client < machines.length;) {
     const response = http(client, "GET /v1/topics").catch(() => null);
     await clock.runFor(5);
@@ -94,7 +101,9 @@ export async function limitedUser(seed: string, quota: Partial<Quota>) {
     /** Appends one batch as another user. */
     produce: (partition: string, values: string[]) =>
       broker().openAppends().append(partition, producedBatch({ values })),
-    /** The maximum number of bytes that any node has appended to its logs, including the Raft log. */
+    /**
+     * The maximum number of bytes that any node has appended to its logs, including the Raft log.
+     */
     appendedBytes: async () => {
       const all = await Promise.all(
         machines.map(({ node }) => metricValue(node!.broker, "walrus_storage_written_bytes_total")),

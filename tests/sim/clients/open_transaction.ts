@@ -8,7 +8,9 @@ import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { type DirectedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
 
-/** Begins a transaction with one batch per partition. Returns a function that commits or aborts it. */
+/**
+ * Begins a transaction with one batch per partition. Returns a function that commits or aborts it.
+ */
 export async function openTransaction(
   { administer }: Pick<DirectedCluster, "administer">,
   transactionalId: string,

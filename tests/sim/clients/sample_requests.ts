@@ -1,7 +1,7 @@
 /**
- * One valid request for each HTTP route, Kafka API and text command. The lists come from the server's own tables, so
- * new entries are included automatically. If one needs a value that is not defined here, this module throws and names
- * it.
+ * One valid request for each HTTP route, Kafka API and text command. The lists come from the
+ * server's own tables, so new entries are included automatically. If one needs a value that is not
+ * defined here, this module throws and names it.
  *
  * @module
  */
@@ -19,7 +19,9 @@ import { type ApiName, APIS } from "../../../server/protocols/kafka/frames.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { encodeHttpRequest, type HttpRequest } from "./http_client.ts";
 
-/** Long polls use the empty topic `idle`. All other requests use `busy`. Both topics are compacted. */
+/**
+ * Long polls use the empty topic `idle`. All other requests use `busy`. Both topics are compacted.
+ */
 export type SampleTopic = "idle" | "busy";
 
 /** A valid request for one HTTP route, Kafka API or text command. */
@@ -30,7 +32,10 @@ export interface SampleRequest {
   readonly encode: (topicIds: Readonly<Record<SampleTopic, string>>) => Uint8Array;
 }
 
-/** Options that make the samples as expensive as possible. With them, all samples use the topic `busy`. */
+/**
+ * Options that make the samples as expensive as possible. With them, all samples use the topic
+ * `busy`.
+ */
 export interface SampleLoad {
   /** Each client has its own queue and group. All read the key `long`. */
   readonly client: number;

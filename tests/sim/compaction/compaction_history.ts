@@ -1,5 +1,6 @@
 /**
- * Pure functions that check what the consumers of a compacted topic received against what was produced.
+ * Pure functions that check what the consumers of a compacted topic received against what was
+ * produced.
  *
  * @module
  */
@@ -11,7 +12,10 @@ export interface Row {
   readonly value: string | null;
 }
 
-/** The content of an offset before compaction. `null` for a transaction marker or an aborted message. */
+/**
+ * The content of an offset before compaction. `null` for a transaction marker or an aborted
+ * message.
+ */
 export type Written = (Row & { readonly sentMs: number }) | null;
 
 /** One response to a consumer. Offsets from `start` to `end` without a row were gaps. */
@@ -48,7 +52,10 @@ export interface Lookup {
   readonly highWatermark: number;
 }
 
-/** Checks that each lookup returned the key's value at some time between request and response. Returns violations. */
+/**
+ * Checks that each lookup returned the key's value at some time between request and response.
+ * Returns violations.
+ */
 export function checkLookups(written: readonly Written[], lookups: readonly Lookup[]): string[] {
   return lookups.flatMap(({ highWatermark, first, key, offset, stable }) => {
     const all = written.slice(0, highWatermark).flatMap((row, at) => row?.key === key ? [at] : []);
@@ -101,7 +108,10 @@ export function checkPasses(
   ];
 }
 
-/** Checks that a fast enough consumer has the latest value of each key that it has read, and no deleted key. */
+/**
+ * Checks that a fast enough consumer has the latest value of each key that it has read, and no
+ * deleted key.
+ */
 function judgeTable(
   written: readonly Written[],
   pass: Pass,

@@ -1,6 +1,7 @@
 /**
- * The clients of a compacted topic: producers with few keys and many tombstones, fast and slow consumers that read from
- * the log start offset, and sometimes a client that trims. `compaction_history.ts` checks their results.
+ * The clients of a compacted topic: producers with few keys and many tombstones, fast and slow
+ * consumers that read from the log start offset, and sometimes a client that trims.
+ * `compaction_history.ts` checks their results.
  *
  * @module
  */
@@ -114,7 +115,8 @@ export class CompactionLoad {
 
   start(): void {
     const { random } = this.#deps;
-    // The only idempotent producer may be idle for a long time, so that its state is in an old segment.
+    // The only idempotent producer may be idle for a long time, so that its state is in an old
+    // segment.
     this.#run(
       "w1",
       (own) => this.#write(own, { isIdempotent: true, pauseMs: own.pick([150, 2000]) }),
@@ -137,7 +139,9 @@ export class CompactionLoad {
     this.#isStopped = true;
   }
 
-  /** Call it after the ground truth. Checks that nodes hold a log when metadata assigns it to them. */
+  /**
+   * Call it after the ground truth. Checks that nodes hold a log when metadata assigns it to them.
+   */
   onEvent(event: TraceEvent): void {
     if (event.kind !== "learn" || event.index <= this.#index) return;
     const { command, index, isDone } = event;
@@ -164,7 +168,10 @@ export class CompactionLoad {
     }
   }
 
-  /** Checks after the faults that compaction completes, and that consumers received the correct messages. */
+  /**
+   * Checks after the faults that compaction completes, and that consumers received the correct
+   * messages.
+   */
   async finish(): Promise<void> {
     const { clock, machines, onFailure, tombstoneMs } = this.#deps;
     const random = this.#deps.random.fork("last");
@@ -370,7 +377,10 @@ export class CompactionLoad {
     }
   }
 
-  /** Reads from the log start offset, with each fetch to a random node, until a response reports the end. */
+  /**
+   * Reads from the log start offset, with each fetch to a random node, until a response reports the
+   * end.
+   */
   async #readAll(
     random: SeededRandom,
     { isOver, pauseMs }: { pauseMs: number; isOver: () => boolean },
@@ -453,7 +463,9 @@ export class CompactionLoad {
     }
   }
 
-  /** Sends a request to a random node on a new connection. Returns `null` if there is no response. */
+  /**
+   * Sends a request to a random node on a new connection. Returns `null` if there is no response.
+   */
   async #ask<T>(
     random: SeededRandom,
     ask: (client: SimKafkaClient) => Promise<T>,

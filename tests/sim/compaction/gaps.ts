@@ -1,7 +1,7 @@
 /**
- * Tests offsets without a message: gap records and transaction markers. The test appends them directly, so that they
- * occur in any order. Every kind of client must skip them. Most partitions start at a large offset, and some gaps span
- * billions of offsets.
+ * Tests offsets without a message: gap records and transaction markers. The test appends them
+ * directly, so that they occur in any order. Every kind of client must skip them. Most partitions
+ * start at a large offset, and some gaps span billions of offsets.
  *
  * `gaps.ts FROM COUNT` runs a range of seeds.
  *

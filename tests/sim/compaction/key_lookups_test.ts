@@ -29,7 +29,10 @@ async function setUp(seed: string, { keyBytes = 1e6, partitions = 1 } = {}) {
     assert.ok(code === undefined || code === "unknownKey", detail);
     return value;
   };
-  /** Lets compaction remove all tombstones. Returns the remaining messages, except those that it produced itself. */
+  /**
+   * Lets compaction remove all tombstones. Returns the remaining messages, except those that it
+   * produced itself.
+   */
   const compact = async () => {
     const { length } = (await administer((broker) => broker.describeTopic("t")))!.partitions;
     for (let round = 0; round < 8; round++) {

@@ -56,7 +56,10 @@ Deno.test("Any majority serves after a power loss in the middle of writes, and t
   assert.ok(tornCount > 0, "no write was torn");
 });
 
-/** Messages 10 to 12 are on `liar` and `witness`. The liar then loses power, and its disk drops them. */
+/**
+ * Messages 10 to 12 are on `liar` and `witness`. The liar then loses power, and its disk drops
+ * them.
+ */
 async function loseSyncedWrites(role: "leader" | "follower", settings = "") {
   const cluster = await damagedCluster("lying disk", settings, SHAPE);
   await cluster.write(10);

@@ -11,7 +11,10 @@ import { DiskCorruption } from "./disk_corruption.ts";
 
 /** Time in which the running nodes recover all that they can, in milliseconds. */
 const SETTLE_MS = 15_000;
-/** A single node can miss the loss of messages that it acknowledged this recently before a power loss. */
+/**
+ * A single node can miss the loss of messages that it acknowledged this recently before a power
+ * loss.
+ */
 const UNPROVEN_MS = 1000;
 const STOPS = ["stop", "kill", "kill", "crash", "crash"] as const;
 
@@ -37,7 +40,10 @@ function startCluster(random: SeededRandom, nodes: number): Promise<DamagedClust
   });
 }
 
-/** Writes messages, and creates topics. Returns both, and the files that `victim` had at some point in between. */
+/**
+ * Writes messages, and creates topics. Returns both, and the files that `victim` had at some point
+ * in between.
+ */
 async function runWorkload(
   cluster: DamagedCluster,
   { random, victim }: { random: SeededRandom; victim: Machine },
@@ -69,7 +75,10 @@ function assertHasTopics({ machines }: DamagedCluster, topics: readonly string[]
   assert.deepEqual(topics.filter((name) => !partitions.has(name)), [], "topics were lost");
 }
 
-/** Runs a trial for each seed, and requires each of the outcomes. A trial describes its faults in `notes`. */
+/**
+ * Runs a trial for each seed, and requires each of the outcomes. A trial describes its faults in
+ * `notes`.
+ */
 async function runTrials(
   trial: (random: SeededRandom, notes: string[]) => Promise<string>,
   required: readonly string[],

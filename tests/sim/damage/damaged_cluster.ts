@@ -104,7 +104,10 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
       return out.split("\n").slice(0, -1);
     },
     check: () => call(checkOf),
-    /** Consumes with `read_committed`. Returns the messages, and whether the consumer has reached the end. */
+    /**
+     * Consumes with `read_committed`. Returns the messages, and whether the consumer has reached
+     * the end.
+     */
     async consume(host = running()[0]!.host) {
       const kafka = await cluster.connectKafka(host);
       const messages = new Map<number, string>();

@@ -1,5 +1,6 @@
 /**
- * Restores clusters from one disk, and compares what clients get with what was written and what was announced.
+ * Restores clusters from one disk, and compares what clients get with what was written and what was
+ * announced.
  *
  * @module
  */
@@ -63,7 +64,9 @@ function newDrive({ clock }: DamagedCluster): SimDrive {
   return new SimDrive({ clock, random: new SeededRandom(`${clock.nowMs()}`) });
 }
 
-/** Restores the disk of the first node, which must be down, and starts that node from the result. */
+/**
+ * Restores the disk of the first node, which must be down, and starts that node from the result.
+ */
 async function restore(
   cluster: DamagedCluster,
   { drives, edit, target = newDrive(cluster) }: {

@@ -1,6 +1,7 @@
 /**
- * Corrupts disks: flips bits, damages ranges and files, and restores old copies of files. At most one machine has a
- * corrupt disk until that disk is replaced. The cluster must lose no data while a minority of the replicas is corrupt.
+ * Corrupts disks: flips bits, damages ranges and files, and restores old copies of files. At most
+ * one machine has a corrupt disk until that disk is replaced. The cluster must lose no data while a
+ * minority of the replicas is corrupt.
  *
  * @module
  */
@@ -69,7 +70,10 @@ export class DiskCorruption {
     return isFound;
   }
 
-  /** Damages a range or a whole file. `older` is an earlier copy of the disk. The machine's node must be down. */
+  /**
+   * Damages a range or a whole file. `older` is an earlier copy of the disk. The machine's node
+   * must be down.
+   */
   damage(machine: Machine, older: Files): string {
     const { drive, host } = machine;
     const damage = damageDirectory(drive.copyFiles(), { older, random: this.#random });
@@ -88,7 +92,10 @@ export class DiskCorruption {
     return () => machine.drive === drive && drive.usedBytes > 0 ? this.damage(machine, older) : "";
   }
 
-  /** Copies a file. Returns a function that restores the copy, which requires the machine's node to be down. */
+  /**
+   * Copies a file. Returns a function that restores the copy, which requires the machine's node to
+   * be down.
+   */
   copy(machine: Machine): (() => string) | null {
     const { drive } = machine;
     const file = this.#pickFile(machine);

@@ -108,7 +108,8 @@ Deno.test("A node whose disk hangs blocks no topic after a Raft leader change, a
   cluster.finish();
 });
 
-// The Raft leader takes over the node's partitions. The third node is unaware that the disk hangs, and assigns it more.
+// The Raft leader takes over the node's partitions. The third node is unaware that the disk hangs,
+// and assigns it more.
 Deno.test("A node whose disk hangs immediately transfers any leadership that it is assigned after a failover", async () => {
   const cluster = directedCluster("a disk that hangs under a quiet topic");
   const { clock, machines } = cluster;

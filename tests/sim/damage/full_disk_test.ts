@@ -135,7 +135,10 @@ Deno.test("When all disks are full, producers get an error, consumers continue, 
     }
   };
   const taken: string[] = [];
-  /** Returns the last response. Earlier requests may time out until the nodes detect that all disks are full. */
+  /**
+   * Returns the last response. Earlier requests may time out until the nodes detect that all disks
+   * are full.
+   */
   const putMany = async (round: number) => {
     const client = await clock.settle(SimClient.connect({ clock, network }, "many", "n1"));
     let last = "";

@@ -1,6 +1,7 @@
 /**
- * Damages the frames of a partition with interleaved transactions and a queue, again and again, and compares what
- * clients get after each acceptance with what was written and what was announced as lost.
+ * Damages the frames of a partition with interleaved transactions and a queue, again and again, and
+ * compares what clients get after each acceptance with what was written and what was announced as
+ * lost.
  *
  * @module
  */

@@ -87,7 +87,8 @@ Deno.test("The bootstrap node does not create a second cluster after its disk is
 const ELECTIONS_MS = 10_000;
 
 Deno.test("A node that was down is not elected by former members with new disks", async () => {
-  // While this is set, Raft messages to nodes 3 and 4 are dropped. They have joined, but their logs are empty.
+  // While this is set, Raft messages to nodes 3 and 4 are dropped. They have joined, but their logs
+  // are empty.
   let areDeaf = false;
   const cluster = directedCluster("an old configuration", {
     nodes: 5,
@@ -125,7 +126,8 @@ Deno.test("A node that was down is not elected by former members with new disks"
   areDeaf = false;
   fifth!.start();
   await clock.runFor(ELECTIONS_MS);
-  // In node 5's old configuration, nodes 3, 4 and 5 are a majority. But nodes 3 and 4 have new disks.
+  // In node 5's old configuration, nodes 3, 4 and 5 are a majority. But nodes 3 and 4 have new
+  // disks.
   for (const [from, to] of cuts) network.heal(`n${from}`, `n${to}`);
   await clock.runUntil(
     () => machines.every(({ node }) => node?.inspect().metadata.partitions.has("kept")),

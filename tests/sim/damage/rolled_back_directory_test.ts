@@ -7,13 +7,16 @@ import type { Machine } from "../machine.ts";
 /** Longer than the time between two updates of the rollback counter. */
 const QUIET_MS = 15_000;
 /**
- * After this time, the Raft leader has recorded that a follower has an entry. It is shorter than the update interval of
- * the rollback counter.
+ * After this time, the Raft leader has recorded that a follower has an entry. It is shorter than
+ * the update interval of the rollback counter.
  */
 const CONFIRMED_AFTER_MS = 100;
 const SEEDS = 40;
 
-/** Three machines, and a client of the first one. The topic is never sealed, so that metadata doesn't change. */
+/**
+ * Three machines, and a client of the first one. The topic is never sealed, so that metadata
+ * doesn't change.
+ */
 async function threeMachines(seed: number) {
   const cluster = directedCluster(`a live copy ${seed}`);
   const { clock, machines, network, finish, shape } = cluster;

@@ -8,7 +8,10 @@ import { type DamagedCluster, damagedCluster, valueOf } from "./damaged_cluster.
 const BUCKET = { everyMs: 1000, keepMs: 3_600_000 };
 const ONE_SEGMENT = { maxSegmentEntries: 1000 };
 
-/** Asserts that `check` passes, and that a consumer gets the first `count` messages except those in `lost`. */
+/**
+ * Asserts that `check` passes, and that a consumer gets the first `count` messages except those in
+ * `lost`.
+ */
 async function expectHealthy(
   cluster: DamagedCluster,
   { count, lost = [] }: { count: number; lost?: number[] },

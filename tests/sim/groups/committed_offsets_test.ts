@@ -253,7 +253,10 @@ const SEEDS = 25;
 const ENTRIES = 150;
 const FAULTS = 6;
 
-/** Sends one request. Returns `null` if the connection closed; the request may or may not have been executed. */
+/**
+ * Sends one request. Returns `null` if the connection closed; the request may or may not have been
+ * executed.
+ */
 async function send<T>(
   cluster: DirectedCluster,
   host: string,
@@ -276,8 +279,8 @@ async function restartNodes(
     else machine.crash();
     await sleep(clock, random.between(100, 2500));
     machine.start();
-    // The cluster doesn't survive the failure of two of three nodes. An uncertain replica counts again in the next
-    // segments, which start only while there are commits.
+    // The cluster doesn't survive the failure of two of three nodes. An uncertain replica counts
+    // again in the next segments, which start only while there are commits.
     while (machine.state !== "up" || !machine.isCertain) {
       if (isOver()) return;
       await sleep(clock, 50);

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { ALL_NODES } from "../../../server/metadata/mod.ts";
 import { type DirectedCluster, directedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
 
-/** Starts the first `count` of three nodes with `default.replication.factor=1`, and commits an offset. */
+/**
+ * Starts the first `count` of three nodes with `default.replication.factor=1`, and commits an
+ * offset.
+ */
 async function commitOn(cluster: DirectedCluster, count: number): Promise<void> {
   Object.assign(cluster.shape, { replicationFactor: 1, monitorCheckMs: 10_000 });
   for (const machine of cluster.machines.slice(0, count)) machine.start();

@@ -17,7 +17,10 @@ import { QUEUE } from "../queues/directed.ts";
 /** Larger than a packet. */
 const VALUE_BYTES = 2000;
 
-/** Returns one step of each client of `machine`, which rejects unless it has made progress. Adds to `acknowledged`. */
+/**
+ * Returns one step of each client of `machine`, which rejects unless it has made progress. Adds to
+ * `acknowledged`.
+ */
 export function clientsOf(
   cluster: DirectedCluster,
   { acknowledged, machine: { host, node } }: { machine: Machine; acknowledged: string[] },

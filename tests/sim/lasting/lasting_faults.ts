@@ -1,6 +1,7 @@
 /**
- * A simulation in which one node keeps its fault for ever, like TigerBeetle's liveness mode. Clients of the healthy nodes
- * must make progress, no acknowledged message may be lost, and `check` must name the node.
+ * A simulation in which one node keeps its fault for ever, like TigerBeetle's liveness mode.
+ * Clients of the healthy nodes must make progress, no acknowledged message may be lost, and `check`
+ * must name the node.
  *
  * @module
  */
@@ -18,7 +19,10 @@ import { clientsOf } from "./clients.ts";
 const RESUME_MS = 20_000;
 /** Additional time until both ends of the only faulty link are blamed, in milliseconds. */
 const TIE_MS = 8000;
-/** Time for which the clients are observed after that, and their longest pause meanwhile, in milliseconds. */
+/**
+ * Time for which the clients are observed after that, and their longest pause meanwhile, in
+ * milliseconds.
+ */
 const SETTLED = { forMs: 15_000, pauseMsMax: 5000 };
 const THINK_MS = 1000;
 
@@ -73,7 +77,8 @@ export const FAULTS = {
   },
   failingReads: failing("read"),
   failingWrites: failing("write"),
-  // Only one of a pair's connections works, as with `refusedOut` and `refusedIn`, but nobody gets an error.
+  // Only one of a pair's connections works, as with `refusedOut` and `refusedIn`, but nobody gets
+  // an error.
   droppedOut: onLinks(({ network }, sick, other) => network.dropFrom(sick, other)),
   droppedIn: onLinks(({ network }, sick, other) => network.dropFrom(other, sick)),
 } satisfies Record<string, Fault>;
@@ -91,7 +96,9 @@ export const ROLES = ["leader", "coordinator", "raft"] as const;
 interface LastingCase {
   fault: keyof typeof FAULTS;
   role: typeof ROLES[number];
-  /** Whether only one link of the sick node has the fault. Then nobody can tell which end is sick. */
+  /**
+   * Whether only one link of the sick node has the fault. Then nobody can tell which end is sick.
+   */
   isOneLink?: boolean;
 }
 
@@ -151,7 +158,8 @@ export async function runLastingFault(
     }
   }
   const problems = await clock.settle(checkOf(brokerOf(random.pick(healthy))));
-  // Caches may serve all reads, and a node without replicas may write nothing. Then the fault has no effect.
+  // Caches may serve all reads, and a node without replicas may write nothing. Then the fault has
+  // no effect.
   if (
     !sick.isDiskFaulty && fault !== "slowDisk" || sick.drive.failures > 10 ||
     fault === "slowDisk" && machines.length === 3

@@ -1,6 +1,6 @@
 /**
- * A simulation in which Kafka producers offer more than a healthy cluster can take, beside a light client. The seed
- * draws the producers, the disks and the links from wide ranges.
+ * A simulation in which Kafka producers offer more than a healthy cluster can take, beside a light
+ * client. The seed draws the producers, the disks and the links from wide ranges.
  *
  * @module
  */
@@ -102,7 +102,10 @@ export async function startCluster(
   return cluster;
 }
 
-/** Connects to a node, by default the leader. Returns a function that sends a batch, and rejects on an error. */
+/**
+ * Connects to a node, by default the leader. Returns a function that sends a batch, and rejects on
+ * an error.
+ */
 export async function connectProducer(
   { clock, machines, network }: DirectedCluster,
   { index, name, node }: { name: string; index: number; node?: number },

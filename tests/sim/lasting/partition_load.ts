@@ -12,12 +12,15 @@ import type { SeededRandom } from "../world/mod.ts";
 
 /** Interval between messages, and backoff after an error, in milliseconds. */
 const EVERY_MS = 250;
-/** Maximum number of messages in a batch. The producer drops a larger backlog, so that catching up inflates no rate. */
+/**
+ * Maximum number of messages in a batch. The producer drops a larger backlog, so that catching up
+ * inflates no rate.
+ */
 const BATCH_MAX = 3;
 
 /**
- * Writes and reads one partition of `t` until the simulation ends. Like real clients, both stay on their node until
- * they get an error. Then they ask any node for the leader, even the sick one.
+ * Writes and reads one partition of `t` until the simulation ends. Like real clients, both stay on
+ * their node until they get an error. Then they ask any node for the leader, even the sick one.
  */
 export class PartitionLoad {
   /** The number of acknowledged messages. */

@@ -1,6 +1,6 @@
 /**
- * A simulation in which one node stays slow. The seed draws the speed and the load from wide ranges. Each partition
- * must reach half of the rate that it has after that node is switched off.
+ * A simulation in which one node stays slow. The seed draws the speed and the load from wide
+ * ranges. Each partition must reach half of the rate that it has after that node is switched off.
  *
  * @module
  */
@@ -16,7 +16,9 @@ import type { Shape } from "../shape.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { PartitionLoad } from "./partition_load.ts";
 
-/** The time until the rate must be reached, and the duration of its measurement, in milliseconds. */
+/**
+ * The time until the rate must be reached, and the duration of its measurement, in milliseconds.
+ */
 const SICK = { afterMs: 30_000, forMs: 6000 };
 /** The same times after the node is switched off. */
 const OFF = { afterMs: 4000, forMs: 4000 };

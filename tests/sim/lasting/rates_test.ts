@@ -72,7 +72,8 @@ Deno.test("A slow node is tried again, and check names it only after a relapse",
   loaded.finish();
 });
 
-// In seed 9, all disks become slow together. In seed 24, only the leader fails its echoes. In seed 37, no call succeeds.
+// In seed 9, all disks become slow together. In seed 24, only the leader fails its echoes. In seed
+// 37, no call succeeds.
 for (const seed of new Set([9, 24, 37, ...testSeeds(2)])) {
   Deno.test(`No node is accused if all are equally slow, seed ${seed}`, async () => {
     const spec = drawRateCase(seed);

@@ -1,6 +1,6 @@
 /**
- * A simulation of a healthy cluster with unequal distances, links and disks, which all suffice for its steady load.
- * Ordinary events happen, and `check` must blame no node.
+ * A simulation of a healthy cluster with unequal distances, links and disks, which all suffice for
+ * its steady load. Ordinary events happen, and `check` must blame no node.
  *
  * @module
  */
@@ -55,7 +55,10 @@ const busyMoment: Event = async ({ clock }, { machine }) => {
   }
 };
 
-/** Runs one case. Returns the verdicts that would have failed `check`, and those that it would only have noted. */
+/**
+ * Runs one case. Returns the verdicts that would have failed `check`, and those that it would only
+ * have noted.
+ */
 export async function runUnevenCase(
   seed: number,
   build?: Build,

@@ -13,11 +13,16 @@ import { connectTo } from "../clients/http_client.ts";
 import { MemoryLoad, times } from "./memory_load.ts";
 import { SmallNode } from "./small_node.ts";
 
-/** The message size of each partition. These records are sent from their read buffer, or from a copy. */
+/**
+ * The message size of each partition. These records are sent from their read buffer, or from a
+ * copy.
+ */
 const VALUE_BYTES = [800_000, 300_000, 300_000, 900_000, 20_000, 2000, 20];
 /** The link speed of each client, in bytes per second. */
 const SPEEDS = [2e6, 7e6, 20e6];
-/** Size of the batch fields that the node assigns: the base offset, the length and the leader epoch. */
+/**
+ * Size of the batch fields that the node assigns: the base offset, the length and the leader epoch.
+ */
 const ASSIGNED_BYTES = 16;
 
 Deno.test("Each client receives only its own records while others reuse the buffers", async () => {

@@ -14,7 +14,10 @@ async function connect(small: SmallNode): Promise<SimKafkaClient> {
   return kafka;
 }
 
-/** Joins and syncs the group `job`, with two protocols as librdkafka does. Returns each member's outcome. */
+/**
+ * Joins and syncs the group `job`, with two protocols as librdkafka does. Returns each member's
+ * outcome.
+ */
 async function rebalance(
   small: SmallNode,
   { members, topics }: { members: number; topics: number },

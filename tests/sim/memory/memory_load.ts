@@ -1,6 +1,7 @@
 /**
- * Well-behaved clients that need much memory, for a {@link SmallNode}. Some are slow, but all follow their protocol.
- * They never retry, so each one throws if the node rejects a request or disconnects it.
+ * Well-behaved clients that need much memory, for a {@link SmallNode}. Some are slow, but all
+ * follow their protocol. They never retry, so each one throws if the node rejects a request or
+ * disconnects it.
  *
  * @module
  */
@@ -135,7 +136,10 @@ export class MemoryLoad {
     assert.ok(bodyBytes > Number(/^content-length: (\d+)/m.exec(head)![1]), "disconnected");
   }
 
-  /** Long-polls the first partitions of `busy` for `waitMs`. Returns the number of requests that this took. */
+  /**
+   * Long-polls the first partitions of `busy` for `waitMs`. Returns the number of requests that
+   * this took.
+   */
   poll(partitions: number, waitMs: number): Promise<number> {
     const { clock } = this.small;
     const endMs = clock.nowMs() + waitMs;
@@ -149,7 +153,10 @@ export class MemoryLoad {
     });
   }
 
-  /** Forms a classic group. The coordinator knows all members before the first one joins, so it waits for all. */
+  /**
+   * Forms a classic group. The coordinator knows all members before the first one joins, so it
+   * waits for all.
+   */
   async rebalance(
     groupId: string,
     { members, metadataBytes }: { members: number; metadataBytes: number },

@@ -70,7 +70,8 @@ export class SmallNode {
       logger: silentLogger,
       scratch,
     }));
-    // Not over HTTP, because a client's fair share of memory on this node is too small for the largest topic.
+    // Not over HTTP, because a client's fair share of memory on this node is too small for the
+    // largest topic.
     const spec = { partitions, settings: { "cleanup.policy": "compact" } };
     small.topicId = (await clock.settle(small.node.broker.createTopic("busy", spec))).topicId;
     // The first request loads modules, and simulated time doesn't wait for that.

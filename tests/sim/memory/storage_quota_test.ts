@@ -1,6 +1,7 @@
 /**
- * A read-only user with a quota of 100 kB/s repeats each call that stores data, as fast as possible. Storage must stay
- * bounded, and well-behaved consumers of such a user must keep their memberships and leases.
+ * A read-only user with a quota of 100 kB/s repeats each call that stores data, as fast as
+ * possible. Storage must stay bounded, and well-behaved consumers of such a user must keep their
+ * memberships and leases.
  *
  * @module
  */
@@ -212,7 +213,10 @@ for (const [name, attack] of Object.entries(ATTACKS)) {
   });
 }
 
-/** Runs a scenario in simulated time, and stops the cluster. The scenario fails if a client request times out. */
+/**
+ * Runs a scenario in simulated time, and stops the cluster. The scenario fails if a client request
+ * times out.
+ */
 async function run(user: LimitedUser, scenario: () => Promise<void>): Promise<void> {
   await assert.doesNotReject(user.clock.settle(scenario(), { maxMs: 300_000 }));
   user.finish();

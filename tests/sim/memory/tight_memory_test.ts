@@ -1,5 +1,6 @@
 /**
- * Runs well-behaved clients against a node with little memory. Rules Y6 and Y7 are defined in docs/internals/memory.md.
+ * Runs well-behaved clients against a node with little memory. Rules Y6 and Y7 are defined in
+ * docs/internals/memory.md.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Sends every HTTP route, Kafka API and text command from many clients that never read the response, and measures the
- * memory that the node retains. The requests come from the server's own tables (sample_requests.ts), so new ones are
- * included automatically.
+ * Sends every HTTP route, Kafka API and text command from many clients that never read the
+ * response, and measures the memory that the node retains. The requests come from the server's own
+ * tables (sample_requests.ts), so new ones are included automatically.
  *
  * @module
  */
@@ -19,7 +19,10 @@ import { SmallNode } from "./small_node.ts";
 const MB = 1e6;
 const LONG_BYTES = 15 * MB;
 const CLIENTS = 8;
-/** Simulated time before each measurement, in milliseconds. The early measurements capture queued requests. */
+/**
+ * Simulated time before each measurement, in milliseconds. The early measurements capture queued
+ * requests.
+ */
 const STEPS_MS = [3, 30, 2000];
 /** These samples run after the others, in this order. */
 const LATE_SAMPLES = [
@@ -45,7 +48,10 @@ class Clients {
   /** Live heap bytes without clients. */
   #restingBytes = liveBytes();
 
-  /** @param bytesMax Limit on live bytes at any measurement, above the level after the clients have disconnected. */
+  /**
+   * @param bytesMax Limit on live bytes at any measurement, above the level after the clients have
+   * disconnected.
+   */
   constructor(small: SmallNode, bytesMax: number) {
     this.#small = small;
     this.#bytesMax = bytesMax;
@@ -68,7 +74,8 @@ class Clients {
     for (const client of clients) client.close();
     do await clock.runFor(STEPS_MS.at(-1)!); while (small.hasWaiters);
     if (peakBytes > this.#restingBytes + bytesMax) {
-      // The remaining memory belongs to the topic, not to the requests: its key index, its queues, the simulated disk.
+      // The remaining memory belongs to the topic, not to the requests: its key index, its queues,
+      // the simulated disk.
       this.#restingBytes = liveBytes();
       const heldBytes = peakBytes - this.#restingBytes;
       assert.ok(heldBytes <= bytesMax, `${name}: ${CLIENTS} clients hold ${heldBytes} bytes`);
@@ -96,7 +103,10 @@ function usedBytes(): number {
   return external + heapUsed;
 }
 
-/** Measures live bytes. Garbage collection is slow, so the result may be an overestimate up to `enoughBytes`. */
+/**
+ * Measures live bytes. Garbage collection is slow, so the result may be an overestimate up to
+ * `enoughBytes`.
+ */
 function liveBytes(enoughBytes = 0): number {
   // V8 counts dead buffers until the next collection starts.
   for (let round = 0; round < 2 && usedBytes() > enoughBytes; round++) collect();
@@ -109,7 +119,10 @@ interface Requests {
   readonly requests: readonly Uint8Array[];
 }
 
-/** Encodes the samples one at a time. `queues`: the number of queues and groups that the clients use. */
+/**
+ * Encodes the samples one at a time. `queues`: the number of queues and groups that the clients
+ * use.
+ */
 function* requestsOf(
   { topicId }: SmallNode,
   { queues, ...load }: Omit<SampleLoad, "client"> & { queues: number },
@@ -124,8 +137,8 @@ function* requestsOf(
 }
 
 /**
- * Sends a request while its user has no capacity in `requestState`, and returns whether it waits. Then lets the request
- * run, and checks that the node accounts for the unread response.
+ * Sends a request while its user has no capacity in `requestState`, and returns whether it waits.
+ * Then lets the request run, and checks that the node accounts for the unread response.
  */
 async function waitsForState(small: SmallNode, { name, requests }: Requests): Promise<boolean> {
   const { clock, node } = small;
@@ -197,12 +210,14 @@ Deno.test("No request retains the state of 10,000 partitions per client that doe
   // The node has memory for one queue of this size, which exceeds a client's fair share of memory.
   const queue = { queue: "q0", topic: "busy" };
   await small.clock.settle(small.node.broker.queues.create(queue, { isShareGroup: true }));
-  // The topic rejects a record without a key. Opening 10,000 logs on the simulated disk would take 20 s.
+  // The topic rejects a record without a key. Opening 10,000 logs on the simulated disk would take
+  // 20 s.
   const records = keyedBatch([{ key: null, value: "v" }]);
   const clients = new Clients(small, 16 * MB);
   const waited: string[] = [];
   for (const sample of requestsOf(small, { partitions: PARTITIONS_MAX, queues: 1, records })) {
-    // The pool bounds the requests that wait for it. Only the other requests need the slow measurement.
+    // The pool bounds the requests that wait for it. Only the other requests need the slow
+    // measurement.
     if (await waitsForState(small, sample)) waited.push(sample.name);
     else await clients.ignoreResponses(sample);
   }
@@ -210,7 +225,10 @@ Deno.test("No request retains the state of 10,000 partitions per client that doe
   await small.finish();
 });
 
-/** Returns the start of a request that declares the maximum length, or `null` if the sample has no body. */
+/**
+ * Returns the start of a request that declares the maximum length, or `null` if the sample has no
+ * body.
+ */
 function startOfLargest({ encode, http, name }: SampleRequest): Uint8Array | null {
   if (http !== null && http.body === undefined) return null;
   const headers = { ...http?.headers, "content-length": `${MAX_FRAME_BYTES_MAX}` };

@@ -47,7 +47,10 @@ function accessOf(rules: readonly Rule[], topic: string): Set<string> {
   ));
 }
 
-/** A mirror of a source with these rules. Walrus has no deny rules, so they replace the result of the client's call. */
+/**
+ * A mirror of a source with these rules. Walrus has no deny rules, so they replace the result of
+ * the client's call.
+ */
 class Move {
   rules: Rule[];
   readonly pair: ClusterPair;

@@ -111,7 +111,10 @@ export function batchOf(
   return keyedBatch(values.map((value) => ({ key: value[0]!, value })), options);
 }
 
-/** Returns the committed messages by offset, and the partition's range, as a Kafka consumer sees them. */
+/**
+ * Returns the committed messages by offset, and the partition's range, as a Kafka consumer sees
+ * them.
+ */
 export async function readAll(
   cluster: DirectedCluster,
   partition: string,

@@ -6,7 +6,10 @@ import { mirrorProblems } from "../../../server/reports/mirror_problems.ts";
 import { openTransaction } from "../clients/open_transaction.ts";
 import { batchOf, ClusterPair, commit, committed, MIRROR, readAll } from "./cluster_pair.ts";
 
-/** Copies two messages, and lets `change` act on the source during a pause. Returns the advice of `check`. */
+/**
+ * Copies two messages, and lets `change` act on the source during a pause. Returns the advice of
+ * `check`.
+ */
 async function stoppedBy(pair: ClusterPair, change: () => Promise<unknown>): Promise<string> {
   const { administer, clock, machines: [machine] } = pair.target;
   await pair.produce("t", "a", "b");

@@ -1,6 +1,6 @@
 /**
- * A consumer of one partition with the defaults of Kafka's clients. It validates its position when the leader epoch
- * changes (KIP-320), and resets to `latest` if it has no offset or an invalid one.
+ * A consumer of one partition with the defaults of Kafka's clients. It validates its position when
+ * the leader epoch changes (KIP-320), and resets to `latest` if it has no offset or an invalid one.
  *
  * @module
  */

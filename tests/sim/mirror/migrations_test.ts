@@ -14,7 +14,10 @@ const GROUPS = ["billing", "shipping"];
 const BACKLOG_BATCH_BYTES = 10_000;
 /** Matches the warning of a forced promotion that could not read the source's groups. */
 const UNKNOWN_GROUPS = /groups are unknown/;
-/** Matches the warnings that say that a group may skip records. Others name groups too, but excuse nothing. */
+/**
+ * Matches the warnings that say that a group may skip records. Others name groups too, but excuse
+ * nothing.
+ */
 const RISK = /skip|no offset|outside of the copy/;
 
 /** Owns the operator and the consumers of one history. */
@@ -27,7 +30,10 @@ class Migration {
   readonly #moved = new Set<DefaultConsumer>();
   /** What has happened, for the failure message. */
   readonly #events: string[] = [];
-  /** The time by which the mirror must have an offset of each group. It doesn't depend on the backlog. */
+  /**
+   * The time by which the mirror must have an offset of each group. It doesn't depend on the
+   * backlog.
+   */
   #fairMs = 0;
   #delayMs = 0;
   /** The topics that the mirror selects. A migration may add `u` later. */
@@ -98,7 +104,10 @@ class Migration {
     return GROUPS.filter((group) => warnings.includes(group));
   }
 
-  /** Moves the producers and the remaining consumers. Each group must have received all that the target has. */
+  /**
+   * Moves the producers and the remaining consumers. Each group must have received all that the
+   * target has.
+   */
   async assertNothingSkipped(warned: readonly string[]): Promise<void> {
     const { target } = this.#pair;
     for (const partition of PARTITIONS) {

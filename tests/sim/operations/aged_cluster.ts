@@ -1,10 +1,11 @@
 /**
- * Builds a simulated one-year-old cluster in seconds: three nodes in three zones, terabytes of sealed segments on their
- * drives, millions of segments in the bucket, and offsets above 2^32. `tests/helpers/aged/` generates the data.
+ * Builds a simulated one-year-old cluster in seconds: three nodes in three zones, terabytes of
+ * sealed segments on their drives, millions of segments in the bucket, and offsets above 2^32.
+ * `tests/helpers/aged/` generates the data.
  *
- * ⚠ The frames of the old replicas are all zeroes, so a read reports them as corrupt. The scrub and replica moves are
- * disabled. Repair copies nothing while each zone has one node, or while all nodes are up. Offloaded segments are
- * readable.
+ * ⚠ The frames of the old replicas are all zeroes, so a read reports them as corrupt. The scrub and
+ * replica moves are disabled. Repair copies nothing while each zone has one node, or while all
+ * nodes are up. Offloaded segments are readable.
  *
  * @module
  */
@@ -27,10 +28,15 @@ const MIB = 2 ** 20;
 /** The nodes that hold the pre-existing segments. */
 export const AGED_NODES: readonly number[] = [1, 2, 3];
 const ZONES = ["a", "b", "c"];
-/** Latency of a bucket request, in milliseconds. It limits the background work per simulated second. */
+/**
+ * Latency of a bucket request, in milliseconds. It limits the background work per simulated second.
+ */
 const BUCKET_LATENCY_MS = 20;
 
-/** Size limits for new files. Each file is fully allocated in memory, and a full-disk test must fill it first. */
+/**
+ * Size limits for new files. Each file is fully allocated in memory, and a full-disk test must fill
+ * it first.
+ */
 const SMALL_FILES = {
   fileBytesMin: 2 * MIB,
   fileBytesMax: 2 * MIB,
@@ -58,7 +64,10 @@ export interface AgedCluster extends DirectedCluster {
   readonly store: ObjectStore;
 }
 
-/** Populates the drives and the bucket. Starts no node. Machines 4 and 5 are empty, and in the zones of 1 and 2. */
+/**
+ * Populates the drives and the bucket. Starts no node. Machines 4 and 5 are empty, and in the zones
+ * of 1 and 2.
+ */
 export async function agedCluster(
   seed: string,
   { onLine, ...size }: AgedSize & { onLine?: ((line: string) => void) | undefined },

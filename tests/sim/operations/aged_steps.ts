@@ -1,7 +1,7 @@
 /**
- * The test steps for an aged cluster (`aged_cluster.ts`): a restart, a zone outage, full disks, a join and a restore.
- * They run in this order on one cluster, because its startup takes seconds. Each step ends by reading back all
- * acknowledged messages.
+ * The test steps for an aged cluster (`aged_cluster.ts`): a restart, a zone outage, full disks, a
+ * join and a restore. They run in this order on one cluster, because its startup takes seconds.
+ * Each step ends by reading back all acknowledged messages.
  *
  * @module
  */
@@ -29,7 +29,9 @@ const MIB = 2 ** 20;
 /** Timeout of one wait, and the retry interval, in simulated milliseconds. */
 const WAIT_MS_MAX = 300_000;
 const RETRY_MS = 500;
-/** All partitions must accept writes within this time after a zone fails, in simulated milliseconds. */
+/**
+ * All partitions must accept writes within this time after a zone fails, in simulated milliseconds.
+ */
 const FAILOVER_MS_MAX = 5000;
 const FILLER = keyedBatch([{ key: null, value: "x".repeat(200_000) }]);
 
@@ -201,7 +203,10 @@ export class AgedSteps {
     await this.#settle(Promise.all([old, ...this.#acknowledged].map(read)));
   }
 
-  /** Verifies that all messages are readable, `check` reports no problems, and the old replicas are unchanged. */
+  /**
+   * Verifies that all messages are readable, `check` reports no problems, and the old replicas are
+   * unchanged.
+   */
   async #mustBeWhole(machine: Machine): Promise<void> {
     await this.#mustRead(machine);
     await this.#insist(machine, async (broker) => {

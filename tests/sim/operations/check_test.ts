@@ -1,5 +1,6 @@
 /**
- * Tests what `walrus cli check` reports about background jobs, missing replicas, and topics without a backup.
+ * Tests what `walrus cli check` reports about background jobs, missing replicas, and topics without
+ * a backup.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * After each kind of deletion, searches all files of three nodes and all objects in their bucket for marked values. A
- * queue, transactions and idle topics share files and objects with the marked values.
+ * After each kind of deletion, searches all files of three nodes and all objects in their bucket
+ * for marked values. A queue, transactions and idle topics share files and objects with the marked
+ * values.
  *
  * @module
  */
@@ -23,7 +24,10 @@ const QUIET_TABLE = "quiet-table";
 const SEGMENT_ENTRIES = 8;
 const KEYS = Array.from({ length: SEGMENT_ENTRIES + 3 }, (_, index) => `person ${index}`);
 
-/** A cluster whose intervals of minutes and days are scaled to fractions of a second. Node 2 leads all partitions. */
+/**
+ * A cluster whose intervals of minutes and days are scaled to fractions of a second. Node 2 leads
+ * all partitions.
+ */
 class ErasureSite extends BackedUpSite {
   readonly own: SeededRandom = new SeededRandom("erasure clients");
 
@@ -101,7 +105,9 @@ class ErasureSite extends BackedUpSite {
     await this.poll("a sweep ends", () => last() !== before);
   }
 
-  /** Restores the oldest and the latest restore point, and compares them with the client history. */
+  /**
+   * Restores the oldest and the latest restore point, and compares them with the client history.
+   */
   async restoreEach(): Promise<void> {
     const times = this.bucket.names().flatMap((name) => parseRestorePointName(name)?.timeMs ?? []);
     for (const timeMs of new Set([times[0]!, times.at(-1)!])) {

@@ -20,7 +20,10 @@ const PINS = {
 const process: SeedProcess = new SeedProcess();
 Deno.test.afterAll(() => process[Symbol.asyncDispose]());
 
-/** Starts a cluster of the working tree, with one message in topic `t`, and upgrades each node to the next build. */
+/**
+ * Starts a cluster of the working tree, with one message in topic `t`, and upgrades each node to
+ * the next build.
+ */
 async function upgradedCluster(nodes: number) {
   const builds = await buildsOf("nextBuild") as BuildPair;
   const lines: string[] = [];

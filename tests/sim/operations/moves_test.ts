@@ -19,7 +19,10 @@ import { simulate } from "../seeded/simulation.ts";
 
 const VALUE = new Uint8Array(1000).fill(120);
 
-/** Creates a stopped cluster with a disk latency of 1 ms. Each chunk of a replica copy has one message. */
+/**
+ * Creates a stopped cluster with a disk latency of 1 ms. Each chunk of a replica copy has one
+ * message.
+ */
 function clusterOf(nodes: number, shape: Partial<Shape> = {}): DirectedCluster {
   const cluster = directedCluster("moves", { nodes, diskLatencyMs: { min: 1, max: 1 } });
   Object.assign(cluster.shape, {
@@ -71,7 +74,10 @@ async function stepUntil({ clock }: DirectedCluster, isDone: () => boolean): Pro
   }
 }
 
-/** Returns the time that the surviving nodes need to replace a dead node's 360 sealed replicas, in milliseconds. */
+/**
+ * Returns the time that the surviving nodes need to replace a dead node's 360 sealed replicas, in
+ * milliseconds.
+ */
 async function repairMs(survivors: number): Promise<number> {
   const dead = survivors + 1;
   // A copy must take longer than its metadata changes, which more nodes don't speed up.
@@ -119,7 +125,8 @@ Deno.test("Three nodes that join a three-node cluster are filled at the configur
   const cluster = clusterOf(6, shape);
   const { administer, clock, machines } = cluster;
   await grow(cluster, 3);
-  // The producer writes to the source nodes of the copies. Its segments are deleted, so they add no load.
+  // The producer writes to the source nodes of the copies. Its segments are deleted, so they add no
+  // load.
   const settings = { "retention.messages": "1" };
   await administer((broker) =>
     broker.createTopic("p", { partitions: 1, settings, assigned: [[1, 2, 3]] })

@@ -4,7 +4,10 @@ import { SimKafkaClient } from "../clients/kafka_client.ts";
 
 const SILENCE_MS = 10_000;
 
-/** A cluster whose topic `t` has three messages. `recreate()` recreates the topic with five other messages. */
+/**
+ * A cluster whose topic `t` has three messages. `recreate()` recreates the topic with five other
+ * messages.
+ */
 async function setUp(seed: string) {
   const cluster = await startedCluster(seed);
   const { ask: admin } = cluster;

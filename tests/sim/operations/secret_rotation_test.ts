@@ -47,7 +47,10 @@ async function setUp(seed: string, options: DirectedClusterOptions = {}) {
     },
     untilAllHave: (generation: number, some = machines) =>
       until(() => some.every((machine) => generationAt(machine) === generation)),
-    /** Connects to node 1 as an unknown member, or as a new node with a token. Rejects if node 1 denies access. */
+    /**
+     * Connects to node 1 as an unknown member, or as a new node with a token. Rejects if node 1
+     * denies access.
+     */
     intrude: async (
       { clusterId, secret }: Identity,
       how: "secret" | "token",

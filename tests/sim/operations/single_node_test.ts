@@ -12,7 +12,9 @@ const STEP_MS_MAX = 60_000;
 const MONITOR_CHECK_MS = 1000;
 const SETTLE_MS = 5000;
 
-/** One machine with durability `none`, and a checker that compares its steps with the specification. */
+/**
+ * One machine with durability `none`, and a checker that compares its steps with the specification.
+ */
 function makeMachine(): {
   clock: SimClock;
   network: SimNetwork;

@@ -1,5 +1,6 @@
 /**
- * Planted bugs (`planted/bugs.ts`) in the append path: the order of a producer's batches, and their validation.
+ * Planted bugs (`planted/bugs.ts`) in the append path: the order of a producer's batches, and their
+ * validation.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Planted bugs (`planted/bugs.ts`) for the backup rules. A directed test of each rule detects its bugs.
+ * Planted bugs (`planted/bugs.ts`) for the backup rules. A directed test of each rule detects its
+ * bugs.
  *
  * @module
  */

@@ -6,7 +6,10 @@
 
 import type { PlantedBug } from "./bugs.ts";
 
-/** Returns the bug's name and rule, the files that it edits, and the test or scenario that detects it. */
+/**
+ * Returns the bug's name and rule, the files that it edits, and the test or scenario that detects
+ * it.
+ */
 export function describePlantedBug(name: string, bug: PlantedBug): string {
   const files = new Set(bug.edits.map(({ file }) => file));
   return [

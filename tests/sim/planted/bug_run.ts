@@ -1,5 +1,6 @@
 /**
- * Plants a bug in a copy of the repository, and runs simulations there until one of them detects it.
+ * Plants a bug in a copy of the repository, and runs simulations there until one of them detects
+ * it.
  *
  * @module
  */
@@ -15,10 +16,16 @@ const COPIED = [...PROGRAM_PATHS, "tools", "tests"];
 
 const ASSERT = { file: "world/assert.ts", from: "if (!condition) throw brokenInvariant(message);" };
 
-/** An expression for the body of `assert`. The simulated world also calls it, and counts as a checker. */
+/**
+ * An expression for the body of `assert`. The simulated world also calls it, and counts as a
+ * checker.
+ */
 const IS_CHECKER = 'new Error().stack!.split("\\n")[2]!.includes("/tests/")';
 
-/** The edits that make `assert` print its failures, which a test may catch or wrap, and that disable it. */
+/**
+ * The edits that make `assert` print its failures, which a test may catch or wrap, and that disable
+ * it.
+ */
 export const ASSERT_EDITS: Readonly<Record<"printed" | "disabled", Edit>> = {
   printed: {
     ...ASSERT,
@@ -27,19 +34,30 @@ export const ASSERT_EDITS: Readonly<Record<"printed" | "disabled", Edit>> = {
   disabled: { ...ASSERT, to: `if (condition || !${IS_CHECKER}) return;\n${ASSERT.from}` },
 };
 
-/** The result of the search for one planted bug. Unless it `needsAssertion`, the detections are those of checkers. */
+/**
+ * The result of the search for one planted bug. Unless it `needsAssertion`, the detections are
+ * those of checkers.
+ */
 export interface PlantedBugFinding extends SearchResult {
-  /** The message of the product's assertion that stopped the bug before any checker saw it, or `null`. */
+  /**
+   * The message of the product's assertion that stopped the bug before any checker saw it, or
+   * `null`.
+   */
   assertion: string | null;
 }
 
 interface SearchResult {
   name: string;
-  /** The first step that violates the specification. If the search was not `outside`, the first failure of any kind. */
+  /**
+   * The first step that violates the specification. If the search was not `outside`, the first
+   * failure of any kind.
+   */
   inside: Detection | null;
   /** The first failure that was found without the specification. */
   outside: Detection | null;
-  /** Whether the bug was detected in every required way, within the seed limit from planted/bugs.ts. */
+  /**
+   * Whether the bug was detected in every required way, within the seed limit from planted/bugs.ts.
+   */
   isFound: boolean;
   /** The simulation's output. */
   report: string;
@@ -53,15 +71,18 @@ export interface Detection {
 
 /** Options of the search for a planted bug. */
 export interface SearchOptions {
-  /** Searches from seed 1 to this seed, with and without the specification. Overrides planted/bugs.ts. */
+  /**
+   * Searches from seed 1 to this seed, with and without the specification. Overrides
+   * planted/bugs.ts.
+   */
   seedsMax?: number;
   /** Also searches without the specification, even if that is slow. */
   isThorough?: boolean;
 }
 
 /**
- * A copy of the repository, in which bugs are planted one at a time. Deno caches compiled modules by their path, so each
- * search after the first compiles only the edited files.
+ * A copy of the repository, in which bugs are planted one at a time. Deno caches compiled modules
+ * by their path, so each search after the first compiles only the edited files.
  */
 export class RepositoryCopy implements AsyncDisposable {
   readonly #root: string;
@@ -82,9 +103,11 @@ export class RepositoryCopy implements AsyncDisposable {
   /**
    * Plants one bug, searches for it, and removes it. Calls must not overlap.
    *
-   * If an assertion fails, the search is repeated with `assert` disabled, so that the checkers are tested too.
+   * If an assertion fails, the search is repeated with `assert` disabled, so that the checkers are
+   * tested too.
    *
-   * @throws {Error} if the bug can't be planted because the product's code has changed, or if it breaks the program.
+   * @throws {Error} if the bug can't be planted because the product's code has changed, or if it
+   * breaks the program.
    */
   async find(name: string, options: SearchOptions = {}): Promise<PlantedBugFinding> {
     const bug = PLANTED_BUGS[name];
@@ -137,7 +160,8 @@ function requireWorkingProgram({ name, report }: SearchResult): void {
 }
 
 function firstAssertionIn({ inside, report }: SearchResult): string | null {
-  // A store simulation continues with the next seed. A cluster simulation continues with the same one.
+  // A store simulation continues with the next seed. A cluster simulation continues with the same
+  // one.
   const [firstFailure] = report.split(/^Seed \d+ fails: /m);
   const message = /^assert failed: (.*)$/m.exec(firstFailure!)?.[1];
   return message !== undefined && (inside?.why.includes(message) ?? true) ? message : null;

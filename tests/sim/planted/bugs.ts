@@ -1,9 +1,9 @@
 /**
- * Planted bugs (mutation testing). Each one breaks a rule in a copy of the source code, and the simulation must detect
- * it. This proves that the simulation checks the rule.
+ * Planted bugs (mutation testing). Each one breaks a rule in a copy of the source code, and the
+ * simulation must detect it. This proves that the simulation checks the rule.
  *
- * An edit quotes the line that implements the rule. If that line changes, the bug can't be planted, and a test fails.
- * Verify that the code still follows the rule, and quote the new line here.
+ * An edit quotes the line that implements the rule. If that line changes, the bug can't be planted,
+ * and a test fails. Verify that the code still follows the rule, and quote the new line here.
  *
  * @module
  */
@@ -43,36 +43,45 @@ export interface PlantedBug {
   /**
    * The scenario of the search. If `null`, the seed selects one. Special values:
    *
-   * - `store`: single log stores on failing disks (`tests/sim/storage/`), for bugs that replication masks.
+   * - `store`: single log stores on failing disks (`tests/sim/storage/`), for bugs that replication
+   *   masks.
    * - `raft`: standalone Raft groups (`tests/sim/raft/`).
    * - `gaps`: offsets without a message (`gaps.ts`).
    * - `failovers`: one `situation` of `failovers.ts`.
    */
   readonly scenario: ScenarioName | "store" | "raft" | "gaps" | "failovers" | null;
   readonly situation?: SituationName;
-  /** A directed test that must fail, for a schedule that random faults rarely produce. If it is set, no seed is run. */
+  /**
+   * A directed test that must fail, for a schedule that random faults rarely produce. If it is set,
+   * no seed is run.
+   */
   readonly test?: { readonly file: string; readonly filter: string };
   /**
-   * Maximum number of seeds to detect the bug. Default: {@link SEEDS_MAX}. Only component simulations need another
-   * limit.
+   * Maximum number of seeds to detect the bug. Default: {@link SEEDS_MAX}. Only component
+   * simulations need another limit.
    */
   readonly seedsMax?: number;
   /** For `raft`: the first seed of the search. */
   readonly firstSeed?: number;
   /**
-   * Whether the search must also detect the bug without the specification, using only client responses, replicas, and
-   * the recovery after the faults. `byHand`: only with `--bug all --outside`, because it needs too many seeds for a
-   * test. `null`: such a search doesn't detect the bug. Absent: not required.
+   * Whether the search must also detect the bug without the specification, using only client
+   * responses, replicas, and the recovery after the faults. `byHand`: only with
+   * `--bug all --outside`, because it needs too many seeds for a test. `null`: such a search
+   * doesn't detect the bug. Absent: not required.
    */
   readonly outside?: "always" | "byHand" | null;
-  /** Set if only an assertion detects the bug. Otherwise a checker must also detect it, with `assert` disabled. */
+  /**
+   * Set if only an assertion detects the bug. Otherwise a checker must also detect it, with
+   * `assert` disabled.
+   */
   readonly needsAssertion?: true;
 }
 
 /**
- * Default seed limit. Every code change alters which seeds detect a bug. A search stops at the first such seed, so a
- * high limit costs nothing while the bug is detected. If one seed in ten detects a bug, 200 seeds miss it once in a
- * billion changes. Give a rarer bug a `test`, because its search would be slow.
+ * Default seed limit. Every code change alters which seeds detect a bug. A search stops at the
+ * first such seed, so a high limit costs nothing while the bug is detected. If one seed in ten
+ * detects a bug, 200 seeds miss it once in a billion changes. Give a rarer bug a `test`, because
+ * its search would be slow.
  */
 export const SEEDS_MAX = 200;
 
@@ -86,7 +95,10 @@ const PARTITION_QUEUE = "server/partitions/append/partition_queue.ts";
 const PENDING_APPEND = "server/partitions/append/pending_append.ts";
 const TRACKER = "server/replication/leader/commit_tracker.ts";
 
-/** The simulated disk rejects all changes after a failed sync, which would mask store bugs. This edit disables that. */
+/**
+ * The simulated disk rejects all changes after a failed sync, which would mask store bugs. This
+ * edit disables that.
+ */
 const FORGETFUL_DISK: Edit = {
   file: "tests/sim/world/sim_disk.ts",
   from: "if (this.#failedSync !== null) throw this.#failedSync;",
@@ -158,7 +170,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "this.#isCertain(name) && !fences.has(name);",
       to: "!fences.has(name);",
     }, {
-      // Without this edit, a restarted node rejects the append, because its metadata shows that the seal has started.
+      // Without this edit, a restarted node rejects the append, because its metadata shows that the
+      // seal has started.
       file: "server/replication/follower/replicas.ts",
       from: "info.number === target.segment && !info.isSealing &&",
       to: "info.number === target.segment &&",
@@ -215,8 +228,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         return this.#store.disk.commit([], files);
       });`,
     }, FORGETFUL_DISK],
-    // One in 25 `blackouts` seeds detects it, because data lost by a failed sync is usually rewritten before the next
-    // power loss.
+    // One in 25 `blackouts` seeds detects it, because data lost by a failed sync is usually
+    // rewritten before the next power loss.
     scenario: null,
     test: { file: "storage/log_store_faults_test.ts", filter: "after a failed sync" },
   },
@@ -564,7 +577,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         await sendToLeader(routes, { partition: topic, batch, write: null, hasPuts: false }, () => undefined);
       });`,
     }],
-    // A seal must reject a commit whose coordinator can then reach its successor. Random faults rarely cause that.
+    // A seal must reject a commit whose coordinator can then reach its successor. Random faults
+    // rarely cause that.
     scenario: null,
     test: { file: "tests/sim/groups/committed_offsets_test.ts", filter: "isolated coordinator" },
   },

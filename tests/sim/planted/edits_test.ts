@@ -41,7 +41,10 @@ Deno.test("Every module that an edit imports exists", () => {
   assert.deepEqual(problems, []);
 });
 
-/** Imports a test file and returns the names of its tests, without running them. A second import returns no names. */
+/**
+ * Imports a test file and returns the names of its tests, without running them. A second import
+ * returns no names.
+ */
 async function importTestNames(file: string): Promise<string[]> {
   const names: string[] = [];
   const { test } = Deno;

@@ -8,7 +8,10 @@ import type { Edit, PlantedBug } from "./bugs.ts";
 
 const SWEEP = "server/features/backup/sweep.ts";
 
-/** Returns a factory for bugs that the tests in one file detect. `filter` is a substring of the test's name. */
+/**
+ * Returns a factory for bugs that the tests in one file detect. `filter` is a substring of the
+ * test's name.
+ */
 function foundIn(file: string) {
   return (rule: string, filter: string, ...edits: Edit[]): PlantedBug => (
     { rule, edits, scenario: null, test: { file, filter }, seedsMax: 1 }

@@ -6,7 +6,10 @@
 
 import type { Edit, PlantedBug } from "./bugs.ts";
 
-/** Returns a factory for bugs that the tests in one file detect. `filter` is a substring of the test's name. */
+/**
+ * Returns a factory for bugs that the tests in one file detect. `filter` is a substring of the
+ * test's name.
+ */
 function bugIn(file: string): (rule: string, filter: string, edit: Edit) => PlantedBug {
   return (rule, filter, edit) => (
     { rule, edits: [edit], scenario: "briefBucket", test: { file, filter }, seedsMax: 1 }

@@ -1,6 +1,6 @@
 /**
- * Planted bugs (`planted/bugs.ts`) that change a released format. Each changes the encoder and the decoder alike, so
- * no round trip detects it.
+ * Planted bugs (`planted/bugs.ts`) that change a released format. Each changes the encoder and the
+ * decoder alike, so no round trip detects it.
  *
  * @module
  */

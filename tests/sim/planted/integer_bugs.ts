@@ -1,5 +1,6 @@
 /**
- * Planted bugs (`planted/bugs.ts`) for integer overflow, and for the read-back verification of replacement data.
+ * Planted bugs (`planted/bugs.ts`) for integer overflow, and for the read-back verification of
+ * replacement data.
  *
  * @module
  */

@@ -19,7 +19,9 @@ const STORAGE_TEST = "tests/sim/queues/queue_storage_test.ts";
 const STEERING_TEST = "tests/sim/queues/queue_control_headers_test.ts";
 const LIFECYCLE_TEST = "tests/sim/queues/queue_lifecycle_test.ts";
 
-/** Creates a bug that a directed test detects, because random faults rarely produce its schedule. */
+/**
+ * Creates a bug that a directed test detects, because random faults rarely produce its schedule.
+ */
 function tested(
   rule: string,
   { name, of = "tests/sim/queues/queues_test.ts", ...edit }: Edit & { name: string; of?: string },

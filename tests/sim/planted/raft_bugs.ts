@@ -83,7 +83,8 @@ export const PLANTED_RAFT_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "state.pendingReads[count]!.round <= state.quorumRound",
       to: "state.pendingReads[count]!.round > 0",
     }, {
-      // An old leader usually steps down in time. A new leader doesn't have the current commit index yet.
+      // An old leader usually steps down in time. A new leader doesn't have the current commit
+      // index yet.
       file: "raft/read_index.ts",
       from: "  if (!hasCommittedInTerm(state)) {",
       to: "  if (state.term < 0) {",

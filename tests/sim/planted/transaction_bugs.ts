@@ -1,5 +1,6 @@
 /**
- * Planted bugs (`planted/bugs.ts`) for transactions. The rule ids are those of docs/internals/transactions.md.
+ * Planted bugs (`planted/bugs.ts`) for transactions. The rule ids are those of
+ * docs/internals/transactions.md.
  *
  * @module
  */
@@ -13,7 +14,10 @@ function simulated(rule: string, edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: "transactions" };
 }
 
-/** Creates a bug with a rare schedule that a directed test detects, by default a unit test of the edited module. */
+/**
+ * Creates a bug with a rare schedule that a directed test detects, by default a unit test of the
+ * edited module.
+ */
 function tested(
   rule: string,
   { name, of, ...edit }: Edit & { name: string; of?: string },

@@ -1,5 +1,6 @@
 /**
- * Planted bugs (`planted/bugs.ts`) for the handling of an untrusted bucket, and for related restore rules.
+ * Planted bugs (`planted/bugs.ts`) for the handling of an untrusted bucket, and for related restore
+ * rules.
  *
  * @module
  */

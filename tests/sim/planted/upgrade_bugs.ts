@@ -1,12 +1,16 @@
 /**
- * Planted bugs (`planted/bugs.ts`) for the rules in docs/internals/upgrades.md. The next build inherits each of them.
+ * Planted bugs (`planted/bugs.ts`) for the rules in docs/internals/upgrades.md. The next build
+ * inherits each of them.
  *
  * @module
  */
 
 import type { Edit, PlantedBug } from "./bugs.ts";
 
-/** Creates a bug. `filter` selects a directed test. Without it, the scenario `nextBuild` must detect the bug. */
+/**
+ * Creates a bug. `filter` selects a directed test. Without it, the scenario `nextBuild` must detect
+ * the bug.
+ */
 function bug(rule: string, { filter, ...edit }: Edit & { filter?: string }): PlantedBug {
   const test = filter !== undefined &&
     { test: { file: "tests/sim/operations/mixed_builds_test.ts", filter } };

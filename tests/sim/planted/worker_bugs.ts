@@ -1,5 +1,6 @@
 /**
- * Planted bugs (`planted/bugs.ts`) for the TypeScript client's workers. A directed test detects each.
+ * Planted bugs (`planted/bugs.ts`) for the TypeScript client's workers. A directed test detects
+ * each.
  *
  * @module
  */

@@ -16,9 +16,14 @@ import {
   type SampleTopic,
 } from "../clients/sample_requests.ts";
 
-/** Delays between a request and the disconnect, in milliseconds: none, during forwarding or writing, during a wait. */
+/**
+ * Delays between a request and the disconnect, in milliseconds: none, during forwarding or writing,
+ * during a wait.
+ */
 const HANG_UP_MS = [0, 0.3, 3, 300];
-/** Known long polls. If one of them returns immediately, the test no longer covers waiting requests. */
+/**
+ * Known long polls. If one of them returns immediately, the test no longer covers waiting requests.
+ */
 const WAITING = [
   "GET /v1/topics/{topic}/keys/{key}",
   "POST /v1/topics/{topic}/queues/{queue}/acquire",
@@ -26,7 +31,10 @@ const WAITING = [
   "ShareFetch",
 ];
 
-/** Creates the samples' topics, or recreates them after a sample has deleted them. Returns their ids. */
+/**
+ * Creates the samples' topics, or recreates them after a sample has deleted them. Returns their
+ * ids.
+ */
 async function prepare(cluster: DirectedCluster): Promise<Record<SampleTopic, string>> {
   const idOf = async (name: string, settings: object) => {
     const found = await sendHttp(cluster, { line: `GET /v1/topics/${name}` });
@@ -57,7 +65,9 @@ async function hangUp(
   return await outcome as "responded" | "closed" | "silent";
 }
 
-/** Asserts that a sample reaches its handler. A sample that is rejected earlier would test nothing. */
+/**
+ * Asserts that a sample reaches its handler. A sample that is rejected earlier would test nothing.
+ */
 async function mustReachHandler(
   cluster: DirectedCluster,
   { http, name }: SampleRequest,

@@ -52,7 +52,8 @@ for (const [fault, cutOff] of Object.entries(FAULTS)) {
     await clock.runFor(TAKEN_OVER_AFTER_MS);
     await written;
     assert.notEqual(leader(), 3);
-    // Clients must find the new leader. Most refresh metadata only after certain errors, and query the same node.
+    // Clients must find the new leader. Most refresh metadata only after certain errors, and query
+    // the same node.
     const produced = client.ask("Produce", 9, {
       acks: -1,
       topicData: [{ name: "t", partitionData: [{ index: 0, records: producedBatch() }] }],

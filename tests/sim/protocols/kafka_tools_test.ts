@@ -120,7 +120,8 @@ Deno.test("With LogAppendTime, the leader's timestamp applies to storage, duplic
   }
   const times = answers.map(({ ms }) => ms);
   assert.ok(times.every((ms) => ms > 0 && ms < 2 ** 50) && new Set(times).size === 5, `${times}`);
-  // Leadership has moved since. New leaders read the timestamps from the producer table, or from the batches after it.
+  // Leadership has moved since. New leaders read the timestamps from the producer table, or from
+  // the batches after it.
   for (const [i, response] of answers.entries()) {
     assert.deepEqual(await produce(batchOf(i), { copies: 1 + i % 2 }), response);
   }

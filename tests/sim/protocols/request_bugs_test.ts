@@ -26,7 +26,10 @@ async function setUp(seed: string) {
   const leader = machines[id - 1]!;
   const other = machines[id % machines.length]!;
   const broker = leader.node!.broker as ClusterBroker;
-  /** Checks that the leader has logged one bug, which fails a simulation, and that it still serves clients. */
+  /**
+   * Checks that the leader has logged one bug, which fails a simulation, and that it still serves
+   * clients.
+   */
   const finishWithBug = async () => {
     await cluster.clock.runFor(100);
     assert.equal(failures.length, 1, failures.join("\n"));

@@ -22,7 +22,10 @@ const SUPERUSER: AclBinding = {
 const COGNITO = { aud: undefined, token_use: "access", client_id: "walrus" };
 const ENCODER = new TextEncoder();
 
-/** Starts an open cluster with the topic `t`, and restarts the first `configured` nodes with two issuers. */
+/**
+ * Starts an open cluster with the topic `t`, and restarts the first `configured` nodes with two
+ * issuers.
+ */
 async function setUp(
   { nodes = 1, configured = nodes, ...changes }: Partial<IssuerConfig> & {
     nodes?: number;

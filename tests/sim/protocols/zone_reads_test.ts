@@ -11,7 +11,9 @@ import { openTransaction } from "../clients/open_transaction.ts";
 import { framesIn, joinFrames, type MethodName } from "../rpc_tap.ts";
 
 const ZONES = ["a", "b", "c"];
-/** Pads values, so that an inter-node response with a value is larger than any response without one. */
+/**
+ * Pads values, so that an inter-node response with a value is larger than any response without one.
+ */
 const PADDING = "x".repeat(3000);
 /** Shorter than any timeout between nodes. */
 const STALL_MS = 400;
@@ -26,7 +28,10 @@ interface FetchOptions {
   partitions?: number;
 }
 
-/** Starts a cluster in three zones with the topic `t`. `follower` is a replica that leads neither `t` nor Raft. */
+/**
+ * Starts a cluster in three zones with the topic `t`. `follower` is a replica that leads neither
+ * `t` nor Raft.
+ */
 async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 } = {}) {
   // `dropped` maps an RPC method to the node whose incoming requests of that method are dropped.
   const tap = {
@@ -184,7 +189,8 @@ Deno.test("A follower wakes a waiting consumer immediately, and fetches no recor
 Deno.test("A follower doesn't serve its uncommitted tail", async () => {
   const { administer, ask, clock, fetch, finish, follower, leader, machines, open, other, stall } =
     await setUp("tail");
-  // Both messages are small and recent, so both are in the journal, and one read of the log returns both.
+  // Both messages are small and recent, so both are in the journal, and one read of the log returns
+  // both.
   assert.equal(await ask("PUT t committed"), "OK");
   assert.deepEqual((await fetch(follower, 0, { maxWaitMs: 500 })).values, ["committed"]);
   stall(follower, leader);
@@ -277,7 +283,8 @@ Deno.test("A follower filters unstable and aborted messages for read_committed c
   const early = begin(follower, 0, { maxWaitMs: 5000 });
   const abort = await openTransaction(cluster, "lost", { t: [{ key: "key", value: "aborted" }] });
   assert.deepEqual((await clock.settle(early)).values, ["aborted"]);
-  // The replication stream has not delivered this commit to the follower yet. Only the leader's response has.
+  // The replication stream has not delivered this commit to the follower yet. Only the leader's
+  // response has.
   assert.deepEqual((await fetch(follower, 0, committed)).values, []);
   await put("plain");
   assert.deepEqual((await fetch(follower, 1, { maxWaitMs: 500 })).values, ["plain"]);
@@ -319,7 +326,10 @@ Deno.test("A fetch of many idle partitions costs one RPC per leader", async () =
   finish();
 });
 
-/** Starts six nodes. `t` has one sealed segment, and two messages in the open one, which `outsider` lacks. */
+/**
+ * Starts six nodes. `t` has one sealed segment, and two messages in the open one, which `outsider`
+ * lacks.
+ */
 async function withSealedSegment(seed: string) {
   const cluster = await setUp(seed, { nodes: 6, entries: ENTRIES_PER_SEGMENT });
   const end = ENTRIES_PER_SEGMENT + 2;

@@ -114,8 +114,8 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
 }
 
 /**
- * Connects a member of the share group `q`. Returns a function that fetches from partition 0 of `t`, and returns that
- * partition's response.
+ * Connects a member of the share group `q`. Returns a function that fetches from partition 0 of
+ * `t`, and returns that partition's response.
  */
 // deno-lint-ignore explicit-module-boundary-types -- the type would repeat the response's schema
 export async function shareMember(

@@ -1,10 +1,13 @@
 /**
- * Records the deliveries to a queue's workers, and checks the queue's invariants. Times are simulated milliseconds.
+ * Records the deliveries to a queue's workers, and checks the queue's invariants. Times are
+ * simulated milliseconds.
  *
  * @module
  */
 
-/** Maximum clock drift of a node: a fraction of the elapsed time, plus a constant in milliseconds. */
+/**
+ * Maximum clock drift of a node: a fraction of the elapsed time, plus a constant in milliseconds.
+ */
 const DRIFT = 0.05;
 const DRIFT_MS = 50;
 /** Maximum time that a deposed leader may continue to serve, in milliseconds. */
@@ -116,8 +119,8 @@ export class QueueHistory {
   }
 
   /**
-   * Whether a deposed leader may have served the delivery, without knowing what its successor confirmed at `sinceMs`.
-   * A take doesn't confirm leadership (docs/internals/queues.md).
+   * Whether a deposed leader may have served the delivery, without knowing what its successor
+   * confirmed at `sinceMs`. A take doesn't confirm leadership (docs/internals/queues.md).
    */
   #mayBeUnknown({ askedMs, partition }: Delivery, sinceMs: number): boolean {
     return this.#changes.some((change) =>

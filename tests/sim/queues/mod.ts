@@ -1,6 +1,7 @@
 /**
- * The workload of the scenario `queues`. Workers accept, release, return and reject messages, renew leases, hang, and
- * acknowledge late, on random nodes. An operator redrives dead letters. `history.ts` checks the results.
+ * The workload of the scenario `queues`. Workers accept, release, return and reject messages, renew
+ * leases, hang, and acknowledge late, on random nodes. An operator redrives dead letters.
+ * `history.ts` checks the results.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Directed tests of delay lists. In the simulation, three delayed messages form a list, and two lists are merged.
+ * Directed tests of delay lists. In the simulation, three delayed messages form a list, and two
+ * lists are merged.
  *
  * @module
  */
@@ -19,7 +20,10 @@ const LATER_MS = 40_000;
 
 type Cluster = Awaited<ReturnType<typeof setUp>>;
 
-/** Offsets 0 to 3 fill the first segment. Their delay list is in the second segment, which gets no message. */
+/**
+ * Offsets 0 to 3 fill the first segment. Their delay list is in the second segment, which gets no
+ * message.
+ */
 async function listInEmptySegment({ clock, delay, take, wait }: Cluster): Promise<number> {
   const dueMs = Math.round(clock.wallMs()) + LATER_MS;
   await delay(LATER_MS, LATER_MS + 1, LATER_MS + 2, LATER_MS + 3);
@@ -152,7 +156,8 @@ Deno.test("A delay list that fails on a full disk is retried, and no other list 
     { nodes: 1 },
   );
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
-  // Their delay lists exceed the free space in the log store's files. Each has a message that is due soon.
+  // Their delay lists exceed the free space in the log store's files. Each has a message that is
+  // due soon.
   const count = 4 * WAITING_MAX;
   await delay(
     ...Array.from({ length: count }, (_, at) => at % 1000 === 0 ? LATER_MS : 10 * LATER_MS + at),

@@ -1,5 +1,6 @@
 /**
- * Tests the admin operations on a queue over HTTP: purge, seek, and redrive of a single dead letter.
+ * Tests the admin operations on a queue over HTTP: purge, seek, and redrive of a single dead
+ * letter.
  *
  * @module
  */

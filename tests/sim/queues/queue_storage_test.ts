@@ -111,7 +111,10 @@ Deno.test("A consumer makes queues store at most twice its quota, and does not s
   // Without a quota the attack would store gigabytes.
   const isOver = () =>
     clock.nowMs() >= startMs + 1000 * SECONDS || storedBytesOf(cluster) > before + 30 * RATE;
-  /** HTTP workers renew leases one by one. Share group members release messages, which enter delay lists. */
+  /**
+   * HTTP workers renew leases one by one. Share group members release messages, which enter delay
+   * lists.
+   */
   const attack = async ({ queues }: Broker, queue: string, isPortable: boolean) => {
     const worker = { holder: "0123456789abcdef", worker: "w".repeat(100), isPortable };
     const wanted = { ...worker, count: 1000, leaseMs: HOUR_MS, bytesMax: () => 1e6, waitMs: 0 };

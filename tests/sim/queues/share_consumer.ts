@@ -1,5 +1,6 @@
 /**
- * A share consumer modelled on the Java client. It has a session with each leader, and may prefetch.
+ * A share consumer modelled on the Java client. It has a session with each leader, and may
+ * prefetch.
  *
  * @module
  */

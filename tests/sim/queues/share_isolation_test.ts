@@ -6,7 +6,10 @@ import { ShareConsumer, type ShareJob } from "./share_consumer.ts";
 
 const JOBS = 24;
 const IDLE_MS = 3000;
-/** Handler durations in milliseconds, used round-robin. Prefetched messages arrive before or after a handler ends. */
+/**
+ * Handler durations in milliseconds, used round-robin. Prefetched messages arrive before or after a
+ * handler ends.
+ */
 const HANDLER_MS = [20, 0, 3, 150, 1, 0, 60];
 
 async function withJobs(seed: string, { nodes = 1, partitions = 1 }) {
@@ -25,7 +28,10 @@ async function withJobs(seed: string, { nodes = 1, partitions = 1 }) {
   return { ...cluster, add };
 }
 
-/** Restarts a prefetching consumer that poison messages crash. Checks that only those are dead-lettered. */
+/**
+ * Restarts a prefetching consumer that poison messages crash. Checks that only those are
+ * dead-lettered.
+ */
 async function checkCrashes(
   shape: { nodes?: number; partitions?: number },
   isPoison: (job: ShareJob) => boolean,

@@ -33,7 +33,10 @@ export function storedBytesOf({ leader, partition }: Cluster): number {
   );
 }
 
-/** Renews the lease of {@link LONG_HOLDER} on the offset until the open segment has too many queue state records. */
+/**
+ * Renews the lease of {@link LONG_HOLDER} on the offset until the open segment has too many queue
+ * state records.
+ */
 export async function bloat({ call }: Pick<Cluster, "call">, offset: number): Promise<void> {
   const place = { ...QUEUE, partition: 0 };
   const options = { isAllOrNothing: true };

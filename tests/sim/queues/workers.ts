@@ -4,7 +4,8 @@
  * @module
  */
 
-// Preloaded, because nodes import this on their first HTTP request, and simulated time would advance during the load.
+// Preloaded, because nodes import this on their first HTTP request, and simulated time would
+// advance during the load.
 import "../../../server/protocols/http/http_server.ts";
 import { type Clock, type Job, WalrusClient } from "../../../client/mod.ts";
 import type { QueueDetails } from "../../../server/protocols/http/api.ts";

@@ -1,5 +1,6 @@
 /**
- * Checks the Raft invariants after every step (paper, figure 3; thesis §6.4 for reads), using the state of all cores.
+ * Checks the Raft invariants after every step (paper, figure 3; thesis §6.4 for reads), using the
+ * state of all cores.
  *
  * @module
  */
@@ -40,7 +41,10 @@ interface Applied {
   readonly digest: number;
 }
 
-/** Extends a sequence's digest with one string. Collisions between different sequences are negligible. */
+/**
+ * Extends a sequence's digest with one string. Collisions between different sequences are
+ * negligible.
+ */
 export function chain(digest: number, text: string): number {
   let hash = digest ^ 0x9e3779b9;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
@@ -82,7 +86,10 @@ export class Checker {
     }
   }
 
-  /** Log matching: entries with the same index and term are equal, and so are all entries before them (figure 3). */
+  /**
+   * Log matching: entries with the same index and term are equal, and so are all entries before
+   * them (figure 3).
+   */
   onEntries(node: Observed, entries: readonly Entry[]): void {
     const { log } = node.core!.state;
     for (const { index, term, kind, data } of entries) {
@@ -136,8 +143,8 @@ export class Checker {
     if (other === node.id) return;
     if (other !== undefined) fail(`election safety: ${other} and ${node.id} lead term ${term}`);
     this.#leaders.set(term, node.id);
-    // Leader completeness. Because of log matching, it is enough to check the last committed entry. Ignore what later
-    // terms have committed: a candidate may win an old term through a late vote.
+    // Leader completeness. Because of log matching, it is enough to check the last committed entry.
+    // Ignore what later terms have committed: a candidate may win an old term through a late vote.
     let last = this.committed;
     while (last > 0 && this.#committed[last]!.byTerm >= term) last--;
     if (last <= 0 || log.baseIndex > last) return;

@@ -1,5 +1,6 @@
 /**
- * A simple model of a Raft node's disk. The simulation uses it as its disk, and durable_log.ts is tested against it.
+ * A simple model of a Raft node's disk. The simulation uses it as its disk, and durable_log.ts is
+ * tested against it.
  *
  * @module
  */
@@ -25,7 +26,10 @@ export function applyPersist(state: RestoredState, persist: Persist): RestoredSt
   return { hardState: persist.hardState ?? state.hardState, snapshot, entries };
 }
 
-/** One node's disk. Writes become durable in order, and a crash loses the last ones that are not durable. */
+/**
+ * One node's disk. Writes become durable in order, and a crash loses the last ones that are not
+ * durable.
+ */
 export class ModelDisk {
   durable: RestoredState;
   /** Writes that are not durable yet. */
@@ -52,7 +56,10 @@ export class ModelDisk {
     this.pending = [];
   }
 
-  /** The term of the entry at `index`, `undefined` if there is none, or `null` if only the snapshot covers it. */
+  /**
+   * The term of the entry at `index`, `undefined` if there is none, or `null` if only the snapshot
+   * covers it.
+   */
   termAt(index: number): number | null | undefined {
     const { snapshot, entries } = this.durable;
     if (snapshot !== null && index < snapshot.index) return null;

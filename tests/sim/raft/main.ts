@@ -1,7 +1,8 @@
 /**
  * Runs simulations from the command line: `deno run -A tests/sim/raft/main.ts --seed 7 --record`
  *
- * Other options: `--from 0 --seeds 10000`, `--steps 1000000`, and `--scale 20` for longer simulations.
+ * Other options: `--from 0 --seeds 10000`, `--steps 1000000`, and `--scale 20` for longer
+ * simulations.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Simulates a whole Raft group from one seed, with faults of networks, disks and processes, and checks the invariants
- * after every step. Used by tests and by main.ts.
+ * Simulates a whole Raft group from one seed, with faults of networks, disks and processes, and
+ * checks the invariants after every step. Used by tests and by main.ts.
  *
  * @module
  */

@@ -7,7 +7,10 @@
 import type { Random } from "../../../world/mod.ts";
 import type { CoreLimits } from "../../../raft/limits.ts";
 
-/** Leaders die quickly, and only some nodes receive their messages, as in figures 7 and 8 of the paper. */
+/**
+ * Leaders die quickly, and only some nodes receive their messages, as in figures 7 and 8 of the
+ * paper.
+ */
 export const UNSTABLE_LEADER_PROFILE: Partial<Profile> = {
   faultEveryMs: 60,
   crashPercent: 5,

@@ -1,6 +1,6 @@
 /**
- * One simulated node: a core, its disk, and a state machine whose state is a digest of the applied entries. It mirrors
- * the driver in node.ts, but without promises.
+ * One simulated node: a core, its disk, and a state machine whose state is a digest of the applied
+ * entries. It mirrors the driver in node.ts, but without promises.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
- * Simulates a whole group from one seed: three to seven cores, clients that propose and read, and membership changes.
- * Disks lose unsynced writes. The network loses, duplicates, reorders and delays messages, and links are cut. The first
- * phase has faults, and every step is checked. The second phase has none, and the group must recover within a time
- * limit.
+ * Simulates a whole group from one seed: three to seven cores, clients that propose and read, and
+ * membership changes. Disks lose unsynced writes. The network loses, duplicates, reorders and
+ * delays messages, and links are cut. The first phase has faults, and every step is checked. The
+ * second phase has none, and the group must recover within a time limit.
  *
  * @module
  */
@@ -251,7 +251,10 @@ class Simulation implements SimWorld {
     if (proposal.term === term) this.#acknowledged.set(proposal.key, index);
   }
 
-  /** Faults right after an election leave partly replicated logs, which are the hard cases in the paper. */
+  /**
+   * Faults right after an election leave partly replicated logs, which are the hard cases in the
+   * paper.
+   */
   onLeader(node: SimNode): void {
     this.#result.leaders++;
     if (this.#quiet) return;
@@ -418,7 +421,10 @@ class Simulation implements SimWorld {
     }
   }
 
-  /** Whether there is a leader, no membership change is pending, and all members have applied new commands. */
+  /**
+   * Whether there is a leader, no membership change is pending, and all members have applied new
+   * commands.
+   */
   #isWell(needed: number): boolean {
     const leader = this.nodes.find(({ core }) => core?.role === "leader");
     if (leader === undefined) return false;

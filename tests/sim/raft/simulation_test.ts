@@ -23,8 +23,8 @@ Deno.test("simulate() finds no violated invariant, and groups recover from all f
     }
     seeds++;
   }
-  // Without these checks, a simulation in which nothing happens would pass. Membership changes are the rarest:
-  // 170 to 340 in 200 seeds.
+  // Without these checks, a simulation in which nothing happens would pass. Membership changes are
+  // the rarest: 170 to 340 in 200 seeds.
   for (const [what, count] of Object.entries(total)) {
     const countMin = what === "changes" ? seeds / 4 : seeds;
     assert.ok(count >= countMin, `${count} ${what} in ${seeds} seeds`);

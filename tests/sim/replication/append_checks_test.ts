@@ -20,7 +20,10 @@ function createTopic(cluster: DirectedCluster, settings: Record<string, string>,
   return cluster.administer((broker) => broker.createTopic("t", { partitions, settings }));
 }
 
-/** Runs `change` while node 3 receives nothing from the other nodes. That lasts a little longer than the change. */
+/**
+ * Runs `change` while node 3 receives nothing from the other nodes. That lasts a little longer than
+ * the change.
+ */
 async function behindNode3({ network }: DirectedCluster, change: () => Promise<unknown>) {
   for (const from of ["n1", "n2"]) network.stall(from, "n3", 300);
   await change();

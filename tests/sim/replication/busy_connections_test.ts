@@ -7,7 +7,10 @@ import { RAFT_PORT } from "../machine.ts";
 const TURN_BYTES = 1024;
 const TURN_MS = 50;
 
-/** Makes each inter-node connection deliver a backlog slowly, as if its reader had long event loop turns. */
+/**
+ * Makes each inter-node connection deliver a backlog slowly, as if its reader had long event loop
+ * turns.
+ */
 function throttleConnections({ clock, network }: DirectedCluster): void {
   const hostOf = network.host.bind(network);
   network.host = (...args) => {

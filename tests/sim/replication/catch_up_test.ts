@@ -1,5 +1,6 @@
 /**
- * Tests that readiness, the ISR and `check` wait until a restarted node has the messages that it missed.
+ * Tests that readiness, the ISR and `check` wait until a restarted node has the messages that it
+ * missed.
  *
  * @module
  */
@@ -18,7 +19,10 @@ const UNTIL = { maxMs: STEP_MS_MAX };
 const SETTLE_MS = 20_000;
 const CAUGHT_UP = { reason: null, isrSizes: [3, 3, 3], problems: [] };
 
-/** Starts three nodes with one message in the topic `t`. `tap.dropped` lists the requests that are lost. */
+/**
+ * Starts three nodes with one message in the topic `t`. `tap.dropped` lists the requests that are
+ * lost.
+ */
 async function setUp(seed: string, shape: Partial<Shape> = {}) {
   const tap = { dropped: [] as MethodName[], host: "", endOffsetCalls: 0 };
   const cluster = await startedCluster(seed, {

@@ -1,8 +1,10 @@
 /**
- * Directed tests of when a failover happens, when it doesn't, and which responses the old leader may still send. Each
- * situation covers one failure detection rule (docs/internals/failure-detection.md), and has a planted bug.
+ * Directed tests of when a failover happens, when it doesn't, and which responses the old leader
+ * may still send. Each situation covers one failure detection rule
+ * (docs/internals/failure-detection.md), and has a planted bug.
  *
- * `deno run -A tests/sim/replication/failovers.ts NAME SEEDS` runs one situation with the given number of seeds.
+ * `deno run -A tests/sim/replication/failovers.ts NAME SEEDS` runs one situation with the given
+ * number of seeds.
  *
  * @module
  */
@@ -23,7 +25,10 @@ import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 
 const { leaseMs, processPauseMs } = DEFAULT_TIMEOUTS;
 
-/** Maximum failover time after a closed port is detected, in milliseconds. It is shorter than any timeout. */
+/**
+ * Maximum failover time after a closed port is detected, in milliseconds. It is shorter than any
+ * timeout.
+ */
 const QUICK_MS = 150;
 /** Long enough for connections, elections and repairs after a fault. */
 const SETTLE_MS = 3000;
@@ -167,7 +172,10 @@ function assertWithin(tookMs: number, minMs: number, maxMs: number): void {
 
 const eitherRole = (seed: number) => seed % 2 === 0 ? "leads" : "follows";
 
-/** The test name and the steps of each situation. The steps return the scene, which the caller shuts down. */
+/**
+ * The test name and the steps of each situation. The steps return the scene, which the caller shuts
+ * down.
+ */
 export const SITUATIONS = {
   killed: ["A killed process fails over immediately", async (seed) => {
     const scene = await Scene.of(seed, eitherRole(seed));
@@ -234,7 +242,8 @@ export const SITUATIONS = {
       await scene.takeOver();
       const late = await scene.listOffsets();
       await scene.wait(5);
-      // On a slow link, the response arrives before the larger fence request on the other connection.
+      // On a slow link, the response arrives before the larger fence request on the other
+      // connection.
       network.limit(scene.raftLeader!.host, host, { bytesPerSecond: 50_000 });
       network.heal(scene.raftLeader!.host, host);
       await scene.wait(5);
@@ -270,8 +279,8 @@ export const SITUATIONS = {
       scene.isLost = ({ type }) => type === "ReadRequest" && ++questions < 0;
       const ask = await connect(scene.leader.host);
       assert.deepEqual([await ask("GET wide"), questions], ["EMPTY", 1]);
-      // The node receives no Raft messages. Its RPCs to the other leaders work, and its stale metadata still names it
-      // the leader of one partition.
+      // The node receives no Raft messages. Its RPCs to the other leaders work, and its stale
+      // metadata still names it the leader of one partition.
       const { partitions } = scene.leader.node!.inspect().metadata;
       const own = ["wide", "wide/1", "wide/2"]
         .find((name) => openSegmentOf(partitions.get(name)!).leader === scene.leader.nodeId)!;

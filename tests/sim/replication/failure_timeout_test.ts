@@ -13,7 +13,10 @@ interface Scene {
   readonly leader: Machine;
   /** Sends a request to another node. */
   readonly ask: (text: string) => Promise<string>;
-  /** Returns that node's Raft term, and the number of the open segment. A failover increases at least one. */
+  /**
+   * Returns that node's Raft term, and the number of the open segment. A failover increases at
+   * least one.
+   */
   readonly epochs: () => { term: number; segment: number };
 }
 

@@ -25,7 +25,8 @@ Deno.test("Running nodes delete the fences of sealed segments", async () => {
   const put = async (count: number) => {
     for (let i = 0; i < count; i++) assert.equal(await ask(`PUT t value ${i}`), "OK");
   };
-  // Node 3 is killed while it leads, so its segments are recovered from nodes 1 and 2. Each recovery fences both.
+  // Node 3 is killed while it leads, so its segments are recovered from nodes 1 and 2. Each
+  // recovery fences both.
   let fencesMax = 0;
   for (let round = 0; round < 6; round++) {
     const open = machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments.at(-1)!;

@@ -14,8 +14,8 @@ const DISK_LATENCY_MS = { min: 4, max: 6 };
 const OFFSETS_MS = { from: -20, to: 2, step: 0.5 };
 
 /**
- * Node 3 would lead the topic's next segment, but shuts down. Node 2 fills the current segment `offsetMs` after that.
- * Returns the node that leads the next segment.
+ * Node 3 would lead the topic's next segment, but shuts down. Node 2 fills the current segment
+ * `offsetMs` after that. Returns the node that leads the next segment.
  */
 async function leaderAfter(offsetMs: number): Promise<number> {
   const { finish, clock, connect, machines, start } = directedCluster("planned stop", {
@@ -51,7 +51,8 @@ Deno.test("A node that shuts down does not become the leader of a new segment", 
 const TOPICS = ["t", "u", "v"];
 const STOPS = 3;
 /**
- * Maximum number of new segments per restart: one when the leader stops, and one if the new leader is down at startup.
+ * Maximum number of new segments per restart: one when the leader stops, and one if the new leader
+ * is down at startup.
  */
 const NEW_SEGMENTS_MAX = 2;
 

@@ -1,6 +1,6 @@
 /**
- * Follows the script of a rolling restart: it stops a node as soon as `check` passes. Before that, another node has
- * fallen behind, and catches up on a link of random speed.
+ * Follows the script of a rolling restart: it stops a node as soon as `check` passes. Before that,
+ * another node has fallen behind, and catches up on a link of random speed.
  */
 
 import assert from "node:assert/strict";

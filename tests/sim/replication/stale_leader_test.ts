@@ -24,7 +24,9 @@ Deno.test("An isolated leader never reports a stale high watermark after a failo
     isTaken ||= await client.ask((out) => out.addTextFrame("PUT t second")) === "OK";
   };
   const deadlineMs = clock.nowMs() + STEP_MS_MAX;
-  /** Each promise resolves to whether the old leader rejected the request for the high watermark. */
+  /**
+   * Each promise resolves to whether the old leader rejected the request for the high watermark.
+   */
   const questions = {
     Fetch: async () => (await consumer.fetch("t", 1)).status !== "end",
     GET: async () => (await old("GET t")).startsWith("ERR unavailable"),

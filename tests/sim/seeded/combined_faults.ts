@@ -1,6 +1,6 @@
 /**
- * Fault combinations that lose an acknowledged message unless the server follows a specific replication rule
- * (docs/internals/replication.md).
+ * Fault combinations that lose an acknowledged message unless the server follows a specific
+ * replication rule (docs/internals/replication.md).
  *
  * @module
  */
@@ -62,9 +62,10 @@ export class CombinedFaults {
   }
 
   /**
-   * Isolates the leader of an open segment from all nodes except one of its replicas. Neither of the two receives new
-   * metadata. The leader's clock almost stops, so its lease doesn't expire. Meanwhile, other nodes seal the segment.
-   * Sometimes the replica loses power right after it is fenced.
+   * Isolates the leader of an open segment from all nodes except one of its replicas. Neither of
+   * the two receives new metadata. The leader's clock almost stops, so its lease doesn't expire.
+   * Meanwhile, other nodes seal the segment. Sometimes the replica loses power right after it is
+   * fenced.
    */
   isolateWriter(): void {
     const random = this.#tools.random;
@@ -92,7 +93,8 @@ export class CombinedFaults {
   /**
    * Makes a replica lose its fence (see uncertain replicas in docs/internals/failover.md):
    *
-   * 1. The leader of an open segment is considered dead, but is still connected to one of its replicas.
+   * 1. The leader of an open segment is considered dead, but is still connected to one of its
+   *    replicas.
    * 2. That replica acknowledges a fence, then loses power and with it the fence.
    * 3. The other replica's response arrives late, so the recovery still counts the first response.
    */
@@ -140,8 +142,8 @@ export class CombinedFaults {
   }
 
   /**
-   * Makes one follower lag. Then the other follower, which the leader needed for its write quorum, loses power, and the
-   * leader is killed.
+   * Makes one follower lag. Then the other follower, which the leader needed for its write quorum,
+   * loses power, and the leader is killed.
    */
   forgetWrites(): void {
     const random = this.#tools.random;
@@ -167,16 +169,19 @@ export class CombinedFaults {
   /**
    * Delivers appends beyond the sealed length while the next leader reads the sealed segment:
    *
-   * 1. The leader's appends are delayed at one follower, and slightly later at the other, which receives no metadata.
+   * 1. The leader's appends are delayed at one follower, and slightly later at the other, which
+   *    receives no metadata.
    * 2. The leader has no write quorum, and seals the segment before those appends.
-   * 3. The second follower has exactly the sealed length, and is queried for producer, queue or abort state.
+   * 3. The second follower has exactly the sealed length, and is queried for producer, queue or
+   *    abort state.
    * 4. The delayed appends arrive there during that read.
    */
   lateAppends(): void {
     const { clock, machines, random, shape } = this.#tools;
     const open = this.#openSegment(PRODUCED_TOPIC);
     if (open === null || open.replicas.length !== 3 || this.#isDelayingAppends) return;
-    // Leadership rotates, so the replica after the leader probably leads next, and queries the other one.
+    // Leadership rotates, so the replica after the leader probably leads next, and queries the
+    // other one.
     const inTurn = open.replicas.toSorted((a, b) => a - b).map((id) => machines[id - 1]!);
     const at = inTurn.findIndex(({ nodeId }) => nodeId === open.replicas[0]);
     const short = inTurn[(at + 1) % 3]!;
@@ -212,8 +217,8 @@ export class CombinedFaults {
   }
 
   /**
-   * Returns the latest open segment of a topic (default: a random one) on any running node. The leader is the first
-   * replica.
+   * Returns the latest open segment of a topic (default: a random one) on any running node. The
+   * leader is the first replica.
    */
   #openSegment(
     name = this.#tools.random.pick(this.#tools.shape.topics),
@@ -230,8 +235,8 @@ export class CombinedFaults {
 }
 
 /**
- * Delays the appends that a machine receives, as a slow link would. Other messages pass, so its connections stay alive.
- * Returns a function that delivers the appends in order and ends the delay.
+ * Delays the appends that a machine receives, as a slow link would. Other messages pass, so its
+ * connections stay alive. Returns a function that delivers the appends in order and ends the delay.
  */
 function delayAppends(machine: Machine): () => void {
   const { node } = machine;

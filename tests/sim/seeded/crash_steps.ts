@@ -1,10 +1,10 @@
 /**
- * Crashes a node at every step of a rollover, failover, repair, shutdown, topic deletion and trim. The same small
- * simulation runs repeatedly, and each run crashes one node at the next step. A step is a message between nodes, or a
- * change to a node's disk.
+ * Crashes a node at every step of a rollover, failover, repair, shutdown, topic deletion and trim.
+ * The same small simulation runs repeatedly, and each run crashes one node at the next step. A step
+ * is a message between nodes, or a change to a node's disk.
  *
- * The seed is the step number. With a positive seed, odd steps are power losses and even steps are kills. A negative
- * seed swaps the two. Seed 0 crashes nothing and counts the steps.
+ * The seed is the step number. With a positive seed, odd steps are power losses and even steps are
+ * kills. A negative seed swaps the two. Seed 0 crashes nothing and counts the steps.
  *
  * @module
  */

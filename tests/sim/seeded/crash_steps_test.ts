@@ -1,4 +1,5 @@
-// Crashes nodes at a sample of the steps. With `-- all`, it tries both a kill and a power loss at every step.
+// Crashes nodes at a sample of the steps. With `-- all`, it tries both a kill and a power loss at
+// every step.
 import assert from "node:assert/strict";
 import { firstTestSeed, testRounds } from "../../helpers/world/mod.ts";
 import { CRASH_SCENARIOS, type CrashScenarioName } from "./crash_steps.ts";
@@ -17,7 +18,9 @@ function allSeeds(steps: number): number[] {
   return Array.from({ length: steps }, (_, index) => [index + 1, -index - 1]).flat();
 }
 
-/** Returns the seeds of evenly spaced steps, rotated by `shift`. Power losses and kills alternate. */
+/**
+ * Returns the seeds of evenly spaced steps, rotated by `shift`. Power losses and kills alternate.
+ */
 function spreadSeeds(steps: number, { count, shift }: { count: number; shift: number }): number[] {
   const length = Math.min(steps, count);
   return Array.from({ length }, (_, index) => {

@@ -1,6 +1,6 @@
 /**
- * Reads all data at the end of a simulation: by offset through every node, and with the shared cursor to the end of
- * each topic. Also checks that new messages wake long polls.
+ * Reads all data at the end of a simulation: by offset through every node, and with the shared
+ * cursor to the end of each topic. Also checks that new messages wake long polls.
  *
  * @module
  */
@@ -39,7 +39,10 @@ export interface FinalReadersDeps {
   onFailure: (message: string) => void;
 }
 
-/** Performs the final reads. The simulation calls it after the faults end and all other clients stop. */
+/**
+ * Performs the final reads. The simulation calls it after the faults end and all other clients
+ * stop.
+ */
 export class FinalReaders {
   readonly #deps: FinalReadersDeps;
   readonly #reader: OffsetReader;
@@ -49,7 +52,10 @@ export class FinalReaders {
     this.#reader = new OffsetReader({ ...deps, isReading: () => true }, deps.workload);
   }
 
-  /** Reads all topics through each node, and checks that a new message wakes a long poll on every node. */
+  /**
+   * Reads all topics through each node, and checks that a new message wakes a long poll on every
+   * node.
+   */
   async wakeAll(): Promise<void> {
     const reader = this.#reader;
     for (const topic of this.#deps.shape.topics) {
@@ -86,7 +92,8 @@ export class FinalReaders {
   }
 
   /**
-   * Appends one message. Retries, because a node whose disk was full detects free space only when it rejects an append.
+   * Appends one message. Retries, because a node whose disk was full detects free space only when
+   * it rejects an append.
    */
   async #append(topic: string): Promise<void> {
     for (;;) {

@@ -1,8 +1,9 @@
 /**
  * The number and the speed of each kind of client in a simulation.
  *
- * Every seed has every kind, so that each fault also affects Kafka producers, groups and transactions. A shape selects
- * the kinds that run at full speed. The others run in the background, with few clients and long think times.
+ * Every seed has every kind, so that each fault also affects Kafka producers, groups and
+ * transactions. A shape selects the kinds that run at full speed. The others run in the background,
+ * with few clients and long think times.
  *
  * @module
  */

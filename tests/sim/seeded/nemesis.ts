@@ -1,5 +1,6 @@
 /**
- * Injects the faults of a simulation. It stays within the fault model (docs/internals/replication.md).
+ * Injects the faults of a simulation. It stays within the fault model
+ * (docs/internals/replication.md).
  *
  * @module
  */
@@ -46,7 +47,10 @@ const HANGING_MS = 1e9;
 /** Interval for polling the state of a machine. */
 const POLL_MS = 100;
 
-/** Selects and injects random faults. The simulation starts it, and stops it at the end of the fault phase. */
+/**
+ * Selects and injects random faults. The simulation starts it, and stops it at the end of the fault
+ * phase.
+ */
 export class Nemesis {
   readonly #parts: NemesisDeps;
   readonly #random: SeededRandom;
@@ -141,8 +145,9 @@ export class Nemesis {
   }
 
   /**
-   * Whether all machines with a corrupt disk are up again, and no node is shutting down. A node that got SIGTERM from
-   * the last fault still serves clients for a while, and would exit while the next checks need every node.
+   * Whether all machines with a corrupt disk are up again, and no node is shutting down. A node
+   * that got SIGTERM from the last fault still serves clients for a while, and would exit while the
+   * next checks need every node.
    */
   get isSettled(): boolean {
     return this.#isSettled && this.#parts.machines.every(({ state }) => state !== "stopping");
@@ -153,7 +158,9 @@ export class Nemesis {
     return this.#corruption.hasCorrupted;
   }
 
-  /** Called before a node sends a message to another node. Returns whether the message is delivered. */
+  /**
+   * Called before a node sends a message to another node. Returns whether the message is delivered.
+   */
   onMessage(method: MethodName, sender: Machine, receiver: Machine): boolean {
     for (const ambush of this.#ambushes) {
       if (ambush.method !== method || ambush.countdown-- > 0) continue;
@@ -328,7 +335,10 @@ export class Nemesis {
     }
   }
 
-  /** Returns a random duration that is as likely to be shorter than an election or recovery as longer than a lease. */
+  /**
+   * Returns a random duration that is as likely to be shorter than an election or recovery as
+   * longer than a lease.
+   */
   #drawBriefMs(): number {
     return 10 * 300 ** this.#random.between(0, 1);
   }
@@ -344,7 +354,10 @@ export class Nemesis {
     this.#startLater(machine, downMs);
   }
 
-  /** Cuts a machine's power if the cluster can survive that: always with durability `each`, otherwise one at a time. */
+  /**
+   * Cuts a machine's power if the cluster can survive that: always with durability `each`,
+   * otherwise one at a time.
+   */
   #crash(machine: Machine, mode?: "lost"): void {
     if (machine.state === "off" || machine.state === "refused") return;
     const { shape, isWhole } = this.#parts;
@@ -410,7 +423,8 @@ export class Nemesis {
   }
 
   /**
-   * Whether a disk may be lost permanently: all data and metadata is on three nodes, and all other disks are complete.
+   * Whether a disk may be lost permanently: all data and metadata is on three nodes, and all other
+   * disks are complete.
    */
   #canSpare(machine: Machine): boolean {
     const { machines, operator, isWhole, shape } = this.#parts;
@@ -418,8 +432,9 @@ export class Nemesis {
       return false;
     }
     if (!this.#corruption.mayCorrupt(machine)) return false;
-    // An uncertain node plus a lost node are two of three, and only an operator could accept that loss. The same
-    // applies to a node whose disk has just failed, because it may lack acknowledged data.
+    // An uncertain node plus a lost node are two of three, and only an operator could accept that
+    // loss. The same applies to a node whose disk has just failed, because it may lack acknowledged
+    // data.
     if (!machines.every(({ isCertain, isDiskFaulty }) => isCertain && !isDiskFaulty)) return false;
     return machines.every(({ node }) => {
       const { metadata: { nodes, partitions }, voters } = node!.inspect();
@@ -480,16 +495,16 @@ export class Nemesis {
     this.#parts.clock.after(this.#random.between(500, 5000), () => {
       machine.drive.clearFaults();
       if (!this.#isRunning) return;
-      // Kills only the process. The node must not trust the page cache, which can hold data that never reached the
-      // disk.
+      // Kills only the process. The node must not trust the page cache, which can hold data that
+      // never reached the disk.
       if (machine.state !== "off") this.#kill(machine);
       machine.isDiskFaulty = false;
     });
   }
 
   /**
-   * Makes the disk fail or hang for a long time, possibly until all other faults end. The other nodes must continue
-   * without it.
+   * Makes the disk fail or hang for a long time, possibly until all other faults end. The other
+   * nodes must continue without it.
    */
   #makeDiskFail(machine: Machine): void {
     if (this.#failing !== null || !this.#canSpare(machine)) return;
@@ -519,13 +534,18 @@ export class Nemesis {
     });
   }
 
-  /** If the node can't start with its corrupt disk, removes the node and rejoins it with a new disk. */
+  /**
+   * If the node can't start with its corrupt disk, removes the node and rejoins it with a new disk.
+   */
   #maybeReplaceCorrupt(): void {
     const { victim } = this.#corruption;
     if (victim?.state === "refused") this.#parts.operator.replace(victim);
   }
 
-  /** Replaces only nodes that can't start. A node that lost acknowledged data must detect that and exit by itself. */
+  /**
+   * Replaces only nodes that can't start. A node that lost acknowledged data must detect that and
+   * exit by itself.
+   */
   async #repairCorrupt(): Promise<void> {
     const { clock } = this.#parts;
     while (this.#corruption.victim !== null && this.#corruption.victim.state !== "up") {

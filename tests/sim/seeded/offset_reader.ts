@@ -1,6 +1,7 @@
 /**
- * Kafka consumers without a group. They tail a topic, sometimes seek back, and reset their offset if it is out of
- * range. They fetch from random nodes, and send the leader epoch on every other connection.
+ * Kafka consumers without a group. They tail a topic, sometimes seek back, and reset their offset
+ * if it is out of range. They fetch from random nodes, and send the leader epoch on every other
+ * connection.
  *
  * @module
  */
@@ -69,7 +70,9 @@ export class OffsetReader {
     this.#notes = notes;
   }
 
-  /** Reads from one topic until the connection closes or a random number of requests has been sent. */
+  /**
+   * Reads from one topic until the connection closes or a random number of requests has been sent.
+   */
   async read(
     client: SimKafkaClient,
     { random, reader, thinkMsMax }: { reader: string; random: SeededRandom; thinkMsMax: number },
@@ -104,7 +107,9 @@ export class OffsetReader {
     }
   }
 
-  /** Sends one Fetch request and checks the response. Returns `null` if the connection has closed. */
+  /**
+   * Sends one Fetch request and checks the response. Returns `null` if the connection has closed.
+   */
   async fetch(client: SimKafkaClient, request: FetchRequest): Promise<Fetched | null> {
     const { topicEpochAt, isUp, knownHighWatermarks, onFailure, transcript } = this.#deps;
     const { offset, options, reader, topic, topicId = "" } = request;
@@ -159,7 +164,10 @@ export class OffsetReader {
     }
   }
 
-  /** Requests the earliest and the latest offset, and checks the responses. Returns `null` on an error. */
+  /**
+   * Requests the earliest and the latest offset, and checks the responses. Returns `null` on an
+   * error.
+   */
   async offsets(
     client: SimKafkaClient,
     topic: string,

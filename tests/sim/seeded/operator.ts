@@ -13,7 +13,10 @@ import type { Machine } from "../machine.ts";
 import type { Transcript } from "../transcript.ts";
 
 const RETRY_MS = 200;
-/** Time that the operator waits before accepting the loss of a node that can't start, in milliseconds. */
+/**
+ * Time that the operator waits before accepting the loss of a node that can't start, in
+ * milliseconds.
+ */
 const ACCEPT_LOSS_AFTER_MS = 20_000;
 
 /** Dependencies of {@link Operator}. */
@@ -69,8 +72,8 @@ export class Operator {
     while (!this.#others(machine).some((other) => other.node !== null && isGone(other))) {
       try {
         const via = this.#other(machine);
-        // Only needed if another node has lost power in the meantime and has a torn tail. Even then, no acknowledged
-        // message is lost.
+        // Only needed if another node has lost power in the meantime and has a torn tail. Even
+        // then, no acknowledged message is lost.
         const isDeclaredLost = machine.state === "refused" && clock.nowMs() > acceptLossAtMs &&
           this.#others(machine).some(hasNoVote);
         const removal = { acceptLoss: isDeclaredLost };

@@ -7,7 +7,10 @@
 import { type SeedOutcome, SeedProcess, type SeedRequest } from "./seed_process.ts";
 import type { ScenarioName, SimResult } from "./simulation.ts";
 
-/** Bounds on the seeds per process, which is otherwise 1/20 of a range. JIT warm-up costs each process some seconds. */
+/**
+ * Bounds on the seeds per process, which is otherwise 1/20 of a range. JIT warm-up costs each
+ * process some seconds.
+ */
 const BATCH_SEEDS = { min: 50, max: 400 };
 
 /** Seeds of one scenario. */

@@ -1,5 +1,6 @@
 /**
- * Checks that a scenario reaches the events that its test needs, whatever the effort and the first seed.
+ * Checks that a scenario reaches the events that its test needs, whatever the effort and the first
+ * seed.
  *
  * @module
  */

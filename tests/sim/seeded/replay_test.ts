@@ -10,7 +10,8 @@ Deno.test("A seed replays a simulated cluster exactly", async () => {
 });
 
 Deno.test("A seed has idempotent and transactional producers, a group, fetches, PUT and GET", async () => {
-  // This scenario enables none of the Kafka clients explicitly. `loads_test.ts` covers the other scenarios.
+  // This scenario enables none of the Kafka clients explicitly. `loads_test.ts` covers the other
+  // scenarios.
   const result = await simulate({ seed: 1, scenario: "signs" });
   assert.deepEqual(result.problems, []);
   const kinds = [

@@ -1,6 +1,6 @@
 /**
- * A scenario overrides the random parameters of a seed (`draw_shape.ts`). A kind of client with the count 0 runs in the
- * background (`loads.ts`).
+ * A scenario overrides the random parameters of a seed (`draw_shape.ts`). A kind of client with the
+ * count 0 runs in the background (`loads.ts`).
  *
  * @module
  */
@@ -48,7 +48,10 @@ const GROUP_LOAD = {
   restartMsMax: 600,
 } as const satisfies Readonly<Partial<Shape>>;
 
-/** Shared by the scenarios with two builds (`build.ts`). `upgrader.ts` adds restarts to these faults. */
+/**
+ * Shared by the scenarios with two builds (`build.ts`). `upgrader.ts` adds restarts to these
+ * faults.
+ */
 const MIXED_BUILDS = {
   ...GROUP_LOAD,
   nodes: 3,
@@ -124,7 +127,10 @@ const COMPACTION_LOAD = {
 
 /** Scenarios in which one kind of fault is frequent. They exercise rules that rarely apply. */
 export const SCENARIOS = {
-  /** A leader is considered dead, but is still connected to one replica, and its lease doesn't expire. */
+  /**
+   * A leader is considered dead, but is still connected to one replica, and its lease doesn't
+   * expire.
+   */
   isolatedWriter: {
     ...QUICK_FIVE,
     diskLatencyMs: { min: 1, max: 4 },
@@ -132,7 +138,10 @@ export const SCENARIOS = {
     faultEveryMs: 1500,
     restartMsMax: 50,
   },
-  /** Nodes are considered dead, correctly or not, while clients poll the high watermark. Short, with a light load. */
+  /**
+   * Nodes are considered dead, correctly or not, while clients poll the high watermark. Short, with
+   * a light load.
+   */
   signs: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -166,7 +175,9 @@ export const SCENARIOS = {
     faultEveryMs: 400,
     restartMsMax: 600,
   },
-  /** A replica loses its fence during the recovery that relies on it. Slow disks widen the window. */
+  /**
+   * A replica loses its fence during the recovery that relies on it. Slow disks widen the window.
+   */
   forgottenFences: {
     ...QUICK_FIVE,
     consumers: 0,
@@ -203,7 +214,10 @@ export const SCENARIOS = {
     monitorCheckMs: 300,
     faultEveryMs: 400,
   },
-  /** Topics with different replication factors and durabilities. Clients write to several of them concurrently. */
+  /**
+   * Topics with different replication factors and durabilities. Clients write to several of them
+   * concurrently.
+   */
   mixedTopics: {
     nodes: 4,
     lateNodes: 0,
@@ -232,7 +246,10 @@ export const SCENARIOS = {
     faultEveryMs: 2000,
     mustNotFail: true,
   },
-  /** More faults than the cluster tolerates. Acknowledged messages may be lost, but each loss must be reported. */
+  /**
+   * More faults than the cluster tolerates. Acknowledged messages may be lost, but each loss must
+   * be reported.
+   */
   beyondPromise: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -282,7 +299,9 @@ export const SCENARIOS = {
     faultEveryMs: 500,
     restartMsMax: 400,
   },
-  /** A topic is repeatedly deleted and recreated, while nodes that hold its old segments are down. */
+  /**
+   * A topic is repeatedly deleted and recreated, while nodes that hold its old segments are down.
+   */
   recreations: {
     replicationFactor: 3,
     durability: "each",
@@ -296,7 +315,9 @@ export const SCENARIOS = {
     faults: { killOne: 3, crashOne: 3, partial: 2, isolate: 2, ambush: 2, pause: 2, blockRaft: 1 },
     faultEveryMs: 500,
   },
-  /** A topic with several partitions, of which two are used, and a topic with a single partition. */
+  /**
+   * A topic with several partitions, of which two are used, and a topic with a single partition.
+   */
   partitions: {
     nodes: 4,
     replicationFactor: 3,
@@ -310,7 +331,10 @@ export const SCENARIOS = {
     thinkMsMax: 10,
     faultEveryMs: 500,
   },
-  /** Restarted nodes lead nothing, and leadership is soon rebalanced to them. Few segments reach their size limit. */
+  /**
+   * Restarted nodes lead nothing, and leadership is soon rebalanced to them. Few segments reach
+   * their size limit.
+   */
   balancedLeaders: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -392,10 +416,14 @@ export const SCENARIOS = {
   /** The same scenario with members of both protocols, so the group is upgraded and downgraded. */
   mixedGroups: { ...GROUP_LOAD, groupMembers: 4, groupProtocol: "mixed" },
   /**
-   * A topic with few keys is compacted continuously (compaction_load.ts). No clock skew, because tombstones expire by time.
+   * A topic with few keys is compacted continuously (compaction_load.ts). No clock skew, because
+   * tombstones expire by time.
    */
   compaction: COMPACTION_LOAD,
-  /** A short variant of the compaction scenario with fewer disk calls, for runs of thousands of seeds. */
+  /**
+   * A short variant of the compaction scenario with fewer disk calls, for runs of thousands of
+   * seeds.
+   */
   briefCompaction: {
     ...COMPACTION_LOAD,
     nodes: 3,
@@ -406,9 +434,15 @@ export const SCENARIOS = {
     faultEveryMs: 500,
     restartMsMax: 1000,
   },
-  /** Jobs copy data with both transaction protocols, while leaders, the coordinator and the jobs' processes die. */
+  /**
+   * Jobs copy data with both transaction protocols, while leaders, the coordinator and the jobs'
+   * processes die.
+   */
   transactions: TRANSACTION_LOAD,
-  /** A variant of `transactions` for thousands of seeds: a quarter of the time, few disk calls, early rollovers. */
+  /**
+   * A variant of `transactions` for thousands of seeds: a quarter of the time, few disk calls,
+   * early rollovers.
+   */
   briefTransactions: {
     ...TRANSACTION_LOAD,
     nodes: 3,
@@ -508,7 +542,10 @@ export const SCENARIOS = {
     faultEveryMs: 1500,
     restartMsMax: 400,
   },
-  /** Nodes stop, and their data files are missing at the next start. The files are back for the start after that. */
+  /**
+   * Nodes stop, and their data files are missing at the next start. The files are back for the
+   * start after that.
+   */
   absentFiles: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -536,7 +573,10 @@ export const SCENARIOS = {
   },
   /** Nodes alternate between the last release and the working tree. */
   lastRelease: MIXED_BUILDS,
-  /** Nodes alternate between the working tree and a build with a newer format, while an operator tries to finalize. */
+  /**
+   * Nodes alternate between the working tree and a build with a newer format, while an operator
+   * tries to finalize.
+   */
   nextBuild: MIXED_BUILDS,
 } as const satisfies Record<string, Readonly<Partial<Shape>>>;
 

@@ -1,6 +1,6 @@
 /**
- * Runs seeds in a child process. If a seed hangs or runs out of memory, only that process dies, and the failure names
- * the seed.
+ * Runs seeds in a child process. If a seed hangs or runs out of memory, only that process dies, and
+ * the failure names the seed.
  *
  * @module
  */
@@ -47,8 +47,8 @@ export function replayCommand({ scenario, seed }: SeedRequest): string {
 }
 
 /**
- * Owns one child process, and replaces it if it dies. Seeds share the process, because its JIT warm-up costs more than
- * a seed. Calls must not overlap.
+ * Owns one child process, and replaces it if it dies. Seeds share the process, because its JIT
+ * warm-up costs more than a seed. Calls must not overlap.
  */
 export class SeedProcess implements AsyncDisposable {
   readonly #program: string;
@@ -81,7 +81,10 @@ export class SeedProcess implements AsyncDisposable {
     return { result: null, problems: [problem] };
   }
 
-  /** Runs a seed. @throws {AssertionError} with the command that replays it, if it has a problem. */
+  /**
+   * Runs a seed.
+   * @throws {AssertionError} with the command that replays it, if it has a problem.
+   */
   async mustPass(request: SeedRequest): Promise<SimResult> {
     const { problems, result } = await this.run(request);
     const lines = [replayCommand(request), ...problems.slice(0, PROBLEMS_SHOWN_MAX)];

@@ -1,5 +1,6 @@
 /**
- * The program of a `SeedProcess`. It reads one request per line, and prints one result per line, both as JSON.
+ * The program of a `SeedProcess`. It reads one request per line, and prints one result per line,
+ * both as JSON.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * A consumer with a fetch session (KIP-227), which behaves like Java's. It reads all partitions of the topic `t`
- * through one node.
+ * A consumer with a fetch session (KIP-227), which behaves like Java's. It reads all partitions of
+ * the topic `t` through one node.
  *
  * @module
  */
@@ -27,7 +27,10 @@ export class SessionConsumer {
     this.positions = new Map(Array.from({ length: partitions }, (_, index) => [index, 0]));
   }
 
-  /** Sends one Fetch, and returns the listed partitions. With `isLost`, the consumer learns nothing from it. */
+  /**
+   * Sends one Fetch, and returns the listed partitions. With `isLost`, the consumer learns nothing
+   * from it.
+   */
   async poll({ isLost = false, waitMs = 0 } = {}): Promise<Fetched[] | ErrorName> {
     const { leaderEpoch: currentLeaderEpoch, maxBytes, positions, sessionEpoch, sessionId } = this;
     if (sessionEpoch === 0 || this.listsAll) this.#sent.clear();

@@ -1,6 +1,7 @@
 /**
- * Simulates a complete cluster from one seed: real nodes on simulated machines, with clients and faults. After the
- * faults end, the cluster must recover within a deadline. Finally, all results are checked against the history.
+ * Simulates a complete cluster from one seed: real nodes on simulated machines, with clients and
+ * faults. After the faults end, the cluster must recover within a deadline. Finally, all results
+ * are checked against the history.
  *
  * @module
  */
@@ -65,12 +66,18 @@ const RECOVERY_MS_MAX = 20_000;
 const MAJORITY_MS_MAX = 30_000;
 /** After the faults, all sealed replicas must be complete within this simulated time. */
 const WHOLE_MS_MAX = 30_000;
-/** Timeout for a group to consume all partitions after the faults. A member that just died is removed after 45 s. */
+/**
+ * Timeout for a group to consume all partitions after the faults. A member that just died is
+ * removed after 45 s.
+ */
 const GROUP_MS_MAX = 60_000;
 const DRAIN_MS_MAX = 60_000;
 /** Long enough to read a few thousand messages one by one on a slow network. */
 const READ_MS_MAX = 180_000;
-/** After the faults, trimmed and deleted segments must be removed from all disks within this simulated time. */
+/**
+ * After the faults, trimmed and deleted segments must be removed from all disks within this
+ * simulated time.
+ */
 const CLEAN_UP_MS_MAX = 60_000;
 /** After the faults, a node must be replaced within this simulated time. */
 const OPERATOR_MS_MAX = 120_000;
@@ -81,10 +88,15 @@ const SCRUB_MS = 500;
 /** Backoff between two attempts to append a message. */
 const RETRY_MS = 20;
 const PROBLEMS_SHOWN_MAX = 8;
-/** A simulation fails as endless after this many events. The longest normal run has 1/50 of that. */
+/**
+ * A simulation fails as endless after this many events. The longest normal run has 1/50 of that.
+ */
 const STEPS_MAX = 5_000_000;
 
-/** The name of a scenario: one with a frequent fault, a crash at every step, a bucket, or zone outages. */
+/**
+ * The name of a scenario: one with a frequent fault, a crash at every step, a bucket, or zone
+ * outages.
+ */
 export type ScenarioName =
   | FaultScenarioName
   | CrashScenarioName
@@ -99,8 +111,8 @@ export interface SimOptions {
   /** Called with a line for every event. */
   onLine?: (line: string) => void;
   /**
-   * How to handle a step that violates the specification. `fails` ends the simulation and fails the seed. `noted`
-   * continues, to test whether the other checks also find the bug.
+   * How to handle a step that violates the specification. `fails` ends the simulation and fails the
+   * seed. `noted` continues, to test whether the other checks also find the bug.
    */
   refusals?: "fails" | "noted";
 }
@@ -139,7 +151,10 @@ export interface SimResult {
   deleted: number;
   /** Number of seals that report possible data loss. */
   alarms?: number;
-  /** Number of acknowledged messages that were lost and reported. Always 0 if the cluster must tolerate the faults. */
+  /**
+   * Number of acknowledged messages that were lost and reported. Always 0 if the cluster must
+   * tolerate the faults.
+   */
   lost?: number;
   faults: Record<string, number>;
   /** Scenario-specific coverage counters. */
@@ -150,7 +165,9 @@ export interface SimResult {
   lines: readonly string[];
 }
 
-/** Runs one seed to completion. Violations are returned in {@link SimResult.problems}, not thrown. */
+/**
+ * Runs one seed to completion. Violations are returned in {@link SimResult.problems}, not thrown.
+ */
 export async function simulate(options: SimOptions): Promise<SimResult> {
   const { scenario } = options;
   if (scenario && isBucketScenario(scenario)) return await simulateBucket(scenario, options);
@@ -478,7 +495,10 @@ class Simulation {
     if (this.#shape.isEmptied) await this.#empty();
   }
 
-  /** Requires service from a majority. The minority returns only afterwards, for the checks of the replicas. */
+  /**
+   * Requires service from a majority. The minority returns only afterwards, for the checks of the
+   * replicas.
+   */
   async #maybeLoseMinority(): Promise<void> {
     const shape = this.#shape;
     const areDisksIntact = isSynced(shape) && !this.#nemesis.hasCorrupted;
@@ -504,7 +524,10 @@ class Simulation {
     await this.#settle("the minority rejoins", this.#acceptAll(machines), RECOVERY_MS_MAX);
   }
 
-  /** Stops each kind of Kafka client after its next success. `endedMs` is the time at which the faults ended. */
+  /**
+   * Stops each kind of Kafka client after its next success. `endedMs` is the time at which the
+   * faults ended.
+   */
   async #endKafkaClients(endedMs: number): Promise<void> {
     const { groupMembers, kafkaProducers } = this.#loads;
     const transactions = this.#transactions;
@@ -635,7 +658,10 @@ class Simulation {
     });
   }
 
-  /** Reads a partition from its replicas. Restarts the read if the partition is trimmed in the meantime. */
+  /**
+   * Reads a partition from its replicas. Restarts the read if the partition is trimmed in the
+   * meantime.
+   */
   async #readUntrimmed<T>(
     name: string,
     read: (partition: PartitionInfo) => Promise<T>,
@@ -643,7 +669,8 @@ class Simulation {
     for (;; await sleep(this.#clock, 20)) {
       const partition = this.#groundTruth.state.partitions.get(name);
       if (partition === undefined) throw new Error(`partition ${name} does not exist`);
-      // Uses a copy, because the segment can be sealed at any time. The copy tracks replica moves, which may take long.
+      // Uses a copy, because the segment can be sealed at any time. The copy tracks replica moves,
+      // which may take long.
       const asItIs = {
         ...partition,
         segments: partition.segments.map((segment) => ({
@@ -721,7 +748,8 @@ class Simulation {
   }
 
   /**
-   * Checks every step against spec/Walrus.tla, until the first violation. After that the checker's state is wrong.
+   * Checks every step against spec/Walrus.tla, until the first violation. After that the checker's
+   * state is wrong.
    */
   #onSpecEvent(event: TraceEvent): void {
     this.#groundTruth.onEvent(event);
@@ -791,7 +819,10 @@ class Simulation {
   }
 }
 
-/** Number of partitions of the topic that the group and the transactions share. Each adds time to every failover. */
+/**
+ * Number of partitions of the topic that the group and the transactions share. Each adds time to
+ * every failover.
+ */
 function copiesPartitionsOf({ groupMembers, transactions }: Record<LoadName, Load>): number {
   return groupMembers.isBackground && transactions.isBackground ? 2 : 3;
 }

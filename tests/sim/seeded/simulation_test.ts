@@ -6,7 +6,10 @@ import { type FaultScenarioName, SCENARIOS } from "./scenarios.ts";
 import { replayCommand, SeedProcess } from "./seed_process.ts";
 import type { ScenarioName } from "./simulation.ts";
 
-/** The events that each scenario must reach, each with a seed that does. A failure prints how to find new seeds. */
+/**
+ * The events that each scenario must reach, each with a seed that does. A failure prints how to
+ * find new seeds.
+ */
 const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
   absentFiles: { hideFiles: 1 },
   aging: { coldLogsAtPowerCuts: 1, triggeredCuts: 1, reassignments: 3, erasures: 12 },
@@ -43,7 +46,9 @@ const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
   unusableDisks: { makeDiskFail: 1 },
   upgrades: { rollingRestart: 1 },
 };
-/** Minimum number of `aging` seeds, at any effort. Half of them must reach all four kinds of events. */
+/**
+ * Minimum number of `aging` seeds, at any effort. Half of them must reach all four kinds of events.
+ */
 const AGING_SEEDS = 12;
 /** The scenarios that have their own tests. */
 const TESTED_SEPARATELY = ["beyondPromise", "lastRelease", "nextBuild"];

@@ -97,7 +97,10 @@ export class TopicAdmin {
     for (const topic of shape.topics) await this.register(topic);
   }
 
-  /** Creates a topic, and retries until a node responds `OK`. `ownSettings` is for a topic that isn't in the shape. */
+  /**
+   * Creates a topic, and retries until a node responds `OK`. `ownSettings` is for a topic that
+   * isn't in the shape.
+   */
   async register(topic: string, ownSettings = ""): Promise<void> {
     const { groundTruth, clock, shape } = this.#deps;
     const { topic: name, index } = parsePartitionName(topic);
@@ -200,12 +203,14 @@ export class TopicAdmin {
     const segment = this.#deps.groundTruth.segment(topic.name, open.number);
     const appended = segment?.records.filter((record) => record > 0).length ?? 0;
     const left = open.baseOffset + appended - firstOffset;
-    // One exceeded limit is enough. The ground truth has no sizes, so a size limit justifies any trim.
+    // One exceeded limit is enough. The ground truth has no sizes, so a size limit justifies any
+    // trim.
     if (bytes !== null || left >= (entries ?? Infinity)) return null;
     if (ms === null) return `keeps ${left} entries instead of ${entries}`;
     const { clock } = this.#deps;
     if (clock.wallMs() - Math.floor(clock.nowMs()) !== this.#wallStartMs) return null;
-    // Clock skew can make a segment's timestamp slightly late. But all later segments were sealed after it.
+    // Clock skew can make a segment's timestamp slightly late. But all later segments were sealed
+    // after it.
     const newest = removed.at(-1)!;
     const behind = topic.segments.filter(({ number }) => number > newest.number);
     const stamps = [newest, ...behind].map(({ sealedMs }) => sealedMs || Infinity);

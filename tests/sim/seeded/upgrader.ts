@@ -1,6 +1,6 @@
 /**
- * A careless operator, who upgrades nodes, rolls them back and finalizes at random times, while the nemesis injects
- * faults. It checks rules UP1 to UP4 of docs/internals/upgrades.md.
+ * A careless operator, who upgrades nodes, rolls them back and finalizes at random times, while the
+ * nemesis injects faults. It checks rules UP1 to UP4 of docs/internals/upgrades.md.
  *
  * @module
  */
@@ -55,7 +55,10 @@ export class Upgrader {
     this.#calls.push(this.#run());
   }
 
-  /** Checks UP1 and UP2, and upgrades each node that has exited because it is too old. Call it periodically. */
+  /**
+   * Checks UP1 and UP2, and upgrades each node that has exited because it is too old. Call it
+   * periodically.
+   */
   check(): void {
     const { machines, newer, onFailure, state } = this.#deps;
     for (const node of state.nodes.values().filter((node) => formatMaxOf(node) < state.format)) {
@@ -72,7 +75,10 @@ export class Upgrader {
     }
   }
 
-  /** Call it after the faults. Completes the upgrade, or leaves the builds as they are for the final checks. */
+  /**
+   * Call it after the faults. Completes the upgrade, or leaves the builds as they are for the final
+   * checks.
+   */
   async finish(): Promise<void> {
     const { machines, newer, older, onFailure, random } = this.#deps;
     this.#isRunning = false;

@@ -1,6 +1,7 @@
 /**
- * The clients of the topics in `Shape.topics`: producers (`PUT`, and Kafka's Produce for batches), consumers of the shared
- * cursor (`GET`), and Kafka consumers (`offset_reader.ts`). They record every request and its response.
+ * The clients of the topics in `Shape.topics`: producers (`PUT`, and Kafka's Produce for batches),
+ * consumers of the shared cursor (`GET`), and Kafka consumers (`offset_reader.ts`). They record
+ * every request and its response.
  *
  * @module
  */
@@ -67,7 +68,9 @@ interface Session {
   readonly random: SeededRandom;
 }
 
-/** A connection, and a function that sends one request on it and resolves to whether it succeeded. */
+/**
+ * A connection, and a function that sends one request on it and resolves to whether it succeeded.
+ */
 type Burst = [client: Pick<SimClient, "together">, request: () => Promise<boolean>];
 
 /** Runs these clients for one simulation, and owns their recorded requests. */
@@ -112,7 +115,10 @@ export class Workload {
     }
   }
 
-  /** Increases the clients' think time. Called after the faults, when more requests only slow the run down. */
+  /**
+   * Increases the clients' think time. Called after the faults, when more requests only slow the
+   * run down.
+   */
   calm(): void {
     this.#isCalm = true;
   }
@@ -297,7 +303,10 @@ export class Workload {
     });
   }
 
-  /** Sends bursts of requests, until `shouldContinue` returns false or a random number of requests has been sent. */
+  /**
+   * Sends bursts of requests, until `shouldContinue` returns false or a random number of requests
+   * has been sent.
+   */
   async #sendBursts(
     random: SeededRandom,
     { shouldContinue, load, nextBurst }: {

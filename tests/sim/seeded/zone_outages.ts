@@ -1,10 +1,12 @@
 /**
- * The scenario `zoneOutages`. A cluster in three zones loses one zone at a time, and recovers in between. It checks:
+ * The scenario `zoneOutages`. A cluster in three zones loses one zone at a time, and recovers in
+ * between. It checks:
  *
  * - During each outage, every partition accepts a message.
- * - After each outage, `check` eventually passes. Then every segment is in three zones, and the Raft quorum survives
- *   the loss of any zone.
- * - At the end, every acknowledged message is at its offset, and `spec/Walrus.tla` allows every step.
+ * - After each outage, `check` eventually passes. Then every segment is in three zones, and the
+ *   Raft quorum survives the loss of any zone.
+ * - At the end, every acknowledged message is at its offset, and `spec/Walrus.tla` allows every
+ *   step.
  *
  * @module
  */
@@ -21,20 +23,26 @@ import type { SimOptions, SimResult } from "./simulation.ts";
 import { Transcript } from "../transcript.ts";
 import { SeededRandom, SimClock, SimNetwork } from "../world/mod.ts";
 
-/** Zone layouts, before the seed shuffles them. In the uneven layouts, not all nodes can be voters. */
+/**
+ * Zone layouts, before the seed shuffles them. In the uneven layouts, not all nodes can be voters.
+ */
 const LAYOUTS = ["aabc", "aaabc", "aabbc", "aabbcc", "aabbcc", "aaabbc"];
 const ZONES = ["a", "b", "c"];
 const TOPIC = "t";
 const PARTITIONS = 4;
 const OUTAGES = { min: 2, max: 3 };
-/** Maximum duration of an outage beyond the failover, in milliseconds. Simulated nodes are declared lost after 2 s. */
+/**
+ * Maximum duration of an outage beyond the failover, in milliseconds. Simulated nodes are declared
+ * lost after 2 s.
+ */
 const OUTAGE_MS_MAX = 3000;
 /** Timeout of each step, in simulated time. */
 const STEP_MS_MAX = 30_000;
 const RETRY_MS = 200;
 /**
- * Time for nodes to reconnect after an outage, in milliseconds. `check` doesn't detect an outage of less than a few
- * seconds, but placement avoids its nodes sooner. So a rollover in flight may still put a segment into two zones.
+ * Time for nodes to reconnect after an outage, in milliseconds. `check` doesn't detect an outage of
+ * less than a few seconds, but placement avoids its nodes sooner. So a rollover in flight may still
+ * put a segment into two zones.
  */
 const RECONNECT_MS = 1000;
 
@@ -177,7 +185,9 @@ class ZoneOutages {
     if (fault === "crashZone") zone.forEach((machine) => machine.crash());
   }
 
-  /** Starts all nodes, and waits until `check` passes. Then verifies the placement independently. */
+  /**
+   * Starts all nodes, and waits until `check` passes. Then verifies the placement independently.
+   */
   async #heal(): Promise<void> {
     this.#network.healAll();
     for (const machine of this.#machines) machine.start();

@@ -2,8 +2,9 @@
  * Corrupts small stores: `deno run -A tests/sim/storage/corruption_main.ts [--all | --all-bits]
  * [--end closed|killed|killedInExtents] [--kind flip|cut] [--file F --at N [--bit B]]`.
  *
- * `--all` flips every bit of every byte, and truncates every file to every length. `--all-bits` flips every bit, but
- * skips most bytes in long runs of zeroes. Prints each failure with the command that reproduces it.
+ * `--all` flips every bit of every byte, and truncates every file to every length. `--all-bits`
+ * flips every bit, but skips most bytes in long runs of zeroes. Prints each failure with the
+ * command that reproduces it.
  *
  * @module
  */

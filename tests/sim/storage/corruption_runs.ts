@@ -17,8 +17,9 @@ export interface CorruptionRunOptions {
   end: SmallStoreEnd;
   kind: Corruption["kind"];
   /**
-   * Flips all bits of all bytes, or truncates to all lengths. By default, one bit per byte is flipped, and only one in
-   * {@link SPARSE_STEP} of the zeroes that are far from other bytes. Truncation uses the same positions.
+   * Flips all bits of all bytes, or truncates to all lengths. By default, one bit per byte is
+   * flipped, and only one in {@link SPARSE_STEP} of the zeroes that are far from other bytes.
+   * Truncation uses the same positions.
    */
   isComplete?: boolean;
   /** Flips all bits of the selected bytes. */
@@ -30,7 +31,10 @@ export interface CorruptionRunOptions {
 /** Number of trials by outcome. */
 type OutcomeCounts = Record<Outcome, number>;
 
-/** Zeroes within this distance of other bytes matter, because they are part of a frame or mark its end. */
+/**
+ * Zeroes within this distance of other bytes matter, because they are part of a frame or mark its
+ * end.
+ */
 const NEAR_BYTES = 16;
 const SPARSE_STEP = 64;
 const BITS = 8;
@@ -67,8 +71,8 @@ export function trialCommandOf(end: SmallStoreEnd, damage: Corruption): string {
 }
 
 /**
- * Yields all items with a stride of about 0.618 of the list. Any prefix of the result is therefore spread evenly, and
- * hits each region that is larger than the gaps.
+ * Yields all items with a stride of about 0.618 of the list. Any prefix of the result is therefore
+ * spread evenly, and hits each region that is larger than the gaps.
  */
 function* spread<T>(items: readonly T[]): Generator<T> {
   const { length } = items;

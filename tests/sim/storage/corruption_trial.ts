@@ -1,9 +1,11 @@
 /**
- * Corrupts a copy of a {@link SmallStore} at one location, opens it, reads all data, and checks the results.
+ * Corrupts a copy of a {@link SmallStore} at one location, opens it, reads all data, and checks the
+ * results.
  *
- * Allowed outcomes: all data is intact; an error that names the location; unreadable records, with their location; or a
- * log that ends early and reports that, if the corruption looks like a torn write. Forbidden outcomes: a record that
- * was not appended, a silently missing record, an unrelated error, or an endless loop.
+ * Allowed outcomes: all data is intact; an error that names the location; unreadable records, with
+ * their location; or a log that ends early and reports that, if the corruption looks like a torn
+ * write. Forbidden outcomes: a record that was not appended, a silently missing record, an
+ * unrelated error, or an endless loop.
  *
  * @module
  */
@@ -169,7 +171,8 @@ class CorruptionTrial {
     const end = log?.endPosition ?? 0;
     const start = log?.startPosition ?? 0;
     if (end > records.length) {
-      // Truncated records can reappear only if the journal's tail, which records the truncation, is lost.
+      // Truncated records can reappear only if the journal's tail, which records the truncation, is
+      // lost.
       assert(isTorn(store, JOURNAL), `${name} has ${end} records of ${records.length}`);
       this.#note("cut");
     }

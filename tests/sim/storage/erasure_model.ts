@@ -1,6 +1,6 @@
 /**
- * Checks the erasure guarantee of a simulated store: no file contains a record of a log that was deleted before a
- * successful eraser pass started, even after a later power loss.
+ * Checks the erasure guarantee of a simulated store: no file contains a record of a log that was
+ * deleted before a successful eraser pass started, even after a later power loss.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import type { SimDrive } from "../world/mod.ts";
 import type { LogModel } from "./log_model.ts";
 import type { ModelRecord } from "./model_record.ts";
 
-/** A payload repeats its serial number (`random_batches.ts`). A shorter run than this could be part of a header. */
+/**
+ * A payload repeats its serial number (`random_batches.ts`). A shorter run than this could be part
+ * of a header.
+ */
 const MARK = / (\d+) \1 \1 /g;
 
 /** The serial numbers of the records of one store. */

@@ -19,7 +19,10 @@ export function contentOf(drive: SimDrive): Map<string, Uint8Array> {
   return new Map(drive.names().map((name) => [name, drive.copyFile(name)]));
 }
 
-/** If both checkpoints are valid, may flip a bit in one, usually the newest. Returns its name, or `null`. */
+/**
+ * If both checkpoints are valid, may flip a bit in one, usually the newest. Returns its name, or
+ * `null`.
+ */
 export function maybeCorruptCheckpoint(drive: SimDrive, random: Random): string | null {
   const there = new Set(drive.names());
   const sequences = CHECKPOINT_NAMES.map((name) =>
@@ -45,7 +48,10 @@ export class ColdListCorruption {
     this.#random = random;
   }
 
-  /** May flip a bit in a copy, truncate it, or (with `mayLose`) delete it. Returns its name, or `null`. */
+  /**
+   * May flip a bit in a copy, truncate it, or (with `mayLose`) delete it. Returns its name, or
+   * `null`.
+   */
   maybeCorrupt(drive: SimDrive, { mayLose }: { mayLose: boolean }): string | null {
     const random = this.#random;
     const names = drive.names();

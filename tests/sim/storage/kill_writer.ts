@@ -1,7 +1,7 @@
 /**
- * Appends to a store until it is killed, even if the disk is full or has failed. Prints the acknowledged end of each
- * topic as `TOPIC INDEX`, and `failed` when the store stops accepting appends. Arguments: the directory, and the
- * backend (`auto` or `file`).
+ * Appends to a store until it is killed, even if the disk is full or has failed. Prints the
+ * acknowledged end of each topic as `TOPIC INDEX`, and `failed` when the store stops accepting
+ * appends. Arguments: the directory, and the backend (`auto` or `file`).
  *
  * @module
  */
@@ -40,7 +40,9 @@ const store = await openLogStore(world, {
   return reportFailure();
 });
 
-/** Reports a store failure. The process stays alive like a node, and operations in flight continue. */
+/**
+ * Reports a store failure. The process stays alive like a node, and operations in flight continue.
+ */
 function reportFailure(): Promise<never> {
   Deno.stdout.writeSync(encoder.encode("failed\n"));
   return new Promise(() => setInterval(() => {}, 1000));

@@ -66,14 +66,20 @@ export class LogModel {
     this.batchEnds.add(this.records.length);
   }
 
-  /** Removes all records from `position` on, after their append or their truncation failed on a full disk. */
+  /**
+   * Removes all records from `position` on, after their append or their truncation failed on a full
+   * disk.
+   */
   refuse(position: number, { isCut = false } = {}): void {
     const batchEnds = [...this.batchEnds].filter((end) => end > position);
     this.refusals.push({ isCut, position, records: this.records.slice(position), batchEnds });
     this.cut(position);
   }
 
-  /** Records an accepted append. A rejected truncation is written with it, and becomes durable with it. */
+  /**
+   * Records an accepted append. A rejected truncation is written with it, and becomes durable with
+   * it.
+   */
   clearRejections({ isSynced }: { isSynced: boolean }): void {
     this.refusals = isSynced ? [] : this.refusals.filter(({ isCut }) => isCut);
   }

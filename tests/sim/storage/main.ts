@@ -1,7 +1,7 @@
 /**
- * Runs seeds: `main.ts FROM COUNT [--full-disk] [--refused-writes] [--refused-changes] [--failing-disk]
- * [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data]`. Prints the command that reproduces each failed
- * seed.
+ * Runs seeds: `main.ts FROM COUNT [--full-disk] [--refused-writes] [--refused-changes]
+ * [--failing-disk] [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data]`. Prints
+ * the command that reproduces each failed seed.
  *
  * @module
  */

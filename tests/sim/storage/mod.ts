@@ -1,7 +1,7 @@
 /**
- * Simulates log stores with random operations and faults, and compares them with a naive model. The seed determines the
- * entire run. `deno run -A tests/sim/storage/main.ts FROM COUNT` runs many seeds. `corruption_main.ts` corrupts a small
- * store at every location.
+ * Simulates log stores with random operations and faults, and compares them with a naive model. The
+ * seed determines the entire run. `deno run -A tests/sim/storage/main.ts FROM COUNT` runs many
+ * seeds. `corruption_main.ts` corrupts a small store at every location.
  *
  * @module
  */

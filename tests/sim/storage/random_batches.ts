@@ -15,7 +15,10 @@ const MESSAGES_MAX = 9;
 /** Generates a sequence of random batches. */
 export class RandomBatches {
   readonly #random: SeededRandom;
-  /** Random source for message attributes. If `null`, only plain entries and control records are generated. */
+  /**
+   * Random source for message attributes. If `null`, only plain entries and control records are
+   * generated.
+   */
   readonly #messages: SeededRandom | null;
   #serial = 0;
 

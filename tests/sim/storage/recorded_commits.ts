@@ -1,7 +1,7 @@
 /**
  * Performs random commits, and compares them with the requests that the kernel received.
- * `storage/disk/disk_record_test.ts` runs it with a recording shim. Arguments: a directory, `io_uring` or `file`, and
- * the recording.
+ * `storage/disk/disk_record_test.ts` runs it with a recording shim. Arguments: a directory,
+ * `io_uring` or `file`, and the recording.
  *
  * @module
  */
@@ -28,7 +28,10 @@ const RUNS = 30;
 const FILES_MAX = 12;
 const FILE_BYTES = 16 << 20;
 const BUFFER_BYTES = 4 << 20;
-/** Larger writes are split. Large writes use direct I/O even if they start or end with a partial block. */
+/**
+ * Larger writes are split. Large writes use direct I/O even if they start or end with a partial
+ * block.
+ */
 const LONG_BYTES = 1 << 20;
 const LONG_WRITES_MAX = 3;
 
@@ -84,7 +87,10 @@ function commitOf(count: number): Request {
   return { call: "commit", writes, syncs: 2 ** FILES_MAX - 1 };
 }
 
-/** Commits just below and above the ring's size, and each size at which an I/O batch's array doubles. */
+/**
+ * Commits just below and above the ring's size, and each size at which an I/O batch's array
+ * doubles.
+ */
 const NEAR_LIMITS = [1, 2, 4].flatMap((times) =>
   Array.from({ length: 14 }, (_, i): [number, Request[]] => [
     FILES_MAX,

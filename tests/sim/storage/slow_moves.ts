@@ -1,5 +1,6 @@
 /**
- * A disk on which background writes of journaled records often take longer than commits, as on a busy host.
+ * A disk on which background writes of journaled records often take longer than commits, as on a
+ * busy host.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * A store of a few KiB with an example of every structure: several logs, frames in extents and in the journal, a
- * journal with a second extent, multi-frame appends, all kinds of records, a truncated tail, a trimmed head, a deleted
- * log, and checkpoints. Tests corrupt its files.
+ * A store of a few KiB with an example of every structure: several logs, frames in extents and in
+ * the journal, a journal with a second extent, multi-frame appends, all kinds of records, a
+ * truncated tail, a trimmed head, a deleted log, and checkpoints. Tests corrupt its files.
  *
  * @module
  */

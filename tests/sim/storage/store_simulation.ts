@@ -1,6 +1,7 @@
 /**
- * Runs random operations on a store on a simulated drive, and compares it with {@link LogModel}. The store repeatedly
- * crashes, is killed or is closed, and is then reopened and checked. The seed determines the entire run.
+ * Runs random operations on a store on a simulated drive, and compares it with {@link LogModel}.
+ * The store repeatedly crashes, is killed or is closed, and is then reopened and checked. The seed
+ * determines the entire run.
  *
  * @module
  */
@@ -41,7 +42,10 @@ export interface SimulationOptions {
   crc?: Crc32c;
   /** The durability of all logs. Default: random. */
   durability?: FsyncPolicy;
-  /** The free space of the drive changes while the store runs. It may be full when the store is opened. */
+  /**
+   * The free space of the drive changes while the store runs. It may be full when the store is
+   * opened.
+   */
   withFullDisk?: boolean;
   /** Writes may fail for lack of space even if no file grows. */
   withRefusedWrites?: boolean;
@@ -51,11 +55,20 @@ export interface SimulationOptions {
   withFailingDisk?: boolean;
   /** One of the two checkpoints may be corrupted after the store has stopped. */
   withCorruptCheckpoint?: boolean;
-  /** Eraser passes run concurrently with other operations, and more logs are deleted. Hole punching fails sometimes. */
+  /**
+   * Eraser passes run concurrently with other operations, and more logs are deleted. Hole punching
+   * fails sometimes.
+   */
   withErasure?: boolean;
-  /** Logs are sealed, and become cold. One copy of the cold list may be corrupted. Requires `withErasure`. */
+  /**
+   * Logs are sealed, and become cold. One copy of the cold list may be corrupted. Requires
+   * `withErasure`.
+   */
   withSeals?: boolean;
-  /** Writes only entries and control records, to replay regression seeds that predate the other record types. */
+  /**
+   * Writes only entries and control records, to replay regression seeds that predate the other
+   * record types.
+   */
   isPlain?: boolean;
 }
 
@@ -90,7 +103,10 @@ export class StoreSimulation {
   #failure: unknown = null;
   /** The store has been created. */
   #isMade = false;
-  /** Whether the last session was killed. Its writes are in the page cache, and durable once the store is reopened. */
+  /**
+   * Whether the last session was killed. Its writes are in the page cache, and durable once the
+   * store is reopened.
+   */
   #wasKilled = false;
   /** No write was in flight when the store last stopped. */
   #wasQuiet = false;
@@ -277,8 +293,8 @@ export class StoreSimulation {
   }
 
   /**
-   * Sometimes hides data files for one start. That start must not change anything. The store may open only if it
-   * needs none of the hidden files.
+   * Sometimes hides data files for one start. That start must not change anything. The store may
+   * open only if it needs none of the hidden files.
    */
   async #startWithoutFiles(): Promise<void> {
     const random = this.#absences;
@@ -423,7 +439,10 @@ export class StoreSimulation {
     else if (what < 40) await this.#steps(this.random.below(40));
   }
 
-  /** Runs an eraser pass, and never rejects. A pass may fail because of a fault, or a concurrent change to the logs. */
+  /**
+   * Runs an eraser pass, and never rejects. A pass may fail because of a fault, or a concurrent
+   * change to the logs.
+   */
   async #erase({ mustSucceed = false } = {}): Promise<void> {
     const succeeded = this.#erasure.beginPass();
     this.#note("erase");
@@ -518,7 +537,8 @@ export class StoreSimulation {
       if (this.#isPlanned(error)) return;
       if (!(error instanceof DiskFullError)) return this.#failure ??= error;
       this.#note(`${kind} ${model.name} refused`);
-      // A rejected truncation is visible immediately, or did not happen. Other changes are resolved at the next open.
+      // A rejected truncation is visible immediately, or did not happen. Other changes are resolved
+      // at the next open.
       if (kind !== "truncate") return;
       model.change = null;
       if (log.endPosition < model.end) model.refuse(position, { isCut: true });
@@ -555,8 +575,8 @@ export class StoreSimulation {
   }
 
   /**
-   * If the store found a torn journal and had no space to start a new one, the next open must find the same tear. That
-   * keeps the logs uncertain, because no checkpoint could record it.
+   * If the store found a torn journal and had no space to start a new one, the next open must find
+   * the same tear. That keeps the logs uncertain, because no checkpoint could record it.
    */
   #checkJournal(): void {
     const torn = this.#store.recovery.torn.filter(({ log }) => log === "catalog");
@@ -712,8 +732,9 @@ export class StoreSimulation {
 }
 
 /**
- * In two of three stores, checkpoints are always due, and wait many commit cycles for older records to leave the
- * journal. Most crashes, truncations, trims and deletions therefore happen during a checkpoint.
+ * In two of three stores, checkpoints are always due, and wait many commit cycles for older records
+ * to leave the journal. Most crashes, truncations, trims and deletions therefore happen during a
+ * checkpoint.
  */
 function checkpointLimits(random: Random): Partial<StorageLimits> {
   if (random.below(3) === 0) return { busyLogBytesMin: 1 << random.below(10) };
@@ -729,7 +750,10 @@ function checkpointLimits(random: Random): Partial<StorageLimits> {
   };
 }
 
-/** Runs one simulated store per seed. Throws at the first failure, with the command that reproduces it. */
+/**
+ * Runs one simulated store per seed. Throws at the first failure, with the command that reproduces
+ * it.
+ */
 export async function runSeeds(
   seeds: Iterable<number>,
   options: SimulationOptions = {},

@@ -49,19 +49,24 @@ Deno.test("LogStore upholds its guarantees with the regression seeds", async () 
   await runSeeds([12], { withErasure: true, withFullDisk: true, withRefusedChanges: true });
   // A rejected frame hid records that were acknowledged after it.
   await runSeeds([100], { isPlain: true, withFullDisk: true, withRefusedWrites: true });
-  // The power failed while an epoch started after rejected writes. The journal linked to an extent that was mistaken
-  // for the new epoch's. The simulation wrongly assumed that no write was in flight.
+  // The power failed while an epoch started after rejected writes. The journal linked to an extent
+  // that was mistaken for the new epoch's. The simulation wrongly assumed that no write was in
+  // flight.
   await runSeeds([34002059], { isPlain: true, withFullDisk: true, withRefusedWrites: true });
-  // Records were rejected before their sync completed. The simulation attributed the sync to later records.
+  // Records were rejected before their sync completed. The simulation attributed the sync to later
+  // records.
   await runSeeds([34008053], { isPlain: true, withFullDisk: true, withRefusedWrites: true });
-  // The journal was torn before the disk filled up, and remained torn. The simulation assumed that it was intact.
+  // The journal was torn before the disk filled up, and remained torn. The simulation assumed that
+  // it was intact.
   await runSeeds([10518860], { isPlain: true, withFullDisk: true });
   await runSeeds([10509825], { isPlain: true, withFullDisk: true, withFailingDisk: true });
   // An epoch that failed to start zeroed the frames that revealed a torn write.
   await runSeeds([34016960], { isPlain: true, withFullDisk: true, withRefusedWrites: true });
-  // A commit cycle without appends was rejected. The simulation wrongly assumed that no write was in flight.
+  // A commit cycle without appends was rejected. The simulation wrongly assumed that no write was
+  // in flight.
   await runSeeds([70301297], { isPlain: true, withFullDisk: true, withRefusedWrites: true });
-  // The journal continued in space that a log had freed in the same cycle. After the crash both owned it.
+  // The journal continued in space that a log had freed in the same cycle. After the crash both
+  // owned it.
   await runSeeds([50436896], { isPlain: true, withFailingDisk: true });
   // A truncation never completed. A trim never completed, and blocked all other operations.
   for (const from of [71000022, 72001096]) {

@@ -1,5 +1,6 @@
 /**
- * Runs real processes that append to a store until they are killed, and checks the store afterwards.
+ * Runs real processes that append to a store until they are killed, and checks the store
+ * afterwards.
  *
  * @module
  */
@@ -56,7 +57,10 @@ export class WriterProcess {
     this.#output = read();
   }
 
-  /** Suspends the process, so that it can report only the acknowledgements that it has already received. */
+  /**
+   * Suspends the process, so that it can report only the acknowledgements that it has already
+   * received.
+   */
   async freeze(): Promise<void> {
     this.#child.kill("SIGSTOP");
     const stateOf = async () => {
@@ -79,7 +83,10 @@ export class WriterProcess {
   }
 }
 
-/** Opens the store and reads all records. Returns their number. Throws if an acknowledged record is missing. */
+/**
+ * Opens the store and reads all records. Returns their number. Throws if an acknowledged record is
+ * missing.
+ */
 export async function mustHaveAll(
   ends: AcknowledgedEnds,
   { directory, backend }: { directory: string; backend: string },

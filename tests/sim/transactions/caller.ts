@@ -1,5 +1,6 @@
 /**
- * The Kafka request layer of the transactional clients: connection handling, coordinator lookup, and retries.
+ * The Kafka request layer of the transactional clients: connection handling, coordinator lookup,
+ * and retries.
  *
  * @module
  */
@@ -56,7 +57,9 @@ export class Caller {
   readonly name: string;
   /** Whether a request was retried. The original may still be in flight. */
   hasRepeated = false;
-  /** The `client.rack` of its fetches. If it is set, the client follows the preferred read replica. */
+  /**
+   * The `client.rack` of its fetches. If it is set, the client follows the preferred read replica.
+   */
   rack = "";
   /** The host for the next connection that needs no specific node. If `null`, a random host. */
   #preferredHost: string | null = null;

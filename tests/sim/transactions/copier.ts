@@ -1,6 +1,6 @@
 /**
- * One instance of a copy job. It fences the previous instance, and copies data in transactions until it is fenced
- * itself. It aborts some transactions, and may stop in the middle of one.
+ * One instance of a copy job. It fences the previous instance, and copies data in transactions
+ * until it is fenced itself. It aborts some transactions, and may stop in the middle of one.
  *
  * @module
  */
@@ -16,7 +16,9 @@ import type { Job } from "./history.ts";
 
 /** The coordinator aborts a transaction after this time. */
 export const TRANSACTION_TIMEOUT_MS = 4000;
-/** A topic with a short retention that is deleted occasionally. Some transactions also write to it. */
+/**
+ * A topic with a short retention that is deleted occasionally. Some transactions also write to it.
+ */
 export const BRIEF_TOPIC = "brief";
 
 const SESSION_MS = 30_000;
@@ -65,7 +67,10 @@ export class Copier {
     this.#isOldProtocol = random.chance(0.5);
   }
 
-  /** Resolves when the instance is fenced, stops at random, or `isOver` returns true between two transactions. */
+  /**
+   * Resolves when the instance is fenced, stops at random, or `isOver` returns true between two
+   * transactions.
+   */
   async run(isOver: () => boolean): Promise<void> {
     const { clock, onFailure, thinkMsMax } = this.#deps;
     try {
@@ -281,7 +286,8 @@ export class Copier {
     );
     onDone?.();
     if (!this.#isOldProtocol) this.#become(next);
-    // With the old protocol, no broker can keep a late request out of the next transaction of the same epoch.
+    // With the old protocol, no broker can keep a late request out of the next transaction of the
+    // same epoch.
     else if (this.#caller.hasRepeated) await this.#init();
   }
 

@@ -1,10 +1,10 @@
 /**
- * Records the actions and reads of the transactional clients, and checks them against the final content of the
- * partitions. It performs no I/O.
+ * Records the actions and reads of the transactional clients, and checks them against the final
+ * content of the partitions. It performs no I/O.
  *
- * A *job* copies its inputs to two partitions, and commits its offset in the same transaction. Its inputs are
- * consecutive numbers from 0, or the offsets of the committed messages in a partition. A message is `job attempt
- * input`.
+ * A *job* copies its inputs to two partitions, and commits its offset in the same transaction. Its
+ * inputs are consecutive numbers from 0, or the offsets of the committed messages in a partition. A
+ * message is `job attempt input`.
  *
  * @module
  */
@@ -70,7 +70,9 @@ export class TransactionHistory {
     return attempt;
   }
 
-  /** Records a read. A transaction must not be visible before its producer has requested the commit. */
+  /**
+   * Records a read. A transaction must not be visible before its producer has requested the commit.
+   */
   read(reading: Reading): void {
     this.#readings.push(reading);
     for (const [offset, value] of reading.messages) {
@@ -109,7 +111,10 @@ export class TransactionHistory {
   }
 }
 
-/** Checks that each input below the committed offset is in both outputs once, in order, and from one transaction. */
+/**
+ * Checks that each input below the committed offset is in both outputs once, in order, and from one
+ * transaction.
+ */
 function problemsOf(
   { name, outputs, source }: Job,
   { partitions, positions }: FinalState,

@@ -1,6 +1,7 @@
 /**
- * The transactional workload: exactly-once copy jobs (`copier.ts`), `read_committed` consumers, and the checks of their
- * results (`history.ts`). The scenario `transactions` runs all of them. Other seeds run one job and one consumer.
+ * The transactional workload: exactly-once copy jobs (`copier.ts`), `read_committed` consumers, and
+ * the checks of their results (`history.ts`). The scenario `transactions` runs all of them. Other
+ * seeds run one job and one consumer.
  *
  * @module
  */
@@ -15,7 +16,10 @@ import { Caller, NonRetriableError, type TransactionDeps } from "./caller.ts";
 import { BRIEF_TOPIC, Copier, offsetPartitionOf, TRANSACTION_TIMEOUT_MS } from "./copier.ts";
 import { type Job, type ObservedMessage, PLAIN_VALUE, TransactionHistory } from "./history.ts";
 
-/** After the faults, each job must commit again and all transactions must complete within this simulated time. */
+/**
+ * After the faults, each job must commit again and all transactions must complete within this
+ * simulated time.
+ */
 export const SETTLED_MS_MAX: number = TRANSACTION_TIMEOUT_MS + 20_000;
 
 /** The scenario assigns machines to these zones round-robin. */
@@ -119,7 +123,10 @@ export class TransactionLoad {
     }
   }
 
-  /** Calls `read` with a partition and an offset, usually near the end. `read` returns the next offset. */
+  /**
+   * Calls `read` with a partition and an offset, usually near the end. `read` returns the next
+   * offset.
+   */
   async #readAll(
     random: SeededRandom,
     read: (partition: string, from: number) => Promise<number>,
@@ -149,8 +156,9 @@ export class TransactionLoad {
   }
 
   /**
-   * Runs a consumer with `client.rack`. If a follower reports an end below one that a client received earlier, no
-   * committed message may lie between them. Aborted ones may: a fetch reports the end before those.
+   * Runs a consumer with `client.rack`. If a follower reports an end below one that a client
+   * received earlier, no committed message may lie between them. Aborted ones may: a fetch reports
+   * the end before those.
    */
   async #readInZone(random: SeededRandom): Promise<void> {
     const caller = new Caller("rack", this.#deps, random);
@@ -226,7 +234,9 @@ export class TransactionLoad {
     await this.#admin!.register(BRIEF_TOPIC, BRIEF_SETTINGS);
   }
 
-  /** Resolves when no transaction is open in any partition. Call it after all clients have stopped. */
+  /**
+   * Resolves when no transaction is open in any partition. Call it after all clients have stopped.
+   */
   async settle(): Promise<void> {
     const caller = new Caller("settler", this.#deps, this.#random.fork("settler"));
     for (const partition of this.#partitions) {
@@ -237,7 +247,10 @@ export class TransactionLoad {
     caller.close("any");
   }
 
-  /** Reads all partitions, and returns the violations. Call it after all transactions have completed. */
+  /**
+   * Reads all partitions, and returns the violations. Call it after all transactions have
+   * completed.
+   */
   async check(): Promise<string[]> {
     const caller = new Caller("checker", this.#deps, this.#random.fork("checker"));
     const positions = new Map<string, number>();

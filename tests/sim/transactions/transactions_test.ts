@@ -14,7 +14,9 @@ async function setUp(seed: string, settings = "") {
   assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
   const node = () => machines.find(({ state }) => state === "up")!.node!;
   const broker = () => node().broker as ClusterBroker;
-  /** Begins a transaction with one batch per message. Returns a function that commits or aborts it. */
+  /**
+   * Begins a transaction with one batch per message. Returns a function that commits or aborts it.
+   */
   const begin = async (transactionalId: string, ...values: string[]) => {
     const start = { timeoutMs: 10 * STEP_MS_MAX, owner: "" };
     const producer = await clock.settle(broker().transactionAdmin.init(transactionalId, start));
@@ -36,7 +38,10 @@ async function setUp(seed: string, settings = "") {
     using client = await SimKafkaClient.connect({ clock, network }, "reader", host);
     return await client.fetch("t", offset, { waitMs, isReadCommitted: true });
   };
-  /** Returns all messages that a `read_committed` consumer gets from a node. An HTTP client must get the same. */
+  /**
+   * Returns all messages that a `read_committed` consumer gets from a node. An HTTP client must get
+   * the same.
+   */
   const readAll = async (host: string, from = 0): Promise<string[]> => {
     const messages: (readonly [number, string])[] = [];
     for (let offset = from;;) {

@@ -20,7 +20,10 @@ export interface ClientCluster extends DirectedCluster {
   readonly requests: string[];
   /** Number of connections that the client has opened. */
   readonly connections: () => number;
-  /** While `isLost` returns true for a request line, the connection breaks when the response arrives. */
+  /**
+   * While `isLost` returns true for a request line, the connection breaks when the response
+   * arrives.
+   */
   readonly faults: { isLost: (line: string) => boolean };
 }
 

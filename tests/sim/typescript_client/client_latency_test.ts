@@ -1,6 +1,7 @@
 /**
- * Tests the latency that clients observe when nodes shut down gracefully or are killed. Disk and network latency is at
- * most a millisecond here, so any long delay means that something waited for a timer.
+ * Tests the latency that clients observe when nodes shut down gracefully or are killed. Disk and
+ * network latency is at most a millisecond here, so any long delay means that something waited for
+ * a timer.
  *
  * @module
  */
@@ -129,7 +130,10 @@ async function clientOfLeader(cluster: DirectedCluster) {
   };
 }
 
-/** Stops the leader under a producer that doesn't move. Returns the error codes, without consecutive repeats. */
+/**
+ * Stops the leader under a producer that doesn't move. Returns the error codes, without consecutive
+ * repeats.
+ */
 async function codesDuringStop(cluster: DirectedCluster): Promise<number[]> {
   const { clock } = cluster;
   const { leader, produce } = await clientOfLeader(cluster);

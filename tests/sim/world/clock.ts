@@ -26,8 +26,8 @@ interface Event extends Timer {
 }
 
 /**
- * A {@link Clock} with an event queue. One step runs one event and then all resulting microtasks, so code with promises
- * is as deterministic as code with callbacks.
+ * A {@link Clock} with an event queue. One step runs one event and then all resulting microtasks,
+ * so code with promises is as deterministic as code with callbacks.
  *
  * If a task throws, the step that ran it throws the same error.
  */
@@ -78,12 +78,17 @@ export class SimClock implements Clock {
     this.after(0, task);
   }
 
-  /** Makes the wall clock jump, as an operator or NTP may do. The monotonic clock does not change. */
+  /**
+   * Makes the wall clock jump, as an operator or NTP may do. The monotonic clock does not change.
+   */
   jumpWall(byMs: number): void {
     this.#wallOffsetMs += byMs;
   }
 
-  /** Advances both clocks at once, as if the host was suspended. Overdue events run next, in their order. */
+  /**
+   * Advances both clocks at once, as if the host was suspended. Overdue events run next, in their
+   * order.
+   */
   skip(byMs: number): void {
     this.#nowMs += byMs;
     while (this.#heap.length > 0 && this.#heap[0]!.atMs < this.#nowMs) {
@@ -136,7 +141,9 @@ export class SimClock implements Clock {
     });
   }
 
-  /** Runs until `promise` is settled, and returns its result. Throws like {@link SimClock.runUntil}. */
+  /**
+   * Runs until `promise` is settled, and returns its result. Throws like {@link SimClock.runUntil}.
+   */
   async settle<T>(promise: Promise<T>, options: { maxMs: number } = { maxMs: 60_000 }): Promise<T> {
     let settled = false;
     const mark = () => {
@@ -148,8 +155,9 @@ export class SimClock implements Clock {
   }
 
   /**
-   * Runs each event in its own immediate, so that all microtasks run and unhandled rejections are reported between two
-   * events. Schedules many immediates at a time, because an event loop turn costs more than most events.
+   * Runs each event in its own immediate, so that all microtasks run and unhandled rejections are
+   * reported between two events. Schedules many immediates at a time, because an event loop turn
+   * costs more than most events.
    */
   #runWhile(shouldContinue: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {

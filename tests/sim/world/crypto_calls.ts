@@ -1,8 +1,10 @@
 /**
- * Makes Web Crypto deterministic for simulations. Its calls run on real threads. Without this module, simulated time
- * would race ahead during a password check, and the host's load would decide whether a login times out.
+ * Makes Web Crypto deterministic for simulations. Its calls run on real threads. Without this
+ * module, simulated time would race ahead during a password check, and the host's load would decide
+ * whether a login times out.
  *
- * Importing it wraps the calls of the process, so that they complete in the order in which they started.
+ * Importing it wraps the calls of the process, so that they complete in the order in which they
+ * started.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * The simulated implementations of the `World` interfaces: clock, random source, network, disk and bucket. They are
- * deterministic: with the same seed, a program makes the same calls in the same order.
+ * The simulated implementations of the `World` interfaces: clock, random source, network, disk and
+ * bucket. They are deterministic: with the same seed, a program makes the same calls in the same
+ * order.
  *
  * @module
  */

@@ -3,9 +3,11 @@
  *
  * It models TCP as a program observes it:
  * - Bytes arrive once and in order, or not at all.
- * - A cut link delays bytes, because TCP retransmits them, until the link heals or one side times out.
+ * - A cut link delays bytes, because TCP retransmits them, until the link heals or one side times
+ *   out.
  * - The sender does not detect a cut, except that its window fills up.
- * - A crashed host does not respond. A crashed process resets its connections, and briefly also new ones.
+ * - A crashed host does not respond. A crashed process resets its connections, and briefly also new
+ *   ones.
  * - A firewall may refuse connections to a live process.
  * - The host of a paused process accepts connections, but their TLS handshake does not complete.
  *
@@ -50,7 +52,10 @@ const DEFAULTS: Required<SimNetworkOptions> = {
 };
 
 const FIRST_EPHEMERAL_PORT = 49152;
-/** Maximum number of one-way delays between the close of a killed process's connections and of its listener. */
+/**
+ * Maximum number of one-way delays between the close of a killed process's connections and of its
+ * listener.
+ */
 const DYING_LATENCIES = 5;
 
 /** The network of a simulated cluster. `host(name)` returns one machine's {@link Network}. */
@@ -69,7 +74,9 @@ export class SimNetwork {
   readonly #hosts = new Set<string>();
   /** Hosts without power. They don't respond. */
   readonly #dark = new Set<string>();
-  /** Directed links `from>to` on which new connections are refused, with the number of firewalls. */
+  /**
+   * Directed links `from>to` on which new connections are refused, with the number of firewalls.
+   */
   readonly #refusals = new Map<string, number>();
   /** Directed links `from>to` on which the connections that `from` opens carry no traffic. */
   readonly #drops = new Set<string>();
@@ -86,7 +93,10 @@ export class SimNetwork {
     assert(this.options.latencyMsMin <= this.options.latencyMsMax, "latency has min ≤ max");
   }
 
-  /** Returns the network of one host. With `hasTls`, its outgoing connections start with a handshake. */
+  /**
+   * Returns the network of one host. With `hasTls`, its outgoing connections start with a
+   * handshake.
+   */
   host(name: string, { hasTls = false } = {}): Network {
     this.#hosts.add(name);
     return {
@@ -152,7 +162,10 @@ export class SimNetwork {
     }
   }
 
-  /** Refuses new connections from `from` to `to`, as a load balancer may do. Returns a function that undoes this. */
+  /**
+   * Refuses new connections from `from` to `to`, as a load balancer may do. Returns a function that
+   * undoes this.
+   */
   refuse(from: string, to: string): () => void {
     const link = linkName(from, to);
     const add = (count: number) => {
@@ -162,12 +175,18 @@ export class SimNetwork {
     return () => add(-1);
   }
 
-  /** Drops all packets of the connections that `from` opens to `to`, old and new, until {@link healAll}. */
+  /**
+   * Drops all packets of the connections that `from` opens to `to`, old and new, until
+   * {@link healAll}.
+   */
   dropFrom(from: string, to: string): void {
     this.#drops.add(linkName(from, to));
   }
 
-  /** Resets and refuses all connections between `host` and the others. Returns a function that undoes this. */
+  /**
+   * Resets and refuses all connections between `host` and the others. Returns a function that
+   * undoes this.
+   */
   firewall(host: string, others: readonly string[]): () => void {
     const ends = others.flatMap((other) => [this.refuse(host, other), this.refuse(other, host)]);
     for (const other of others) this.resetBetween(host, other);
@@ -187,8 +206,8 @@ export class SimNetwork {
   }
 
   /**
-   * Kills the process on `host`. Its listeners close and its connections are reset. Peers notice the reset after the
-   * latency, if the link is open.
+   * Kills the process on `host`. Its listeners close and its connections are reset. Peers notice
+   * the reset after the latency, if the link is open.
    */
   killProcess(host: string): void {
     this.#closeListeners(host);
@@ -197,7 +216,10 @@ export class SimNetwork {
     for (const stream of [...this.#streams]) stream.abandon(host, { tellPeer: true });
   }
 
-  /** Powers the host off. Unlike with {@link killProcess}, peers aren't notified, so connections stay half-open. */
+  /**
+   * Powers the host off. Unlike with {@link killProcess}, peers aren't notified, so connections
+   * stay half-open.
+   */
   powerOff(host: string): void {
     this.#dark.add(host);
     this.#closeListeners(host);

@@ -53,8 +53,8 @@ interface PendingWrite {
 }
 
 /**
- * Carries bytes from a writer to a reader. Bytes are in one of three states: queued at the writer (while the link is
- * cut), in flight, or received but unread. The window limits their sum.
+ * Carries bytes from a writer to a reader. Bytes are in one of three states: queued at the writer
+ * (while the link is cut), in flight, or received but unread. The window limits their sum.
  */
 export class Pipe {
   /** Called once, when this direction is reset. */
@@ -97,7 +97,10 @@ export class Pipe {
     return new Promise((resolve, reject) => this.#writers.push({ resolve, reject }));
   }
 
-  /** Writes a prefix of `bytes` without blocking, usually all of them. Returns the number of bytes written. */
+  /**
+   * Writes a prefix of `bytes` without blocking, usually all of them. Returns the number of bytes
+   * written.
+   */
   writeSome(bytes: Uint8Array): number {
     if (this.#writers.length > 0) return 0;
     const { random, splitProbability, windowBytes } = this.#options;
@@ -118,7 +121,9 @@ export class Pipe {
     });
   }
 
-  /** Closes the writer's side. The reader gets all written bytes, and then the end of the stream. */
+  /**
+   * Closes the writer's side. The reader gets all written bytes, and then the end of the stream.
+   */
   end(): void {
     if (this.#ended || this.#resetReason !== null) return;
     this.#ended = true;
@@ -136,7 +141,9 @@ export class Pipe {
     if (options.tellPeer && this.#options.passes()) this.#resetAfterLatency();
   }
 
-  /** Called when the reader closes the connection or dies. Bytes that arrive later trigger a reset. */
+  /**
+   * Called when the reader closes the connection or dies. Bytes that arrive later trigger a reset.
+   */
   abandonReader(): void {
     this.#readerGone = true;
     this.#reader?.resolve(null);

@@ -14,8 +14,8 @@ const WARM_UP_DRAWS = 12;
 /**
  * {@link Random} as sfc32, Chris Doty-Humphrey's "small fast counting" generator from PractRand.
  *
- * `fork(name)` depends only on the seed and the name, not on earlier draws. An additional draw in one component
- * therefore does not change the numbers of another.
+ * `fork(name)` depends only on the seed and the name, not on earlier draws. An additional draw in
+ * one component therefore does not change the numbers of another.
  */
 export class SeededRandom implements Random {
   readonly seed: string;
@@ -57,12 +57,18 @@ export class SeededRandom implements Random {
       `${variant}${digits.slice(17, 20)}-${digits.slice(20, 32)}`;
   }
 
-  /** Returns an independent generator for one component. The same seed and name produce the same numbers. */
+  /**
+   * Returns an independent generator for one component. The same seed and name produce the same
+   * numbers.
+   */
   fork(name: string): SeededRandom {
     return new SeededRandom(`${this.seed}/${name}`);
   }
 
-  /** True with the given probability (0 to 1). Always draws one number, even if the result is certain. */
+  /**
+   * True with the given probability (0 to 1). Always draws one number, even if the result is
+   * certain.
+   */
   chance(probability: number): boolean {
     return this.nextU32() < probability * TWO_POW_32;
   }
@@ -84,7 +90,10 @@ export class SeededRandom implements Random {
   }
 }
 
-/** MurmurHash3's mixing over UTF-16 units. Seeds that differ in one character give very different results. */
+/**
+ * MurmurHash3's mixing over UTF-16 units. Seeds that differ in one character give very different
+ * results.
+ */
 function hash(text: string, salt: number): number {
   let h = salt ^ text.length;
   for (let i = 0; i < text.length; i++) {

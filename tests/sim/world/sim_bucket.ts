@@ -1,5 +1,6 @@
 /**
- * An in-memory bucket with the faults of a real one. By default it has no faults and no latency, for unit tests.
+ * An in-memory bucket with the faults of a real one. By default it has no faults and no latency,
+ * for unit tests.
  *
  * @module
  */
@@ -28,7 +29,10 @@ export type Fate =
   | "denied"
   /** The request takes effect, but the response is lost or truncated. */
   | "lost"
-  /** An upload's body is truncated, and has no effect. A batch delete removes only every second object. */
+  /**
+   * An upload's body is truncated, and has no effect. A batch delete removes only every second
+   * object.
+   */
   | "cut"
   /** The request takes effect and responds after a long delay. */
   | "slow"
@@ -43,7 +47,8 @@ export type Fate =
 export interface BucketRequest {
   readonly kind: "put" | "get" | "head" | "list" | "prefixes" | "delete" | "copy" | "nowMs";
   /**
-   * The object name. For a list: the prefix. For a copy: the target. For a batch delete: all names, space-separated.
+   * The object name. For a list: the prefix. For a copy: the target. For a batch delete: all names,
+   * space-separated.
    */
   readonly name: string;
   /** The sender. */
@@ -67,7 +72,8 @@ export interface SimBucketOptions {
 const STILL_MS = Date.UTC(2026, 0, 1);
 
 /**
- * Owns the objects. Each client gets an {@link ObjectStore} from {@link SimBucket.store}. Tests may change all fields.
+ * Owns the objects. Each client gets an {@link ObjectStore} from {@link SimBucket.store}. Tests may
+ * change all fields.
  */
 export class SimBucket {
   /** Objects by name. Deleting an entry simulates a lifecycle rule. */
@@ -76,10 +82,15 @@ export class SimBucket {
   readonly requests: Record<string, number> = {};
   /** The probability of each fault per request. */
   chances: Partial<Record<Fate, number>> = {};
-  /** Selects the fault of a request, and overrides `chances`. If it returns a promise, the request waits for it. */
+  /**
+   * Selects the fault of a request, and overrides `chances`. If it returns a promise, the request
+   * waits for it.
+   */
   intercept: (request: BucketRequest) => Fate | undefined | Promise<Fate | undefined> = () =>
     undefined;
-  /** Called when a request has changed an object. `before` is the previous object with that name. */
+  /**
+   * Called when a request has changed an object. `before` is the previous object with that name.
+   */
   onChange: (request: BucketRequest, before: SimObject | undefined) => void = () => {};
   /** Called when a fault is injected into a request. */
   onFate: (request: BucketRequest, fate: Fate) => void = () => {};

@@ -31,7 +31,8 @@ export interface DiskFault {
   /** Restricts the fault to operations on this file. */
   file?: string;
   /**
-   * For `open`, `allocate` and `remove`: the number of system calls that take effect before the failure. Default: 0.
+   * For `open`, `allocate` and `remove`: the number of system calls that take effect before the
+   * failure. Default: 0.
    *
    * | step | `allocate` | `open` | `remove` |
    * | ---- | ---------- | ------ | -------- |
@@ -129,7 +130,8 @@ export class SimDisk implements Disk {
       const { inode, name, descriptor } = checkOpen(diskFile);
       await this.#pass();
       this.#maybeFail("allocate", name);
-      // A drive may be over its capacity. An allocation that keeps the size needs no blocks, so it works there, too.
+      // A drive may be over its capacity. An allocation that keeps the size needs no blocks, so it
+      // works there, too.
       const growthBytes = sizeBytes - inode.sizeBytes;
       if (growthBytes !== 0) this.#drive.mustHaveCapacity("allocate", name, growthBytes);
       const formerBytes = inode.sizeBytes;
@@ -144,7 +146,8 @@ export class SimDisk implements Disk {
       }
       const fault = this.#drive.maybeFault("allocate", name, 2);
       if (tail !== undefined) {
-        // Copied, because the inode keeps the bytes, and a flipped bit must not reach the caller's buffer.
+        // Copied, because the inode keeps the bytes, and a flipped bit must not reach the caller's
+        // buffer.
         inode.write(sizeBytes - tail.length, tail.slice(0, fault ? tail.length >> 1 : tail.length));
       }
       if (fault) throw fault;
@@ -345,7 +348,10 @@ export class SimDisk implements Disk {
     }
   }
 
-  /** Throws if a sync of this file fails, or if lost writes have not been reported to this descriptor yet. */
+  /**
+   * Throws if a sync of this file fails, or if lost writes have not been reported to this
+   * descriptor yet.
+   */
   #mustSync({ inode, name }: SimFile, descriptor: SimDescriptor): void {
     const fault = this.#drive.maybeFault("sync", name);
     if (fault) this.#drive.failSync(inode);
@@ -365,7 +371,9 @@ export class SimDisk implements Disk {
     if (this.#failedSync !== null) throw this.#failedSync;
   }
 
-  /** Waits for one step. Never returns if the process has died, so its calls have no further effect. */
+  /**
+   * Waits for one step. Never returns if the process has died, so its calls have no further effect.
+   */
   async #pass(): Promise<void> {
     await this.#drive.pass();
     if (this.#dead) await new Promise<never>(() => {});
@@ -413,7 +421,9 @@ function checkUnchanged(bytes: Uint8Array, buffer: Uint8Array, bufferOffset: num
   );
 }
 
-/** Compares word by word where possible. Otherwise simulations would spend most of their time here. */
+/**
+ * Compares word by word where possible. Otherwise simulations would spend most of their time here.
+ */
 function areEqual(a: Uint8Array, b: Uint8Array): boolean {
   const words = (a.byteOffset | b.byteOffset) % 4 === 0 ? a.length >> 2 : 0;
   const left = words === 0 ? a : new Uint32Array(a.buffer, a.byteOffset, words);

@@ -22,7 +22,9 @@ export type CrashMode =
   | "sectors"
   /** A prefix of the writes is kept, the next write is torn, and the remainder is lost. */
   | "prefix"
-  /** Each write is kept or lost independently, so a later one may survive without an earlier one. */
+  /**
+   * Each write is kept or lost independently, so a later one may survive without an earlier one.
+   */
   | "subset";
 
 interface PendingWrite {
@@ -35,7 +37,10 @@ export interface SimDescriptor {
   lossesTold: number;
 }
 
-/** A growable buffer. Bytes beyond its length are always zero, so an extended file reads as zeroes there. */
+/**
+ * A growable buffer. Bytes beyond its length are always zero, so an extended file reads as zeroes
+ * there.
+ */
 class Content {
   bytes = new Uint8Array(0);
   size = 0;
@@ -76,8 +81,8 @@ export class SimInode {
   /** A sync has failed, so the cache may contain bytes that will never reach the disk. */
   isUnbacked = false;
   /**
-   * Pages whose writes no longer reach the disk, until the cache drops them. ext4 fails to mark a block as written if
-   * its first write fails and the next one succeeds.
+   * Pages whose writes no longer reach the disk, until the cache drops them. ext4 fails to mark a
+   * block as written if its first write fails and the next one succeeds.
    */
   readonly #deadPages = new Set<number>();
   /** Whether the file was reloaded from disk since writes were lost. */
@@ -122,8 +127,8 @@ export class SimInode {
   }
 
   /**
-   * Follows Linux (lib/errseq.c): each descriptor reports a writeback error since its open once. A descriptor that is
-   * opened later reports the error only if no other descriptor has.
+   * Follows Linux (lib/errseq.c): each descriptor reports a writeback error since its open once. A
+   * descriptor that is opened later reports the error only if no other descriptor has.
    */
   openDescriptor(): SimDescriptor {
     return { lossesTold: this.#isLossTold ? this.#losses : this.#losses - 1 };
@@ -179,7 +184,10 @@ export class SimInode {
     return this.#settled + this.#pending.length;
   }
 
-  /** Makes only the first `writes` writes durable, because a sync need not cover writes that follow its start. */
+  /**
+   * Makes only the first `writes` writes durable, because a sync need not cover writes that follow
+   * its start.
+   */
   syncFirst(writes: number): void {
     const synced = this.#pending.splice(0, Math.max(0, writes - this.#settled));
     for (const { offset, bytes } of synced) this.#persist(offset, bytes);
@@ -187,9 +195,9 @@ export class SimInode {
   }
 
   /**
-   * Simulates a writeback error as on Linux. An arbitrary subset of the unsynced writes reaches the disk, and the cache
-   * marks all of them as clean. A later sync does not retry them, although readers still see them. The file's length
-   * survives, because it is in the file system's journal.
+   * Simulates a writeback error as on Linux. An arbitrary subset of the unsynced writes reaches the
+   * disk, and the cache marks all of them as clean. A later sync does not retry them, although
+   * readers still see them. The file's length survives, because it is in the file system's journal.
    */
   failSync(random: Random): void {
     const pages = pagesOf(this.#pending);
@@ -229,8 +237,9 @@ export class SimInode {
   }
 
   /**
-   * Syncs, and then drops nearly all cached pages. The kernel keeps a page that another program is reading, which no
-   * program does every time. There is no defense if that is a dead page, so that case isn't simulated.
+   * Syncs, and then drops nearly all cached pages. The kernel keeps a page that another program is
+   * reading, which no program does every time. There is no defense if that is a dead page, so that
+   * case isn't simulated.
    */
   reload(random: Random): void {
     this.sync();

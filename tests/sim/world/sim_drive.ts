@@ -1,9 +1,10 @@
 /**
- * A disk in memory that can lose power, fail, fill up and corrupt data, all controlled by one random source.
+ * A disk in memory that can lose power, fail, fill up and corrupt data, all controlled by one
+ * random source.
  *
- * A {@link SimDrive} is the hardware, so it outlives processes. `mount` returns one process's {@link Disk}. After
- * `crash` (power loss) or `kill` (only the process dies) the calls of that disk never settle, and the next `mount` sees
- * what is left.
+ * A {@link SimDrive} is the hardware, so it outlives processes. `mount` returns one process's
+ * {@link Disk}. After `crash` (power loss) or `kill` (only the process dies) the calls of that disk
+ * never settle, and the next `mount` sees what is left.
  *
  * @module
  */
@@ -50,7 +51,10 @@ const CRASH_MODES: readonly CrashMode[] = [
 export class SimDrive {
   readonly #clock: Clock;
   readonly #random: Random;
-  /** Duration of each step of an operation. May change at any time, for example to simulate a disk that hangs. */
+  /**
+   * Duration of each step of an operation. May change at any time, for example to simulate a disk
+   * that hangs.
+   */
   latencyMs: { min: number; max: number };
   /** The rate that all writes share. */
   bytesPerSecond = Infinity;
@@ -82,7 +86,10 @@ export class SimDrive {
     this.capacityBytes = options.capacityBytes ?? Infinity;
   }
 
-  /** Mounts the drive for one process. @throws {DiskError} `Locked` while another process uses it. */
+  /**
+   * Mounts the drive for one process.
+   * @throws {DiskError} `Locked` while another process uses it.
+   */
   mount(): Disk {
     if (this.#mounted !== null) {
       throw new DiskError(
@@ -103,7 +110,10 @@ export class SimDrive {
     this.#completeInFlight();
   }
 
-  /** Simulates a power loss, which may lose any part of the unsynced writes. Default for `mode`: random. */
+  /**
+   * Simulates a power loss, which may lose any part of the unsynced writes. Default for `mode`:
+   * random.
+   */
   crash(mode?: CrashMode): void {
     this.kill();
     mode ??= CRASH_MODES[this.#random.below(CRASH_MODES.length)]!;
@@ -145,8 +155,9 @@ export class SimDrive {
   }
 
   /**
-   * Simulates low memory: the cache drops random clean pages. Readers notice this only after a failed sync, since pages
-   * that were wrongly marked as clean are read from the disk again. Returns whether readers see a change.
+   * Simulates low memory: the cache drops random clean pages. Readers notice this only after a
+   * failed sync, since pages that were wrongly marked as clean are read from the disk again.
+   * Returns whether readers see a change.
    */
   dropCleanPages(): boolean {
     let isChanged = false;
@@ -225,8 +236,8 @@ export class SimDrive {
   }
 
   /**
-   * Hides a file while no process runs, as if its disk were not mounted. Returns a function that restores the file,
-   * unless another file has its name by then.
+   * Hides a file while no process runs, as if its disk were not mounted. Returns a function that
+   * restores the file, unless another file has its name by then.
    */
   hideFile(name: string): () => void {
     const inode = this.#inode(name);
@@ -247,7 +258,9 @@ export class SimDrive {
     if (dirty.length > 0) this.failSync(dirty[this.#random.below(dirty.length)]!);
   }
 
-  /** Deletes the directory while a process uses it. The process can still write to its open files. */
+  /**
+   * Deletes the directory while a process uses it. The process can still write to its open files.
+   */
   deleteDirectory(): void {
     for (const name of this.names()) this.loseFile(name);
     const disk = this.#mounted;
@@ -325,7 +338,9 @@ export class SimDrive {
     if (this.#inFlight.delete(write)) write.inode.write(write.offset, write.bytes);
   }
 
-  /** @internal Ends the writes of a failed commit or a dead process. Each is complete, torn or lost. */
+  /**
+   * @internal Ends the writes of a failed commit or a dead process. Each is complete, torn or lost.
+   */
   completeSomeWrites(writes: Iterable<InFlightWrite>): void {
     for (const write of [...writes]) {
       if (!this.#inFlight.delete(write)) continue;

@@ -1,6 +1,6 @@
 /**
- * A simulated file of any size that stores only the pages that were written. Other pages read as zeroes, but count as
- * used space until they are punched. Each write is durable immediately.
+ * A simulated file of any size that stores only the pages that were written. Other pages read as
+ * zeroes, but count as used space until they are punched. Each write is durable immediately.
  *
  * @module
  */

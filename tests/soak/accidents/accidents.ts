@@ -1,5 +1,6 @@
 /**
- * The accidents. A fault lasts until the clients have recovered from it. Then its cause is repaired.
+ * The accidents. A fault lasts until the clients have recovered from it. Then its cause is
+ * repaired.
  *
  * @module
  */
@@ -27,7 +28,10 @@ export interface Scene extends Subject {
   readonly steps: string[];
 }
 
-/** The accidents, in their order. The replay reads the bulk load. The power loss may cost a node, so it is last. */
+/**
+ * The accidents, in their order. The replay reads the bulk load. The power loss may cost a node, so
+ * it is last.
+ */
 export const ACCIDENTS: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
   "bulk load": ({ site }) => bulkLoad(site, BULK_MESSAGES),
   "replay": ({ site }) =>
@@ -57,7 +61,10 @@ export async function untilRecovered(load: Subject["load"]): Promise<void> {
   assert.ok(await load.drain(), "the clients did not recover");
 }
 
-/** A node has preallocated files, and frees space by itself. So the disk is filled until an append fails. */
+/**
+ * A node has preallocated files, and frees space by itself. So the disk is filled until an append
+ * fails.
+ */
 async function fillDisk({ findings, load, site, victim: { volume } }: Scene): Promise<void> {
   const startMs = Date.now();
   await until("the node rejects appends", async () => {

@@ -1,5 +1,6 @@
 /**
- * Runs ordinary accidents on the last release and on the working tree, in turns, and compares their cost. Needs root.
+ * Runs ordinary accidents on the last release and on the working tree, in turns, and compares their
+ * cost. Needs root.
  *
  * `deno run -A tests/soak/accidents/main.ts [--keep] [ACCIDENT…]`
  *
@@ -18,7 +19,10 @@ import { ACCIDENTS, untilRecovered } from "./accidents.ts";
 import { busiestHost, startSubject, type Subject } from "./subject.ts";
 import { type Comparison, type Cost, costSince, regressionsOf, tableOf } from "./table.ts";
 
-/** Any other finding fails the run. librdkafka is not idempotent by default, and consumers commit periodically. */
+/**
+ * Any other finding fails the run. librdkafka is not idempotent by default, and consumers commit
+ * periodically.
+ */
 const EXPECTED: readonly Kind[] = [
   "client log",
   "node warning",

@@ -1,5 +1,6 @@
 /**
- * A cluster of one release, with light clients. Each of its three nodes has its own zone, file system and boot id.
+ * A cluster of one release, with light clients. Each of its three nodes has its own zone, file
+ * system and boot id.
  *
  * @module
  */

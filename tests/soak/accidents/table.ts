@@ -7,7 +7,10 @@
 import { table } from "../../../bench/peers/report.ts";
 import { eventsOf, type Timeline } from "../day/timeline.ts";
 
-/** A client's backoff and the time of an election vary between runs. So does the number of affected partitions. */
+/**
+ * A client's backoff and the time of an election vary between runs. So does the number of affected
+ * partitions.
+ */
 const NOISE = { factor: 1.5, pauseMs: 3000, warnings: 5 } as const;
 
 /** What an accident has cost on one release. */

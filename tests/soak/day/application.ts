@@ -1,8 +1,9 @@
 /**
  * Runs the producer and the consumer of one Kafka client, each in a driver process.
  *
- * A driver's arguments are `CLIENT produce|consume BOOTSTRAP CA_FILE PASSWORD TOPIC…`. The client's name is also its
- * user and its group. A driver sets only these, the start offset and a logger. All other settings are defaults.
+ * A driver's arguments are `CLIENT produce|consume BOOTSTRAP CA_FILE PASSWORD TOPIC…`. The client's
+ * name is also its user and its group. A driver sets only these, the start offset and a logger. All
+ * other settings are defaults.
  *
  * | Stream            | Line                                               |
  * | ----------------- | -------------------------------------------------- |
@@ -28,8 +29,8 @@ import { keyOf, TopicHistory } from "./topic_history.ts";
 const VALUE_BYTES = 200;
 const RESTART_MS = 2000;
 /**
- * Platformatic's JoinGroup times out after 30 seconds, while the group waits 60 seconds for the crashed member. So an
- * earlier restart crashes again, forever, also on Kafka.
+ * Platformatic's JoinGroup times out after 30 seconds, while the group waits 60 seconds for the
+ * crashed member. So an earlier restart crashes again, forever, also on Kafka.
  */
 const PLATFORMATIC_RESTART_MS = 62_000;
 /** A producer with this much unread input gets no more messages. */
@@ -48,7 +49,9 @@ export interface Endpoint {
   readonly authority: string;
 }
 
-/** Owns the two drivers of a client, and the histories of its topics. Restarts a driver that exits. */
+/**
+ * Owns the two drivers of a client, and the histories of its topics. Restarts a driver that exits.
+ */
 export class Application {
   readonly client: Client;
   readonly topics: readonly TopicHistory[];

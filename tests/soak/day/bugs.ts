@@ -19,7 +19,8 @@ export interface DayBug {
 
 /** All bugs, by name. */
 export const DAY_BUGS: Readonly<Record<string, DayBug>> = {
-  // As in 0.2.0: Kafka clients see a new leader at each rollover, and the old one still answers their fetches.
+  // As in 0.2.0: Kafka clients see a new leader at each rollover, and the old one still answers
+  // their fetches.
   repeatsAtRollovers: {
     edits: [{
       file: "server/replication/leader/open_segment.ts",
@@ -63,7 +64,10 @@ export const DAY_BUGS: Readonly<Record<string, DayBug>> = {
   },
 };
 
-/** Returns the failures that detect a bug. None counts if a step failed, a node exited or the program broke. */
+/**
+ * Returns the failures that detect a bug. None counts if a step failed, a node exited or the
+ * program broke.
+ */
 export function detectionsOf(bug: DayBug, failures: readonly Finding[]): Finding[] {
   const isBroken = failures.some(({ kind, source, text }) =>
     kind === "failed step" ||

@@ -43,7 +43,9 @@ export function isKafkaClient(client: Client): boolean {
   return client !== "typescript";
 }
 
-/** Returns the command of a driver that `install.sh` has built. Streams keeps its state in `folder`. */
+/**
+ * Returns the command of a driver that `install.sh` has built. Streams keeps its state in `folder`.
+ */
 export function commandOf(client: Client, folder: string): string[] {
   return {
     java: [

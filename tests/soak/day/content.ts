@@ -39,7 +39,10 @@ export async function readLog(endpoint: Endpoint, topic: string): Promise<Stored
   });
 }
 
-/** Asserts that two clusters have the same messages at the same offsets. Each compacts on its own schedule. */
+/**
+ * Asserts that two clusters have the same messages at the same offsets. Each compacts on its own
+ * schedule.
+ */
 export async function assertSameContent(
   topic: TopicHistory,
   endpoints: [Endpoint, Endpoint],

@@ -25,7 +25,10 @@ export async function buildLastRelease(): Promise<string> {
   return existsSync(`${root}/dist/walrus`) ? `${root}/dist/walrus` : await compile(root);
 }
 
-/** Builds a copy of the working tree in `folder`, with the memory probe and `edits`. Returns the executable. */
+/**
+ * Builds a copy of the working tree in `folder`, with the memory probe and `edits`. Returns the
+ * executable.
+ */
 export function buildWorkingTree(folder: string, edits: readonly Edit[] = []): Promise<string> {
   const to = `${folder}/source`;
   const paths = [...PROGRAM_PATHS, "packaging", "tools", "mod.ts", "LICENSE", PROBE];

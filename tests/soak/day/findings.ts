@@ -11,7 +11,10 @@ import { clockOf, type DayEvent, type Disruption, type Kind } from "./timeline.t
 /** Reports a finding of one source. The default time is now. */
 export type Reporter = (kind: Kind, text: string, timeMs?: number) => void;
 
-/** Records all that the clients, the nodes and the checks report. `verdicts.ts` judges it after the run. */
+/**
+ * Records all that the clients, the nodes and the checks report. `verdicts.ts` judges it after the
+ * run.
+ */
 export class Findings {
   /** The directory of the timeline, the logs and the data. */
   readonly folder: string = Deno.makeTempDirSync({ prefix: "walrus-day-" });

@@ -8,14 +8,15 @@ import type { Sample } from "./timeline.ts";
 
 const PARTS = 4;
 /**
- * Growth per minute that counts as flat. In its first minutes, the heap of a healthy node gains about 1.5 MiB per minute.
- * The resident size is noisy, but only it shows a leak of native memory.
+ * Growth per minute that counts as flat. In its first minutes, the heap of a healthy node gains
+ * about 1.5 MiB per minute. The resident size is noisy, but only it shows a leak of native memory.
  */
 const PER_MINUTE_MAX = { heapMiB: 2.5, buffersMiB: 2.5, residentMiB: 10, descriptors: 5 } as const;
 
 /**
- * Compares the minimum of each quarter of one node's samples. A resource grows if each minimum exceeds the previous
- * one by more than the limit. A cycle, a single step and a warm-up that ends don't do that.
+ * Compares the minimum of each quarter of one node's samples. A resource grows if each minimum
+ * exceeds the previous one by more than the limit. A cycle, a single step and a warm-up that ends
+ * don't do that.
  */
 export function trendsOf(samples: readonly Sample[]): { text: string; isGrowing: boolean }[] {
   const partMinutes = (samples.at(-1)!.timeMs - samples[0]!.timeMs) / 60_000 / PARTS;

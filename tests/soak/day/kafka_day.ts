@@ -1,5 +1,6 @@
 /**
- * The same applications on three Kafka brokers, through restarts and leader moves. `budgets.ts` uses the results.
+ * The same applications on three Kafka brokers, through restarts and leader moves. `budgets.ts`
+ * uses the results.
  *
  * @module
  */

@@ -13,7 +13,10 @@ import type { TopicHistory } from "./topic_history.ts";
 
 /** At the full rate, each topic gets two messages in this interval. */
 const INTERVAL_MS = 600;
-/** The second message follows after the clients' linger times, so that two requests can be in flight. */
+/**
+ * The second message follows after the clients' linger times, so that two requests can be in
+ * flight.
+ */
 const GAP_MS = 8;
 const PROGRESS_MS = 30_000;
 const DRAIN_MS_MAX = 90_000;
@@ -37,7 +40,10 @@ export class Load implements Disposable {
     return this.#applications.flatMap(({ topics }) => topics);
   }
 
-  /** Starts more applications, one by one, because simultaneous starts would stall the nodes on a small host. */
+  /**
+   * Starts more applications, one by one, because simultaneous starts would stall the nodes on a
+   * small host.
+   */
   async start(clients: readonly Client[], endpoint: Endpoint): Promise<void> {
     const applications = clients.map((client) => new Application(client, this.#findings));
     this.#applications.push(...applications);
@@ -56,8 +62,8 @@ export class Load implements Disposable {
   }
 
   /**
-   * Waits until the consumers have the messages that were sent so far, and returns whether they do. A timeout is no
-   * error, because the final check reports each missing message.
+   * Waits until the consumers have the messages that were sent so far, and returns whether they do.
+   * A timeout is no error, because the final check reports each missing message.
    */
   async drain({ timeoutMs = DRAIN_MS_MAX, topics = this.topics } = {}): Promise<boolean> {
     const startMs = Date.now();

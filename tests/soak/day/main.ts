@@ -1,5 +1,6 @@
 /**
- * The ordinary day: all tested Kafka clients run with their default settings, while an operator does planned work.
+ * The ordinary day: all tested Kafka clients run with their default settings, while an operator
+ * does planned work.
  *
  * `deno run -A tests/soak/day/main.ts [--minutes N] [--kafka] [--keep] [CLIENT…]`
  *

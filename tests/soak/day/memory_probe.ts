@@ -1,7 +1,9 @@
 /**
- * The day's only addition to the program. On SIGUSR2, a node collects its garbage and prints its live memory.
+ * The day's only addition to the program. On SIGUSR2, a node collects its garbage and prints its
+ * live memory.
  *
- * The resident size alone can't show a slow leak, because garbage grows for minutes between collections.
+ * The resident size alone can't show a slow leak, because garbage grows for minutes between
+ * collections.
  *
  * @module
  */

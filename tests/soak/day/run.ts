@@ -37,7 +37,10 @@ export async function cleanUp(
   else await rm(folder, { recursive: true, maxRetries: 5 });
 }
 
-/** Rejects on a signal or an unhandled rejection, so that the run still ends its processes and reports. */
+/**
+ * Rejects on a signal or an unhandled rejection, so that the run still ends its processes and
+ * reports.
+ */
 export function interruption(): Promise<never> {
   return new Promise((_, reject) => {
     for (const signal of ["SIGINT", "SIGTERM"] as const) {

@@ -25,7 +25,10 @@ export type HostOptions = Partial<
   Pick<LocalNode["options"], "dataDir" | "environment" | "namespace">
 >;
 
-/** Owns the nodes of a cluster, and reports their warnings and errors. They use the default failure timeout. */
+/**
+ * Owns the nodes of a cluster, and reports their warnings and errors. They use the default failure
+ * timeout.
+ */
 export class Site implements Endpoint, Disposable {
   readonly name: "primary" | "standby";
   readonly deployment: Deployment;
@@ -62,7 +65,10 @@ export class Site implements Endpoint, Disposable {
     return WalrusClient.connect(this.addresses, this.deployment.access);
   }
 
-  /** Runs `walrus cli` of a node's release against that node. @throws {Error} if the command fails. */
+  /**
+   * Runs `walrus cli` of a node's release against that node.
+   * @throws {Error} if the command fails.
+   */
   cli(words: string, node: LocalNode = this.nodes[0]!): Promise<string> {
     const { dataDir, executable } = node.options;
     return mustRun([executable!, "cli", "--data-dir", dataDir, ...words.split(" ")]);

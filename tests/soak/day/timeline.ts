@@ -1,10 +1,14 @@
 /**
- * The raw observations of a run. `timeline.jsonl` has one event on each line, so that a run can be judged again.
+ * The raw observations of a run. `timeline.jsonl` has one event on each line, so that a run can be
+ * judged again.
  *
  * @module
  */
 
-/** A duplicate is stored twice. A redelivery is stored once, and consumed twice. A skip is stored, and never consumed. */
+/**
+ * A duplicate is stored twice. A redelivery is stored once, and consumed twice. A skip is stored,
+ * and never consumed.
+ */
 export type Kind =
   | "loss"
   | "skip"
@@ -22,7 +26,9 @@ export type Kind =
   | "node error"
   | "failed step";
 
-/** Something that a client, a node or a step did wrong. A missing message has the time of its send. */
+/**
+ * Something that a client, a node or a step did wrong. A missing message has the time of its send.
+ */
 export interface Finding {
   readonly type: "finding";
   readonly timeMs: number;
@@ -31,7 +37,10 @@ export interface Finding {
   readonly text: string;
 }
 
-/** Planned work that clients can notice. A stop lasts from the operator's command until the node is back or removed. */
+/**
+ * Planned work that clients can notice. A stop lasts from the operator's command until the node is
+ * back or removed.
+ */
 export interface Disruption {
   readonly type: "disruption";
   readonly timeMs: number;

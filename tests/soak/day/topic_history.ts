@@ -33,7 +33,10 @@ export function keyOf(number: number): number {
   return number % UNIQUE_KEY_INTERVAL === 0 ? number : number % KEYS;
 }
 
-/** Owns the state of each message of a topic, in two numbers. The load's fixed rate bounds their count. */
+/**
+ * Owns the state of each message of a topic, in two numbers. The load's fixed rate bounds their
+ * count.
+ */
 export class TopicHistory {
   readonly name: string;
   readonly isCompacted: boolean;
@@ -46,7 +49,10 @@ export class TopicHistory {
   readonly #flags: number[] = [];
   /** The highest offset and number that were consumed in each partition. */
   readonly #ends: { offset: number; number: number }[] = [];
-  /** The messages that a consumer could not commit, and those of them that its successor may repeat once. */
+  /**
+   * The messages that a consumer could not commit, and those of them that its successor may repeat
+   * once.
+   */
   readonly #uncommitted: Set<number> = new Set();
   #repeatable: Set<number> = new Set();
 
@@ -57,7 +63,10 @@ export class TopicHistory {
     this.#report = (kind, text, timeMs) => report(kind, `${name}: ${text}`, timeMs);
   }
 
-  /** Whether each send until this time has a result, and the consumer has those that were acknowledged. */
+  /**
+   * Whether each send until this time has a result, and the consumer has those that were
+   * acknowledged.
+   */
   isDrained(untilMs = Infinity): boolean {
     const isLater = (number: number) => this.#sentMs[number]! > untilMs;
     return this.#flags.every((flags, number) => flags & (ACKED | FAILED) || isLater(number)) &&
@@ -114,7 +123,10 @@ export class TopicHistory {
     this.#onDelivery?.({ partition: `${this.name}/${partition}`, sentMs });
   }
 
-  /** Reports the acknowledged messages that the log or the consumer lacks, in the phase of their send. */
+  /**
+   * Reports the acknowledged messages that the log or the consumer lacks, in the phase of their
+   * send.
+   */
   checkEnd(log: readonly Stored[]): void {
     const stored = new Set(log.map(({ number }) => number));
     const lost = new Set(this.#missing((number) => stored.has(number)));

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { TopicHistory } from "./topic_history.ts";
 import type { Kind } from "./timeline.ts";
 
-/** Acknowledges `count` messages. `log` has the number at each offset, and `read` has the consumed offsets. */
+/**
+ * Acknowledges `count` messages. `log` has the number at each offset, and `read` has the consumed
+ * offsets.
+ */
 function kindsOf(
   log: number[],
   { count = 3, isCompacted = false, read = [...log.keys()] }: {

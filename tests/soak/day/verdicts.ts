@@ -1,5 +1,6 @@
 /**
- * Decides which findings fail the ordinary day. The verdict depends only on the timeline and on Kafka's outcomes.
+ * Decides which findings fail the ordinary day. The verdict depends only on the timeline and on
+ * Kafka's outcomes.
  *
  * @module
  */
@@ -10,9 +11,15 @@ import type { Row } from "./record.ts";
 import { type Disruption, eventsOf, type Finding, type Timeline } from "./timeline.ts";
 import { coverageOf, type Effect, type Outcome, splitByWindow, type Window } from "./windows.ts";
 
-/** A longer time from a send to its delivery is a stall. On Kafka, starting clients have taken 14 and 23 s. */
+/**
+ * A longer time from a send to its delivery is a stall. On Kafka, starting clients have taken 14
+ * and 23 s.
+ */
 const STALL_MS = 20_000;
-/** The log lines of idle connections. They notice a disruption at their next use, after the client has recovered. */
+/**
+ * The log lines of idle connections. They notice a disruption at their next use, after the client
+ * has recovered.
+ */
 const IDLE_CONNECTIONS: Readonly<Record<string, { line: RegExp; idleMsMax: number }>> = {
   // The periodic metadata refresh.
   "sarama": { line: /broken pipe$|metadata: EOF$/, idleMsMax: 600_000 },
@@ -26,7 +33,8 @@ const OWN_WARNINGS: Readonly<Record<string, RegExp>> = {
     /Explicit naming for internal|exception handler is not enabled|Using an OS temp directory/,
   "sarama": /consuming was taking too long/,
   "kafka-python": /It is blocking the event loop/,
-  // kcat exits while it logs in on a spare connection. To see it on Kafka, delay one bootstrap address.
+  // kcat exits while it logs in on a spare connection. To see it on Kafka, delay one bootstrap
+  // address.
   "kcat": /^produce: .* SaslAuthenticateRequest failed: .* handle destroyed/,
 };
 
@@ -34,8 +42,9 @@ const OWN_WARNINGS: Readonly<Record<string, RegExp>> = {
 const ROTATION_REMINDER = /job=password-rotation .* exposed to a removed node/;
 
 /**
- * kafka-go forgets its member id if the coordinator moves during its join. It then waits until that member's session
- * ends. To see it on Kafka, reassign the group's offsets partition just before a JoinGroup request.
+ * kafka-go forgets its member id if the coordinator moves during its join. It then waits until that
+ * member's session ends. To see it on Kafka, reassign the group's offsets partition just before a
+ * JoinGroup request.
  */
 const FORGOTTEN_MEMBER = { line: /Failed to join group kafka-go: \[16\]/, sessionMs: 30_000 };
 
@@ -106,8 +115,8 @@ function judgeWindow(
 }
 
 /**
- * Returns the kind whose budget a finding uses. kafka-go sends with acks=0. A former leader of Kafka drops such a batch.
- * Walrus forwards it, so it may arrive late instead.
+ * Returns the kind whose budget a finding uses. kafka-go sends with acks=0. A former leader of
+ * Kafka drops such a batch. Walrus forwards it, so it may arrive late instead.
  */
 function accountOf({ kind, source }: Finding): Finding["kind"] {
   return source === "kafka-go" && kind === "reorder" ? "loss" : kind;

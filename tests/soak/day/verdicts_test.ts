@@ -21,7 +21,9 @@ function stop(second: number): DayEvent {
   return { type: "disruption", cause: "stop", timeMs: 1000 * second, endMs: 1000 * (second + 5) };
 }
 
-/** A run of 400 seconds with a stop at 100. One of its two partitions delivers nothing during `gap`. */
+/**
+ * A run of 400 seconds with a stop at 100. One of its two partitions delivers nothing during `gap`.
+ */
 function run(events: DayEvent[], [from, to] = [0, 0]) {
   const deliveries = Array.from({ length: 401 }, (_, second): DayEvent[] => {
     const sent = { type: "delivery", client: "a", sentMs: 1000 * second } as const;

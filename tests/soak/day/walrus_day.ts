@@ -17,7 +17,10 @@ import { Load } from "./load.ts";
 import { BALANCE_SHARE, createTopics, type Run, startSite } from "./setup.ts";
 import type { Site } from "./site.ts";
 
-/** At the full rate, seven nodes and 26 clients saturate two slow cores. The day would then test starved processes. */
+/**
+ * At the full rate, seven nodes and 26 clients saturate two slow cores. The day would then test
+ * starved processes.
+ */
 const RATE_SHARE = 1 / 4;
 const SAMPLE_MS = 2000;
 const PROBE_MS = 5000;

@@ -1,5 +1,6 @@
 /**
- * Finds the periods in which a client is recovering from a stop or a leader move, and counts its outcomes in each.
+ * Finds the periods in which a client is recovering from a stop or a leader move, and counts its
+ * outcomes in each.
  *
  * @module
  */
@@ -12,9 +13,15 @@ import {
   type Timeline,
 } from "./timeline.ts";
 
-/** A client notices a new coordinator at its next heartbeat or commit. Their default intervals are up to 5 seconds. */
+/**
+ * A client notices a new coordinator at its next heartbeat or commit. Their default intervals are
+ * up to 5 seconds.
+ */
 const NOTICE_MS = 5000;
-/** Maximum time from the end of a disruption to the end of its window. It covers the restart of a driver. */
+/**
+ * Maximum time from the end of a disruption to the end of its window. It covers the restart of a
+ * driver.
+ */
 const RECOVERY_MS_MAX = 120_000;
 /** A producer may still hold a message that it got this long before a disruption. */
 const LINGER_MS = 3000;
@@ -110,7 +117,10 @@ export function coverageOf(timeline: Timeline, windows: readonly Window[]): Map<
   return shares;
 }
 
-/** A client has recovered when each partition has delivered a message that was sent after {@link NOTICE_MS}. */
+/**
+ * A client has recovered when each partition has delivered a message that was sent after
+ * {@link NOTICE_MS}.
+ */
 function recoveryMs(partitions: readonly Delivery[][], endMs: number): number {
   const times = partitions.map((deliveries) =>
     deliveries.find(({ sentMs }) => sentMs >= endMs + NOTICE_MS)?.timeMs ?? Infinity

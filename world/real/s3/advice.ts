@@ -1,5 +1,6 @@
 /**
- * Advice for the operator after a failed S3 request. Each message names the setting or permission to change.
+ * Advice for the operator after a failed S3 request. Each message names the setting or permission
+ * to change.
  *
  * @module
  */
@@ -40,7 +41,10 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
 
 const PROXY_ADVICE = "Check HTTP_PROXY and HTTPS_PROXY, or add the object store's host to NO_PROXY";
 
-/** Returns advice for a rejected request, or `undefined` if the general advice for the error kind applies. */
+/**
+ * Returns advice for a rejected request, or `undefined` if the general advice for the error kind
+ * applies.
+ */
 export function adviceForRejection(rejection: Rejection, settings: S3Settings): string | undefined {
   const { reason, status } = rejection;
   if (status === 412) return undefined;

@@ -16,14 +16,20 @@ export const ARCHIVES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
 const INTELLIGENT_TIERING = "INTELLIGENT_TIERING";
 const LIFECYCLE_ADVICE = "Add the lifecycle rule from docs/operating/buckets.md";
 
-/** Describes the lifecycle rules that delete or archive objects under `prefix`. Empty if access is denied. */
+/**
+ * Describes the lifecycle rules that delete or archive objects under `prefix`. Empty if access is
+ * denied.
+ */
 export async function harmfulRules(client: S3Client, prefix: string): Promise<string[]> {
   const rules = enabledRules(await readConfiguration(client, "lifecycle") ?? "");
   const archives = await archiveClasses(client, { prefix, rules }) ?? ARCHIVES;
   return rules.flatMap((rule) => describeHarm(rule, { archives, prefix }) ?? []);
 }
 
-/** Reports configuration that retains deleted data or incomplete uploads under `prefix`, or that deletes live data. */
+/**
+ * Reports configuration that retains deleted data or incomplete uploads under `prefix`, or that
+ * deletes live data.
+ */
 export async function reviewBucket(client: S3Client, prefix: string): Promise<StoreFinding[]> {
   const lifecycle = await readConfiguration(client, "lifecycle");
   const versioning = await readConfiguration(client, "versioning");
@@ -67,7 +73,9 @@ export async function reviewBucket(client: S3Client, prefix: string): Promise<St
   return findings;
 }
 
-/** Reports the optional headers that writes use, and the settings that would pin a detected choice. */
+/**
+ * Reports the optional headers that writes use, and the settings that would pin a detected choice.
+ */
 export function reviewFeatures(features: WriteFeatures, settings: S3Settings): StoreFinding[] {
   const { checksum, encryption } = features;
   const findings: StoreFinding[] = [
@@ -121,7 +129,10 @@ function notChecked(what: string, permission: string): StoreFinding {
   return { status: "warn", text: `not checked: ${what}`, advice };
 }
 
-/** Reads a bucket subresource as XML. Returns "" if it is unset or unsupported, and `null` if access is denied. */
+/**
+ * Reads a bucket subresource as XML. Returns "" if it is unset or unsupported, and `null` if access
+ * is denied.
+ */
 async function readConfiguration(client: S3Client, name: string): Promise<string | null> {
   try {
     const { bytes } = await client.send({ method: "GET", key: "", query: { [name]: "" } });
@@ -133,15 +144,19 @@ async function readConfiguration(client: S3Client, name: string): Promise<string
   }
 }
 
-/** Returns the enabled rules. Rules with a tag filter never apply, because Walrus does not tag objects. */
+/**
+ * Returns the enabled rules. Rules with a tag filter never apply, because Walrus does not tag
+ * objects.
+ */
 function enabledRules(xml: string, element = "Rule"): string[] {
   return elementsIn(xml, element)
     .filter((rule) => textIn(rule, "Status") === "Enabled" && !rule.includes("<Tag>"));
 }
 
 /**
- * Returns the storage classes in which objects under `prefix` become unreadable, or `null` if access is denied.
- * Intelligent-Tiering is one of them if its archive tiers are enabled. Only a lifecycle rule moves objects there.
+ * Returns the storage classes in which objects under `prefix` become unreadable, or `null` if
+ * access is denied. Intelligent-Tiering is one of them if its archive tiers are enabled. Only a
+ * lifecycle rule moves objects there.
  */
 async function archiveClasses(
   client: S3Client,
@@ -164,7 +179,10 @@ function overlaps(rule: string, prefix: string): boolean {
   return rulePrefix.startsWith(prefix) || prefix.startsWith(rulePrefix);
 }
 
-/** Describes how a lifecycle rule deletes or archives objects under `prefix`. Returns `null` if it does neither. */
+/**
+ * Describes how a lifecycle rule deletes or archives objects under `prefix`. Returns `null` if it
+ * does neither.
+ */
 function describeHarm(
   rule: string,
   { archives, prefix }: { archives: readonly string[]; prefix: string },

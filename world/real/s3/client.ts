@@ -1,5 +1,6 @@
 /**
- * The low-level client for one S3 bucket. It resolves the endpoint, signs requests and retries transient failures.
+ * The low-level client for one S3 bucket. It resolves the endpoint, signs requests and retries
+ * transient failures.
  *
  * @module
  */
@@ -24,9 +25,14 @@ const RETRIES_MAX = 3;
 const ATTEMPTS_MS_MAX = 40_000;
 /** A request times out after this time without progress, in milliseconds. */
 const STALL_TIMEOUT_MS = 15_000;
-/** Additional time for a body in the kernel's send buffer to drain over a slow link, in milliseconds. */
+/**
+ * Additional time for a body in the kernel's send buffer to drain over a slow link, in
+ * milliseconds.
+ */
 const DRAIN_MS = 45_000;
-/** Clock skew (ms) above which requests are signed with the server's time. S3 tolerates 15 minutes. */
+/**
+ * Clock skew (ms) above which requests are signed with the server's time. S3 tolerates 15 minutes.
+ */
 const SKEW_MS_MAX = 60_000;
 /** Transient error codes, in addition to status 429 and 5xx. */
 const TRANSIENT_CODES: readonly string[] = [
@@ -59,7 +65,10 @@ export interface S3Request {
   body?: Uint8Array;
   /** Additional timeout for server-side processing, in milliseconds. */
   workMs?: number;
-  /** Size limit for an object in the response, in bytes. Other responses have the limits of `response_body.ts`. */
+  /**
+   * Size limit for an object in the response, in bytes. Other responses have the limits of
+   * `response_body.ts`.
+   */
   bytesMax?: number;
 }
 
@@ -112,7 +121,10 @@ interface Route {
   credentials: CredentialSource;
 }
 
-/** Owns the settings, credentials and connections for one bucket. `S3Store` and its helpers send requests with it. */
+/**
+ * Owns the settings, credentials and connections for one bucket. `S3Store` and its helpers send
+ * requests with it.
+ */
 export class S3Client {
   readonly #random = new RealRandom();
   readonly #bucket: string;
@@ -126,12 +138,18 @@ export class S3Client {
     this.#deps = deps;
   }
 
-  /** Returns the settings, which are read only once. @throws {ObjectStoreError} if one is invalid. */
+  /**
+   * Returns the settings, which are read only once.
+   * @throws {ObjectStoreError} if one is invalid.
+   */
   async settings(): Promise<S3Settings> {
     return (await (this.#route ??= this.#findRoute())).settings;
   }
 
-  /** Sends a request with retries, and returns a successful response. @throws {S3Error | ObjectStoreError} */
+  /**
+   * Sends a request with retries, and returns a successful response.
+   * @throws {S3Error | ObjectStoreError}
+   */
   async send(request: S3Request): Promise<S3Response> {
     const { clock } = this.#deps;
     const what = `${request.method} s3://${this.#bucket}/${request.key}`;
@@ -244,7 +262,10 @@ export class S3Client {
     }
   }
 
-  /** Adopts the server's time and region from an error response, in case a mismatch caused the error. */
+  /**
+   * Adopts the server's time and region from an error response, in case a mismatch caused the
+   * error.
+   */
   #adoptHints({ headers }: S3Response, { route, xml }: { route: Route; xml: string | null }): void {
     if (xml === null) return;
     const aheadMs = Date.parse(headers.get("date") ?? "") - this.#serverMs();
@@ -259,7 +280,10 @@ export function encodeKey(key: string): string {
   return key.split("/").map(encodeURIComponent).join("/");
 }
 
-/** Returns the error body, or `null` on success. ⛔ CopyObject and CompleteMultipartUpload can fail with status 200. */
+/**
+ * Returns the error body, or `null` on success. ⛔ CopyObject and CompleteMultipartUpload can fail
+ * with status 200.
+ */
 function errorBodyOf({ bytes, status }: S3Response, { method }: S3Request): string | null {
   const isSuccess = status >= 200 && status < 300;
   if (isSuccess && method === "GET") return null;

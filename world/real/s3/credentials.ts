@@ -1,9 +1,10 @@
 /**
- * Credentials from the AWS SDK, which resolves, caches and refreshes them. This file adds a timeout, a backoff after
- * failures, a new lookup after the object store rejects the credentials, and error messages without secrets.
+ * Credentials from the AWS SDK, which resolves, caches and refreshes them. This file adds a
+ * timeout, a backoff after failures, a new lookup after the object store rejects the credentials,
+ * and error messages without secrets.
  *
- * The SDK calls the instance metadata service and the container agent directly, without `HTTP_PROXY`. Its requests to
- * STS and SSO go through `Transport`.
+ * The SDK calls the instance metadata service and the container agent directly, without
+ * `HTTP_PROXY`. Its requests to STS and SSO go through `Transport`.
  *
  * @module
  */
@@ -21,7 +22,10 @@ const BACKOFF_MS = 5000;
 const REFRESH_INTERVAL_MS = 60_000;
 const LOOKUP_TIMEOUT_MS = 30_000;
 const REQUEST_TIMEOUT_MS = 8000;
-/** Maximum number of hung lookups. The SDK cannot cancel a `credential_process`, so they would accumulate. */
+/**
+ * Maximum number of hung lookups. The SDK cannot cancel a `credential_process`, so they would
+ * accumulate.
+ */
 const HUNG_LOOKUPS_MAX = 8;
 const NO_SOURCE_ADVICE =
   "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, set AWS_PROFILE, or attach an IAM role to the host";
@@ -77,11 +81,15 @@ export class CredentialSource {
     }).finally(() => this.#lookup = null));
   }
 
-  /** Handles rejected credentials. Returns whether different ones are now available, as after a key rotation. */
+  /**
+   * Handles rejected credentials. Returns whether different ones are now available, as after a key
+   * rotation.
+   */
   async replace(rejected: Credentials): Promise<boolean> {
     const { clock, environment } = this.#deps;
     if (environment("AWS_ACCESS_KEY_ID")) return false;
-    // Limit the lookups, because the usual cause is a missing permission that new credentials do not fix.
+    // Limit the lookups, because the usual cause is a missing permission that new credentials do
+    // not fix.
     if (clock.nowMs() >= this.#replacement.startMs + REFRESH_INTERVAL_MS) {
       const done = this.#lookUp(null).then(() => {}, () => {});
       this.#replacement = { done, startMs: clock.nowMs() };
@@ -119,12 +127,14 @@ async function openProvider(deps: CredentialSourceDeps): Promise<Provider> {
   const { environment, region, transport } = deps;
   const profile = await readProfile(environment);
   const hasNamedProfile = Boolean(environment("AWS_PROFILE"));
-  // Reject a missing profile. Otherwise the SDK would fall back to the host's IAM role, which is a different identity.
+  // Reject a missing profile. Otherwise the SDK would fall back to the host's IAM role, which is a
+  // different identity.
   if (hasNamedProfile && profile.values === null) {
     const advice = `Correct AWS_PROFILE, or add the profile to ${profile.credentialsPath}`;
     throw denied(`profile ${profile.name} was not found`, advice);
   }
-  // The SDK fails without a home directory, which a container user may lack. The change is local to this worker.
+  // The SDK fails without a home directory, which a container user may lack. The change is local to
+  // this worker.
   if (!process.env.HOME) process.env = { ...process.env, HOME: "/" };
   const { defaultProvider } = await import("@aws-sdk/credential-provider-node");
   const requestHandler = { handle: (request: SdkRequest) => sendForSdk(request, transport) };
@@ -144,7 +154,10 @@ async function openProvider(deps: CredentialSourceDeps): Promise<Provider> {
     });
 }
 
-/** Names the configured credential source in the error, because the SDK reports only that all sources failed. */
+/**
+ * Names the configured credential source in the error, because the SDK reports only that all
+ * sources failed.
+ */
 function explainFailure(
   error: Error,
   { environment, profile }: { environment: Environment; profile: Profile },

@@ -16,7 +16,10 @@ const json = (id: string) =>
     Expiration: END,
   });
 
-/** Emulates STS, the container agent and the instance metadata service. The key id identifies the request. */
+/**
+ * Emulates STS, the container agent and the instance metadata service. The key id identifies the
+ * request.
+ */
 async function respond(request: Request): Promise<Response> {
   const { headers, method } = request;
   const path = new URL(request.url).pathname;
@@ -38,7 +41,10 @@ async function respond(request: Request): Promise<Response> {
   return new Response(path.endsWith("credentials/") ? "instance" : json(path.split("/").at(-1)!));
 }
 
-/** The SDK reads the process environment, so each lookup with different variables runs in this child process. */
+/**
+ * The SDK reads the process environment, so each lookup with different variables runs in this child
+ * process.
+ */
 const CHILD = `
 import os from "node:os";
 os.homedir = () => null; // as for a user id that /etc/passwd lacks
@@ -54,7 +60,10 @@ for (const variables of JSON.parse(Deno.args[0])) {
 }
 Deno.exit();`;
 
-/** Returns the key's id or the error for each set of variables. `shared` is set before the process starts. */
+/**
+ * Returns the key's id or the error for each set of variables. `shared` is set before the process
+ * starts.
+ */
 async function lookUp(
   cases: Record<string, string>[],
   shared: Record<string, string>,

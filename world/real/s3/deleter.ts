@@ -1,8 +1,9 @@
 /**
  * Deletes S3 objects in batches with DeleteObjects.
  *
- * The response has a result for each key. Any key that it does not confirm is deleted with a separate request, which
- * has retries and a precise error. The same fallback supports object stores without DeleteObjects.
+ * The response has a result for each key. Any key that it does not confirm is deleted with a
+ * separate request, which has retries and a precise error. The same fallback supports object stores
+ * without DeleteObjects.
  *
  * @module
  */
@@ -30,7 +31,9 @@ export interface DeleteTarget {
   readonly versionId?: string;
 }
 
-/** Tracks whether the object store supports DeleteObjects. `S3Store` sends all deletions through it. */
+/**
+ * Tracks whether the object store supports DeleteObjects. `S3Store` sends all deletions through it.
+ */
 export class Deleter {
   readonly #client: S3Client;
   readonly #clock: Pick<Clock, "nowMs">;
@@ -47,8 +50,8 @@ export class Deleter {
     if (keys.length > 1 && this.#clock.nowMs() - this.#rejectedMs >= REJECTION_BACKOFF_MS) {
       try {
         const deleted = await this.#sendBatch(keys);
-        // ⛔ Status 200 does not confirm any key. Garbage collection may delete a segment only after the restore points
-        // that refer to it.
+        // ⛔ Status 200 does not confirm any key. Garbage collection may delete a segment only after
+        // the restore points that refer to it.
         remainingKeys = keys.filter((key) => !deleted.has(key));
       } catch (error) {
         // Do not fall back to a thousand requests if the object store is overloaded.
@@ -59,7 +62,10 @@ export class Deleter {
     await this.deleteEach(remainingKeys.map((key) => ({ key })));
   }
 
-  /** Sends one request per target. After a failure it sends no more, and throws once those in flight have finished. */
+  /**
+   * Sends one request per target. After a failure it sends no more, and throws once those in flight
+   * have finished.
+   */
   async deleteEach(targets: readonly DeleteTarget[]): Promise<void> {
     for (let at = 0; at < targets.length; at += REQUESTS_MAX) {
       const results = await Promise.allSettled(
@@ -95,7 +101,8 @@ export class Deleter {
   async #sendBatch(keys: readonly string[]): Promise<Set<string>> {
     const objects = keys.map((key) => `<Object><Key>${escapeXml(key)}</Key></Object>`);
     const body = new TextEncoder().encode(`<Delete>${objects.join("")}</Delete>`);
-    // S3 requires a checksum here, regardless of WALRUS_S3_CHECKSUM. Older object stores support only MD5.
+    // S3 requires a checksum here, regardless of WALRUS_S3_CHECKSUM. Older object stores support
+    // only MD5.
     const md5 = createHash("md5").update(body).digest("base64");
     const { bytes } = await this.#client.send({
       method: "POST",

@@ -1,6 +1,7 @@
 /**
- * Detects which optional request headers the object store supports. An explicit setting takes precedence. With `auto`,
- * a rejected request is retried with a fallback, which is adopted only if the retry succeeds.
+ * Detects which optional request headers the object store supports. An explicit setting takes
+ * precedence. With `auto`, a rejected request is retried with a fallback, which is adopted only if
+ * the retry succeeds.
  *
  * | feature            | default            | fallback                                            |
  * | ------------------ | ------------------ | --------------------------------------------------- |
@@ -30,7 +31,10 @@ export interface WriteFeatures {
   encryption: Encryption | null;
 }
 
-/** Owns the detected features of one object store. `S3Store` and `Uploader` send their writes and HEADs through it. */
+/**
+ * Owns the detected features of one object store. `S3Store` and `Uploader` send their writes and
+ * HEADs through it.
+ */
 export class StoreFeatures {
   readonly #client: S3Client;
   readonly #clock: Pick<Clock, "nowMs">;
@@ -57,7 +61,10 @@ export class StoreFeatures {
     };
   }
 
-  /** Sends the write that `build` builds. Each fallback changes one feature, so there are at most four attempts. */
+  /**
+   * Sends the write that `build` builds. Each fallback changes one feature, so there are at most
+   * four attempts.
+   */
   async write(
     build: (features: WriteFeatures) => S3Request | Promise<S3Request>,
   ): Promise<S3Response> {
@@ -80,7 +87,10 @@ export class StoreFeatures {
     }
   }
 
-  /** The checksum algorithm is fixed when a multipart upload starts, so a rejection switches the next one to MD5. */
+  /**
+   * The checksum algorithm is fixed when a multipart upload starts, so a rejection switches the
+   * next one to MD5.
+   */
   onPartFailed(error: unknown): void {
     if (!(error instanceof S3Error) || !isUnsupported(error)) return;
     if (error.status === 501 || /checksum|md5/i.test(error.reason)) this.#rejectsCrc = true;
@@ -147,8 +157,9 @@ export class StoreFeatures {
   }
 
   /**
-   * ⛔ A header overrides the bucket's default, so guessing could replace a KMS key with weaker encryption. Returns
-   * `null` without permission to read the default, and the operator must then configure the encryption.
+   * ⛔ A header overrides the bucket's default, so guessing could replace a KMS key with weaker
+   * encryption. Returns `null` without permission to read the default, and the operator must then
+   * configure the encryption.
    */
   async #defaultEncryption(): Promise<Encryption | null> {
     let xml = "";
@@ -166,7 +177,10 @@ export class StoreFeatures {
   }
 }
 
-/** Returns the headers for PutObject, CreateMultipartUpload and CopyObject. S3 rejects them in other requests. */
+/**
+ * Returns the headers for PutObject, CreateMultipartUpload and CopyObject. S3 rejects them in other
+ * requests.
+ */
 export function encryptionHeaders({ encryption }: WriteFeatures): Record<string, string> {
   if (encryption === null) return {};
   const { algorithm, kmsKeyId } = encryption;
@@ -176,7 +190,10 @@ export function encryptionHeaders({ encryption }: WriteFeatures): Record<string,
   };
 }
 
-/** Whether the error may indicate an unsupported header. `BadDigest` shows that the checksum is supported. */
+/**
+ * Whether the error may indicate an unsupported header. `BadDigest` shows that the checksum is
+ * supported.
+ */
 function isUnsupported({ code, reason, status }: S3Error): boolean {
   if (status !== 400 || code === "BadDigest") return status === 501;
   return UNSUPPORTED_CODES.includes(code) || /checksum|md5|if-none-match|condition/i.test(reason);

@@ -1,6 +1,7 @@
 /**
- * An `ObjectStore` for S3 and S3-compatible servers. `aws4fetch` signs the requests, and the AWS SDK resolves the
- * credentials. Only the bucket's worker thread loads this module, and only for an `s3://` URL.
+ * An `ObjectStore` for S3 and S3-compatible servers. `aws4fetch` signs the requests, and the AWS
+ * SDK resolves the credentials. Only the bucket's worker thread loads this module, and only for an
+ * `s3://` URL.
  *
  * @module
  */

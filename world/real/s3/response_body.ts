@@ -1,6 +1,6 @@
 /**
- * Reads the body of a response, up to a size limit. The server is not trusted: `Content-Length` may be huge or absent,
- * and a compressed body may expand without bound.
+ * Reads the body of a response, up to a size limit. The server is not trusted: `Content-Length` may
+ * be huge or absent, and a compressed body may expand without bound.
  *
  * @module
  */
@@ -8,7 +8,10 @@
 import { ObjectStoreError } from "../../object_store.ts";
 import { readUntil } from "../http_transport.ts";
 
-/** Size limit for a response that is not an object, in bytes. A list page of 1,000 maximum-length names is 1.5 MB. */
+/**
+ * Size limit for a response that is not an object, in bytes. A list page of 1,000 maximum-length
+ * names is 1.5 MB.
+ */
 const DOCUMENT_BYTES_MAX = 8 * 1024 * 1024;
 /** An error response is truncated to this size, in bytes. */
 const ERROR_BYTES_MAX = 64 * 1024;
@@ -19,14 +22,18 @@ const IN_PLACE_BYTES_MIN = 256 * 1024;
 export interface ResponseBodyOptions {
   /** `bytesMax` is set if the request reads an object. */
   request: { bytesMax?: number; headers?: Record<string, string> };
-  /** Called when bytes arrive. A read has no timeout while it progresses, because many reads can share a slow link. */
+  /**
+   * Called when bytes arrive. A read has no timeout while it progresses, because many reads can
+   * share a slow link.
+   */
   onProgress: () => void;
 }
 
 /**
  * Returns the body. The caller aborts the request afterwards, which discards any unread bytes.
  *
- * @throws {ObjectStoreError} `invalid` if an object exceeds `bytesMax`; `unavailable` for another oversized response.
+ * @throws {ObjectStoreError} `invalid` if an object exceeds `bytesMax`; `unavailable` for another
+ * oversized response.
  */
 export async function readResponseBody(
   response: Response,

@@ -1,6 +1,6 @@
 /**
- * S3 settings, read from environment variables first and then from the profile in `~/.aws`. A setting uses the standard
- * AWS name if there is one. docs/operating/buckets.md lists them.
+ * S3 settings, read from environment variables first and then from the profile in `~/.aws`. A
+ * setting uses the standard AWS name if there is one. docs/operating/buckets.md lists them.
  *
  * @module
  */
@@ -58,7 +58,10 @@ interface Setting {
 
 const PROXY_VARIABLES: readonly string[] = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
 
-/** Reads and validates all settings. An empty variable counts as unset. @throws {ObjectStoreError} */
+/**
+ * Reads and validates all settings. An empty variable counts as unset.
+ * @throws {ObjectStoreError}
+ */
 export async function readSettings(environment: Environment): Promise<S3Settings> {
   const profile = await readProfile(environment);
   const find = (...names: string[]) => findSetting(names, { environment, profile });
@@ -83,7 +86,8 @@ export async function readSettings(environment: Environment): Promise<S3Settings
     endpoint,
     region: regionOf(find("AWS_REGION", "AWS_DEFAULT_REGION", "region")),
     addressingStyle,
-    // `when_required` exists for object stores that reject `x-amz-checksum` headers. They all support Content-MD5.
+    // `when_required` exists for object stores that reject `x-amz-checksum` headers. They all
+    // support Content-MD5.
     checksum: checksum === "auto" && isWhenRequired("request_checksum_calculation")
       ? "md5"
       : checksum,
@@ -95,7 +99,10 @@ export async function readSettings(environment: Environment): Promise<S3Settings
   };
 }
 
-/** Reads both AWS config files, which may be missing. @throws {ObjectStoreError} if a configured one is unreadable. */
+/**
+ * Reads both AWS config files, which may be missing.
+ * @throws {ObjectStoreError} if a configured one is unreadable.
+ */
 export async function readProfile(environment: Environment): Promise<Profile> {
   const pathOf = async (variable: string, file: string) => {
     const value = environment(variable);
@@ -120,7 +127,10 @@ export async function readProfile(environment: Environment): Promise<Profile> {
   return { name, values, services, configPath, credentialsPath };
 }
 
-/** Returns the first of `names` that is set. Uppercase names are environment variables, and others profile keys. */
+/**
+ * Returns the first of `names` that is set. Uppercase names are environment variables, and others
+ * profile keys.
+ */
 function findSetting(
   names: readonly string[],
   { environment, profile }: { environment: Environment; profile: Profile },

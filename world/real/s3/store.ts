@@ -28,7 +28,10 @@ import { elementsIn, textIn } from "./xml.ts";
 
 /** Additional timeout for CopyObject, in milliseconds. */
 const COPY_TIMEOUT_MS = 200_000;
-/** For this time (ms) after a successful listing, a 404 from HEAD means a missing object, not a missing bucket. */
+/**
+ * For this time (ms) after a successful listing, a 404 from HEAD means a missing object, not a
+ * missing bucket.
+ */
 const BUCKET_SEEN_MS = 600_000;
 /** Maximum number of list pages that one call reads. */
 const PAGES_MAX = 1000;
@@ -127,7 +130,8 @@ export class S3Store implements ObjectStore {
         modifiedMs: Date.parse(textIn(one, "LastModified")),
         isArchived: ARCHIVES.includes(textIn(one, "StorageClass")),
       }))
-        // Some tools create directory marker objects. SeaweedFS with versioning also returns `after` itself.
+        // Some tools create directory marker objects. SeaweedFS with versioning also returns
+        // `after` itself.
         .filter(({ name }) => isObjectName(name) && name > after);
       if (objects.length > 0) return { objects, hasMore: textIn(xml, "IsTruncated") === "true" };
     }
@@ -170,7 +174,8 @@ export class S3Store implements ObjectStore {
     }).catch(async (error) => {
       throw await this.#translateDenial(error, from);
     });
-    // ⛔ Verify the copy. Status 200 is sent before the copy completes, and the response body may be truncated.
+    // ⛔ Verify the copy. Status 200 is sent before the copy completes, and the response body may be
+    // truncated.
     const [source, copy] = await Promise.all([this.head(from), this.head(to)]);
     if (copy !== null && copy.lengthBytes === source?.lengthBytes) return;
     throw new ObjectStoreError(
@@ -181,7 +186,8 @@ export class S3Store implements ObjectStore {
 
   async nowMs(): Promise<number> {
     const { headers } = await this.#client.send({ method: "HEAD", key: "" }).catch((error) => {
-      // A caller with permissions for only a prefix gets a 403, but the response still has the time.
+      // A caller with permissions for only a prefix gets a 403, but the response still has the
+      // time.
       if (error instanceof S3Error && error.status === 403) return error;
       if (error.status !== 404) throw error;
       throw new ObjectStoreError("noBucket", `bucket s3://${this.#bucket} does not exist`);
@@ -239,8 +245,9 @@ export class S3Store implements ObjectStore {
   }
 
   /**
-   * S3 responds with 403 for a missing object if the caller may not list the entire bucket. ⛔ Treat that as "missing"
-   * only if a listing succeeds and lacks the object. Otherwise a revoked permission would look like data loss.
+   * S3 responds with 403 for a missing object if the caller may not list the entire bucket. ⛔ Treat
+   * that as "missing" only if a listing succeeds and lacks the object. Otherwise a revoked
+   * permission would look like data loss.
    */
   async #translateDenial(error: unknown, name: string): Promise<unknown> {
     if (!(error instanceof S3Error) || error.code !== "AccessDenied") return error;
@@ -257,7 +264,10 @@ export class S3Store implements ObjectStore {
     return false;
   }
 
-  /** Handles status 416 (Range Not Satisfiable). Some servers also return it if the object is smaller than `last`. */
+  /**
+   * Handles status 416 (Range Not Satisfiable). Some servers also return it if the object is
+   * smaller than `last`.
+   */
   async #handleUnsatisfiableRange(name: string, range: ObjectRange): Promise<ObjectBytes> {
     const head = await this.head(name);
     if (head === null) throw new ObjectStoreError("missing", `${this.url}/${name} was deleted`);

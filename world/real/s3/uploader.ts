@@ -1,6 +1,6 @@
 /**
- * Uploads objects to S3: small ones in one request, and large ones as multipart uploads. One part is sent while the
- * next is filled.
+ * Uploads objects to S3: small ones in one request, and large ones as multipart uploads. One part
+ * is sent while the next is filled.
  *
  * `features.ts` chooses the checksum and the other optional headers.
  *
@@ -90,7 +90,8 @@ export class Uploader {
           }
           const taken = chunk.subarray(0, this.#partBytes - length);
           buffers[0]!.set(taken, length);
-          // Checksum each chunk while it is in the CPU cache. Checksumming a whole part would block for milliseconds.
+          // Checksum each chunk while it is in the CPU cache. Checksumming a whole part would block
+          // for milliseconds.
           crc = this.#crc32c(taken, 0, taken.length, crc);
           objectCrc = upload === null ? crc : this.#crc32c(taken, 0, taken.length, objectCrc);
           length += taken.length;
@@ -180,7 +181,8 @@ export class Uploader {
       const body = new TextEncoder().encode(xml);
       return { method: "POST", key, query: { uploadId }, headers, body, workMs: COMPLETE_MS };
     });
-    // ⛔ Verify the object. Status 200 is sent before the upload completes, and the response body may be truncated.
+    // ⛔ Verify the object. Status 200 is sent before the upload completes, and the response body
+    // may be truncated.
     const head = await target.head();
     if (head?.lengthBytes === lengthBytes && (!hasChecksums || (head.crc32c ?? crc) === crc)) {
       return;
@@ -188,7 +190,10 @@ export class Uploader {
     throw new ObjectStoreError("unavailable", `object ${key} does not match the uploaded data`);
   }
 
-  /** Uploaded parts are billed until the upload is aborted. If this fails, only a lifecycle rule removes them. */
+  /**
+   * Uploaded parts are billed until the upload is aborted. If this fails, only a lifecycle rule
+   * removes them.
+   */
   async #abort({ key, uploadId }: Upload): Promise<void> {
     await this.#client.send({ method: "DELETE", key, query: { uploadId } });
   }

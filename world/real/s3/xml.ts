@@ -1,5 +1,6 @@
 /**
- * A minimal XML reader for S3 responses. They never nest elements of the same name, so pattern matching suffices.
+ * A minimal XML reader for S3 responses. They never nest elements of the same name, so pattern
+ * matching suffices.
  *
  * @module
  */
@@ -12,7 +13,10 @@ const ENTITIES: Readonly<Record<string, string>> = {
   quot: '"',
 };
 
-/** Matches the rest of a start tag. A pattern for a complete element would be quadratic if end tags are missing. */
+/**
+ * Matches the rest of a start tag. A pattern for a complete element would be quadratic if end tags
+ * are missing.
+ */
 const TAG_END = /(?:\s[^<>]*)?>/y;
 
 /** Returns the inner XML of each element with this name. */
@@ -27,7 +31,10 @@ export function elementsIn(xml: string, name: string): string[] {
   return elements;
 }
 
-/** Returns the content position of the next element with this name, or −1. Large listings make this a hot path. */
+/**
+ * Returns the content position of the next element with this name, or −1. Large listings make this
+ * a hot path.
+ */
 function contentAt(xml: string, name: string, from: number): number {
   for (let at = xml.indexOf(name, from + 1); at >= 0; at = xml.indexOf(name, at + 1)) {
     if (xml[at - 1] !== "<") continue;

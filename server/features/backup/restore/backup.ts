@@ -25,7 +25,9 @@ import { RecordBatchError } from "../../../records/mod.ts";
 /** Backoff before each retry of a failed request, in milliseconds. */
 const BACKOFF_MS: readonly number[] = [100, 200, 500, 1000, 2000, 4000, 8000, 15_000, 30_000];
 
-/** Error types that invalid content can cause in decoders and in the code that uses their results. */
+/**
+ * Error types that invalid content can cause in decoders and in the code that uses their results.
+ */
 const CONTENT_ERRORS = [
   MalformedError,
   RecordBatchError,
@@ -63,10 +65,12 @@ function reasonOf(cause: Error): string {
 }
 
 /**
- * Runs `work` on the content of a restore point. That content is untrusted input to most of the server's decoders, so
- * an error that would indicate a bug on a node indicates a corrupt restore point here.
+ * Runs `work` on the content of a restore point. That content is untrusted input to most of the
+ * server's decoders, so an error that would indicate a bug on a node indicates a corrupt restore
+ * point here.
  *
- * @throws {CorruptRestorePointError} or any error of `work` that is unrelated to content, such as a disk error.
+ * @throws {CorruptRestorePointError} or any error of `work` that is unrelated to content, such as a
+ * disk error.
  */
 export async function withUntrusted<T>(timeMs: number, work: () => Promise<T>): Promise<T> {
   try {
@@ -121,12 +125,13 @@ export class Backup {
   }
 
   /**
-   * Opens a backup. ⛔ It never guesses among several clusters, because the newest backup may be from a node that
-   * started with an empty disk. If one cluster has several prefixes, it uses the prefix that is not closed
-   * (`claims.ts`), unless `clusterId` names another.
+   * Opens a backup. ⛔ It never guesses among several clusters, because the newest backup may be
+   * from a node that started with an empty disk. If one cluster has several prefixes, it uses the
+   * prefix that is not closed (`claims.ts`), unless `clusterId` names another.
    *
    * @param options.clusterId The cluster id, or its first characters.
-   * @param options.runningId The id of the cluster into which a topic is restored. It resolves an ambiguous choice.
+   * @param options.runningId The id of the cluster into which a topic is restored. It resolves an
+   * ambiguous choice.
    * @throws {RestoreError | ObjectStoreError}
    */
   static async open(
@@ -178,7 +183,8 @@ export class Backup {
   /**
    * Returns the latest restore point, or the latest one at or before `atMs` by the bucket's clock.
    *
-   * @throws {RestoreError} if there is none. Without `atMs`, also if the latest is partial or the prefix is closed.
+   * @throws {RestoreError} if there is none. Without `atMs`, also if the latest is partial or the
+   * prefix is closed.
    */
   restorePointAt(atMs: number | undefined): ListedRestorePoint {
     const { restorePoints } = this;
@@ -193,7 +199,8 @@ export class Backup {
             : `. An earlier prefix covers that time: --cluster ${other.prefix}`),
       );
     }
-    // ⛔ Rule 12. A closed prefix may contain the history of a test clone, or a history that was rolled back.
+    // ⛔ Rule 12. A closed prefix may contain the history of a test clone, or a history that was
+    // rolled back.
     if (this.#isClosed && atMs === undefined) {
       throw new RestoreError(
         `backup ${this.clusterId} no longer receives uploads: its cluster was cloned, or its backup has moved to a new prefix. ` +
@@ -201,8 +208,8 @@ export class Backup {
           `To use the latest restore point anyway, pass --at ${isoText(found.timeMs)}`,
       );
     }
-    // The original prefix may be obsolete without having been closed yet. Any other open prefix is the current one, so
-    // newer data elsewhere belongs to a clone.
+    // The original prefix may be obsolete without having been closed yet. Any other open prefix is
+    // the current one, so newer data elsewhere belongs to a clone.
     const mayBeObsolete = this.#isClosed || this.clusterId === idOf(this);
     if (mayBeObsolete && other !== undefined && other.timeMs > found.timeMs) {
       throw new RestoreError(
@@ -231,7 +238,9 @@ export class Backup {
   }
 }
 
-/** Returns the prefix and the latest restore point's time of each backup in a bucket, newest first. */
+/**
+ * Returns the prefix and the latest restore point's time of each backup in a bucket, newest first.
+ */
 export async function listBackups(
   store: ReadOnlyStore,
 ): Promise<{ clusterId: string; timeMs: number }[]> {

@@ -1,6 +1,7 @@
 /**
- * The closing segment that a restore appends to a partition. It contains the producer state, markers for all open
- * transactions, and the queue state. The next leader loads them as it would after any seal.
+ * The closing segment that a restore appends to a partition. It contains the producer state,
+ * markers for all open transactions, and the queue state. The next leader loads them as it would
+ * after any seal.
  *
  * Rule M3 is defined in docs/internals/backup.md.
  *
@@ -38,7 +39,10 @@ export interface Closing {
   readonly isCommitted: (transaction: TransactionNumber) => boolean;
 }
 
-/** Returns the segment's records and its final control state. There are no records without producers or queues. */
+/**
+ * Returns the segment's records and its final control state. There are no records without producers
+ * or queues.
+ */
 export function encodeClosing(
   { baseOffset, cursor, isCommitted, listsFrom, number, producers: table, queues }: Closing,
   { crc32c, wallMs: timestampMs }: { crc32c: Crc32c; wallMs: number },
@@ -53,8 +57,8 @@ export function encodeClosing(
     table.allowGaps();
     add(encodeTable(control, { table, position: 0, nowMs: 0 }));
   }
-  // M3. End every open transaction. The restored coordinator does not know the transactions that started after its
-  // state was captured, so it would never end them.
+  // M3. End every open transaction. The restored coordinator does not know the transactions that
+  // started after its state was captured, so it would never end them.
   for (const { openFrom, ...open } of [...table?.openTransactions() ?? []]) {
     const end = { ...open, isCommit: isCommitted(open.transaction) };
     const offset = baseOffset + records.entryCount;
@@ -80,10 +84,12 @@ export function encodeClosing(
 }
 
 /**
- * Returns the queue state with all acquired messages released. Delayed messages keep their due times.
+ * Returns the queue state with all acquired messages released. Delayed messages keep their due
+ * times.
  *
- * @param options.atEnd Queues that start at the high watermark. One that is not in the record starts at `endOffset`.
- * Starting it at the restored end would skip the messages that arrived during the backup cycle.
+ * @param options.atEnd Queues that start at the high watermark. One that is not in the record
+ * starts at `endOffset`. Starting it at the restored end would skip the messages that arrived
+ * during the backup cycle.
  */
 export function restoredQueues(
   record: Uint8Array,

@@ -1,8 +1,10 @@
 /**
- * Reads a partition's committed messages from a backup, as non-transactional batches and gap records.
+ * Reads a partition's committed messages from a backup, as non-transactional batches and gap
+ * records.
  *
- * The outcome of a transactional batch is determined by its producer's next transaction marker. From the first such
- * batch onward, the data is therefore read twice, and the first pass only finds the markers.
+ * The outcome of a transactional batch is determined by its producer's next transaction marker.
+ * From the first such batch onward, the data is therefore read twice, and the first pass only finds
+ * the markers.
  *
  * @module
  */
@@ -30,8 +32,8 @@ export interface CommittedRecords extends RecordBatch {
 }
 
 /**
- * Reads adjacent segments of one partition in order. Skips missing data, and transactions whose marker may be in it.
- * Messages below `deleteRecordsOffset` become a gap.
+ * Reads adjacent segments of one partition in order. Skips missing data, and transactions whose
+ * marker may be in it. Messages below `deleteRecordsOffset` become a gap.
  */
 export async function readCommitted(
   plan: RestorePlan,
@@ -94,7 +96,10 @@ class Outcomes {
   hasTransactions = false;
   /** Open transactions, by producer id. `transaction` is `null` if its start was not read. */
   readonly #open: Map<bigint, { first: number; transaction: TransactionNumber | null }> = new Map();
-  /** Aborted ranges in offset order, by producer id. `passed` counts those that the second pass has passed. */
+  /**
+   * Aborted ranges in offset order, by producer id. `passed` counts those that the second pass has
+   * passed.
+   */
   readonly #aborted: Map<bigint, { ranges: [first: number, end: number][]; passed: number }> =
     new Map();
   #end = 0;

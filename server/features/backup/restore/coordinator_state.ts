@@ -1,7 +1,8 @@
 /**
  * The state of the offsets topic at a restore point: committed offsets and transaction outcomes.
  *
- * A restore does not copy this topic. Most values change, so it writes a new one with the latest value of each key.
+ * A restore does not copy this topic. Most values change, so it writes a new one with the latest
+ * value of each key.
  *
  * Rule 10 is defined in docs/internals/backup.md. Rule M8 is defined in docs/internals/restore.md.
  *
@@ -37,7 +38,10 @@ export interface RewriteDeps {
   readonly crc32c: Crc32c;
   /** Generates a producer id of the new cluster. */
   readonly newProducerId: () => bigint;
-  /** Returns the offset after the partition's last restored message, or `null` if it is not restored. */
+  /**
+   * Returns the offset after the partition's last restored message, or `null` if it is not
+   * restored.
+   */
   readonly endOf: (partition: PartitionIdentity) => number | null;
 }
 
@@ -51,11 +55,16 @@ export class CoordinatorState {
   readonly #committed: BigUint64Array;
   /** The commits that only markers show. */
   readonly #learned: Set<TransactionNumber> = new Set();
-  /** The committed offsets of the topic that {@link offsetsOf} was last called for, by partition. */
+  /**
+   * The committed offsets of the topic that {@link offsetsOf} was last called for, by partition.
+   */
   #ofTopic: { topic: string; offsets: Map<string, (StoredOffset & { owner: string })[]> } | null =
     null;
 
-  /** @param next The number of a transaction that would start directly after the table's last message. */
+  /**
+   * @param next The number of a transaction that would start directly after the table's last
+   * message.
+   */
   constructor(table: OffsetTable, next: TransactionNumber) {
     this.#table = table;
     this.#nextTransaction = next;
@@ -74,7 +83,9 @@ export class CoordinatorState {
     return this.#table.groups.size;
   }
 
-  /** Returns the committed offsets of a partition. `metadata` is `null` for one that never expires. */
+  /**
+   * Returns the committed offsets of a partition. `metadata` is `null` for one that never expires.
+   */
   offsetsOf(
     partition: PartitionInfo,
   ): { group: string; owner: string; offset: number; metadata: string | null }[] {
@@ -104,7 +115,10 @@ export class CoordinatorState {
     return transaction < this.#nextTransaction && !this.#open.has(transaction);
   }
 
-  /** Whether a transaction that is open in a partition has committed. It is always the last one of its id. */
+  /**
+   * Whether a transaction that is open in a partition has committed. It is always the last one of
+   * its id.
+   */
   isCommitted(transaction: TransactionNumber): boolean {
     if (this.#learned.has(transaction)) return true;
     return this.#committed.includes(transaction);
@@ -146,12 +160,15 @@ export class CoordinatorState {
   }
 }
 
-/** Adjusts a committed offset for the new cluster. Returns `null` if its partition is not restored. */
+/**
+ * Adjusts a committed offset for the new cluster. Returns `null` if its partition is not restored.
+ */
 function restoredCommit(
   { groupId, commitMetadata, offset, partition }: StoredOffset,
   { endOf, wallMs }: Pick<RewriteDeps, "endOf"> & { wallMs: number },
 ): OffsetCommit | null {
-  // ⛔ M8. Reset the commit time. Otherwise restoring a week-old backup would expire all groups immediately.
+  // ⛔ M8. Reset the commit time. Otherwise restoring a week-old backup would expire all groups
+  // immediately.
   const newMetadata = commitMetadata && { ...commitMetadata, committedMs: wallMs };
   if (partition.name === GROUP_STATE.name) {
     // Clear the members, so that consumers rejoin and fetch the restored offsets.

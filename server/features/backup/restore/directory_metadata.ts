@@ -1,5 +1,6 @@
 /**
- * Rebuilds the cluster's metadata from what is left of the survivors' Raft logs (docs/internals/directory-restore.md).
+ * Rebuilds the cluster's metadata from what is left of the survivors' Raft logs
+ * (docs/internals/directory-restore.md).
  *
  * @module
  */
@@ -21,7 +22,10 @@ import {
 import { parseSegmentLogName } from "../../../replication/segment/mod.ts";
 import { offsetsTopicSettingsOf } from "../../groups/offsets/mod.ts";
 
-/** Queue ids that are skipped for lost commands. A reused id would inherit the acknowledgements of another queue. */
+/**
+ * Queue ids that are skipped for lost commands. A reused id would inherit the acknowledgements of
+ * another queue.
+ */
 const SKIPPED_QUEUE_IDS = 100_000;
 /** ⛔ The default retention must not delete from a topic whose own settings are lost. */
 const UNLIMITED_RETENTION = {
@@ -59,13 +63,17 @@ export interface DirectoryMetadata {
   readonly isDamaged: boolean;
   /** The topics that are known only from the names of their logs. */
   readonly guessedTopics: readonly string[];
-  /** The topics whose metadata is unreadable. Nothing tells a stale directory's deleted segments from current ones. */
+  /**
+   * The topics whose metadata is unreadable. Nothing tells a stale directory's deleted segments
+   * from current ones.
+   */
   readonly unmergeableTopics: ReadonlySet<string>;
 }
 
 /**
- * Applies every readable command of the newest Raft log. ⛔ That includes those beyond the stored commit index: it lags, and the lost nodes may
- * have committed them. None of them was reported as failed.
+ * Applies every readable command of the newest Raft log. ⛔ That includes those beyond the stored
+ * commit index: it lags, and the lost nodes may have committed them. None of them was reported as
+ * failed.
  */
 export async function readDirectoryMetadata(
   survivors: readonly Survivor[],
@@ -82,7 +90,8 @@ export async function readDirectoryMetadata(
       isDamaged: hasGapIn(raft) || raft.isEndLost || survivor.store.isJournalDamaged,
     };
   });
-  // ⛔ Raft's election restriction (§5.4.1): the first log has each committed entry that any other has.
+  // ⛔ Raft's election restriction (§5.4.1): the first log has each committed entry that any other
+  // has.
   ranked.sort((a, b) =>
     b.term - a.term || b.index - a.index || Number(a.isDamaged) - Number(b.isDamaged) ||
     a.identity!.nodeId - b.identity!.nodeId || (a.path < b.path ? -1 : 1)
@@ -115,7 +124,10 @@ export async function readDirectoryMetadata(
   };
 }
 
-/** Takes missing entries from another log. Two logs are equal up to any entry that they share (Raft §5.3). */
+/**
+ * Takes missing entries from another log. Two logs are equal up to any entry that they share (Raft
+ * §5.3).
+ */
 export function fillGaps(log: RaftRemains, other: RaftRemains): RaftRemains {
   if (!hasGapIn(log)) return log;
   const own = new Map(log.entries.map((entry) => [entry.index, entry]));
@@ -163,10 +175,12 @@ export function replayRemains(
     if (kind !== "command") continue;
     const command = decodeCommand(data);
     advanceTo(data[0]!);
-    // ⛔ The gap may hide why a finalization was rejected. Later revocations would miss the converted ACLs.
+    // ⛔ The gap may hide why a finalization was rejected. Later revocations would miss the
+    // converted ACLs.
     const isDoubtful = hasGap && command.kind === "raiseFormat";
     if (isDoubtful && hasOlderAclChange(entries.slice(count), command.format)) continue;
-    // ⛔ The gap may hide a finalization. A later one must not convert the newer ACLs of `*` to public ones.
+    // ⛔ The gap may hide a finalization. A later one must not convert the newer ACLs of `*` to
+    // public ones.
     if (hasGap) state.format = format;
     state.apply(hasGap ? afterGap(command) : command, []);
     // After a gap, a registration may pass for the first one, which would finalize an upgrade.
@@ -185,7 +199,10 @@ function hasOlderAclChange(entries: RaftLogRemains["entries"], format: number): 
   );
 }
 
-/** A queue that follows a gap has a new id and no state. It must not start at the end, past its pending messages. */
+/**
+ * A queue that follows a gap has a new id and no state. It must not start at the end, past its
+ * pending messages.
+ */
 function afterGap(command: Command): Command {
   return command.kind === "createQueue" ? { ...command, fromMs: command.fromMs ?? 0 } : command;
 }
@@ -224,7 +241,10 @@ async function readRaftLog({ logs }: StoreRemains): Promise<RaftRemains> {
   return { entries: [], snapshot: null, isEndLost: true };
 }
 
-/** Adds the partitions that have logs, but are neither in metadata nor known to be deleted. Returns the new topics. */
+/**
+ * Adds the partitions that have logs, but are neither in metadata nor known to be deleted. Returns
+ * the new topics.
+ */
 function addUnknownPartitions(state: MetadataState, logNames: readonly string[]): string[] {
   const counts = new Map<string, number>();
   for (const target of logNames.map(parseSegmentLogName)) {

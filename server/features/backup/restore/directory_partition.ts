@@ -1,6 +1,6 @@
 /**
- * Plans and copies one partition of the data directories. Complete segments are copied unchanged, and the others are
- * salvaged.
+ * Plans and copies one partition of the data directories. Complete segments are copied unchanged,
+ * and the others are salvaged.
  *
  * @module
  */
@@ -28,7 +28,9 @@ import type { Hole } from "./folded_ranges.ts";
 import { type PlannedPartition, SKIPPED_SEGMENTS } from "./plan.ts";
 import type { RestoredPartition } from "./restored_partition.ts";
 
-/** Receives each chunk of a partition, and the partition offset and log position at which it starts. */
+/**
+ * Receives each chunk of a partition, and the partition offset and log position at which it starts.
+ */
 export type ChunkVisitor = (
   chunk: { bytes: Uint8Array; firstOffset: number; position: number },
 ) => void;
@@ -44,12 +46,18 @@ export class DirectoryPartition {
   isStateLost = false;
   /** Size of the records to copy, in bytes. */
   bytes = 0;
-  /** The metadata as it was read. Both passes must salvage from the same facts, so it is never modified. */
+  /**
+   * The metadata as it was read. Both passes must salvage from the same facts, so it is never
+   * modified.
+   */
   readonly #original: PartitionInfo;
   readonly #source: DirectorySource;
   readonly #found: readonly FoundSegment[];
   readonly #hasQueues: boolean;
-  /** The segments to copy, by number. `control` is the last control state of a complete one, and otherwise `null`. */
+  /**
+   * The segments to copy, by number. `control` is the last control state of a complete one, and
+   * otherwise `null`.
+   */
   readonly #local = new Map<number, { found: FoundSegment; control: Control | null }>();
 
   constructor(
@@ -219,7 +227,10 @@ export class DirectoryPartition {
     });
   }
 
-  /** Returns the offsets up to the last segment in the bucket whose outcome may depend on this later segment. */
+  /**
+   * Returns the offsets up to the last segment in the bucket whose outcome may depend on this later
+   * segment.
+   */
   #unreadRangeOf({ number }: SegmentInfo): { first: number; last: number } | null {
     const { aborted, firstUnstableOffset, producersSegment } = this.#original;
     const stored = this.inBucket.findLast((each) => each.number < number);
@@ -242,7 +253,8 @@ export class DirectoryPartition {
     );
     const partition = { ...this.#original, segments };
     if (!hasSeal) {
-      // ⛔ Without a seal, any transaction may be aborted or open, and the segment may have had any state.
+      // ⛔ Without a seal, any transaction may be aborted or open, and the segment may have had any
+      // state.
       partition.aborted = [{ segment: number, abortedFrom: 0, endOffset: Infinity }];
       partition.firstUnstableOffset = 0;
       partition.producersSegment = number;

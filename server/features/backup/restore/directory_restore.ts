@@ -1,6 +1,6 @@
 /**
- * Restores a single-node cluster from the survivors' data directories (docs/internals/directory-restore.md). They are
- * only read: once to plan, and once to copy.
+ * Restores a single-node cluster from the survivors' data directories
+ * (docs/internals/directory-restore.md). They are only read: once to plan, and once to copy.
  *
  * @module
  */
@@ -36,16 +36,23 @@ import type { Crc32c } from "../../../../storage/mod.ts";
 
 /** A user without a password. It keeps authentication enabled if all real users are lost. */
 export const LOCK_USER = "restore-lock";
-/** A directory whose last message is this much older than another's may be stale, in milliseconds. */
+/**
+ * A directory whose last message is this much older than another's may be stale, in milliseconds.
+ */
 const STALE_MS = 60_000;
 
 /** What the directories still have. Executing the plan modifies it, so it can be used only once. */
 export interface DirectoryPlan extends ClusterPlan, DirectoryMetadata {
-  /** The time of the newest message in each of `survivors`, in Unix milliseconds. 0 if it has none. */
+  /**
+   * The time of the newest message in each of `survivors`, in Unix milliseconds. 0 if it has none.
+   */
   readonly lastActivitiesMs: readonly number[];
   /** By partition name, including the offsets topic. */
   readonly sources: ReadonlyMap<string, DirectoryPartition>;
-  /** The restored end offset of each partition whose open segment had no replica on an up-to-date survivor. */
+  /**
+   * The restored end offset of each partition whose open segment had no replica on an up-to-date
+   * survivor.
+   */
   readonly withoutEnd: ReadonlyMap<string, number>;
   /** The transactions that lack their marker in a partition. */
   readonly unfinished: ReadonlySet<TransactionNumber>;
@@ -134,7 +141,10 @@ export async function planDirectoryRestore(
   };
 }
 
-/** Writes the new cluster into an empty directory. @throws {RestoreError | DiskError | DiskFullError} */
+/**
+ * Writes the new cluster into an empty directory.
+ * @throws {RestoreError | DiskError | DiskFullError}
+ */
 export function restoreDirectory(
   plan: DirectoryPlan,
   world: RestoreWorld,
@@ -181,7 +191,10 @@ function requireOneCluster(directories: readonly Survivor[]): void {
   );
 }
 
-/** ⛔ A stale Raft log must not win only because a newer one is unreadable. @throws {RestoreError} */
+/**
+ * ⛔ A stale Raft log must not win only because a newer one is unreadable.
+ * @throws {RestoreError}
+ */
 function requireCurrentMetadata(
   survivors: DirectoryMetadata["survivors"],
   activitiesMs: readonly number[],
@@ -204,7 +217,10 @@ function lastActivityOf(partitions: readonly PlannedPartition[], wallMs: number)
     .reduce((last, ms) => ms < wallMs ? Math.max(last, ms) : last, 0);
 }
 
-/** ⛔ A cluster that may have had users never comes up open. Returns whether {@link LOCK_USER} was needed. */
+/**
+ * ⛔ A cluster that may have had users never comes up open. Returns whether {@link LOCK_USER} was
+ * needed.
+ */
 function maybeLock(
   { isDamaged, state, survivors }: DirectoryMetadata,
   random: Random,

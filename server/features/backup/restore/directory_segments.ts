@@ -1,5 +1,6 @@
 /**
- * Matches a partition's metadata with the logs of the data directories. Either may be ahead of the other.
+ * Matches a partition's metadata with the logs of the data directories. Either may be ahead of the
+ * other.
  *
  * @module
  */
@@ -38,11 +39,19 @@ export interface DirectorySource {
 /** A segment with a known end. */
 export interface FoundSegment {
   readonly segment: SegmentInfo;
-  /** The replicas, and the copies that repairs were writing, longest first. All are prefixes of one log. */
+  /**
+   * The replicas, and the copies that repairs were writing, longest first. All are prefixes of one
+   * log.
+   */
   readonly logs: readonly LogRemains[];
-  /** Whether a seal describes the segment. Otherwise only its records show its transactions and its state. */
+  /**
+   * Whether a seal describes the segment. Otherwise only its records show its transactions and its
+   * state.
+   */
   hasSeal: boolean;
-  /** Whether the base offset is only a lower bound, because neither metadata nor a batch shows it. */
+  /**
+   * Whether the base offset is only a lower bound, because neither metadata nor a batch shows it.
+   */
   isBaseGuessed?: boolean;
 }
 
@@ -64,7 +73,8 @@ export async function findSegments(
     segment.number,
     { segment, logs: logsOf(targetOf(partition.name, segment)), hasSeal: segment !== open },
   ]));
-  // Prefer the oldest generation, unless a rewrite has more of the segment. Either may be incomplete.
+  // Prefer the oldest generation, unless a rewrite has more of the segment. Either may be
+  // incomplete.
   for (const target of targets.toSorted((a, b) => (a.generation ?? 0) - (b.generation ?? 0))) {
     const { generation = 0, segment: number } = target;
     const known = byNumber.get(number);
@@ -93,7 +103,8 @@ export async function findSegments(
       segment.count = log?.end.offset ?? 0;
       segment.length = log?.end.position ?? 0;
     }
-    // A compaction that metadata lacks has merged this segment into the previous one. ⛔ It may be unfinished.
+    // A compaction that metadata lacks has merged this segment into the previous one. ⛔ It may be
+    // unfinished.
     const isMerged = segment.baseOffset < end && previous?.generation && !all.at(-1)!.hasSeal;
     const keptCount = segment.stored ? segment.count! : each.logs[0]?.end.offset ?? 0;
     if (isMerged && segment.baseOffset + keptCount <= end) continue;
@@ -116,7 +127,10 @@ async function baseOffsetOf(logs: readonly LogRemains[], crc32c: Crc32c): Promis
   return null;
 }
 
-/** Makes a segment end where the next one begins. A replica may be longer or shorter than its lost seal. */
+/**
+ * Makes a segment end where the next one begins. A replica may be longer or shorter than its lost
+ * seal.
+ */
 async function endAt(found: FoundSegment, endOffset: number): Promise<void> {
   const { logs, segment } = found;
   const count = endOffset - segment.baseOffset;
@@ -129,7 +143,8 @@ async function endAt(found: FoundSegment, endOffset: number): Promise<void> {
       end = { position: position + reader.positions, offset: offset + reader.offsets };
     }
   }
-  // ⛔ Assume a lost control record before missing offsets, which puts the open transactions in doubt.
+  // ⛔ Assume a lost control record before missing offsets, which puts the open transactions in
+  // doubt.
   const lostControls = end.offset < count && hasControlRecords(segment) ? 1 : 0;
   segment.length = end.position + count - end.offset + lostControls;
   segment.count = count;
@@ -159,7 +174,10 @@ export function copiesOf(
   });
 }
 
-/** Omits the batches that fail their own checksum, because larger damage can look like one flipped bit. */
+/**
+ * Omits the batches that fail their own checksum, because larger damage can look like one flipped
+ * bit.
+ */
 function verifiedRuns(run: IntactRun, crc32c: Crc32c): IntactRun[] {
   return recordsOf(run)
     .filter(({ reader }) => reader.isControl || checksumErrorOf(reader.payload(), crc32c) === 0)
@@ -170,7 +188,10 @@ function verifiedRuns(run: IntactRun, crc32c: Crc32c): IntactRun[] {
     .toArray();
 }
 
-/** Returns the time of a directory's newest message before `wallMs`, or 0. It reads the end of each partition. */
+/**
+ * Returns the time of a directory's newest message before `wallMs`, or 0. It reads the end of each
+ * partition.
+ */
 export async function newestMessageMs({ logs }: StoreRemains, wallMs: number): Promise<number> {
   const lastLogs = new Map<string, { log: LogRemains; segment: number }>();
   for (const [name, log] of logs) {

@@ -1,8 +1,9 @@
 /**
- * A commit marker in one partition decides a transaction in all. The offsets topic isn't enough: it may lag, have a hole,
- * or already show the producer's next transaction.
+ * A commit marker in one partition decides a transaction in all. The offsets topic isn't enough: it
+ * may lag, have a hole, or already show the producer's next transaction.
  *
- * The first pass of a restore finds the transactions without a marker, and the second pass finds their commits.
+ * The first pass of a restore finds the transactions without a marker, and the second pass finds
+ * their commits.
  *
  * @module
  */
@@ -44,7 +45,9 @@ export class OpenTransactions {
   }
 }
 
-/** Pairs each commit marker with the control record before it, which has the transaction's number. */
+/**
+ * Pairs each commit marker with the control record before it, which has the transaction's number.
+ */
 export class CommitFinder {
   #step: TransactionStep | null = null;
 

@@ -1,7 +1,7 @@
 /**
- * Handles the folded ranges of a restore plan. A *folded range* is a run of offloaded segments that share one metadata
- * entry and are listed in a manifest (`metadata/folds.ts`). The ranges can contain millions of segments, so only a few
- * manifests are in memory at a time.
+ * Handles the folded ranges of a restore plan. A *folded range* is a run of offloaded segments that
+ * share one metadata entry and are listed in a manifest (`metadata/folds.ts`). The ranges can
+ * contain millions of segments, so only a few manifests are in memory at a time.
  *
  * @module
  */
@@ -28,9 +28,13 @@ import {
   segmentToRestore,
 } from "./plan.ts";
 
-/** Maximum number of segments that a restore moves from manifests into the new cluster's metadata. */
+/**
+ * Maximum number of segments that a restore moves from manifests into the new cluster's metadata.
+ */
 export const UNFOLDED_MAX = 500_000;
-/** Number of ranges checked concurrently. Each makes its own requests and holds about 1 MB of names. */
+/**
+ * Number of ranges checked concurrently. Each makes its own requests and holds about 1 MB of names.
+ */
 export const RANGE_CONCURRENCY = 16;
 
 /** A folded range of a plan. */
@@ -54,14 +58,18 @@ export function downloadedRangesOf({ inBucket, partitions }: RestorePlan): Plann
   );
 }
 
-/** Whether the ranges that the plan downloads are small enough to expand into one metadata entry per segment. */
+/**
+ * Whether the ranges that the plan downloads are small enough to expand into one metadata entry per
+ * segment.
+ */
 export function isUnfoldable(plan: RestorePlan): boolean {
   const counts = downloadedRangesOf(plan).map(({ range }) => segmentCountOf(range));
   return counts.reduce((sum, count) => sum + count, 0) <= UNFOLDED_MAX;
 }
 
 /**
- * Replaces the downloaded ranges with their segments, because each local segment needs its own metadata entry.
+ * Replaces the downloaded ranges with their segments, because each local segment needs its own
+ * metadata entry.
  *
  * @throws {RestoreError} if there are too many segments.
  */
@@ -84,7 +92,10 @@ export async function unfold(plan: RestorePlan, folded: PlannedRange): Promise<v
   replaceEntries(folded.partition, { old: [folded.range], by: await segmentsOf(plan, folded) });
 }
 
-/** Returns a range's segments. If the manifest is lost, the whole range becomes one unreadable segment. */
+/**
+ * Returns a range's segments. If the manifest is lost, the whole range becomes one unreadable
+ * segment.
+ */
 async function segmentsOf(
   { records }: RestorePlan,
   folded: PlannedRange,
@@ -95,7 +106,10 @@ async function segmentsOf(
   return [lost];
 }
 
-/** Yields the segments in order. Each batch is one folded range, or a run of segments outside any range. */
+/**
+ * Yields the segments in order. Each batch is one folded range, or a run of segments outside any
+ * range.
+ */
 export async function* inBatches(
   plan: RestorePlan,
   all: readonly SegmentToRestore[],
@@ -114,8 +128,8 @@ export async function* inBatches(
 }
 
 /**
- * Yields all segments that the backup must contain. Segments with their own metadata entry form one batch, because they
- * share tail objects.
+ * Yields all segments that the backup must contain. Segments with their own metadata entry form one
+ * batch, because they share tail objects.
  */
 export function expectedBatchesOf(plan: RestorePlan): AsyncGenerator<SegmentToRestore[]> {
   const rank = ({ segment }: SegmentToRestore) => Number(isFolded(segment));
@@ -130,7 +144,10 @@ async function segmentsToRestore(
   return segments.map((segment) => segmentToRestore(planned, segment));
 }
 
-/** Lists the objects of the segments that have their own metadata entry, under each prefix that may contain them. */
+/**
+ * Lists the objects of the segments that have their own metadata entry, under each prefix that may
+ * contain them.
+ */
 export async function listUnfoldedObjects({ backup, partitions }: RestorePlan): Promise<Listing> {
   const { clusterId, store } = backup;
   const infos = partitions.map(({ info }) => info);
@@ -143,7 +160,10 @@ export async function listUnfoldedObjects({ backup, partitions }: RestorePlan): 
   return listed;
 }
 
-/** Returns the offset ranges that are incomplete in the backup, judging by listings, manifests and tail indexes. */
+/**
+ * Returns the offset ranges that are incomplete in the backup, judging by listings, manifests and
+ * tail indexes.
+ */
 export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
   const { backup: { clusterId, store }, records } = plan;
   const all = expectedOf(plan);

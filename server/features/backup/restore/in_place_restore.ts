@@ -1,6 +1,7 @@
 /**
- * In-place restore, which serves clients before the data is copied. Sealed segments stay in the bucket as offloaded
- * segments. The new cluster reads them from the old prefix, and copies them to its own (`backup/tiers.ts`).
+ * In-place restore, which serves clients before the data is copied. Sealed segments stay in the
+ * bucket as offloaded segments. The new cluster reads them from the old prefix, and copies them to
+ * its own (`backup/tiers.ts`).
  *
  * @module
  */
@@ -30,10 +31,11 @@ import type { RestorePlan } from "./plan.ts";
 const WAIT_MS_MAX = 3_600_000;
 
 /**
- * Returns a plan that downloads only the segments from each partition's first pass onward, and those without an object.
+ * Returns a plan that downloads only the segments from each partition's first pass onward, and
+ * those without an object.
  *
- * ⛔ Trust only the listing. An object that metadata marks as `stored` may have expired. The restore must then use tail
- * chunks, or report a hole.
+ * ⛔ Trust only the listing. An object that metadata marks as `stored` may have expired. The restore
+ * must then use tail chunks, or report a hole.
  *
  * @throws {ObjectStoreError}
  */
@@ -47,7 +49,8 @@ export async function planInPlace(plan: RestorePlan): Promise<RestorePlan> {
     for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
       if (segment.number >= first.segment) break;
       if (isFolded(segment) || plan.records.isLostRange(segmentIdOf(info, segment))) continue;
-      // Prefer the backup's own prefix. An earlier cluster's prefix may be deleted once its objects are copied.
+      // Prefer the backup's own prefix. An earlier cluster's prefix may be deleted once its objects
+      // are copied.
       const nameIn = (prefix: string) => segmentObjectName(prefix, segmentIdOf(info, segment));
       const objectIn = (prefix: string) => listed.get(nameIn(prefix));
       const found = [clusterId, segment.stored ?? clusterId].filter(objectIn);
@@ -67,8 +70,9 @@ export async function planInPlace(plan: RestorePlan): Promise<RestorePlan> {
 }
 
 /**
- * Returns the ranges that stay folded. A range with a missing object is unfolded, so that only that segment becomes
- * a hole. Beyond {@link UNFOLDED_MAX}, such ranges stay folded, and the new cluster's verification reports them.
+ * Returns the ranges that stay folded. A range with a missing object is unfolded, so that only that
+ * segment becomes a hole. Beyond {@link UNFOLDED_MAX}, such ranges stay folded, and the new
+ * cluster's verification reports them.
  */
 async function rangesLeftInBucket(
   plan: RestorePlan,
@@ -86,7 +90,10 @@ async function rangesLeftInBucket(
   return inPlace;
 }
 
-/** Returns a prefix that contains the range's manifest and all its segments, or `null` if there is none. */
+/**
+ * Returns a prefix that contains the range's manifest and all its segments, or `null` if there is
+ * none.
+ */
 async function completePrefixOf(
   { backup }: RestorePlan,
   folded: PlannedRange,
@@ -110,7 +117,10 @@ async function completePrefixOf(
   return null;
 }
 
-/** Reads the digest of an object uploaded after the restore point's metadata. Returns `null` if it is unusable. */
+/**
+ * Reads the digest of an object uploaded after the restore point's metadata. Returns `null` if it
+ * is unusable.
+ */
 async function digestOf({ backup }: RestorePlan, name: string): Promise<string | null> {
   const index = await unlessUnusable(readSegmentIndex(backup, { name, sha256: null }));
   return index?.sha256 ?? null;

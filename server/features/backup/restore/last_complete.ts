@@ -1,5 +1,6 @@
 /**
- * Finds an earlier restore point to suggest when the selected one is incomplete, as in a lagging bucket replica.
+ * Finds an earlier restore point to suggest when the selected one is incomplete, as in a lagging
+ * bucket replica.
  *
  * @module
  */
@@ -25,11 +26,12 @@ export interface Query {
 type Finding = "complete" | "incomplete" | "tooOld";
 
 /**
- * Returns the time of the latest earlier restore point that is complete. Returns `null` if there is none, or if the
- * selected one lacks only data that the cluster had already lost. Reads only listings and indexes.
+ * Returns the time of the latest earlier restore point that is complete. Returns `null` if there is
+ * none, or if the selected one lacks only data that the cluster had already lost. Reads only
+ * listings and indexes.
  *
- * A lost object affects every restore point after its upload, so this is an exponential search. It checks at most 28 of
- * a week's 10,000 restore points.
+ * A lost object affects every restore point after its upload, so this is an exponential search. It
+ * checks at most 28 of a week's 10,000 restore points.
  *
  * @throws {ObjectStoreError}
  */

@@ -25,9 +25,11 @@ export interface RestoredQueue {
 }
 
 /**
- * Returns the shared cursor and the queues as of the survey's first pass (rule M1 in docs/internals/backup.md).
+ * Returns the shared cursor and the queues as of the survey's first pass (rule M1 in
+ * docs/internals/backup.md).
  *
- * @param options.stateBytesMax Size of a queue's state above which it rewinds to its oldest pending message.
+ * @param options.stateBytesMax Size of a queue's state above which it rewinds to its oldest pending
+ * message.
  */
 export async function readCursorAndQueues(
   plan: RestorePlan,
@@ -47,7 +49,8 @@ export async function readCursorAndQueues(
   }
   const record = joinBytes(chain);
   isLost ||= record[0] === LOST_QUEUES;
-  // ⛔ With records missing, a queue without state may have a backlog. It then starts at the first message.
+  // ⛔ With records missing, a queue without state may have a backlog. It then starts at the first
+  // message.
   const atEnd = all.filter(({ fromMs, partitions }) =>
     last.isComplete && fromMs === null && info.index < partitions
   ).map(({ id }) => id);
@@ -73,7 +76,10 @@ export async function readCursorAndQueues(
   return { cursor, queues };
 }
 
-/** Returns a segment's last cursor and last chain of queue state records before position `end`, or before a gap. */
+/**
+ * Returns a segment's last cursor and last chain of queue state records before position `end`, or
+ * before a gap.
+ */
 async function scanControls(
   { records }: RestorePlan,
   { end = Infinity, number, planned }: { planned: PlannedPartition; number: number; end?: number },

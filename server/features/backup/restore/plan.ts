@@ -1,6 +1,7 @@
 /**
- * Plans a restore: which segments of each partition are restored, and where the last one ends. It only reads.
- * The *first pass* and the *second pass* are the backup cycle's two queries of all high watermarks (`../survey.ts`).
+ * Plans a restore: which segments of each partition are restored, and where the last one ends. It
+ * only reads. The *first pass* and the *second pass* are the backup cycle's two queries of all high
+ * watermarks (`../survey.ts`).
  *
  * Rules 8, M3 and M6 are defined in docs/internals/backup.md.
  *
@@ -39,26 +40,32 @@ import { BackupRecords, type Wanted } from "../backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
 /**
- * Rule 8. Leader epochs are segment numbers, so a restore advances them by this amount. Otherwise a client that has
- * seen leader epoch 58 would ignore metadata with epoch 57, and keep connecting to the old leader.
+ * Rule 8. Leader epochs are segment numbers, so a restore advances them by this amount. Otherwise a
+ * client that has seen leader epoch 58 would ignore metadata with epoch 57, and keep connecting to
+ * the old leader.
  */
 export const SKIPPED_SEGMENTS = 1000;
 
 /** The restore plan for one partition. */
 export interface PlannedPartition {
   /**
-   * The partition's metadata before the first pass, plus the segments created since. All segments are sealed. The last
-   * one ends at the restore point, and lacks the fields that are derived from its records. `cursor` and `queuesSegment`
-   * are as of the start of segment `first.segment`.
+   * The partition's metadata before the first pass, plus the segments created since. All segments
+   * are sealed. The last one ends at the restore point, and lacks the fields that are derived from
+   * its records. `cursor` and `queuesSegment` are as of the start of segment `first.segment`.
    */
   readonly info: PartitionInfo;
   /** The offset after its last message. */
   endOffset: number;
-  /** The end found by the first pass. Queues and the shared cursor are restored as of this position. */
+  /**
+   * The end found by the first pass. Queues and the shared cursor are restored as of this position.
+   */
   readonly first: SurveyedEnd;
   /** The number of its first new segment. */
   readonly nextSegment: number;
-  /** `silent`: the partition was unresponsive and is stale. `excluded`: it is not backed up, and is restored empty. */
+  /**
+   * `silent`: the partition was unresponsive and is stale. `excluded`: it is not backed up, and is
+   * restored empty.
+   */
   readonly status: "whole" | "silent" | "excluded";
 }
 
@@ -81,11 +88,14 @@ export interface RestorePlan {
   readonly cursors: PlannedPartition | null;
   readonly coordinator: CoordinatorState;
   /**
-   * Number of incomplete segments of the offsets topic. If nonzero, committed offsets may be stale, and committed
-   * transactions may be restored as aborted.
+   * Number of incomplete segments of the offsets topic. If nonzero, committed offsets may be stale,
+   * and committed transactions may be restored as aborted.
    */
   readonly lostOffsetsSegments: number;
-  /** The segments that are restored in place, with their objects (`in_place_restore.ts`). Default: none. */
+  /**
+   * The segments that are restored in place, with their objects (`in_place_restore.ts`). Default:
+   * none.
+   */
   readonly inBucket?: ReadonlyMap<SegmentInfo, { stored: string; sha256: string }>;
   /** Approximate payload bytes to download. */
   readonly bytes: number;
@@ -164,7 +174,10 @@ export interface SegmentToRestore extends Wanted {
   readonly segment: SegmentInfo;
 }
 
-/** Returns a read range for each segment. Folded ranges must be expanded before reading (`folded_ranges.ts`). */
+/**
+ * Returns a read range for each segment. Folded ranges must be expanded before reading
+ * (`folded_ranges.ts`).
+ */
 export function wantedOf(planned: PlannedPartition): SegmentToRestore[] {
   return planned.info.segments.map((segment) => segmentToRestore(planned, segment));
 }
@@ -185,7 +198,10 @@ export function segmentToRestore(
   };
 }
 
-/** Returns the segments that the backup must contain. Holes that already existed in the cluster are excluded. */
+/**
+ * Returns the segments that the backup must contain. Holes that already existed in the cluster are
+ * excluded.
+ */
 export function expectedOf({ partitions }: RestorePlan): SegmentToRestore[] {
   return partitions.flatMap(wantedOf).filter(({ segment }) => !isHole(segment));
 }
@@ -218,7 +234,10 @@ function keyOf(partition: string, segment: number): string {
   return `${partition} ${segment}`;
 }
 
-/** Replays the cycle's commands, which advances `state` from before the first pass to after the second pass. */
+/**
+ * Replays the cycle's commands, which advances `state` from before the first pass to after the
+ * second pass.
+ */
 function replayCycle(state: MetadataState, { commands, indexBefore }: RestorePoint): CycleMetadata {
   const cycle: CycleMetadata = { before: new Map(), seals: new Map() };
   const capture = (partition: PartitionInfo | undefined) => {
@@ -243,8 +262,9 @@ function replayCycle(state: MetadataState, { commands, indexBefore }: RestorePoi
 }
 
 /**
- * Checks that the restore point contains the requested topic. A running producer recreates a deleted topic immediately,
- * so without `--at`, the latest topic with that name may not be the intended one.
+ * Checks that the restore point contains the requested topic. A running producer recreates a
+ * deleted topic immediately, so without `--at`, the latest topic with that name may not be the
+ * intended one.
  *
  * @throws {RestoreError}
  */
@@ -274,7 +294,10 @@ interface RequestedTopic {
   readonly state: MetadataState;
 }
 
-/** Returns the time of the last restore point before the topic's latest deletion, or `null` if none contains it. */
+/**
+ * Returns the time of the last restore point before the topic's latest deletion, or `null` if none
+ * contains it.
+ */
 async function lastTimeBeforeDeletion(
   backup: Backup,
   { restorePoint, state, topic }: RequestedTopic,
@@ -303,7 +326,10 @@ function keepOnly(state: MetadataState, topic: string): void {
   }
 }
 
-/** Returns each partition's highest segment number in the backup, which clients may have seen as a leader epoch. */
+/**
+ * Returns each partition's highest segment number in the backup, which clients may have seen as a
+ * leader epoch.
+ */
 async function newestSegments(
   backup: Backup,
   restorePoint: RestorePoint,
@@ -320,11 +346,13 @@ async function newestSegments(
 }
 
 /**
- * ⛔ M6. Uses the segments that existed when the first pass began, plus those created since. Otherwise:
+ * ⛔ M6. Uses the segments that existed when the first pass began, plus those created since.
+ * Otherwise:
  *
  * 1. The second pass queries the end of the offsets topic.
  * 2. The group `billing` commits offset 200, and compaction removes its earlier commit of 100.
- * 3. The restore uses the compacted segment, up to the end that was queried. Neither commit is restored.
+ * 3. The restore uses the compacted segment, up to the end that was queried. Neither commit is
+ *    restored.
  */
 function planPartition(
   now: PartitionInfo,
@@ -393,14 +421,17 @@ function truncateAt(planned: Omit<PlannedPartition, "nextSegment">, end: Surveye
   const { info, info: { segments } } = planned;
   segments.length = segments.findIndex(({ number }) => number === end.segment) + 1;
   const last = segments.at(-1)!;
-  // Don't set the flag for an unresponsive partition. It may lack older messages too, which is reportable data loss.
+  // Don't set the flag for an unresponsive partition. It may lack older messages too, which is
+  // reportable data loss.
   if (!last.mayHaveLost && planned.status === "whole") last.isTruncatedByRestore = true;
   Object.assign(last, { count: end.offset, length: end.position, mayHaveLost: true });
   planned.endOffset = last.baseOffset + end.offset;
   info.aborted = info.aborted.filter(({ segment }) => segment < end.segment);
 }
 
-/** Reads the offsets topic. Segments are read sequentially, because the last value of each key wins. */
+/**
+ * Reads the offsets topic. Segments are read sequentially, because the last value of each key wins.
+ */
 async function readCoordinator(
   records: BackupRecords,
   cursors: PlannedPartition | null,
@@ -423,11 +454,12 @@ async function readCoordinator(
 }
 
 /**
- * ⛔ M3. Truncates each partition at the first commit marker that follows the survey's first pass and whose commit is
- * not in the restored offsets topic. Otherwise:
+ * ⛔ M3. Truncates each partition at the first commit marker that follows the survey's first pass
+ * and whose commit is not in the restored offsets topic. Otherwise:
  *
  * 1. Transaction T commits after the second pass has queried the offsets topic.
- * 2. When the second pass queries the other partitions, T's marker is in partition `a` but not yet in `b`.
+ * 2. When the second pass queries the other partitions, T's marker is in partition `a` but not yet
+ *    in `b`.
  * 3. The restore aborts T in `b`, so only half of T is restored.
  */
 async function truncateUnknownCommits(
@@ -438,7 +470,8 @@ async function truncateUnknownCommits(
     const { first } = planned;
     return wantedOf(planned).filter(({ id }) => id.segment >= first.segment).map((wanted) => {
       const position = wanted.id.segment === first.segment ? first.position : 0;
-      // `step` is set while the previous record commits an unknown transaction. `cut` is set when its marker follows.
+      // `step` is set while the previous record commits an unknown transaction. `cut` is set when
+      // its marker follows.
       return {
         ...wanted,
         position,

@@ -1,9 +1,9 @@
 /**
- * Executes a restore plan into a data directory. The result is a new single-node cluster with all segments that are not
- * restored in place.
+ * Executes a restore plan into a data directory. The result is a new single-node cluster with all
+ * segments that are not restored in place.
  *
- * ⛔ `node.json` is written first and last. The first write marks the restore as in progress, so that no node can start
- * on the incomplete directory.
+ * ⛔ `node.json` is written first and last. The first write marks the restore as in progress, so
+ * that no node can start on the incomplete directory.
  *
  * Rule 8 is defined in docs/internals/backup.md. Rule M9 is defined in docs/internals/restore.md.
  *
@@ -63,7 +63,10 @@ export interface RestoreOptions {
   readonly limits?: Partial<StorageLimits> | undefined;
   /** Called with the number of `plan.bytes` written so far. */
   readonly onProgress?: (bytes: number) => void;
-  /** Called if the backup lacks data. If it throws, the restore stays unfinished, so no node can start from it. */
+  /**
+   * Called if the backup lacks data. If it throws, the restore stays unfinished, so no node can
+   * start from it.
+   */
   readonly onMissingData?: () => Promise<void>;
   /** Called when all data is written. If it throws, the restore also stays unfinished. */
   readonly beforeFinish?: () => Promise<void>;
@@ -71,7 +74,10 @@ export interface RestoreOptions {
 
 /** The result of a restore. */
 export interface Restored {
-  /** ⛔ Rule 8. The id is new, so that the old and the new cluster never write or delete under each other's prefix. */
+  /**
+   * ⛔ Rule 8. The id is new, so that the old and the new cluster never write or delete under each
+   * other's prefix.
+   */
   readonly clusterId: string;
   readonly holes: readonly Hole[];
   /** The names of the mirrors that wait for `mirror resume`. */
@@ -79,8 +85,8 @@ export interface Restored {
 }
 
 /**
- * Restores into an empty directory, or over an interrupted restore. Complete segments of an interrupted restore from
- * the same restore point are reused.
+ * Restores into an empty directory, or over an interrupted restore. Complete segments of an
+ * interrupted restore from the same restore point are reused.
  *
  * @throws {RestoreError} if the directory contains a node's data. Nothing is modified in that case.
  * @throws {CorruptRestorePointError | ObjectStoreError | DiskError | DiskFullError}
@@ -115,7 +121,10 @@ export function restore(
 /** Where a restore takes its records from: a bucket or a data directory. */
 export interface RecordSource {
   readonly oldClusterId: string;
-  /** Identifies the source. The complete segments of an interrupted restore with the same value are reused. */
+  /**
+   * Identifies the source. The complete segments of an interrupted restore with the same value are
+   * reused.
+   */
   readonly restoring: string;
   readonly awaitsBucket: boolean;
   readonly storedLogs: StoredLogs;
@@ -179,7 +188,10 @@ export async function writeCluster(
   }
 }
 
-/** ⛔ M9. Assigns a cluster id whose producer ids differ from the old cluster's. Returns their generator. */
+/**
+ * ⛔ M9. Assigns a cluster id whose producer ids differ from the old cluster's. Returns their
+ * generator.
+ */
 function assignNewClusterId(
   identity: Identity,
   { oldClusterId, random }: { oldClusterId: string; random: Random },
@@ -192,7 +204,10 @@ function assignNewClusterId(
   }
 }
 
-/** Returns `restoring` of an interrupted restore, or `undefined` for a new directory. @throws {RestoreError} */
+/**
+ * Returns `restoring` of an interrupted restore, or `undefined` for a new directory.
+ * @throws {RestoreError}
+ */
 export async function requireEmpty(disk: Disk): Promise<string | undefined> {
   const found = await readIdentity(disk);
   if (found === null || await needsCluster(disk)) return found?.restoring;
@@ -202,7 +217,10 @@ export async function requireEmpty(disk: Disk): Promise<string | undefined> {
   );
 }
 
-/** Deletes all logs except complete ones of these partitions. Segments from the first pass onward are always reread. */
+/**
+ * Deletes all logs except complete ones of these partitions. Segments from the first pass onward
+ * are always reread.
+ */
 async function deleteUnfinished(
   store: LogStore,
   partitions: readonly RestoredPartition[],
@@ -235,14 +253,20 @@ async function download(
   });
 }
 
-/** ⛔ MR12. A running mirror would repeat the deletions that the restore has undone. Returns the mirrors' names. */
+/**
+ * ⛔ MR12. A running mirror would repeat the deletions that the restore has undone. Returns the
+ * mirrors' names.
+ */
 function pauseMirrors({ mirrors }: MetadataState): string[] {
   const copying = mirrors.values().filter(({ isPromoted }) => !isPromoted).toArray();
   for (const mirror of copying) mirrors.set(mirror.spec.name, { ...mirror, isPaused: true });
   return copying.map(({ spec }) => spec.name);
 }
 
-/** Encodes the metadata of a single-node cluster. The node registers its addresses and node epoch at startup. */
+/**
+ * Encodes the metadata of a single-node cluster. The node registers its addresses and node epoch at
+ * startup.
+ */
 function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity): Uint8Array {
   for (const table of [state.nodes, state.draining, state.declaredLost, state.removed]) {
     table.clear();

@@ -25,7 +25,10 @@ export class RestoredLogs {
     return this.#store.get(logNameOf(targetOf(partition.name, segment)));
   }
 
-  /** Starts an append. The records are copied before it returns. @throws the error of an earlier append. */
+  /**
+   * Starts an append. The records are copied before it returns.
+   * @throws the error of an earlier append.
+   */
   async append(partition: PartitionInfo, segment: SegmentInfo, batch: RecordBatch): Promise<void> {
     if (this.#failure !== null) throw this.#failure.error;
     const target = targetOf(partition.name, segment);
@@ -39,7 +42,10 @@ export class RestoredLogs {
     if (log !== undefined) await this.#store.delete(log.name);
   }
 
-  /** Resolves when all appends so far are readable. Calls must not overlap. @throws the error of a failed append. */
+  /**
+   * Resolves when all appends so far are readable. Calls must not overlap.
+   * @throws the error of a failed append.
+   */
   async written(): Promise<void> {
     if (this.#pending > 0) await new Promise<void>((resolve) => this.#settled = resolve);
     if (this.#failure !== null) throw this.#failure.error;

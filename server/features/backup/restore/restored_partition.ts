@@ -5,8 +5,8 @@
  * … 56 │ 57, truncated at the restore point │ 1057: producers, transaction markers, queues │ 1058, open
  * ```
  *
- * Missing data at the start of the partition is omitted. Elsewhere it becomes a *hole*: a segment without replicas.
- * Reads in a hole fail, and its offsets are never reused.
+ * Missing data at the start of the partition is omitted. Elsewhere it becomes a *hole*: a segment
+ * without replicas. Reads in a hole fail, and its offsets are never reused.
  *
  * Rule M1 is defined in docs/internals/backup.md. Rule M8 is defined in docs/internals/restore.md.
  *
@@ -61,7 +61,10 @@ export interface PartitionDeps {
   readonly wallMs: number;
 }
 
-/** Restores one partition. The caller passes its records to {@link take}, and then calls {@link close}. */
+/**
+ * Restores one partition. The caller passes its records to {@link take}, and then calls
+ * {@link close}.
+ */
 export class RestoredPartition {
   readonly wanted: SegmentToRestore[];
   readonly holes: Hole[] = [];
@@ -78,7 +81,8 @@ export class RestoredPartition {
     const { inBucket } = deps.plan;
     this.wanted = wantedOf(planned).filter(({ segment }) => !inBucket?.has(segment));
     const replicas = deps.plan.state.shared([deps.nodeId]);
-    // ⛔ M8. Shift times so that ages are preserved. Otherwise retention would immediately delete week-old data.
+    // ⛔ M8. Shift times so that ages are preserved. Otherwise retention would immediately delete
+    // week-old data.
     const later = (ms: number) =>
       ms && Math.min(deps.wallMs, ms + Math.max(0, deps.wallMs - deps.plan.restorePoint.timeMs));
     for (const segment of this.#info.segments) {
@@ -117,8 +121,8 @@ export class RestoredPartition {
   }
 
   /**
-   * Turns incomplete segments into holes. The readable parts of the last segment are salvaged, because it may span days
-   * and many objects.
+   * Turns incomplete segments into holes. The readable parts of the last segment are salvaged,
+   * because it may span days and many objects.
    */
   async markHoles(plan: RestorePlan): Promise<void> {
     const { logs } = this.#deps;
@@ -148,8 +152,8 @@ export class RestoredPartition {
   }
 
   /**
-   * Salvages the messages after the first gap into new segments. Control records after the gap are dropped, because the
-   * positions that they reference are no longer valid.
+   * Salvages the messages after the first gap into new segments. Control records after the gap are
+   * dropped, because the positions that they reference are no longer valid.
    */
   async #salvage(wanted: SegmentToRestore, plan: RestorePlan): Promise<void> {
     const { logs } = this.#deps;
@@ -230,7 +234,10 @@ export class RestoredPartition {
     await logs.append(info, segment, records);
   }
 
-  /** Replaces the partition's content with these records, starting at offset 0. Used for the offsets topic. */
+  /**
+   * Replaces the partition's content with these records, starting at offset 0. Used for the offsets
+   * topic.
+   */
   async replaceWith(all: Iterable<RecordBatch>): Promise<void> {
     const info = this.#info;
     info.segments.length = 0;
@@ -309,8 +316,9 @@ export class RestoredPartition {
   }
 
   /**
-   * Returns the newest log below segment `before` that has a record of this kind, `null` if none exists, or `"lost"`.
-   * `inMetadata` is the segment named in metadata, which may be beyond the end of an unresponsive partition.
+   * Returns the newest log below segment `before` that has a record of this kind, `null` if none
+   * exists, or `"lost"`. `inMetadata` is the segment named in metadata, which may be beyond the end
+   * of an unresponsive partition.
    */
   async #findLast(
     kind: "tableAt" | "queuesAt",
@@ -344,8 +352,9 @@ export class RestoredPartition {
   }
 
   /**
-   * Returns the queue state as of the survey's first pass. ⛔ M1. Partitions are restored as of the later second pass,
-   * so whatever a worker produced before it acknowledged a message is restored too.
+   * Returns the queue state as of the survey's first pass. ⛔ M1. Partitions are restored as of the
+   * later second pass, so whatever a worker produced before it acknowledged a message is restored
+   * too.
    */
   async #readQueueState(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
     const { logs, plan } = this.#deps;
@@ -374,7 +383,10 @@ export class RestoredPartition {
   }
 }
 
-/** Returns the log that `control` refers to. @throws {MalformedError} if a position is outside the segment. */
+/**
+ * Returns the log that `control` refers to.
+ * @throws {MalformedError} if a position is outside the segment.
+ */
 function referencedLog(
   control: Control,
   { log, segment }: { log: ConstructorParameters<typeof BoundedLog>[0]; segment: SegmentInfo },
@@ -388,7 +400,10 @@ function referencedLog(
   return new BoundedLog(log, segment.length!);
 }
 
-/** Sets `stateBytes`, the size of obsolete queue state. No seal has recorded it for the truncated last segment. */
+/**
+ * Sets `stateBytes`, the size of obsolete queue state. No seal has recorded it for the truncated
+ * last segment.
+ */
 function setStateBytes(segment: SegmentInfo, control: Control | null): void {
   const { extraBytes = 0, queuesAt = null } = control ?? {};
   if (isMostlyState({ bytes: segment.bytes!, extraBytes, hasQueues: queuesAt !== null })) {

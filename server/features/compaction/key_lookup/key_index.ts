@@ -1,13 +1,14 @@
 /**
- * The key index of one partition: the offset of each key's latest message. It reads the partition once, and then
- * updates incrementally.
+ * The key index of one partition: the offset of each key's latest message. It reads the partition
+ * once, and then updates incrementally.
  *
- * An entry is only a hint, because compaction may have removed a tombstone before the index read it. Compaction
- * removes a value before its tombstone, so a gap at the indexed offset means that the key is deleted.
+ * An entry is only a hint, because compaction may have removed a tombstone before the index read
+ * it. Compaction removes a value before its tombstone, so a gap at the indexed offset means that
+ * the key is deleted.
  *
- * An open transaction does not block the index, because messages above the last stable offset are also acknowledged.
- * The index reads them uncommitted, and keeps each transaction's keys separate until its marker arrives. It reads them
- * again once they are stable.
+ * An open transaction does not block the index, because messages above the last stable offset are
+ * also acknowledged. The index reads them uncommitted, and keeps each transaction's keys separate
+ * until its marker arrives. It reads them again once they are stable.
  *
  * @module
  */
@@ -37,7 +38,10 @@ import { ShardedKeys } from "./sharded_keys.ts";
 
 /** Size of one read, in bytes. Processing it blocks the main thread. */
 const READ_BYTES = 128 * 1024;
-/** A message that occupies at least this fraction of its batch is returned as a view instead of a copy. */
+/**
+ * A message that occupies at least this fraction of its batch is returned as a view instead of a
+ * copy.
+ */
 const UNCOPIED_FRACTION_MIN = 0.9;
 const NO_KEY = new Uint8Array(0);
 /** Memory used by an empty index, in bytes. */
@@ -71,12 +75,16 @@ interface KeyIndexDeps {
   readonly scheduler: Scheduler;
 }
 
-/** Indexes one partition for `Tables`. Calls of `readStable` and `readUnstable` must not overlap. */
+/**
+ * Indexes one partition for `Tables`. Calls of `readStable` and `readUnstable` must not overlap.
+ */
 export class KeyIndex {
   readonly partition: string;
   /** The offset of the next read of committed messages. It never exceeds the last stable offset. */
   next = 0;
-  /** The range from the first to the last offset lost in a restore, or `null` if no hole was found. */
+  /**
+   * The range from the first to the last offset lost in a restore, or `null` if no hole was found.
+   */
   lost: OffsetRange | null = null;
   /** Whether a key was skipped because it exceeds {@link TABLE_KEY_BYTES_MAX}. */
   hasLargeKeys = false;
@@ -137,10 +145,12 @@ export class KeyIndex {
   }
 
   /**
-   * Indexes the next unstable messages. `end` must be at least the last stable offset, and below the high watermark.
+   * Indexes the next unstable messages. `end` must be at least the last stable offset, and below
+   * the high watermark.
    *
-   * @param isUncompacted Whether no compaction has started since the caller read the last stable offset. If one has,
-   * an abort marker may be missing, and its messages would be committed with the producer's next transaction.
+   * @param isUncompacted Whether no compaction has started since the caller read the last stable
+   * offset. If one has, an abort marker may be missing, and its messages would be committed with
+   * the producer's next transaction.
    */
   async readUnstable(isUncompacted: () => boolean): Promise<void> {
     const offset = this.end;
@@ -152,7 +162,8 @@ export class KeyIndex {
       const { bytes, end, isBatch, isBlank, recordStart, start } = record;
       const endOffset = firstOffset + record.offsets;
       if (endOffset <= offset) continue;
-      // ⛔ A lost marker may have been an abort. `readStable` indexes the transactions that did commit.
+      // ⛔ A lost marker may have been an abort. `readStable` indexes the transactions that did
+      // commit.
       if (isBlank && firstOffset < lostEnd) this.#openTransactions.clear();
       if (isBatch) {
         const keys = isTransactionalBatch(bytes, start)
@@ -181,7 +192,8 @@ export class KeyIndex {
     if (keys === undefined || !isCommit) return;
     const scan = new KeyScan(this.#deps.scheduler);
     for (const [key, stored] of keys.entries()) {
-      // Skip older entries. They may belong to an earlier transaction, whose marker only `readStable` has seen.
+      // Skip older entries. They may belong to an earlier transaction, whose marker only
+      // `readStable` has seen.
       if (offsetOf(stored) >= this.next) setIfNewer(this.#keys, key, stored);
       const pause = scan.count(key);
       if (pause !== undefined) await pause;
@@ -189,7 +201,10 @@ export class KeyIndex {
     this.#openTransactions.delete(producerId);
   }
 
-  /** Indexes the keys from `offset` onward, at least one batch. Returns the offset after the last indexed message. */
+  /**
+   * Indexes the keys from `offset` onward, at least one batch. Returns the offset after the last
+   * indexed message.
+   */
   async #addAll(keys: ShardedKeys, records: StoredRecords, offset: number): Promise<number> {
     const { decompression } = this.#deps.routes;
     const scan = new KeyScan(this.#deps.scheduler);
@@ -232,7 +247,10 @@ export class KeyIndex {
     else keys.set(key, stored);
   }
 
-  /** Fetches at least one record. If `offset` is below the log start offset, advances `next` and returns `null`. */
+  /**
+   * Fetches at least one record. If `offset` is below the log start offset, advances `next` and
+   * returns `null`.
+   */
   async #fetchFrom(offset: number, isolation: Isolation): Promise<FetchedRecords | null> {
     const records = await this.#fetch(offset, {
       count: Infinity,
@@ -298,7 +316,10 @@ function setIfNewer(keys: ShardedKeys, key: Uint8Array, stored: number): void {
   }
 }
 
-/** Copies the current message, because a view would retain the whole batch. Skips the copy if it fills the batch. */
+/**
+ * Copies the current message, because a view would retain the whole batch. Skips the copy if it
+ * fills the batch.
+ */
 function detachedMessage(reader: MessageReader): Message {
   const message = reader.message();
   if (reader.end - reader.start >= UNCOPIED_FRACTION_MIN * reader.bytes.buffer.byteLength) {

@@ -13,7 +13,10 @@ const LOOKUP_BYTES = 64;
 /** Number of bytes that count as one millisecond of work. */
 const BYTES_PER_MS = 512 * 1024;
 
-/** Makes one request's work on keys yield to the event loop, based on bytes processed and elapsed time. */
+/**
+ * Makes one request's work on keys yield to the event loop, based on bytes processed and elapsed
+ * time.
+ */
 export class KeyScan {
   readonly #scheduler: Scheduler;
   #bytes = 0;
@@ -23,7 +26,10 @@ export class KeyScan {
     this.#scheduler = scheduler;
   }
 
-  /** Accounts for one key that is hashed, compared or searched. The caller must await a returned promise. */
+  /**
+   * Accounts for one key that is hashed, compared or searched. The caller must await a returned
+   * promise.
+   */
   count(key: Uint8Array): Promise<void> | undefined {
     this.#bytes += LOOKUP_BYTES + key.length;
     if (this.#bytes < BYTES_PER_CHECK) return undefined;

@@ -1,8 +1,9 @@
 /**
- * Key lookup in compacted topics: returns a key's latest message without scanning the topic for each request. The key
- * indexes of one topic form a _table_. `key_index.ts` indexes one partition, and `tables.ts` serves the lookups.
- * `table_cache.ts` divides the memory among users, and `table_watch.ts` serves long polls. Uses `server/partitions`,
- * `server/records` and `features/compaction`.
+ * Key lookup in compacted topics: returns a key's latest message without scanning the topic for
+ * each request. The key indexes of one topic form a _table_. `key_index.ts` indexes one partition,
+ * and `tables.ts` serves the lookups. `table_cache.ts` divides the memory among users, and
+ * `table_watch.ts` serves long polls. Uses `server/partitions`, `server/records` and
+ * `features/compaction`.
  *
  * @module
  */

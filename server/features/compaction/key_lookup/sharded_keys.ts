@@ -1,8 +1,8 @@
 /**
  * A `KeyMap` for the node's main thread.
  *
- * A hash table rehashes all keys when it grows, which for millions of keys would block the event loop for seconds. A
- * large map is therefore split into shards that grow independently.
+ * A hash table rehashes all keys when it grows, which for millions of keys would block the event
+ * loop for seconds. A large map is therefore split into shards that grow independently.
  *
  * @module
  */

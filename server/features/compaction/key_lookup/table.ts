@@ -25,7 +25,9 @@ export class Table {
   /** Incremented after each read of messages. */
   version = 0;
   usedMs = 0;
-  /** The update in progress, and the next update, which all requests that arrived meanwhile share. */
+  /**
+   * The update in progress, and the next update, which all requests that arrived meanwhile share.
+   */
   reading: Promise<void> = Promise.resolve();
   nextReading: Promise<void> | null = null;
   /** Set if the keys do not fit into memory. Requests fail with this error until `untilMs`. */
@@ -33,7 +35,10 @@ export class Table {
 
   constructor(readonly name: string, readonly topicId: string) {}
 
-  /** Looks up a key in all partitions. @throws {TableTooLargeError} if the table does not fit into memory. */
+  /**
+   * Looks up a key in all partitions.
+   * @throws {TableTooLargeError} if the table does not fit into memory.
+   */
   async locationsOf(key: Uint8Array, scan: KeyScan): Promise<Found[]> {
     const { indexes, rejection } = this;
     if (rejection !== null) throw rejection.error;

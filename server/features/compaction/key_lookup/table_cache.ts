@@ -1,9 +1,10 @@
 /**
  * Keeps a node's key indexes within their memory limit, with a fair share for each user.
  *
- * A _table_ is the set of key indexes of one topic. KL5. Eviction removes the least recently used table of the user
- * that uses the most memory. A user with less than an equal share of the memory therefore never loses a table to other
- * users, and a user without competition can use all the memory.
+ * A _table_ is the set of key indexes of one topic. KL5. Eviction removes the least recently used
+ * table of the user that uses the most memory. A user with less than an equal share of the memory
+ * therefore never loses a table to other users, and a user without competition can use all the
+ * memory.
  *
  * Rule KL5 is defined in docs/internals/key-lookups.md.
  *
@@ -20,7 +21,9 @@ const IDLE_MS = 600_000;
 const OVER_LIMIT_BACKOFF_MS = 600_000;
 /** Time for which a table that exceeds its user's fair share is not rebuilt, in milliseconds. */
 const OVER_SHARE_BACKOFF_MS = 60_000;
-/** Maximum number of users that share the cost of a table. Tokens can have any number of principals. */
+/**
+ * Maximum number of users that share the cost of a table. Tokens can have any number of principals.
+ */
 const USERS_MAX = 1000;
 
 /** A topic's keys do not fit into the node's memory for key indexes. */

@@ -1,7 +1,7 @@
 /**
- * Long polls on keys. KL6. All waiters on one topic share a single wait for new data in its partitions. Otherwise
- * memory and work would be proportional to waiters times partitions. New data updates the topic's key indexes once, and
- * only the partitions that have advanced are checked.
+ * Long polls on keys. KL6. All waiters on one topic share a single wait for new data in its
+ * partitions. Otherwise memory and work would be proportional to waiters times partitions. New data
+ * updates the topic's key indexes once, and only the partitions that have advanced are checked.
  *
  * Rule KL6 is defined in docs/internals/key-lookups.md.
  *
@@ -13,7 +13,10 @@ import type { WatermarkWait, WatermarkWatcher } from "../../../partitions/mod.ts
 import { KeyScan } from "./key_scan.ts";
 import type { Found, Table } from "./table.ts";
 
-/** Interval at which the table is updated without new data, to detect added partitions, in milliseconds. */
+/**
+ * Interval at which the table is updated without new data, to detect added partitions, in
+ * milliseconds.
+ */
 const REFRESH_MS = 5000;
 
 /** A request that waits for a key's next message. */
@@ -42,7 +45,10 @@ export interface TableWatchDeps {
 export class TableWatch {
   readonly #deps: TableWatchDeps;
   readonly #waiters: Map<KeyWaiter, PromiseWithResolvers<void>> = new Map();
-  /** Waiters whose key must be checked in all partitions, because a message may have arrived before they were added. */
+  /**
+   * Waiters whose key must be checked in all partitions, because a message may have arrived before
+   * they were added.
+   */
   readonly #unchecked: Set<KeyWaiter> = new Set();
   #growth: WatermarkWait | null = null;
   #isRunning = false;
@@ -54,7 +60,8 @@ export class TableWatch {
   }
 
   /**
-   * Resolves when the key has a newer message than `waiter.places`, or when the wait is cancelled or times out.
+   * Resolves when the key has a newer message than `waiter.places`, or when the wait is cancelled
+   * or times out.
    *
    * @param table The table in which the key was looked up.
    * @param version The table's version before the lookup.

@@ -1,6 +1,7 @@
 /**
- * Looks up the latest message for a key in a compacted topic. The first request reads the whole topic. Later requests
- * read only new data and the batch that contains the message. Keys are held in memory, but values are not.
+ * Looks up the latest message for a key in a compacted topic. The first request reads the whole
+ * topic. Later requests read only new data and the batch that contains the message. Keys are held
+ * in memory, but values are not.
  *
  * @module
  */
@@ -30,12 +31,16 @@ import { TableWatch } from "./table_watch.ts";
 
 /** Maximum number of a table's partitions that are read concurrently. */
 const READS_MAX = 16;
-/** Maximum time that a request waits for a table update, in milliseconds. The update continues afterwards. */
+/**
+ * Maximum time that a request waits for a table update, in milliseconds. The update continues
+ * afterwards.
+ */
 const UPDATE_WAIT_MS_MAX = 10_000;
 
 /**
- * The header of a tombstone that copies a deletion to another partition. Its value is the original's partition. A copy
- * applies only to its own partition, so that it never shadows a later write, regardless of timestamps.
+ * The header of a tombstone that copies a deletion to another partition. Its value is the
+ * original's partition. A copy applies only to its own partition, so that it never shadows a later
+ * write, regardless of timestamps.
  */
 export const TOMBSTONE_COPY_HEADER = "__tombstone.copy.of";
 
@@ -68,7 +73,10 @@ export interface KeyLookupResult {
   readonly stamp: string;
   /** The lost ranges that may contain a newer message for the key. */
   readonly losses: readonly TableLoss[];
-  /** Partitions whose value is shadowed only by another partition's tombstone. It reappears when that is removed. */
+  /**
+   * Partitions whose value is shadowed only by another partition's tombstone. It reappears when
+   * that is removed.
+   */
   readonly shadowedIn: readonly number[];
 }
 
@@ -103,13 +111,18 @@ export interface TablePage {
 /** Key lookups in compacted topics. */
 export interface TableApi {
   /**
-   * Looks up a key in all partitions, because clients use different partitioners. The latest timestamp wins.
+   * Looks up a key in all partitions, because clients use different partitioners. The latest
+   * timestamp wins.
    *
-   * @throws {RejectedError} if the topic is not compacted or has too many keys, or if the key is too long.
+   * @throws {RejectedError} if the topic is not compacted or has too many keys, or if the key is
+   * too long.
    * @throws {UnavailableError} while the key index is being built.
    */
   newest(topic: string, key: Uint8Array, options?: Caller): Promise<KeyLookupResult>;
-  /** Resolves when the key's stamp differs from `stamp`, when `waitMs` has elapsed, or when the signal aborts. */
+  /**
+   * Resolves when the key's stamp differs from `stamp`, when `waitMs` has elapsed, or when the
+   * signal aborts.
+   */
   changed(
     topic: string,
     key: Uint8Array,
@@ -120,8 +133,9 @@ export interface TableApi {
     },
   ): Promise<void>;
   /**
-   * Returns, for each key, the partitions in which it has a value or may get one from an open transaction. Returns all
-   * partitions if the index does not fit into memory, and `null` for a single-partition or uncompacted topic.
+   * Returns, for each key, the partitions in which it has a value or may get one from an open
+   * transaction. Returns all partitions if the index does not fit into memory, and `null` for a
+   * single-partition or uncompacted topic.
    *
    * @throws {UnavailableError} while the key index is being built.
    */
@@ -130,11 +144,17 @@ export interface TableApi {
     keys: readonly Uint8Array[],
     options?: Caller,
   ): Promise<(readonly number[])[] | null>;
-  /** Lists keys with their values. Scans all keys in memory, and reads only the messages on the page. */
+  /**
+   * Lists keys with their values. Scans all keys in memory, and reads only the messages on the
+   * page.
+   */
   page(topic: string, selection: KeySelection): Promise<TablePage>;
 }
 
-/** Serves the node's key lookups. Each result reflects every message acknowledged before the request. */
+/**
+ * Serves the node's key lookups. Each result reflects every message acknowledged before the
+ * request.
+ */
 export class Tables implements TableApi {
   readonly #deps: TablesDeps;
   readonly #cache: TableCache;
@@ -248,7 +268,8 @@ export class Tables implements TableApi {
     const places = await table.locationsOf(key, scan);
     const newest = await newestOf(places);
     if (newest !== null && "gone" in newest) {
-      // Update the index before dropping the key. Compaction may have removed the message in favor of a newer one.
+      // Update the index before dropping the key. Compaction may have removed the message in favor
+      // of a newer one.
       const current = await this.#updatedTable(table.name, table.users);
       if (current === table) newest.gone.index.forget(key, newest.gone.place);
       return await this.#lookup(current, key, scan);
@@ -266,7 +287,10 @@ export class Tables implements TableApi {
     };
   }
 
-  /** Returns the lost ranges, except those below the log start offset, which no longer affect the table. */
+  /**
+   * Returns the lost ranges, except those below the log start offset, which no longer affect the
+   * table.
+   */
   #lossesOf({ indexes }: Table): TableLoss[] {
     const losses: TableLoss[] = [];
     for (let partition = 0; partition < indexes.length; partition++) {
@@ -314,7 +338,8 @@ export class Tables implements TableApi {
     await forEachConcurrently(indexes, async (index) => {
       if (scheduler.isTimeUp) await scheduler.nextAfter(indexes.length);
       const generationOf = () => routes.partitionNow(index.partition)?.compaction.generation;
-      // Repeat if compaction has started meanwhile. It may have removed a value whose successor is beyond this end.
+      // Repeat if compaction has started meanwhile. It may have removed a value whose successor is
+      // beyond this end.
       let generation: number | undefined = -1;
       while (generation !== generationOf()) {
         generation = generationOf();
@@ -342,7 +367,10 @@ export class Tables implements TableApi {
   }
 }
 
-/** Reads the latest of a key's messages. Returns `gone` with the location if an indexed message was removed. */
+/**
+ * Reads the latest of a key's messages. Returns `gone` with the location if an indexed message was
+ * removed.
+ */
 async function newestOf(places: readonly Found[]): Promise<TableRow | { gone: Found } | null> {
   if (places.length === 1 && places[0]!.place.isTombstone) return null;
   let newest: { found: Found; timestampMs: number; message: Message | null } | null = null;

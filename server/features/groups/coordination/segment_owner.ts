@@ -1,9 +1,11 @@
 /**
- * Exclusive ownership of a log. The node that leads the open segment of an internal topic loads the state that previous
- * owners wrote, and is then the only writer. The state is as durable as any message, and the next owner reloads it.
+ * Exclusive ownership of a log. The node that leads the open segment of an internal topic loads the
+ * state that previous owners wrote, and is then the only writer. The state is as durable as any
+ * message, and the next owner reloads it.
  *
- * ⛔ The owner appends only to that segment. If an append is rejected because the segment was sealed, it is not
- * forwarded to the next segment. Otherwise a stale write could overwrite a newer one:
+ * ⛔ The owner appends only to that segment. If an append is rejected because the segment was
+ * sealed, it is not forwarded to the next segment. Otherwise a stale write could overwrite a newer
+ * one:
  *
  * 1. Node 1 has a process pause while it commits offset 100.
  * 2. Node 2 becomes the owner. The partition's next consumer commits offset 200.
@@ -31,7 +33,9 @@ export interface SegmentOwnerDeps {
   readonly routes: Routes;
   /** Whether a node can serve requests. */
   readonly isUsable: (node: number) => boolean;
-  /** Changes when the local copy of the log's content is discarded. The state is then loaded again. */
+  /**
+   * Changes when the local copy of the log's content is discarded. The state is then loaded again.
+   */
   readonly contentVersion: () => number;
 }
 
@@ -43,7 +47,10 @@ export interface OwnedState {
   readonly release: () => void;
 }
 
-/** Tracks this node's ownership of one internal topic. The coordinators run their requests and appends through it. */
+/**
+ * Tracks this node's ownership of one internal topic. The coordinators run their requests and
+ * appends through it.
+ */
 export class SegmentOwner {
   readonly #deps: SegmentOwnerDeps;
   readonly #states: OwnedState[] = [];
@@ -54,7 +61,10 @@ export class SegmentOwner {
   #loading: Promise<void> | null = null;
   /** Number of appends in flight. */
   #writes = 0;
-  /** Whether an append to this segment has an unknown outcome, so that memory may differ from the log. */
+  /**
+   * Whether an append to this segment has an unknown outcome, so that memory may differ from the
+   * log.
+   */
   #isUncertain = false;
 
   constructor(deps: SegmentOwnerDeps) {
@@ -67,8 +77,9 @@ export class SegmentOwner {
   }
 
   /**
-   * Runs `task` as the owner. The task starts synchronously once this node is ready to append, so the task's checks
-   * still hold when it appends. `segment` restricts the call to one segment; `null` accepts any segment.
+   * Runs `task` as the owner. The task starts synchronously once this node is ready to append, so
+   * the task's checks still hold when it appends. `segment` restricts the call to one segment;
+   * `null` accepts any segment.
    *
    * @throws {NotLeaderError} if another node is the owner. The task did not run.
    */
@@ -86,8 +97,9 @@ export class SegmentOwner {
   }
 
   /**
-   * Like {@link serve}, for a listing that clients request from all nodes and merge. The other nodes return an empty
-   * list. They do so only while there is an owner. Otherwise all lists would be empty during a failover.
+   * Like {@link serve}, for a listing that clients request from all nodes and merge. The other
+   * nodes return an empty list. They do so only while there is an owner. Otherwise all lists would
+   * be empty during a failover.
    *
    * @throws {NotLeaderError} if no node is known to serve the listing.
    */
@@ -108,7 +120,8 @@ export class SegmentOwner {
   }
 
   /**
-   * Appends records atomically to the segment whose state is loaded. Resolves when they are committed.
+   * Appends records atomically to the segment whose state is loaded. Resolves when they are
+   * committed.
    *
    * @throws {NotLeaderError} if another node is the owner. Nothing was appended.
    */
@@ -133,13 +146,19 @@ export class SegmentOwner {
     }
   }
 
-  /** Syncs the owner's replica, whatever the topic's `fsync` setting is. @throws {NotLeaderError} */
+  /**
+   * Syncs the owner's replica, whatever the topic's `fsync` setting is.
+   * @throws {NotLeaderError}
+   */
   sync(): Promise<void> {
     const { routes, topic } = this.#deps;
     return this.serve(() => routes.segments.leaderSegment(topic)!.writer.log.sync());
   }
 
-  /** The location of the next record. `index` is relative to the segment's base offset. Use within {@link serve}. */
+  /**
+   * The location of the next record. `index` is relative to the segment's base offset. Use within
+   * {@link serve}.
+   */
   get next(): { segment: number; baseOffset: number; index: number } {
     const { baseOffset, number, writer } = this.#deps.routes.segments.leaderSegment(
       this.#deps.topic,
@@ -148,8 +167,8 @@ export class SegmentOwner {
   }
 
   /**
-   * Confirms that no other node became the owner before this call, so the loaded state was current. The leader lease
-   * can't guarantee that, so this method checks with a majority of the replicas.
+   * Confirms that no other node became the owner before this call, so the loaded state was current.
+   * The leader lease can't guarantee that, so this method checks with a majority of the replicas.
    *
    * @throws {NotLeaderError}
    */
@@ -171,7 +190,10 @@ export class SegmentOwner {
     return leader !== null && leader !== this.#deps.routes.nodeId;
   }
 
-  /** Discards the state if ownership is lost. Called on metadata changes, and periodically while requests wait. */
+  /**
+   * Discards the state if ownership is lost. Called on metadata changes, and periodically while
+   * requests wait.
+   */
   check(): void {
     if (this.#segment === 0) return;
     const { routes, topic } = this.#deps;
@@ -218,8 +240,9 @@ export class SegmentOwner {
   }
 
   /**
-   * Skips the reload if this node has led every segment since the last load and no append has an unknown outcome.
-   * No other node can have written in that case, so pending requests can keep waiting.
+   * Skips the reload if this node has led every segment since the last load and no append has an
+   * unknown outcome. No other node can have written in that case, so pending requests can keep
+   * waiting.
    */
   async #load(segment: number): Promise<void> {
     const { routes, topic } = this.#deps;
@@ -231,7 +254,8 @@ export class SegmentOwner {
     if (!isContinued) {
       this.release();
       this.#version = this.#deps.contentVersion();
-      // ⛔ This segment may contain an append with an unknown outcome. It must not commit after the log is read.
+      // ⛔ This segment may contain an append with an unknown outcome. It must not commit after the
+      // log is read.
       await routes.segments.leaderSegment(topic)!.writer.allCommitted().catch(() => {
         throw this.notOwnerError();
       });

@@ -1,7 +1,7 @@
 /**
- * Reads the offsets topic on any node, like a consumer of an ordinary topic. Committed offsets are therefore as durable
- * and available as messages (docs/internals/groups.md). Only the group coordinator writes to the topic
- * (`offset_writer.ts`), and ordinary compaction bounds its size.
+ * Reads the offsets topic on any node, like a consumer of an ordinary topic. Committed offsets are
+ * therefore as durable and available as messages (docs/internals/groups.md). Only the group
+ * coordinator writes to the topic (`offset_writer.ts`), and ordinary compaction bounds its size.
  *
  * Rule K2 is defined in docs/internals/groups.md.
  *
@@ -31,17 +31,31 @@ import { afterRecopy, ReplacedOffsets, withLeaderEpoch } from "./recopied_offset
 
 /** The name of the offsets topic. It is not a valid name for a client's topic. */
 export const INTERNAL_OFFSETS_TOPIC = "$offsets";
-/** Maximum size of one read, in bytes. Decoding blocks the event loop for about 40 ms per megabyte. */
+/**
+ * Maximum size of one read, in bytes. Decoding blocks the event loop for about 40 ms per megabyte.
+ */
 const READ_BYTES = 128 * 1024;
 
-/** Segment size. It is small because the open segment isn't compacted, and every new coordinator reads it. */
+/**
+ * Segment size. It is small because the open segment isn't compacted, and every new coordinator
+ * reads it.
+ */
 const SEGMENT_BYTES = 2 * 1024 * 1024;
-/** Tombstone retention. It is short because each `Idempotency-Key` and each Flink checkpoint leaves a tombstone. */
+/**
+ * Tombstone retention. It is short because each `Idempotency-Key` and each Flink checkpoint leaves
+ * a tombstone.
+ */
 const TOMBSTONE_MS = 300_000;
-/** Size of the topic from which all nodes follow it, in bytes. A smaller topic loads within a second. */
+/**
+ * Size of the topic from which all nodes follow it, in bytes. A smaller topic loads within a
+ * second.
+ */
 const FOLLOWED_BYTES_MIN = 8 * 1024 * 1024;
 
-/** Returns the settings of the offsets topic. They keep it at about 125% of its live records, plus the open segment. */
+/**
+ * Returns the settings of the offsets topic. They keep it at about 125% of its live records, plus
+ * the open segment.
+ */
 export function offsetsTopicSettingsOf(
   { bounds, maxSegmentBytes }: Pick<NodeConfig, "bounds" | "maxSegmentBytes">,
 ): Record<string, string> {
@@ -61,8 +75,9 @@ export interface CommittedGroupOffset {
 }
 
 /**
- * Translates a commit of an earlier leader epoch to the current one. Offsets beyond the end of that epoch were lost and
- * may be reused, so the offset is lowered to that end. librdkafka doesn't validate a committed offset itself.
+ * Translates a commit of an earlier leader epoch to the current one. Offsets beyond the end of that
+ * epoch were lost and may be reused, so the offset is lowered to that end. librdkafka doesn't
+ * validate a committed offset itself.
  */
 export function inCurrentEpoch(
   partition: PartitionInfo,
@@ -77,7 +92,8 @@ export function inCurrentEpoch(
   // Clients that track no epoch commit -1 or 0. A topic's first epoch is at least 1.
   if (commitMetadata.leaderEpoch < partition.topicEpoch) return stored;
   const { endOffset } = endOfEarlierEpoch(partition, commitMetadata.leaderEpoch);
-  // A client may repeat the fetched epoch in its commits. With the old epoch, each restart would rewind it.
+  // A client may repeat the fetched epoch in its commits. With the old epoch, each restart would
+  // rewind it.
   return {
     offset: Math.min(offset, endOffset),
     commitMetadata: { ...commitMetadata, leaderEpoch },
@@ -91,7 +107,10 @@ export interface SegmentSwap {
   readonly newGeneration: number;
 }
 
-/** Owns the node's offset table and keeps it in sync with the offsets topic. The coordinators and reports read it. */
+/**
+ * Owns the node's offset table and keeps it in sync with the offsets topic. The coordinators and
+ * reports read it.
+ */
 export class CommittedOffsets {
   readonly #routes: Routes;
   readonly #mustAllowReload: () => void;
@@ -128,8 +147,8 @@ export class CommittedOffsets {
   }
 
   /**
-   * Returns the committed offsets of the active groups in a partition. Offsets below the log start offset are raised to
-   * it.
+   * Returns the committed offsets of the active groups in a partition. Offsets below the log start
+   * offset are raised to it.
    */
   async of(partition: PartitionInfo): Promise<Map<string, number>> {
     await this.refresh();
@@ -143,7 +162,10 @@ export class CommittedOffsets {
     return found;
   }
 
-  /** Keeps the table current if the topic is large, so that this node can become the coordinator quickly. */
+  /**
+   * Keeps the table current if the topic is large, so that this node can become the coordinator
+   * quickly.
+   */
   async maybeFollow(): Promise<void> {
     if (this.#sealedBytesAfter(0) > FOLLOWED_BYTES_MIN || this.table.hasFailed) {
       await this.refresh();
@@ -155,7 +177,10 @@ export class CommittedOffsets {
     return this.#sealedBytesAfter(this.table.end) > FOLLOWED_BYTES_MIN;
   }
 
-  /** Starts a refresh well before the table {@link isBehind}. {@link maybeFollow} reports a lasting failure. */
+  /**
+   * Starts a refresh well before the table {@link isBehind}. {@link maybeFollow} reports a lasting
+   * failure.
+   */
   maybeLoad(): void {
     const isDue = this.#nextRefresh === null && this.#sealedBytesAfter(0) > FOLLOWED_BYTES_MIN &&
       this.#sealedBytesAfter(this.table.end) > 0;
@@ -170,8 +195,8 @@ export class CommittedOffsets {
   }
 
   /**
-   * Returns a group's committed offsets for the given partitions, or for all if `null`. Partitions without a committed
-   * offset are omitted.
+   * Returns a group's committed offsets for the given partitions, or for all if `null`. Partitions
+   * without a committed offset are omitted.
    */
   async fetchOffsets(
     groupId: string,
@@ -216,8 +241,8 @@ export class CommittedOffsets {
     while (this.table.end < end) {
       const from = this.table.end;
       const isCompacted = await this.#readChunk(end);
-      // ⛔ Compaction may have removed a record because a newer record beyond `end` has the same key. The newer record
-      // is in a sealed segment, so read all sealed segments.
+      // ⛔ Compaction may have removed a record because a newer record beyond `end` has the same
+      // key. The newer record is in a sealed segment, so read all sealed segments.
       if (isCompacted) end = Math.max(end, openSegmentOf(this.#topic!).baseOffset);
       // If a recovery has lost records, the high watermark is now below `end`.
       else if (this.table.end === from) end = await this.#findEnd();
@@ -230,12 +255,18 @@ export class CommittedOffsets {
     return this.#topic?.lost?.end ?? 0;
   }
 
-  /** Exempts a salvaged log from K2, because a salvage removes no intact tombstone. An earlier compaction still counts. */
+  /**
+   * Exempts a salvaged log from K2, because a salvage removes no intact tombstone. An earlier
+   * compaction still counts.
+   */
   expectSalvage({ newGeneration, oldGeneration, segment }: SegmentSwap): void {
     if (!this.#isRewritten(segment, oldGeneration)) this.#salvaged.set(segment, newGeneration);
   }
 
-  /** A segment that predates the load has lost nothing since. Otherwise a slow load would restart indefinitely. */
+  /**
+   * A segment that predates the load has lost nothing since. Otherwise a slow load would restart
+   * indefinitely.
+   */
   #isRewritten(segment: number, generation: number): boolean {
     return generation > this.#loadGeneration && generation !== this.#salvaged.get(segment);
   }
@@ -256,20 +287,26 @@ export class CommittedOffsets {
       this.#topic?.segments.reduce((max, { generation }) => Math.max(max, generation), 0) ?? 0;
   }
 
-  /** Returns the high watermark. Clears the table if it may contain lost records, whose offsets have been reused. */
+  /**
+   * Returns the high watermark. Clears the table if it may contain lost records, whose offsets have
+   * been reused.
+   */
   async #findEnd(): Promise<number> {
     const end = await findHighWatermark(this.#routes, INTERNAL_OFFSETS_TOPIC)
       .catch(fallbackOn("unknownTopic", 0)); // no offset was committed yet
     const segments = this.#topic?.segments ?? [];
-    // Compare the number of the segment after the loss. Compaction may have merged the segment that lost records with
-    // earlier segments, and a merged segment has the lowest of their numbers.
+    // Compare the number of the segment after the loss. Compaction may have merged the segment that
+    // lost records with earlier segments, and a merged segment has the lowest of their numbers.
     const afterLoss = segments[segments.findLastIndex(mayReuseOffsets) + 1];
     if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#clear();
     this.table.checkedSegment = segments.at(-1)?.number ?? 0;
     return end;
   }
 
-  /** Reads and applies one chunk of the topic. Returns whether it may have come from a compacted segment. */
+  /**
+   * Reads and applies one chunk of the topic. Returns whether it may have come from a compacted
+   * segment.
+   */
   async #readChunk(end: number): Promise<boolean> {
     const { table } = this;
     const spec = { offset: table.end, count: end - table.end, maxBytes: READ_BYTES };
@@ -293,8 +330,8 @@ export class CommittedOffsets {
     const isCompacted = generation > 0;
     const isRewritten = this.#isRewritten(number, generation);
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
-    // K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
-    // table never applied, so a deleted group would stay in the table.
+    // K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a
+    // tombstone that the table never applied, so a deleted group would stay in the table.
     if (isRewritten && this.#routes.clock.nowMs() - this.#caughtUpMs > tombstoneMs / 2) {
       this.#clear();
     } else {

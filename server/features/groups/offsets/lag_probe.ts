@@ -10,7 +10,10 @@ import { knownWatermarksOf, refreshWatermarks, type Routes } from "../../../part
 /** Minimum interval between queries to the partition leaders, in milliseconds. */
 export const LAG_REFRESH_MS = 2000;
 
-/** Owns the partitions whose high watermark must be refreshed. `OffsetWriter` calls it for each unchanged commit. */
+/**
+ * Owns the partitions whose high watermark must be refreshed. `OffsetWriter` calls it for each
+ * unchanged commit.
+ */
 export class LagProbe {
   readonly #routes: Routes;
   /** At most one entry per partition. */
@@ -21,7 +24,10 @@ export class LagProbe {
     this.#routes = routes;
   }
 
-  /** Whether the partition is known to have messages at or after `offset`. New lag may show only in a later call. */
+  /**
+   * Whether the partition is known to have messages at or after `offset`. New lag may show only in
+   * a later call.
+   */
   hasLag(partition: string, offset: number): boolean {
     const routes = this.#routes;
     const info = routes.partitionNow(partition);

@@ -1,7 +1,8 @@
 /**
- * Committed offsets, stored in the offsets topic. Any node reads them, and the group coordinator writes them. The read
- * position of the text protocol's `GET` command is stored elsewhere (replication/leader/shared_cursor.ts). Uses
- * `../coordination`, `../spill`, `metadata`, `partitions`, `quotas` and `records`.
+ * Committed offsets, stored in the offsets topic. Any node reads them, and the group coordinator
+ * writes them. The read position of the text protocol's `GET` command is stored elsewhere
+ * (replication/leader/shared_cursor.ts). Uses `../coordination`, `../spill`, `metadata`,
+ * `partitions`, `quotas` and `records`.
  *
  * @module
  */

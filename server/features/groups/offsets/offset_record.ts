@@ -1,6 +1,6 @@
 /**
- * The record format of the offsets topic. The latest record for a key wins, so compaction removes the earlier ones. A
- * tombstone deletes the key.
+ * The record format of the offsets topic. The latest record for a key wins, so compaction removes
+ * the earlier ones. A tombstone deletes the key.
  *
  * | bytes | key of a committed offset or a group |
  * | ----- | ------------------------------------ |
@@ -24,7 +24,8 @@
  * | 1, 4, n | 1, the id | its complete state, which supersedes all earlier changes |
  * | 1, 4, n, 4 | 2, the id, the change's index since that state | one request's additions to the open transaction |
  *
- * An append with long keys is compressed (records/value_batches.ts), so the group id isn't repeated per partition.
+ * An append with long keys is compressed (records/value_batches.ts), so the group id isn't repeated
+ * per partition.
  *
  * ⛔ The key includes the topic epoch (rule K1 in docs/internals/groups.md). Otherwise:
  *
@@ -49,7 +50,9 @@ const HAS_COMMIT_METADATA = 1;
 const IS_FROM_TRANSACTION = 2;
 const IS_MIRRORED = 4;
 
-/** Identifies a partition. The topic epoch distinguishes it from a partition of a re-created topic. */
+/**
+ * Identifies a partition. The topic epoch distinguishes it from a partition of a re-created topic.
+ */
 export type PartitionIdentity = Pick<PartitionInfo, "name" | "topicEpoch">;
 
 /** The pseudo-partition in the key of a group's state record. */
@@ -78,11 +81,17 @@ export interface OffsetCommit extends OffsetRecordKey {
   readonly offset: number | null;
   /** `null` if the offset never expires, because it was committed over HTTP or by an operator. */
   readonly commitMetadata: CommitMetadata | null;
-  /** For a transactional commit, the log offset at which it became pending. Default: the offset of its own record. */
+  /**
+   * For a transactional commit, the log offset at which it became pending. Default: the offset of
+   * its own record.
+   */
   readonly storedAt?: number | undefined;
 }
 
-/** A decoded record. `state` is `null` if the id was deleted. `change` is `null` if a later state supersedes it. */
+/**
+ * A decoded record. `state` is `null` if the id was deleted. `change` is `null` if a later state
+ * supersedes it.
+ */
 export type OffsetRecord =
   | OffsetCommit & { readonly kind: "offset"; readonly owner: string }
   | { readonly kind: "id"; readonly name: string; readonly state: Uint8Array | null }
@@ -128,7 +137,10 @@ export function encodeChangeKey(name: string, index: number): Uint8Array {
   return new ByteWriter().u8(KIND.transactionChange).string(name).u32(index).view;
 }
 
-/** Yields whatever looks like the key of a committed offset in corrupt bytes. Use the result only for reports. */
+/**
+ * Yields whatever looks like the key of a committed offset in corrupt bytes. Use the result only
+ * for reports.
+ */
 export function* findOffsetKeys(bytes: Uint8Array): Generator<OffsetRecordKey> {
   const decoder = new TextDecoder();
   const nameAt = (at: number) => {
@@ -149,7 +161,10 @@ export function* findOffsetKeys(bytes: Uint8Array): Generator<OffsetRecordKey> {
   }
 }
 
-/** Decodes a record. The `state` or `change` of the result is a view into `value`. @throws {MalformedError} */
+/**
+ * Decodes a record. The `state` or `change` of the result is a view into `value`.
+ * @throws {MalformedError}
+ */
 export function decodeOffsetRecord({ key, value }: Pick<Message, "key" | "value">): OffsetRecord {
   const names = new ByteReader(key!);
   const kind = names.u8();

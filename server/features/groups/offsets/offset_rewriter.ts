@@ -1,9 +1,9 @@
 /**
- * Writes the coordinator's table to the offsets topic again, after a range of that topic was damaged. Rule D8 is defined
- * in docs/internals/salvage.md.
+ * Writes the coordinator's table to the offsets topic again, after a range of that topic was
+ * damaged. Rule D8 is defined in docs/internals/salvage.md.
  *
- * ⛔ Each record repeats what the table has at the time of its append, and waits while its key has a record in flight.
- * It therefore never replaces a newer one, and any prefix of the appends is safe.
+ * ⛔ Each record repeats what the table has at the time of its append, and waits while its key has a
+ * record in flight. It therefore never replaces a newer one, and any prefix of the appends is safe.
  *
  * @module
  */
@@ -40,10 +40,14 @@ interface Rewrite {
   readonly addTo: (append: OffsetAppend) => void;
 }
 
-/** Rewrites entries and tombstones on the coordinator. The node that salvages a segment calls it. */
+/**
+ * Rewrites entries and tombstones on the coordinator. The node that salvages a segment calls it.
+ */
 export class OffsetRewriter {
   readonly #deps: OffsetRewriterDeps;
-  /** The last run, unless it has failed. A large table outlasts an RPC, so the retry joins the run. */
+  /**
+   * The last run, unless it has failed. A large table outlasts an RPC, so the retry joins the run.
+   */
   #run: { end: number; version: number; done: Promise<void> } | null = null;
 
   constructor(deps: OffsetRewriterDeps) {
@@ -61,7 +65,10 @@ export class OffsetRewriter {
     this.#deps.committedOffsets.expectSalvage(swap);
   }
 
-  /** Like {@link rewriteEntries}, after a salvage has given up records before `end`. Rewrites no transactional id. */
+  /**
+   * Like {@link rewriteEntries}, after a salvage has given up records before `end`. Rewrites no
+   * transactional id.
+   */
   async rewriteAfterSalvage(end: number): Promise<void> {
     // ⛔ D6. The fence depends on local metadata.
     if (this.#deps.committedOffsets.lostEnd < end) {
@@ -70,7 +77,10 @@ export class OffsetRewriter {
     await this.rewriteEntries(end);
   }
 
-  /** Durably rewrites all entries from before the offset `end`. Fails if the table can't read all later records. */
+  /**
+   * Durably rewrites all entries from before the offset `end`. Fails if the table can't read all
+   * later records.
+   */
   async rewriteEntries(end: number): Promise<void> {
     const { table } = this.#deps.committedOffsets;
     if (this.#run?.version !== table.version || this.#run.end < end) {
@@ -112,7 +122,8 @@ export class OffsetRewriter {
   #entryOf(key: TableKey, end: number): Rewrite | null {
     const { lostEnd, table } = this.#deps.committedOffsets;
     if (key.kind === "offset") {
-      // `storedAt` is only a lower bound for the record's offset, so the start of the damage excludes nothing.
+      // `storedAt` is only a lower bound for the record's offset, so the start of the damage
+      // excludes nothing.
       const stored = table.offsetOf(key.partition, key.groupId);
       if (stored === undefined || stored.storedAt >= end) return null;
       const { owner } = table.groups.get(key.groupId)!;

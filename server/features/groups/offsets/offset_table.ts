@@ -1,6 +1,6 @@
 /**
- * A node's view of the offsets topic (`offset_record.ts`): committed offsets, group states and transactional ids. Idle
- * groups and ids are in temporary files (docs/internals/idle-state.md).
+ * A node's view of the offsets topic (`offset_record.ts`): committed offsets, group states and
+ * transactional ids. Idle groups and ids are in temporary files (docs/internals/idle-state.md).
  *
  * @module
  */
@@ -21,15 +21,27 @@ export interface OffsetTableOptions extends Partial<StoredGroupsDeps> {
   readonly idBytesMax?: number | undefined;
 }
 
-/** Holds the state that results from all records before `end`. Refreshes and the offset writer apply records to it. */
+/**
+ * Holds the state that results from all records before `end`. Refreshes and the offset writer apply
+ * records to it.
+ */
 export class OffsetTable {
   /** The offset of the next record to apply. */
   end = 0;
-  /** Segments below this number have been checked for data loss. The table holds no record that they lost. */
+  /**
+   * Segments below this number have been checked for data loss. The table holds no record that they
+   * lost.
+   */
   checkedSegment = 0;
-  /** Changes whenever the table loses its content. ⛔ A coordinator must then reload before it serves a request. */
+  /**
+   * Changes whenever the table loses its content. ⛔ A coordinator must then reload before it serves
+   * a request.
+   */
   version = 0;
-  /** Whether a temporary file has failed. Every access then throws `UnavailableError`, until {@link clear}. */
+  /**
+   * Whether a temporary file has failed. Every access then throws `UnavailableError`, until
+   * {@link clear}.
+   */
   hasFailed = false;
   groups: StoredGroups;
   transactionalIds: StoredIds;
@@ -55,7 +67,9 @@ export class OffsetTable {
     this.transactionalIds = new StoredIds(this.idQuotas, this.#deps);
   }
 
-  /** Clears the table, so that the topic is read again from the start. Iterations in progress fail. */
+  /**
+   * Clears the table, so that the topic is read again from the start. Iterations in progress fail.
+   */
   clear(): void {
     this.#close();
     for (const each of [this.quotas, this.idQuotas]) each.clearStored();

@@ -1,13 +1,14 @@
 /**
- * Appends records to the offsets topic on the node that owns it. Committed records are applied directly to the local
- * table, which avoids reading them back.
+ * Appends records to the offsets topic on the node that owns it. Committed records are applied
+ * directly to the local table, which avoids reading them back.
  *
- * ⛔ The latest record for a key wins, and compaction removes the others. So a stale record must not be appended: a
- * transactional offset that a later commit has replaced, or the tombstone of an offset that was committed again after
- * it was found unused. These checks include appends in flight.
+ * ⛔ The latest record for a key wins, and compaction removes the others. So a stale record must not
+ * be appended: a transactional offset that a later commit has replaced, or the tombstone of an
+ * offset that was committed again after it was found unused. These checks include appends in
+ * flight.
  *
- * Each record is charged to the storage quota of a user, the append's quota owner. The first record for a key is also
- * charged for the tombstone that will delete it.
+ * Each record is charged to the storage quota of a user, the append's quota owner. The first record
+ * for a key is also charged for the tombstone that will delete it.
  *
  * @module
  */
@@ -32,22 +33,36 @@ import type { StoredOffset } from "./stored_group.ts";
 import type { LagProbe } from "./lag_probe.ts";
 import { assertContained } from "../../contract/mod.ts";
 
-/** Target number of records per append in a bulk operation. An append can hold twice as many maximum-length keys. */
+/**
+ * Target number of records per append in a bulk operation. An append can hold twice as many
+ * maximum-length keys.
+ */
 export const APPEND_BATCH_MESSAGES = 1000;
-/** A redundant commit is still written if the stored one is this old, in milliseconds, so the group doesn't expire. */
+/**
+ * A redundant commit is still written if the stored one is this old, in milliseconds, so the group
+ * doesn't expire.
+ */
 export const COMMIT_RENEWAL_MS: number = 3600 * 1000;
 /** Minimum number of renewals within `offsets.retention.minutes`. */
 const RENEWALS_MIN = 16;
-/** Maximum number of groups in `#pendingAt`. On overflow, the next commit of every group is written. */
+/**
+ * Maximum number of groups in `#pendingAt`. On overflow, the next commit of every group is written.
+ */
 const PENDING_GROUPS_MAX = 10_000;
 /** The `storedAt` of a key that has no committed offset. */
 const NOT_STORED = -1;
 /** Record batch overhead per record, in addition to the key and value, in bytes. */
 const FRAMING_BYTES = 10;
-/** The quota owner of the coordinator's own tombstones. They were charged with the records that they delete. */
+/**
+ * The quota owner of the coordinator's own tombstones. They were charged with the records that they
+ * delete.
+ */
 export const PREPAID = "";
 
-/** The user whose memory quota an offset counts toward, and the user whose storage quota pays for its records. */
+/**
+ * The user whose memory quota an offset counts toward, and the user whose storage quota pays for
+ * its records.
+ */
 export interface Accounting {
   /** Empty if unchanged. */
   readonly owner: string;
@@ -61,7 +76,10 @@ interface AppendDeps {
   readonly storageQuotas: Pick<StorageQuotas, "charge" | "isLimited">;
 }
 
-/** Owns the appends in flight to the offsets topic. Both coordinators call it, within `SegmentOwner.serve()`. */
+/**
+ * Owns the appends in flight to the offsets topic. Both coordinators call it, within
+ * `SegmentOwner.serve()`.
+ */
 export class OffsetWriter {
   readonly #log: SegmentOwner;
   readonly #table: OffsetTable;
@@ -73,7 +91,9 @@ export class OffsetWriter {
   #unapplied: OffsetAppend[] = [];
   /** For each group, the log offset at which a transaction last added offsets. */
   readonly #pendingAt: Map<string, number> = new Map();
-  /** For groups that aren't in `#pendingAt`, all pending offsets were added before this log offset. */
+  /**
+   * For groups that aren't in `#pendingAt`, all pending offsets were added before this log offset.
+   */
   #pendingBefore = 0;
 
   constructor(
@@ -128,7 +148,8 @@ export class OffsetWriter {
     try {
       await committed;
     } catch (error) {
-      // An append with an unknown outcome stays in the list, because a later successful append implies its commit.
+      // An append with an unknown outcome stays in the list, because a later successful append
+      // implies its commit.
       if (isRejection(error) && unapplied.includes(append)) {
         unapplied.splice(unapplied.indexOf(append), 1);
       }
@@ -140,7 +161,8 @@ export class OffsetWriter {
       // The append is committed, so its request must succeed.
       if (!table.hasFailed) throw error;
     }
-    // ⛔ The coordinators read idle state from the table, so they can't continue without these records.
+    // ⛔ The coordinators read idle state from the table, so they can't continue without these
+    // records.
     if (table.end < append.end && unapplied === this.#unapplied) this.#log.release();
   }
 
@@ -183,7 +205,10 @@ export class OffsetWriter {
     return this.append(append);
   }
 
-  /** A tombstone also deletes the offsets in replaced copies (MR14). Otherwise they would apply again. */
+  /**
+   * A tombstone also deletes the offsets in replaced copies (MR14). Otherwise they would apply
+   * again.
+   */
   #maybeDeleteEarlier(append: OffsetAppend, { groupId, offset, partition }: OffsetCommit): void {
     if (offset !== null) return;
     const { groups } = this.#table;
@@ -191,9 +216,11 @@ export class OffsetWriter {
   }
 
   /**
-   * Commits offsets atomically. Skips redundant commits, which idle consumers send every few seconds.
+   * Commits offsets atomically. Skips redundant commits, which idle consumers send every few
+   * seconds.
    *
-   * If nothing is appended, a majority must confirm this node's ownership. A new coordinator may have newer offsets.
+   * If nothing is appended, a majority must confirm this node's ownership. A new coordinator may
+   * have newer offsets.
    */
   commit(commits: readonly OffsetCommit[], { owner, quotaOwner }: Accounting): Promise<void> {
     const append = this.begin(quotaOwner);
@@ -206,7 +233,10 @@ export class OffsetWriter {
     return isSkipped ? this.#log.confirm() : this.append(append);
   }
 
-  /** Records that a transaction adds offsets for the group at `storedAt`. Call it synchronously with that append. */
+  /**
+   * Records that a transaction adds offsets for the group at `storedAt`. Call it synchronously with
+   * that append.
+   */
   addPendingOffsets(group: string, storedAt: number): void {
     if (this.#pendingAt.size < PENDING_GROUPS_MAX) this.#pendingAt.set(group, storedAt);
     else this.#resetPending(storedAt + 1);
@@ -241,7 +271,8 @@ export class OffsetWriter {
     if (owner !== "" && owner !== table.groups.get(groupId)?.owner) return false;
     // Burrow detects a stalled consumer by its unchanged commits.
     if (this.#lagProbe.hasLag(partition.name, offset)) return false;
-    // The commit must supersede a pending transactional offset, which requires a later position in the log.
+    // The commit must supersede a pending transactional offset, which requires a later position in
+    // the log.
     const pendingAt = this.#pendingAt.get(groupId) ?? this.#pendingBefore - 1;
     if (current.storedAt <= pendingAt) return false;
     // A record that is in flight or not applied to the table yet may change the committed offset.
@@ -252,9 +283,11 @@ export class OffsetWriter {
   }
 
   /**
-   * Writes tombstones for any number of names, in consecutive appends. It calls `SegmentOwner.serve()` itself.
+   * Writes tombstones for any number of names, in consecutive appends. It calls
+   * `SegmentOwner.serve()` itself.
    *
-   * @param add Returns "again" if the append is full. It then gets the same name with the next append.
+   * @param add Returns "again" if the append is full. It then gets the same name with the next
+   * append.
    */
   async appendEach(
     names: readonly string[],
@@ -304,7 +337,10 @@ export class OffsetAppend {
     return this.records.length >= APPEND_BATCH_MESSAGES;
   }
 
-  /** The `storedAt` of each commit, keyed by {@link idOf}. It is built lazily, because plain commits don't need it. */
+  /**
+   * The `storedAt` of each commit, keyed by {@link idOf}. It is built lazily, because plain commits
+   * don't need it.
+   */
   get stored(): ReadonlyMap<string, number> {
     const stored = this.#stored ??= new Map();
     for (; this.#indexedCount < this.records.length; this.#indexedCount++) {
@@ -331,7 +367,10 @@ export class OffsetAppend {
     this.#add(entry, { key: encodeOffsetKey(entry), value: encodeOffsetValue(entry, owner) });
   }
 
-  /** Adds a stored offset again. It retains its `storedAt`, so that it supersedes no pending transactional offset. */
+  /**
+   * Adds a stored offset again. It retains its `storedAt`, so that it supersedes no pending
+   * transactional offset.
+   */
   repeat(stored: StoredOffset, owner: string): void {
     this.#add({ ...stored, kind: "offset", owner }, {
       key: encodeOffsetKey(stored),
@@ -347,7 +386,10 @@ export class OffsetAppend {
     this.#add(decodeOffsetRecord({ key, value }), { key, value });
   }
 
-  /** Adds a tombstone for an offset that was found in the table, unless it has been committed again since. */
+  /**
+   * Adds a tombstone for an offset that was found in the table, unless it has been committed again
+   * since.
+   */
   delete(found: StoredOffset): void {
     if (this.#storedAt(found) === found.storedAt) {
       this.commit({ ...found, offset: null, commitMetadata: null });

@@ -1,6 +1,6 @@
 /**
- * Translates committed offsets after a recopy (rule MR14 in docs/internals/mirror.md). The records keep the topic epoch
- * of the replaced copy, so a recopy writes nothing to the offsets topic.
+ * Translates committed offsets after a recopy (rule MR14 in docs/internals/mirror.md). The records
+ * keep the topic epoch of the replaced copy, so a recopy writes nothing to the offsets topic.
  *
  * @module
  */
@@ -17,7 +17,10 @@ import type { StoredGroup, StoredOffset } from "./stored_group.ts";
 
 type Position = Pick<StoredOffset, "commitMetadata" | "offset">;
 
-/** Lowers an offset to the common end of its copy and the current one, and raises it to the log start offset. */
+/**
+ * Lowers an offset to the common end of its copy and the current one, and raises it to the log
+ * start offset.
+ */
 export function afterRecopy(
   partition: PartitionInfo,
   stored: Position & Pick<StoredOffset, "partition">,
@@ -37,7 +40,10 @@ export function afterRecopy(
   };
 }
 
-/** Gives an offset in a copy the current leader epoch. Without one, an idle consumer would not notice a recopy. */
+/**
+ * Gives an offset in a copy the current leader epoch. Without one, an idle consumer would not
+ * notice a recopy.
+ */
 export function withLeaderEpoch(
   partition: PartitionInfo,
   { commitMetadata, offset }: Position,
@@ -46,7 +52,9 @@ export function withLeaderEpoch(
   return { offset, commitMetadata: commitMetadata && { ...commitMetadata, leaderEpoch } };
 }
 
-/** Finds where one group starts in the partitions that a recopy has added. It serves one request. */
+/**
+ * Finds where one group starts in the partitions that a recopy has added. It serves one request.
+ */
 export class ReplacedOffsets {
   readonly #group: StoredGroup | undefined;
   readonly #byTopic = new Map<string, StoredOffset | undefined>();
@@ -55,7 +63,10 @@ export class ReplacedOffsets {
     this.#group = group;
   }
 
-  /** Returns the start of a partition whose records are all new to a group that has consumed a replaced copy. */
+  /**
+   * Returns the start of a partition whose records are all new to a group that has consumed a
+   * replaced copy.
+   */
   startOf(partition: PartitionInfo): Position | undefined {
     const { firstTopicEpoch, name, topicEpoch } = partition.topic;
     if (firstTopicEpoch === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * The charge for state that can leave memory. It is a fraction of the state's size on disk, so one limit bounds the
- * index, the disk space and the time of a load.
+ * The charge for state that can leave memory. It is a fraction of the state's size on disk, so one
+ * limit bounds the index, the disk space and the time of a load.
  *
  * @module
  */
@@ -15,7 +15,9 @@ const INDEX_BYTES = 6;
 /** Size of a record in the offsets topic, excluding strings and an id's state, in bytes. */
 export const RECORD_BYTES = 64;
 
-/** Returns the charge for a group or an id with `diskBytes` of records, in a pool of `poolBytes`. */
+/**
+ * Returns the charge for a group or an id with `diskBytes` of records, in a pool of `poolBytes`.
+ */
 export function storedCharge(diskBytes: number, poolBytes: number): number {
   const ratio = Math.min(DISK_RATIO_MAX, DISK_BYTES_MAX / poolBytes);
   return diskBytes <= 0 ? 0 : Math.max(INDEX_BYTES, Math.ceil(diskBytes / ratio));

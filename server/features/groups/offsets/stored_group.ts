@@ -33,7 +33,9 @@ export interface StoredOffset extends OffsetRecordKey {
   readonly commitMetadata: CommitMetadata | null;
   /** See {@link OffsetCommit.storedAt}. */
   readonly storedAt: number;
-  /** Without commit metadata: the timestamp of the record, which is its commit time. 0 if unknown. */
+  /**
+   * Without commit metadata: the timestamp of the record, which is its commit time. 0 if unknown.
+   */
   readonly writtenMs: number;
 }
 
@@ -49,7 +51,10 @@ export interface GroupSize {
   diskBytes: number;
 }
 
-/** Returns the size of a record on disk, or 0 for a tombstone. It exceeds the record's size in a spilled group. */
+/**
+ * Returns the size of a record on disk, or 0 for a tombstone. It exceeds the record's size in a
+ * spilled group.
+ */
 export function diskBytesOf(record: OffsetCommit | undefined): number {
   if (record === undefined || record.offset === null) return 0;
   const { commitMetadata, groupId, partition } = record;
@@ -112,7 +117,9 @@ export class StoredGroup implements GroupSize {
     }
   }
 
-  /** The partitions of its records, which include {@link GROUP_STATE} and those of deleted topics. */
+  /**
+   * The partitions of its records, which include {@link GROUP_STATE} and those of deleted topics.
+   */
   get partitions(): readonly PartitionIdentity[] {
     return this.#encoded?.partitions ?? [...this.records.keys()];
   }

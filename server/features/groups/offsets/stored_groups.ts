@@ -35,7 +35,10 @@ export interface StoredGroupsDeps extends Omit<SpillMapDeps<StoredGroup>, "decod
   readonly cacheBytes?: number | undefined;
 }
 
-/** Holds the groups, and charges them to their owners. `OffsetTable` owns it. Methods throw as those of `SpillMap`. */
+/**
+ * Holds the groups, and charges them to their owners. `OffsetTable` owns it. Methods throw as those
+ * of `SpillMap`.
+ */
 export class StoredGroups {
   readonly #groups: SpillMap<StoredGroup>;
   readonly #quotas: StateShares;
@@ -73,7 +76,10 @@ export class StoredGroups {
     return this.#withMembers;
   }
 
-  /** The groups that monitoring covers: those with members, then those with a recent record, newest first. */
+  /**
+   * The groups that monitoring covers: those with members, then those with a recent record, newest
+   * first.
+   */
   get active(): Set<string> {
     return new Set([...this.#withMembers, ...[...this.#recent.keys()].reverse()]);
   }
@@ -105,7 +111,10 @@ export class StoredGroups {
     return numbered && group?.records.get(numbered);
   }
 
-  /** Returns the record that applies to a partition: its own, or else that of the newest copy that it has replaced. */
+  /**
+   * Returns the record that applies to a partition: its own, or else that of the newest copy that
+   * it has replaced.
+   */
   currentOffsetIn(
     group: StoredGroup | undefined,
     partition: PartitionInfo,
@@ -192,7 +201,8 @@ export class StoredGroups {
   }
 
   #chargeOf(size: GroupSize): number {
-    // The full charge starts early. Otherwise many small commits in flight could each pin a group that was nearly free.
+    // The full charge starts early. Otherwise many small commits in flight could each pin a group
+    // that was nearly free.
     return size.diskBytes > SPILLED_BYTES_MAX / 2
       ? residentBytesOf(size)
       : storedCharge(size.diskBytes, this.#quotas.max);

@@ -1,5 +1,6 @@
 /**
- * The transactional ids of the offset table. An id is resident while its transaction is open or completing.
+ * The transactional ids of the offset table. An id is resident while its transaction is open or
+ * completing.
  *
  * @module
  */
@@ -20,12 +21,17 @@ export interface StoredId {
   readonly offset: number;
 }
 
-/** Whether the id is reserved for the broker, which uses such ids on behalf of non-Kafka clients. */
+/**
+ * Whether the id is reserved for the broker, which uses such ids on behalf of non-Kafka clients.
+ */
 export function isReservedId(transactionalId: string): boolean {
   return transactionalId.startsWith("$");
 }
 
-/** Returns the key of an id's quota. Reserved ids have a separate quota, so they never block a client's own ids. */
+/**
+ * Returns the key of an id's quota. Reserved ids have a separate quota, so they never block a
+ * client's own ids.
+ */
 export function shareOf(name: string, owner: string): string {
   return isReservedId(name) ? `$${owner}` : owner;
 }
@@ -33,7 +39,10 @@ export function shareOf(name: string, owner: string): string {
 /** The indexes of `open`, `committing` and `aborting` in `TRANSACTION_STATES`. */
 const UNFINISHED_STATES: readonly number[] = [1, 2, 3];
 
-/** Decodes the first fields of a state (`SAVED` in transactions/transactional_id.ts), for scans of all ids. */
+/**
+ * Decodes the first fields of a state (`SAVED` in transactions/transactional_id.ts), for scans of
+ * all ids.
+ */
 export function summarizeId(
   { name, state }: Pick<StoredId, "name" | "state">,
 ): { share: string; usedMs: number; isIdle: boolean } {
@@ -46,7 +55,10 @@ export function summarizeId(
   return { share, usedMs: reader.u64(), isIdle: !UNFINISHED_STATES.includes(reader.u8()) };
 }
 
-/** Holds the ids, and charges them to their owners. `OffsetTable` owns it. Methods throw as those of `SpillMap`. */
+/**
+ * Holds the ids, and charges them to their owners. `OffsetTable` owns it. Methods throw as those of
+ * `SpillMap`.
+ */
 export class StoredIds {
   readonly #ids: SpillMap<StoredId>;
   readonly #quotas: Pick<StateShares, "addStored" | "max">;
@@ -86,7 +98,8 @@ export class StoredIds {
     const { name } = record;
     const ids = this.#ids;
     if (record.kind === "change") {
-      // The id isn't open if compaction has kept only a later state record, which supersedes the change.
+      // The id isn't open if compaction has kept only a later state record, which supersedes the
+      // change.
       if (record.change) ids.resident.get(name)?.changes.push(record.change.slice());
       return;
     }

@@ -18,7 +18,9 @@ export interface SweepRun<Entry> {
   readonly isUrgent?: boolean;
   /** Returns the entry's name if it has expired, and otherwise `null`. */
   readonly select: (entry: Entry) => string | null;
-  /** Deletes a batch. ⛔ It must check each entry again, because the entry may have been used since. */
+  /**
+   * Deletes a batch. ⛔ It must check each entry again, because the entry may have been used since.
+   */
   readonly expire: (names: string[]) => Promise<void>;
 }
 

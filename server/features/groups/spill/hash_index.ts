@@ -1,5 +1,6 @@
 /**
- * Maps hashes to positions, in about seven bytes per entry. It stores 28 bits of each hash and no keys.
+ * Maps hashes to positions, in about seven bytes per entry. It stores 28 bits of each hash and no
+ * keys.
  *
  * ⛔ A match is only a candidate. The caller compares the key that is stored at its position.
  *
@@ -11,7 +12,9 @@ import { asU32 } from "../../../../world/mod.ts";
 const BUCKET_BITS = 12;
 const TAG_MASK = 0xffff;
 
-/** Unordered entries. A native search of a few hundred tags is faster than a cache miss per probe. */
+/**
+ * Unordered entries. A native search of a few hundred tags is faster than a cache miss per probe.
+ */
 interface Bucket {
   tags: Uint16Array;
   positions: Uint32Array;

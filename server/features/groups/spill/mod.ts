@@ -1,6 +1,6 @@
 /**
- * A map that spills idle entries to a temporary file. The offset table keeps groups and transactional ids in it. Uses
- * `common`, `storage` and `world`.
+ * A map that spills idle entries to a temporary file. The offset table keeps groups and
+ * transactional ids in it. Uses `common`, `storage` and `world`.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * A log-structured hash table in a temporary file (Sheehy and Smith, "Bitcask", 2010). Entries are appended to the last
- * chunk, which is in memory, so a small table does no I/O. Neighboring chunks are merged when their live entries fit
- * into one. That preserves the order of insertion, and keeps the chunks about half full or better.
+ * A log-structured hash table in a temporary file (Sheehy and Smith, "Bitcask", 2010). Entries are
+ * appended to the last chunk, which is in memory, so a small table does no I/O. Neighboring chunks
+ * are merged when their live entries fit into one. That preserves the order of insertion, and keeps
+ * the chunks about half full or better.
  *
  * | bytes | entry field |
  * | ----- | ----------- |
@@ -35,7 +36,10 @@ const HASH_AT = 8;
 const SEQUENCE_AT = 12;
 const NAME_AT = 20;
 const CHUNK_BYTES = 512 * 1024;
-/** Maximum size of a name and its value, in bytes. With its header, an entry fills at most half a chunk. */
+/**
+ * Maximum size of a name and its value, in bytes. With its header, an entry fills at most half a
+ * chunk.
+ */
 export const SPILLED_BYTES_MAX: number = 240 * 1024;
 /** Entries are aligned to this many bytes, so that 32 bits address 32 GiB. */
 const UNIT_BYTES = 8;
@@ -65,7 +69,9 @@ export interface SpilledEntry {
 interface Chunk {
   /** Its place in the file. */
   readonly slot: number;
-  /** ⛔ Differs from that of earlier chunks. After a lost write, the slot still has their entries. */
+  /**
+   * ⛔ Differs from that of earlier chunks. After a lost write, the slot still has their entries.
+   */
   readonly salt: number;
   /** `null` once the chunk is written. Bytes below `end` never change. */
   bytes: Uint8Array | null;
@@ -74,7 +80,10 @@ interface Chunk {
   lastSequence: number;
 }
 
-/** Owns the file and its index. `SpillMap` calls it. ⛔ After a method has thrown, the content is undefined. */
+/**
+ * Owns the file and its index. `SpillMap` calls it. ⛔ After a method has thrown, the content is
+ * undefined.
+ */
 export class SpillFile {
   /** Number of entries. */
   size = 0;
@@ -141,7 +150,9 @@ export class SpillFile {
     }
   }
 
-  /** Yields the live entries up to `lastSequence`, oldest first. The table may change between steps. */
+  /**
+   * Yields the live entries up to `lastSequence`, oldest first. The table may change between steps.
+   */
   *entries(lastSequence: number): Generator<SpilledEntry, void, undefined> {
     for (let done = 0; done < lastSequence;) {
       const chunk = this.#chunks.find((each) => each.lastSequence > done);

@@ -8,10 +8,16 @@ import type { Clock } from "../../../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../../../common/mod.ts";
 
 const BACKOFF = { stepMs: 1000, doublingsMax: 4 };
-/** Time without a failure that counts as a recovery, in milliseconds. A reload alone may never read the files. */
+/**
+ * Time without a failure that counts as a recovery, in milliseconds. A reload alone may never read
+ * the files.
+ */
 const RECOVERY_MS = 120_000;
 
-/** Reports repeated failures to `walrus cli check`, and paces the reloads. The groups feature owns it. */
+/**
+ * Reports repeated failures to `walrus cli check`, and paces the reloads. The groups feature owns
+ * it.
+ */
 export class SpillHealth {
   readonly #clock: Clock;
   readonly #job: BackgroundJob;

@@ -29,7 +29,8 @@ interface Scan {
 /**
  * Maps well-formed strings to values. Its owner decides which entries are spilled.
  *
- * ⛔ After a failure or {@link close}, every call throws {@link UnavailableError}. An unreadable entry is never absent.
+ * ⛔ After a failure or {@link close}, every call throws {@link UnavailableError}. An unreadable
+ * entry is never absent.
  */
 export class SpillMap<Value> {
   readonly #deps: SpillMapDeps<Value>;
@@ -86,8 +87,8 @@ export class SpillMap<Value> {
   }
 
   /**
-   * Yields the current value of each name that existed at the start, exactly once, unless it is removed. Spilled entries
-   * come first, oldest first. The map may change between steps.
+   * Yields the current value of each name that existed at the start, exactly once, unless it is
+   * removed. Spilled entries come first, oldest first. The map may change between steps.
    */
   *values(): Generator<Value, void, undefined> {
     const scan = { done: 0, last: this.#file.sequence, remaining: [...this.resident.keys()] };

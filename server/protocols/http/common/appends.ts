@@ -1,6 +1,7 @@
 /**
- * Appends the messages of HTTP requests as record batches. A request becomes one batch per partition, so the append to
- * each partition is atomic. A line stream becomes a sequence of batches.
+ * Appends the messages of HTTP requests as record batches. A request becomes one batch per
+ * partition, so the append to each partition is atomic. A line stream becomes a sequence of
+ * batches.
  *
  * @module
  */
@@ -31,11 +32,19 @@ import type { RouteCall } from "./routes.ts";
 import type { LinesPosition, MessagePosition } from "./schemas.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
 
-/** Headroom between the maximum batch size and the frame limit, for the request's other fields, in bytes. */
+/**
+ * Headroom between the maximum batch size and the frame limit, for the request's other fields, in
+ * bytes.
+ */
 const BATCH_HEAD_BYTES = 64 * 1024;
-/** Target size of a batch of lines, in bytes. A smaller batch is sent if no more input is available. */
+/**
+ * Target size of a batch of lines, in bytes. A smaller batch is sent if no more input is available.
+ */
 const LINES_BATCH_BYTES = 256 * 1024;
-/** Count each line's line feed as released memory, too. Otherwise the accounting of a long stream would leak. */
+/**
+ * Count each line's line feed as released memory, too. Otherwise the accounting of a long stream
+ * would leak.
+ */
 const LINE_END_BYTES = 1;
 /** Maximum number of in-flight batches per line stream. */
 const LINES_BATCHES_MAX = 8;
@@ -122,7 +131,8 @@ interface MessagesRequest {
 }
 
 /**
- * Checks timestamps and keys. Each partition checks them too, but by then the others may have stored their messages.
+ * Checks timestamps and keys. Each partition checks them too, but by then the others may have
+ * stored their messages.
  *
  * @throws {HttpError | RecordBatchError}
  */
@@ -152,13 +162,16 @@ async function validateForTopic(
 /** The partitions of a request's messages. */
 interface Routing {
   readonly routed: readonly RoutedMessage[];
-  /** The partition count that determined the partitions of a request with an idempotency key, or else 0. */
+  /**
+   * The partition count that determined the partitions of a request with an idempotency key, or
+   * else 0.
+   */
   readonly count: number;
 }
 
 /**
- * Routes a retry like its first attempt, even if partitions were added in between. Only the partitions that stored
- * that attempt know its key, so they are asked first.
+ * Routes a retry like its first attempt, even if partitions were added in between. Only the
+ * partitions that stored that attempt know its key, so they are asked first.
  */
 async function routingOf(
   deps: AppendDeps,
@@ -202,7 +215,9 @@ async function routingOf(
   return current === undefined ? { routed, count: 0 } : routingFor(current);
 }
 
-/** Returns one batch for each partition. `indexes` are the positions of its messages in the request. */
+/**
+ * Returns one batch for each partition. `indexes` are the positions of its messages in the request.
+ */
 function batchesOf(
   { idempotencyKey, messages, timestampMs }: MessagesRequest,
   { count, routed }: Routing,
@@ -226,7 +241,10 @@ function batchesOf(
   );
 }
 
-/** @throws {HttpError} if a queue control header is invalid. `index` is the message's index in the request. */
+/**
+ * @throws {HttpError} if a queue control header is invalid. `index` is the message's index in the
+ * request.
+ */
 export function validateHeaders(
   headers: Message["headers"],
   { dateMs, index }: { dateMs: number; index: number },
@@ -237,8 +255,9 @@ export function validateHeaders(
 }
 
 /**
- * Appends tombstone copies. Append them after the original tombstones, which hide the older values in the meantime.
- * Don't use the `Idempotency-Key`: a retry writes only the missing copies, so its batches would differ.
+ * Appends tombstone copies. Append them after the original tombstones, which hide the older values
+ * in the meantime. Don't use the `Idempotency-Key`: a retry writes only the missing copies, so its
+ * batches would differ.
  */
 async function appendCopies(
   deps: AppendDeps,
@@ -261,8 +280,8 @@ async function appendCopies(
 }
 
 /**
- * Reports a partial write as `outcomeUnknown`. Any other error code implies that nothing was written, so the client
- * would retry and create duplicates.
+ * Reports a partial write as `outcomeUnknown`. Any other error code implies that nothing was
+ * written, so the client would retry and create duplicates.
  */
 function errorOf(
   errors: readonly unknown[],
@@ -285,7 +304,10 @@ function errorOf(
   );
 }
 
-/** Appends each line of a stream as a message. @throws {HttpError} with the number of lines that were stored. */
+/**
+ * Appends each line of a stream as a message.
+ * @throws {HttpError} with the number of lines that were stored.
+ */
 export async function appendLines(
   deps: AppendDeps,
   topic: string,
@@ -342,7 +364,10 @@ class LineAppender {
   constructor(
     deps: AppendDeps,
     { batchBytesMax, onStored, partition }: {
-      /** Maximum batch size. Only a single oversized line can exceed it, and its batch is then rejected. */
+      /**
+       * Maximum batch size. Only a single oversized line can exceed it, and its batch is then
+       * rejected.
+       */
       batchBytesMax: number;
       onStored: (bytes: number) => void;
       partition: string;
@@ -376,9 +401,9 @@ class LineAppender {
   }
 
   /**
-   * Returns the error for a stream that `cause` has ended. After a partial write, a server error becomes
-   * `outcomeUnknown`. Otherwise the client would repeat the stream and create duplicates. A client error keeps its code,
-   * because clients don't retry it.
+   * Returns the error for a stream that `cause` has ended. After a partial write, a server error
+   * becomes `outcomeUnknown`. Otherwise the client would repeat the stream and create duplicates. A
+   * client error keeps its code, because clients don't retry it.
    */
   errorFor(cause: unknown): HttpError {
     const storedLines = this.position.count;
@@ -400,7 +425,10 @@ class LineAppender {
     while (this.#inFlight.size >= LINES_BATCHES_MAX) await Promise.race(this.#inFlight);
   }
 
-  /** Sends nothing after a failure. Otherwise a client that resumes after the stored lines would create duplicates. */
+  /**
+   * Sends nothing after a failure. Otherwise a client that resumes after the stored lines would
+   * create duplicates.
+   */
   #send(): void {
     if (this.#lines === 0 || this.#failure !== null) return;
     const [writer, count, bytes] = [this.#writer, this.#lines, this.#bytes];
@@ -497,9 +525,10 @@ export async function partitionFor(
 }
 
 /**
- * Derives a producer id from the idempotency key, and a sequence number from the messages. The leader then deduplicates
- * a retry, and rejects different messages with the same key as out of order. The partition count is part of the
- * sequence number. Otherwise a lookup could mistake a batch of one routing for that of another.
+ * Derives a producer id from the idempotency key, and a sequence number from the messages. The
+ * leader then deduplicates a retry, and rejects different messages with the same key as out of
+ * order. The partition count is part of the sequence number. Otherwise a lookup could mistake a
+ * batch of one routing for that of another.
  */
 function producerOf(
   idempotencyKey: string,

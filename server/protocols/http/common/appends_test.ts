@@ -54,7 +54,9 @@ Deno.test("appendLines() reports how many lines were stored before and after a r
 
 Deno.test("appendLines() fails with a retriable code only if it stored no line", async () => {
   const unavailable = new UnavailableError("no leader");
-  /** Each line becomes one batch, and all batches are in flight together. `null` is a stored batch. */
+  /**
+   * Each line becomes one batch, and all batches are in flight together. `null` is a stored batch.
+   */
   const problemAfter = async (...outcomes: (Error | null)[]) => {
     const allSent = Promise.withResolvers<void>();
     let sent = 0;

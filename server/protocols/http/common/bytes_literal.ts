@@ -1,6 +1,6 @@
 /**
- * Matches bytes against the text that a user types for them. A topic doesn't record how its producers serialize, so
- * the text matches in every encoding that it can have.
+ * Matches bytes against the text that a user types for them. A topic doesn't record how its
+ * producers serialize, so the text matches in every encoding that it can have.
  *
  * | Text                | Matches                                      |
  * | ------------------- | -------------------------------------------- |

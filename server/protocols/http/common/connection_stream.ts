@@ -28,8 +28,8 @@ export class ConnectionStream extends Duplex {
   /** Number of completed reads. */
   reads = 0;
   /**
-   * Whether to delay the close because the client may still be sending. Closing with unread data resets the connection,
-   * which can discard the last response.
+   * Whether to delay the close because the client may still be sending. Closing with unread data
+   * resets the connection, which can discard the last response.
    */
   mustLinger = false;
   /** Read by `node:http`, which exposes it on requests. */
@@ -79,7 +79,10 @@ export class ConnectionStream extends Duplex {
     this.#guard.detach(this.#connection.write(bytes).then(() => done(), done));
   }
 
-  /** Combines headers and body into one write, because each write costs a system call and wakes the client. */
+  /**
+   * Combines headers and body into one write, because each write costs a system call and wakes the
+   * client.
+   */
   override _writev(chunks: { chunk: Uint8Array }[], done: (error?: Error) => void): void {
     this.#guard.detach(this.#writeAll(chunks.map(({ chunk }) => chunk)).then(() => done(), done));
   }

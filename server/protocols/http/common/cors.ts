@@ -1,5 +1,6 @@
 /**
- * Lets the pages of the origins in `--allow-origin` call the API (the CORS protocol of the Fetch standard).
+ * Lets the pages of the origins in `--allow-origin` call the API (the CORS protocol of the Fetch
+ * standard).
  *
  * @module
  */
@@ -11,7 +12,10 @@ const PREFLIGHT_HEADERS = {
   "access-control-max-age": "600",
 };
 
-/** Returns the origin of a request from another origin's page if it is allowed, and otherwise `null`. */
+/**
+ * Returns the origin of a request from another origin's page if it is allowed, and otherwise
+ * `null`.
+ */
 export function allowedOriginOf(
   { headers, url }: Request,
   allowed: readonly string[] = [],
@@ -30,7 +34,10 @@ export function preflightResponse(): Response {
   return new Response(null, { status: 204, headers: PREFLIGHT_HEADERS });
 }
 
-/** Lets the origin read a response. ⛔ Never allow credentials: a page must send its own `Authorization`. */
+/**
+ * Lets the origin read a response. ⛔ Never allow credentials: a page must send its own
+ * `Authorization`.
+ */
 export function shareWith(origin: string, { headers }: Response): void {
   headers.set("access-control-allow-origin", origin);
   headers.set("access-control-expose-headers", "*");

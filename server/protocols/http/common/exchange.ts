@@ -1,7 +1,7 @@
 /**
- * Cheap substitutes for `Request`, `Response` and `Headers`, with the members that Hono and the routes
- * use. `@hono/node-server` has the same idea,
- * but replaces the global classes, and reads bodies without a memory reservation.
+ * Cheap substitutes for `Request`, `Response` and `Headers`, with the members that Hono and the
+ * routes use. `@hono/node-server` has the same idea, but replaces the global classes, and reads
+ * bodies without a memory reservation.
  *
  * @module
  */

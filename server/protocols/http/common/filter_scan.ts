@@ -1,8 +1,8 @@
 /**
  * Applies a filter to the messages of one read without blocking the event loop.
  *
- * KL7 (docs/internals/key-lookups.md): a small message is filtered synchronously. A large message is filtered over
- * several event loop turns, and only one request at a time may do so.
+ * KL7 (docs/internals/key-lookups.md): a small message is filtered synchronously. A large message
+ * is filtered over several event loop turns, and only one request at a time may do so.
  *
  * @module
  */
@@ -19,14 +19,19 @@ import type { MessageFilter } from "./message_filter.ts";
 const FILTER_COST = 4;
 /** Maximum filtering time per read, in milliseconds. */
 const SCAN_MS_MAX = 8;
-/** Each read decompresses its first batch again. It may filter for this multiple of that time, or for one turn. */
+/**
+ * Each read decompresses its first batch again. It may filter for this multiple of that time, or
+ * for one turn.
+ */
 const SCAN_TO_OPEN_RATIO = 4;
 /** Number of bytes filtered between two clock checks. */
 const BYTES_PER_CHECK = 16 * 1024;
 /** Minimum time charged for one filter step, in milliseconds. */
 const STEP_MS_MIN = 0.25;
 
-/** Applies a filter to the messages of one read, within a time limit. Call `close` after the read. */
+/**
+ * Applies a filter to the messages of one read, within a time limit. Call `close` after the read.
+ */
 export class FilterScan {
   /** Whether the read should stop and return the messages found so far. */
   isOver = false;
@@ -48,7 +53,10 @@ export class FilterScan {
     this.#createdMs = decompression.nowMs();
   }
 
-  /** Call before `matches`. If it returns a promise, drop the batch, await the promise, and reopen the batch. */
+  /**
+   * Call before `matches`. If it returns a promise, drop the batch, await the promise, and reopen
+   * the batch.
+   */
   maybeHold(sizeBytes: number): Promise<void> | undefined {
     if (sizeBytes <= UNHELD_BYTES_MAX || this.#holdsLock) return undefined;
     this.#holdsLock = true;

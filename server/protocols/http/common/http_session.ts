@@ -11,8 +11,8 @@ import { ConnectionStream } from "./connection_stream.ts";
 import type { Problem } from "./problems.ts";
 
 /**
- * Maximum number of pipelined requests per connection. Above it, the connection is closed, because each request uses
- * memory and an unauthenticated client could send thousands per second.
+ * Maximum number of pipelined requests per connection. Above it, the connection is closed, because
+ * each request uses memory and an unauthenticated client could send thousands per second.
  */
 export const PIPELINED_MAX = 64;
 /** Maximum total header size of a connection's pipelined requests, in characters. */
@@ -28,7 +28,10 @@ export interface SessionServer {
   serve(session: HttpSession): void;
 }
 
-/** Owns one connection's stream, request order and memory accounting. `http_server.ts` handles the requests. */
+/**
+ * Owns one connection's stream, request order and memory accounting. `http_server.ts` handles the
+ * requests.
+ */
 export class HttpSession implements Session {
   readonly disconnectsByItself = false;
   readonly client: AcceptedClient;
@@ -53,7 +56,10 @@ export class HttpSession implements Session {
   #finishReason = SHUTTING_DOWN;
   /** The most recent request. */
   #request: IncomingMessage | null = null;
-  /** Requests whose response is incomplete, each with the resolver of its promise from {@link begin}. */
+  /**
+   * Requests whose response is incomplete, each with the resolver of its promise from
+   * {@link begin}.
+   */
   readonly #open: Map<IncomingMessage, () => void> = new Map();
   /** Total header size of the open requests, in characters. */
   #headChars = 0;
@@ -102,7 +108,10 @@ export class HttpSession implements Session {
     return this.stream.bufferedBytes + this.bodyBytes + pipelinedBytes;
   }
 
-  /** Partial headers don't count as progress. Otherwise a client could trickle bytes forever (Slowloris). */
+  /**
+   * Partial headers don't count as progress. Otherwise a client could trickle bytes forever
+   * (Slowloris).
+   */
   get progress(): number {
     return this.#requests + (this.#isInBody ? this.stream.reads : 0);
   }
@@ -122,8 +131,8 @@ export class HttpSession implements Session {
       const server = await this.#load();
       server.serve(this);
       await this.#ended.promise;
-      // Y5: count the connection until its handler returns. Otherwise clients could start unlimited handlers by
-      // sending a request and disconnecting.
+      // Y5: count the connection until its handler returns. Otherwise clients could start unlimited
+      // handlers by sending a request and disconnecting.
       await this.#responded;
     } finally {
       this.stream.destroy();
@@ -131,14 +140,20 @@ export class HttpSession implements Session {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Closes the connection after an error that cannot be sent as a response. If already closed, reports only bugs. */
+  /**
+   * Closes the connection after an error that cannot be sent as a response. If already closed,
+   * reports only bugs.
+   */
   fail(error: unknown): void {
     if (this.stream.destroyed) return this.client.guard.reportIfBug(error);
     this.#failure = error;
     this.stream.destroy();
   }
 
-  /** Registers a request, whose body may be incomplete. Resolves when the response is sent or the client disconnects. */
+  /**
+   * Registers a request, whose body may be incomplete. Resolves when the response is sent or the
+   * client disconnects.
+   */
   begin(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { promise: closed, resolve } = Promise.withResolvers<void>();
     this.#request = request;
@@ -169,8 +184,8 @@ export class HttpSession implements Session {
   }
 
   /**
-   * Handles a request after all earlier responses have been sent. Otherwise a few small requests could fill the node's
-   * memory with unread responses.
+   * Handles a request after all earlier responses have been sent. Otherwise a few small requests
+   * could fill the node's memory with unread responses.
    */
   async inOrder(respond: () => Promise<void>, closed: Promise<void>): Promise<void> {
     if (this.#open.size > PIPELINED_MAX || this.#headChars > HEADS_CHARS_MAX) this.stream.destroy();
@@ -183,7 +198,8 @@ export class HttpSession implements Session {
     const backoff = this.memoryGate.backoff();
     if (backoff !== undefined) await backoff;
     const { scheduler } = this.client.budgets;
-    // Don't schedule the requests of a closed connection. Thousands could wait in a scheduler lane and hold memory.
+    // Don't schedule the requests of a closed connection. Thousands could wait in a scheduler lane
+    // and hold memory.
     if (!this.stream.destroyed && scheduler.isTimeUp) await scheduler.nextAfter(this.#open.size);
     try {
       if (!this.stream.destroyed) await respond().then(() => closed);
@@ -195,8 +211,8 @@ export class HttpSession implements Session {
   }
 
   /**
-   * An idle connection gets a 503 before it closes. A request may be on its way, and a bare close would leave its
-   * outcome unknown.
+   * An idle connection gets a 503 before it closes. A request may be on its way, and a bare close
+   * would leave its outcome unknown.
    */
   finish(): void {
     this.#finish.abort();
@@ -209,7 +225,9 @@ export class HttpSession implements Session {
     this.#finish.abort();
   }
 
-  /** Builds the response without problems.ts, whose libraries are loaded only with the HTTP server. */
+  /**
+   * Builds the response without problems.ts, whose libraries are loaded only with the HTTP server.
+   */
   end(detail: string, { isTimeout = false }: EndOptions = {}): void {
     if (this.#open.size > 0 || !this.stream.writable) {
       this.stream.destroy();
@@ -226,7 +244,10 @@ export class HttpSession implements Session {
     this.client.connection.end(Buffer.from(head + body));
   }
 
-  /** Destroys requests before `node:http` does, which would create an error for each at a cost of 0.5 ms and 2 KB. */
+  /**
+   * Destroys requests before `node:http` does, which would create an error for each at a cost of
+   * 0.5 ms and 2 KB.
+   */
   #destroyRequests(): void {
     for (const request of this.#open.keys()) if (request.complete) request.destroy();
   }

@@ -1,7 +1,7 @@
 /**
- * Limits the number of values in a JSON request body. A few megabytes can contain millions of values. Each costs
- * memory and time to validate, especially an invalid one. One such request could block the node for minutes, or crash
- * it, before any ACL is checked.
+ * Limits the number of values in a JSON request body. A few megabytes can contain millions of
+ * values. Each costs memory and time to validate, especially an invalid one. One such request could
+ * block the node for minutes, or crash it, before any ACL is checked.
  *
  * @module
  */
@@ -12,7 +12,10 @@ import { JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 
 /** Maximum number of values in a produce request. Each message has two, or three with a key. */
 const MESSAGES_VALUES_MAX = 200_000;
-/** Maximum number of values in a request that lists partitions. It allows three for each of 10,000 partitions. */
+/**
+ * Maximum number of values in a request that lists partitions. It allows three for each of 10,000
+ * partitions.
+ */
 const OFFSETS_VALUES_MAX = 40_000;
 /** Maximum number of values in any other request. */
 const VALUES_MAX = 10_000;
@@ -22,7 +25,10 @@ const COMMA = 0x2c;
 const OPENING_BRACKET = 0x5b;
 const OPENING_BRACE = 0x7b;
 
-/** Returns an error if the body has too many values, or `null`. It reads the body, so authenticate the client first. */
+/**
+ * Returns an error if the body has too many values, or `null`. It reads the body, so authenticate
+ * the client first.
+ */
 export async function rejectionOfJson(request: HonoRequest): Promise<HttpError | null> {
   if (mediaTypeOf(request.header("content-type")) !== JSON_TYPE) return null;
   const valuesMax = /\/(messages|transactions)$/.test(request.path)

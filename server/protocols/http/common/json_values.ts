@@ -1,6 +1,6 @@
 /**
- * Accepts any JSON as the value of a message. The value is cut from the request's text, because parsing would change
- * numbers such as 9007199254740993 and 1.10.
+ * Accepts any JSON as the value of a message. The value is cut from the request's text, because
+ * parsing would change numbers such as 9007199254740993 and 1.10.
  *
  * @module
  */
@@ -28,7 +28,8 @@ export type MessageInput = z.infer<typeof MessageInput>;
 /**
  * Replaces JSON values with their text.
  *
- * @param options.body Valid JSON: the only message, the array of messages, or an object with that array in `field`.
+ * @param options.body Valid JSON: the only message, the array of messages, or an object with that
+ * array in `field`.
  */
 export function withValueTexts<Each extends MessageInput>(
   messages: readonly Each[],
@@ -51,7 +52,9 @@ function isJsonValue(value: unknown): boolean {
   return !(typeof value === "object" && "base64" in value && Object.keys(value).length === 1);
 }
 
-/** Returns the text of an object's field. As in `JSON.parse()`, the last one with that name counts. */
+/**
+ * Returns the text of an object's field. As in `JSON.parse()`, the last one with that name counts.
+ */
 function fieldOf(object: string, name: string): string {
   const parts = partsOf(object);
   return parts[parts.findLastIndex((part, at) => at % 2 === 0 && JSON.parse(part) === name) + 1]!;

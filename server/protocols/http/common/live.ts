@@ -1,6 +1,6 @@
 /**
- * Tails a topic as server-sent events. Each event's id is the page cursor after its message. A browser sends the last
- * id when it reconnects, so it neither misses nor repeats messages.
+ * Tails a topic as server-sent events. Each event's id is the page cursor after its message. A
+ * browser sends the last id when it reconnects, so it neither misses nor repeats messages.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import { partitionName } from "../../../metadata/mod.ts";
 import type { MergedReader } from "./merged_reader.ts";
 import { formatPageCursor } from "./page_cursor.ts";
 
-/** Keepalive interval, in milliseconds. The empty event carries the cursor and detects broken connections. */
+/**
+ * Keepalive interval, in milliseconds. The empty event carries the cursor and detects broken
+ * connections.
+ */
 const KEEPALIVE_MS = 15_000;
 /** Target size of one write, in characters. */
 const CHUNK_CHARS = 64 * 1024;
@@ -34,7 +37,10 @@ export interface LiveDeps {
   readonly isAllPartitions: boolean;
   /** Aborts when the stream must end. */
   readonly ended: AbortSignal;
-  /** Called when the reader holds no read-ahead: it has caught up, or the client has stopped reading. */
+  /**
+   * Called when the reader holds no read-ahead: it has caught up, or the client has stopped
+   * reading.
+   */
   readonly onIdle?: () => void;
 }
 
@@ -57,7 +63,10 @@ async function* eventsOf(
   let sentMs = clock.nowMs();
   /** Size of the messages in `text`, where large values are only placeholders (large_values.ts). */
   let messageBytes = 0;
-  /** Adds the next message, or returns false. A separate function, so the message isn't retained across `yield`. */
+  /**
+   * Adds the next message, or returns false. A separate function, so the message isn't retained
+   * across `yield`.
+   */
   const addNext = async () => {
     const read = await reader.next();
     if (read?.found) text += `${idLine()}data: ${JSON.stringify(read.found)}\n\n`;

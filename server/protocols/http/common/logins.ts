@@ -1,10 +1,12 @@
 /**
- * Authenticates HTTP requests, by `Authorization: Basic` or `Bearer`, a browser's session cookie, or a certificate.
+ * Authenticates HTTP requests, by `Authorization: Basic` or `Bearer`, a browser's session cookie,
+ * or a certificate.
  *
- * The cookie contains a session token, which is valid on all nodes (auth/session_tokens.ts), and the origin of the
- * login page (request_guard.ts). Its name includes the port, because browsers send cookies to all ports of a host and
- * each port may belong to a different cluster. It has no `Path`, so the browser limits it to the directory of
- * `/v1/session`. That hides it from other applications behind the same proxy.
+ * The cookie contains a session token, which is valid on all nodes (auth/session_tokens.ts), and
+ * the origin of the login page (request_guard.ts). Its name includes the port, because browsers
+ * send cookies to all ports of a host and each port may belong to a different cluster. It has no
+ * `Path`, so the browser limits it to the directory of `/v1/session`. That hides it from other
+ * applications behind the same proxy.
  *
  * @module
  */
@@ -27,7 +29,10 @@ const SESSION_MS = 12 * 3600 * 1000;
 /** Separates the token from the origin in a cookie. It never occurs in a token. */
 const ORIGIN_SEPARATOR = "~";
 
-/** Authenticates a request and returns its `Access`. @throws {UnauthenticatedError | UnavailableError} */
+/**
+ * Authenticates a request and returns its `Access`.
+ * @throws {UnauthenticatedError | UnavailableError}
+ */
 export async function accessOf(request: Request, session: HttpSession): Promise<Access> {
   const { client } = session;
   const header = request.headers.get("authorization");
@@ -53,8 +58,8 @@ function isExemptFromQuota({ method, url }: Request): boolean {
 }
 
 /**
- * Verifies the credentials and caches the result on the connection. Without the cache, failed logins by another client
- * on the same host would delay each request by up to a second.
+ * Verifies the credentials and caches the result on the connection. Without the cache, failed
+ * logins by another client on the same host would delay each request by up to a second.
  */
 async function newAccess(
   request: Request,
@@ -75,14 +80,19 @@ async function newAccess(
   return access;
 }
 
-/** ⛔ A browser also presents its certificate for the pages of other sites, and a proxy for all of its clients. */
+/**
+ * ⛔ A browser also presents its certificate for the pages of other sites, and a proxy for all of
+ * its clients.
+ */
 function isFromCertificateHolder({ headers, url }: Request): boolean {
   return !PROXY_HEADERS.some((name) => headers.has(name)) &&
     ["same-origin", "none"].includes(headers.get("sec-fetch-site") ?? "none") &&
     URL.parse(headers.get("origin") ?? url)?.host === new URL(url).host;
 }
 
-/** Clears the cached login, because the connection is charged to the most recently opened `Access`. */
+/**
+ * Clears the cached login, because the connection is charged to the most recently opened `Access`.
+ */
 function openAccess(request: Request, session: HttpSession): Access {
   session.lastLogin = null;
   return session.client.openAccess(forwardedFor(request));
@@ -93,7 +103,10 @@ function forwardedFor(request: Request): string | null {
   return request.headers.get("x-forwarded-for");
 }
 
-/** Logs a browser in and returns its session cookie. @throws {UnauthenticatedError | UnavailableError} */
+/**
+ * Logs a browser in and returns its session cookie.
+ * @throws {UnauthenticatedError | UnavailableError}
+ */
 export async function logIn(
   request: Request,
   { isSecure, name, password: text, session }: {
@@ -146,7 +159,10 @@ function cookieName(request: Request): string {
   return `walrus-${new URL(request.url).port || "0"}`;
 }
 
-/** Returns the origin of the page that the browser logged in from, or `null` if it has no session cookie. */
+/**
+ * Returns the origin of the page that the browser logged in from, or `null` if it has no session
+ * cookie.
+ */
 export function loginOriginOf(request: Request): string | null {
   return cookieIn(request).origin || null;
 }

@@ -1,5 +1,6 @@
 /**
- * Merges the messages of several partitions in timestamp order, forward or backward. It reads lazily, in chunks.
+ * Merges the messages of several partitions in timestamp order, forward or backward. It reads
+ * lazily, in chunks.
  *
  * @module
  */
@@ -21,7 +22,10 @@ import { type LargeValueSink, type Message, messageJson } from "./message_json.t
 import type { UnreadableRange } from "./schemas.ts";
 import type { MessageDecoder } from "./schema_conversion.ts";
 
-/** Number of messages in a partition's first chunk. The next chunk doubles if the messages are small. */
+/**
+ * Number of messages in a partition's first chunk. The next chunk doubles if the messages are
+ * small.
+ */
 const CHUNK_MESSAGES_MIN = 10;
 /** Maximum number of messages per chunk. */
 const CHUNK_MESSAGES = 100;
@@ -29,12 +33,21 @@ const CHUNK_MESSAGES = 100;
 const FILTERED_CHUNK_MESSAGES = 5000;
 /** Maximum number of messages that are decoded at once. */
 const DECODED_MESSAGES = 500;
-/** Maximum number of consecutive reads that return only aborted messages before control returns to the caller. */
+/**
+ * Maximum number of consecutive reads that return only aborted messages before control returns to
+ * the caller.
+ */
 const EMPTY_READS_MAX = 8;
-/** Maximum number of partitions that read from the bucket concurrently. A node caches only 64 blocks of bucket data. */
+/**
+ * Maximum number of partitions that read from the bucket concurrently. A node caches only 64 blocks
+ * of bucket data.
+ */
 const AWAITED_PARTITIONS_MAX = 32;
 
-/** Read offsets by partition. A forward read starts at the offset, and a backward read starts just below it. */
+/**
+ * Read offsets by partition. A forward read starts at the offset, and a backward read starts just
+ * below it.
+ */
 export type ReadOffsets = Map<number, number>;
 
 /** The offsets of a partition that a read may return. `end` is exclusive. */
@@ -59,7 +72,10 @@ export interface ReaderOptions {
   readonly isBulk?: boolean;
   readonly scheduler: Scheduler;
   readonly decompression: DecompressionBudget;
-  /** Returns the current read-ahead limit, in bytes. Called only while reading. Default: {@link READ_BYTES_MAX}. */
+  /**
+   * Returns the current read-ahead limit, in bytes. Called only while reading. Default:
+   * {@link READ_BYTES_MAX}.
+   */
   readonly aheadBytesMax?: () => number;
   /** Collects the response's large values. */
   readonly largeValues?: LargeValueSink;
@@ -82,18 +98,26 @@ export interface ReadMessage {
 
 /** A buffered message. */
 interface ReadyMessage extends ReadMessage {
-  /** A large message isn't buffered, but read again when returned. Otherwise every partition could hold one. */
+  /**
+   * A large message isn't buffered, but read again when returned. Otherwise every partition could
+   * hold one.
+   */
   readonly isLarge: boolean;
 }
 
-/** A scanned message that waits for the decoder. `index` is its position among the scanned messages. */
+/**
+ * A scanned message that waits for the decoder. `index` is its position among the scanned messages.
+ */
 interface EncodedMessage {
   readonly index: number;
   readonly message: FilteredMessage;
   readonly sizeBytes: number;
 }
 
-/** Owns one buffered source per partition and merges them. The page and live routes create one per request. */
+/**
+ * Owns one buffered source per partition and merges them. The page and live routes create one per
+ * request.
+ */
 export class MergedReader {
   readonly #sources: readonly PartitionSource[];
   readonly #isBackward: boolean;
@@ -114,7 +138,8 @@ export class MergedReader {
   /** Returns the next message in merge order, or `null` when all partitions are exhausted. */
   async next(): Promise<ReadMessage | null> {
     let chosen: PartitionSource | null = null;
-    // Poll exhausted partitions only when another one needs a read. Polling them per message would dominate the cost.
+    // Poll exhausted partitions only when another one needs a read. Polling them per message would
+    // dominate the cost.
     const mustFill = this.#sources.some(({ head, isAtEnd }) => head === null && !isAtEnd) ||
       this.#sources.every(({ head }) => head === null);
     if (mustFill) await this.#fill();
@@ -125,7 +150,10 @@ export class MergedReader {
     return chosen === null ? null : await chosen.take();
   }
 
-  /** Refills empty sources. Bucket reads run concurrently, because 50 sequential ones would take seconds. */
+  /**
+   * Refills empty sources. Bucket reads run concurrently, because 50 sequential ones would take
+   * seconds.
+   */
   async #fill(): Promise<void> {
     const blocked: PartitionSource[] = [];
     for (const source of this.#sources.filter(({ head }) => head === null)) {
@@ -144,7 +172,10 @@ export class MergedReader {
     for (const source of blocked) await source.fill();
   }
 
-  /** Drops the read-ahead, which is read again on demand. Must not be called while `next` is running. */
+  /**
+   * Drops the read-ahead, which is read again on demand. Must not be called while `next` is
+   * running.
+   */
   dropReadAhead(): void {
     for (const source of this.#sources) source.dropReadAhead();
   }
@@ -228,7 +259,8 @@ class PartitionSource {
       // If nothing was buffered, continue: readable messages may follow the skipped ones.
       if (this.#ready.length > 0) return true;
       if (reads < EMPTY_READS_MAX) continue;
-      // Return an empty entry, as for a filtered message, so that the caller decides whether to continue.
+      // Return an empty entry, as for a filtered message, so that the caller decides whether to
+      // continue.
       const skipped = {
         offset: this.position,
         endOffset: this.position,
@@ -248,7 +280,10 @@ class PartitionSource {
     if (messages.length === 0) this.position = end;
   }
 
-  /** Reads the messages before the current offset. The oldest are dropped if they exceed the byte limit. */
+  /**
+   * Reads the messages before the current offset. The oldest are dropped if they exceed the byte
+   * limit.
+   */
   async #readBefore(count: number): Promise<void> {
     const { lastStableOffset: stable, logStartOffset: first } = await this.#offsets();
     const start = Math.max(first, this.#bounds.start, this.position - count);
@@ -285,7 +320,10 @@ class PartitionSource {
     this.#chunkMessages = Math.min(next, FILTERED_CHUNK_MESSAGES);
   }
 
-  /** Returns the messages, the exclusive `end` offset, and the `bytes` of all scanned messages, filtered or not. */
+  /**
+   * Returns the messages, the exclusive `end` offset, and the `bytes` of all scanned messages,
+   * filtered or not.
+   */
   async #read(
     offset: number,
     { count, allowsLarge = false }: { count: number; allowsLarge?: boolean },
@@ -358,7 +396,8 @@ class PartitionSource {
           });
         };
         let reader = new MessageReader(records, { offset: next, onUnreadable, decompression });
-        // Limit the decompressed size. The fetch limit applies to compressed batches, and a few KB can expand to 32 MB.
+        // Limit the decompressed size. The fetch limit applies to compressed batches, and a few KB
+        // can expand to 32 MB.
         while (bytes < this.#maxBytes) {
           const isOver = !reader.next();
           next = isOver ? reader.endOffset : reader.offset + Number(reader.offset < end);
@@ -401,7 +440,10 @@ class PartitionSource {
     return { bytes, end: messages.length === 0 ? next : Math.min(next, end), messages };
   }
 
-  /** Decodes and filters messages, and replaces their entries. Returns how many of `messages` fit in the byte limit. */
+  /**
+   * Decodes and filters messages, and replaces their entries. Returns how many of `messages` fit in
+   * the byte limit.
+   */
   async #decode(
     encoded: readonly EncodedMessage[],
     { allowsLarge, messages }: { allowsLarge: boolean; messages: ReadyMessage[] },
@@ -484,7 +526,10 @@ function tailWithin(messages: ReadyMessage[], maxBytes: number): ReadyMessage[] 
   return messages.slice(tooLarge + 1);
 }
 
-/** A message refers to its decompressed batch, which must not be retained while the registry responds. */
+/**
+ * A message refers to its decompressed batch, which must not be retained while the registry
+ * responds.
+ */
 function copyOf({ headers, key, offset, timestampMs, value }: FilteredMessage): FilteredMessage {
   const copy = (bytes: Uint8Array | null) => bytes && copyShort(bytes);
   return {

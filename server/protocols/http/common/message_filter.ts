@@ -1,5 +1,6 @@
 /**
- * Message filters: substring search, and conditions on the key, the headers and the fields of JSON values.
+ * Message filters: substring search, and conditions on the key, the headers and the fields of JSON
+ * values.
  *
  * @module
  */
@@ -26,11 +27,14 @@ export type MessageFilter = (message: FilteredMessage) => Generator<void, boolea
 /** A condition such as `user.id=42`. */
 export const CONDITION = /^([^=!<>]+)(=|!=|<=|>=|<|>)(.*)$/s;
 /**
- * Maximum number of values in filtered JSON. Larger documents match no condition. Parsing 16 MB of values can block
- * the event loop for seconds and trigger a failover.
+ * Maximum number of values in filtered JSON. Larger documents match no condition. Parsing 16 MB of
+ * values can block the event loop for seconds and trigger a failover.
  */
 const VALUES_MAX = 100_000;
-/** Maximum size of filtered JSON, in bytes, because parsing is a single step. Larger documents match no condition. */
+/**
+ * Maximum size of filtered JSON, in bytes, because parsing is a single step. Larger documents match
+ * no condition.
+ */
 const JSON_BYTES_MAX = 4 * 1024 * 1024;
 /** Bytes searched per step. */
 const STEP_BYTES = 64 * 1024;
@@ -48,7 +52,10 @@ export interface FilterQuery {
   readonly key?: string | undefined;
   /** Conditions of the form `name` or `name=value`. All must match. */
   readonly header?: readonly string[] | undefined;
-  /** The minimum timestamp. An offset range can't enforce it, because timestamps may be out of order. */
+  /**
+   * The minimum timestamp. An offset range can't enforce it, because timestamps may be out of
+   * order.
+   */
   readonly since?: string | undefined;
   /** Conditions in the form of {@link CONDITION}. All must match. */
   readonly field?: readonly string[] | undefined;
@@ -89,7 +96,10 @@ export function filterOf(
   };
 }
 
-/** Also matches binary data that the text denotes, so that users find a number by typing what the console shows. */
+/**
+ * Also matches binary data that the text denotes, so that users find a number by typing what the
+ * console shows.
+ */
 function textSearchOf(text: string): MessageFilter {
   const search = new LinearSearch(foldCase(text));
   const isLiteral = literalMatcher(text);
@@ -136,7 +146,10 @@ function* contains(
   }
 }
 
-/** Folds case. Final sigma is normalized, because it depends on the next letter, which may be in the next chunk. */
+/**
+ * Folds case. Final sigma is normalized, because it depends on the next letter, which may be in the
+ * next chunk.
+ */
 function foldCase(text: string): string {
   return text.toLowerCase().replaceAll("ς", "σ");
 }
@@ -145,7 +158,10 @@ function parseCondition(text: string): (json: unknown) => boolean {
   const [, path = "", operator = "", operand = ""] = CONDITION.exec(text)!;
   const keys = path.trim().split(".");
   const number = decimalFrom(operand.trim());
-  /** Compares numbers with numbers, and strings (such as times) with strings. Returns `null` for other types. */
+  /**
+   * Compares numbers with numbers, and strings (such as times) with strings. Returns `null` for
+   * other types.
+   */
   const compare = (value: unknown): number | null => {
     const isNumber = typeof value === "number" || value instanceof ExactNumber;
     if (isNumber) return number && compareDecimals(decimalFrom(`${value}`)!, number);

@@ -9,7 +9,9 @@ import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import { z } from "@hono/zod-openapi";
 import { count, listOf, only, PARTITION_MAX, time } from "./schemas.ts";
 
-/** Check the length separately. A repeated regex group would overflow the stack on a few megabytes. */
+/**
+ * Check the length separately. A repeated regex group would overflow the stack on a few megabytes.
+ */
 const base64 = z.string().regex(/^[A-Za-z\d+/]*={0,2}$/)
   .refine((text) => text.length % 4 === 0, "base64 length must be a multiple of 4");
 
@@ -66,7 +68,10 @@ type NewBytes = Pick<StoredMessage, "headers" | "key" | "value"> & {
 /** The largest timestamp that `Date` supports, in Unix milliseconds. */
 const DATE_MS_MAX = 8.64e15;
 
-/** Size of a large value. JSON escapes a control character as six bytes, so large values with many use Base64. */
+/**
+ * Size of a large value. JSON escapes a control character as six bytes, so large values with many
+ * use Base64.
+ */
 const LONG_BYTES = 64 * 1024;
 /** Maximum fraction of control characters in a large value that is sent as a string. */
 export const ESCAPED_FRACTION_MAX = 0.1;
@@ -85,7 +90,8 @@ const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /**
  * Converts a stored message to JSON. The result holds no references to the message's buffer.
  *
- * @param largeValues Collects keys and values above 1 MiB. Without it, they are converted immediately.
+ * @param largeValues Collects keys and values above 1 MiB. Without it, they are converted
+ * immediately.
  */
 export function messageJson(
   partition: number,
@@ -119,15 +125,18 @@ export function timeText(timeMs: number): string | null {
 }
 
 /**
- * Parses ISO 8601 or Unix milliseconds. Returns `NaN` for invalid input. The default time zone is UTC, because nodes
- * may have different local time zones.
+ * Parses ISO 8601 or Unix milliseconds. Returns `NaN` for invalid input. The default time zone is
+ * UTC, because nodes may have different local time zones.
  */
 export function timeMsOf(text: string): number {
   if (/^\d{1,16}$/.test(text)) return Number(text);
   return Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text);
 }
 
-/** Converts a JSON message to bytes. The result has a partition or timestamp only if the request specified one. */
+/**
+ * Converts a JSON message to bytes. The result has a partition or timestamp only if the request
+ * specified one.
+ */
 export function messageOf(
   { headers = [], key = null, partition, timestamp = null, value }: NewMessage,
 ): NewBytes {
@@ -175,7 +184,10 @@ export function controlCharsIn(bytes: Uint8Array): number {
   return controls;
 }
 
-/** Moves a position back to the first byte of its UTF-8 character, or to the end if it is beyond the end. */
+/**
+ * Moves a position back to the first byte of its UTF-8 character, or to the end if it is beyond the
+ * end.
+ */
 export function characterStart(bytes: Uint8Array, position: number): number {
   if (position >= bytes.length) return bytes.length;
   let at = position;

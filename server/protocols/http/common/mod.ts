@@ -1,6 +1,6 @@
 /**
- * What the HTTP routes share: the session and its login, route definitions, schemas, errors, request bodies, and the
- * code that appends, reads, filters and encodes messages.
+ * What the HTTP routes share: the session and its login, route definitions, schemas, errors,
+ * request bodies, and the code that appends, reads, filters and encodes messages.
  *
  * @module
  */

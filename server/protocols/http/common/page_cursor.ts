@@ -1,8 +1,10 @@
 /**
- * Page cursors. `0:17,1:5@id` points before offset 17 of partition 0 and offset 5 of partition 1 in the topic with this
- * id. A client passes the cursor back to continue. Partitions that were added in the meantime are then included.
+ * Page cursors. `0:17,1:5@id` points before offset 17 of partition 0 and offset 5 of partition 1 in
+ * the topic with this id. A client passes the cursor back to continue. Partitions that were added
+ * in the meantime are then included.
  *
- * With one partition, `00:17@id` selects the entire topic and `0:17@id` selects only that partition.
+ * With one partition, `00:17@id` selects the entire topic and `0:17@id` selects only that
+ * partition.
  *
  * @module
  */
@@ -14,7 +16,10 @@ import type { OffsetBounds, ReadOffsets } from "./merged_reader.ts";
 import { timeMsOf } from "./message_json.ts";
 import { HttpError, invalidRequest } from "./problems.ts";
 
-/** Maximum number of partitions per cursor. Each page reads all of them, and the cursor lists all of them. */
+/**
+ * Maximum number of partitions per cursor. Each page reads all of them, and the cursor lists all of
+ * them.
+ */
 const MERGED_PARTITIONS_MAX = 100;
 
 /** A decoded page cursor. */
@@ -84,7 +89,10 @@ export interface StartQuery {
   readonly time?: string | undefined;
 }
 
-/** Returns the starting point of a read. The default is the last stable offset. @throws {HttpError} */
+/**
+ * Returns the starting point of a read. The default is the last stable offset.
+ * @throws {HttpError}
+ */
 export async function startOf(
   broker: Broker,
   topic: TopicDescription,
@@ -108,7 +116,10 @@ export interface RangeQuery {
   readonly until?: string | undefined;
 }
 
-/** Converts a time range to offsets, so that messages outside it are never read. @throws {HttpError} */
+/**
+ * Converts a time range to offsets, so that messages outside it are never read.
+ * @throws {HttpError}
+ */
 export async function boundsOf(
   broker: Broker,
   topic: TopicDescription,
@@ -121,7 +132,8 @@ export async function boundsOf(
     (await broker.offsetForTime(name, parseTime(time)))?.offset;
   const bounds = [...places.keys()].map(async (index) => {
     const name = partitionName(topic.name, index);
-    // Get the last stable offset first. Otherwise a message that arrives between two lookups is on the wrong side.
+    // Get the last stable offset first. Otherwise a message that arrives between two lookups is on
+    // the wrong side.
     const { lastStableOffset: stable } = await broker.listOffsets(name, topic.topicId);
     const start = since === undefined ? 0 : await offsetAt(name, since) ?? stable;
     const end = until === undefined ? Infinity : await offsetAt(name, until) ?? stable;

@@ -25,7 +25,10 @@ export type Problem = z.infer<typeof Problem>;
 /** The error codes that HTTP reports. */
 type HttpErrorCode = Exclude<ErrorCode, "notLeader" | "segmentClosed">;
 
-/** Returns the code that HTTP reports. Any node serves any request, so a leader change only calls for a retry. */
+/**
+ * Returns the code that HTTP reports. Any node serves any request, so a leader change only calls
+ * for a retry.
+ */
 export function httpCodeOf(code: ErrorCode): HttpErrorCode {
   return code === "notLeader" || code === "segmentClosed" ? "unavailable" : code;
 }

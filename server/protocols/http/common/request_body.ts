@@ -1,6 +1,7 @@
 /**
- * Reads request bodies. Buffered bytes are charged to the session, so that the listener can close the largest sessions.
- * A large body waits for a memory reservation, as in the other protocols (large_request.ts).
+ * Reads request bodies. Buffered bytes are charged to the session, so that the listener can close
+ * the largest sessions. A large body waits for a memory reservation, as in the other protocols
+ * (large_request.ts).
  *
  * @module
  */
@@ -35,7 +36,10 @@ export class RequestBody {
   readonly #bytesMax: number;
   readonly #largeRequest: LargeRequest;
   #stream: ReadableStream<Uint8Array> | null = null;
-  /** Size of a line stream's incomplete line. A large line needs a reservation, like a large request. */
+  /**
+   * Size of a line stream's incomplete line. A large line needs a reservation, like a large
+   * request.
+   */
   #lineBytes = 0;
   /** Ends the wait for input. `null` until the first one. */
   #wake: (() => void) | null = null;
@@ -115,7 +119,8 @@ export class RequestBody {
 
   #reserve(): Promise<void> | undefined {
     if (this.#isReleased) return;
-    // Release the state reservation. A line stream can last for days and has no per-partition state.
+    // Release the state reservation. A line stream can last for days and has no per-partition
+    // state.
     if (this.isLineStream) this.#session.memoryGate.releaseState();
     const bufferedBytes = this.isLineStream ? this.#lineBytes : this.#session.bodyBytes;
     const length = this.isLineStream ? undefined : this.#incoming.headers["content-length"];
@@ -144,7 +149,10 @@ export class RequestBody {
     this.#wake?.();
   }
 
-  /** Releases the reservation. Call it after the handler has returned and the response is sent or dropped. */
+  /**
+   * Releases the reservation. Call it after the handler has returned and the response is sent or
+   * dropped.
+   */
   release(): void {
     this.#isReleased = true;
     this.#largeRequest.detachReservation()?.();

@@ -1,16 +1,19 @@
 /**
- * Protects against requests from foreign web pages. A browser sends them from inside the network, where a node may not
- * require authentication.
+ * Protects against requests from foreign web pages. A browser sends them from inside the network,
+ * where a node may not require authentication.
  *
- * - Cross-site request forgery: a page can submit a form to any address, although it cannot read the response. The
- *   browser identifies the page in `Origin` and `Sec-Fetch-Site`. Any other cross-origin request needs a CORS preflight,
- *   which this node approves only for listed origins (cors.ts).
- * - DNS rebinding: a page on `evil.example` can make that name resolve to this node, and is then same-origin. Such
- *   requests have a public name in `Host`. The page has no credentials and the node has no certificate for the name,
- *   so this affects only nodes without authentication that serve plain HTTP.
+ * - Cross-site request forgery: a page can submit a form to any address, although it cannot read
+ *   the response. The browser identifies the page in `Origin` and `Sec-Fetch-Site`. Any other
+ *   cross-origin request needs a CORS preflight, which this node approves only for listed origins
+ *   (cors.ts).
+ * - DNS rebinding: a page on `evil.example` can make that name resolve to this node, and is then
+ *   same-origin. Such requests have a public name in `Host`. The page has no credentials and the
+ *   node has no certificate for the name, so this affects only nodes without authentication that
+ *   serve plain HTTP.
  *
- * Behind a proxy, `Host` may be the node's address instead of the browser's. Browsers also send `Sec-Fetch-Site` only
- * over HTTPS or to `localhost`. If neither header helps, the origin must match the origin of the login page.
+ * Behind a proxy, `Host` may be the node's address instead of the browser's. Browsers also send
+ * `Sec-Fetch-Site` only over HTTPS or to `localhost`. If neither header helps, the origin must
+ * match the origin of the login page.
  *
  * @module
  */
@@ -35,7 +38,10 @@ const PRIVATE_NAME = /^[^.]+$|\.(localhost|internal|local|svc|test)$/;
 export interface NodeNames {
   /** The node's advertised host names. */
   readonly ownNames: readonly string[];
-  /** Whether the node listens only locally. ⛔ If so, distrust other private names, which the local network can spoof. */
+  /**
+   * Whether the node listens only locally. ⛔ If so, distrust other private names, which the local
+   * network can spoof.
+   */
   readonly isLocal: boolean;
 }
 
@@ -51,7 +57,10 @@ export interface GuardOptions extends NodeNames {
   readonly isAllowedOrigin?: boolean;
   /** Whether the request would be served without authentication. */
   readonly isOpen: boolean;
-  /** The origin of the page that this browser logged in from, or is logging in from. `null` if there is none. */
+  /**
+   * The origin of the page that this browser logged in from, or is logging in from. `null` if there
+   * is none.
+   */
   readonly loginOrigin: string | null;
 }
 

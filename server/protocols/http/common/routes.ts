@@ -1,6 +1,6 @@
 /**
- * Defines HTTP routes. A route has a specification, which validates its requests and generates `/openapi.json`, and a
- * handler, which translates the request to broker calls.
+ * Defines HTTP routes. A route has a specification, which validates its requests and generates
+ * `/openapi.json`, and a handler, which translates the request to broker calls.
  *
  * @module
  */

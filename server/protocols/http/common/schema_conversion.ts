@@ -60,7 +60,10 @@ export async function decoderOf(
   };
 }
 
-/** Returns the field `decoded` for each of the first messages. It covers all of them, unless their JSON is large. */
+/**
+ * Returns the field `decoded` for each of the first messages. It covers all of them, unless their
+ * JSON is large.
+ */
 export async function decodedFields(
   messages: readonly Content[],
   decoder: MessageDecoder | null,

@@ -1,8 +1,9 @@
 /**
- * Schemas that several routes share. Other schemas are in their route's file. Each schema validates requests, generates
- * `/openapi.json`, and provides the console's types (`api.ts`).
+ * Schemas that several routes share. Other schemas are in their route's file. Each schema validates
+ * requests, generates `/openapi.json`, and provides the console's types (`api.ts`).
  *
- * Times are strings such as `2026-12-20T22:50:23.123Z`. Lists are paginated: pass `next` as `after` for the next page.
+ * Times are strings such as `2026-12-20T22:50:23.123Z`. Lists are paginated: pass `next` as `after`
+ * for the next page.
  *
  * @module
  */
@@ -16,7 +17,10 @@ export const PARTITION_MAX = 99_999;
 /** Minimum length of a list whose validation stops at the first invalid item. */
 const LONG_LIST = 100;
 
-/** The OpenAPI extension that marks a route or field as unstable. Any release may change or remove it. */
+/**
+ * The OpenAPI extension that marks a route or field as unstable. Any release may change or remove
+ * it.
+ */
 export const UNSTABLE = { "x-unstable": true } as const;
 
 export const count: z.ZodInt = z.int().min(0);
@@ -84,8 +88,8 @@ export function changeOf<Shape extends z.ZodRawShape>(
 }
 
 /**
- * A list that, if long, is validated only up to its first invalid item. An invalid item costs 100 times as much as a
- * valid one.
+ * A list that, if long, is validated only up to its first invalid item. An invalid item costs 100
+ * times as much as a valid one.
  */
 export function listOf<Item extends z.ZodType>(item: Item): z.ZodPreprocess<z.ZodArray<Item>> {
   const upToFirstInvalid = (list: unknown) => {

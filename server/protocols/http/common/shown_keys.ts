@@ -1,5 +1,6 @@
 /**
- * Finds the bytes of a key from the JSON that is shown for it. They depend on the version of the key's schema.
+ * Finds the bytes of a key from the JSON that is shown for it. They depend on the version of the
+ * key's schema.
  *
  * @module
  */
@@ -21,8 +22,8 @@ const COMPARED_BYTES_MAX = 256 * 1024;
 const HEAD_BYTES = 5;
 
 /**
- * Returns the key that is shown as `json`, or the one that a producer would write for it now. Returns `null` if the
- * request doesn't decode, or no schema fits.
+ * Returns the key that is shown as `json`, or the one that a producer would write for it now.
+ * Returns `null` if the request doesn't decode, or no schema fits.
  */
 export async function findShownKey(
   json: string,
@@ -33,7 +34,8 @@ export async function findShownKey(
   const codec = await codecFor("read", call);
   const wanted = compact(json);
   let likeliest: Uint8Array | null = null;
-  // A newer schema adds its defaults, so its key may be shown differently. That key is only the second choice.
+  // A newer schema adds its defaults, so its key may be shown differently. That key is only the
+  // second choice.
   let similar: Uint8Array | null = null;
   const maybeFind = async (key: Uint8Array | null) => {
     likeliest ??= key;
@@ -57,7 +59,8 @@ export async function findShownKey(
     const key = await maybeFind(await codec.encodeKey(json, { like, topic }).catch(nullIfUnfit));
     if (key !== null) return key;
   }
-  // JSON doesn't determine the bytes: it lacks a union's branch, and Protobuf's message type and field order.
+  // JSON doesn't determine the bytes: it lacks a union's branch, and Protobuf's message type and
+  // field order.
   const { rows } = await tables.page(topic, {
     search: new Uint8Array(0),
     after: null,
@@ -91,7 +94,10 @@ function compact(json: string): string {
   return json.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, "$1");
 }
 
-/** Returns a message for each schema id that keys begin with, and one with its id in a header. `plain` has the undecoded ones. */
+/**
+ * Returns a message for each schema id that keys begin with, and one with its id in a header.
+ * `plain` has the undecoded ones.
+ */
 async function samplesOf(call: TopicCall): Promise<{ plain: Content[]; samples: Content[] }> {
   const { broker, params: { topic } } = call;
   const samples: Content[] = [];

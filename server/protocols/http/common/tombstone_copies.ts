@@ -1,9 +1,9 @@
 /**
  * Copies a tombstone to every partition that contains its key (docs/internals/key-lookups.md).
  *
- * A key can be in several partitions if partitions were added or clients use different partitioners. Compaction works
- * per partition. A single tombstone would shadow the other values only until compaction removes it, and then the key
- * would reappear.
+ * A key can be in several partitions if partitions were added or clients use different
+ * partitioners. Compaction works per partition. A single tombstone would shadow the other values
+ * only until compaction removes it, and then the key would reappear.
  *
  * @module
  */
@@ -21,7 +21,9 @@ const ENCODER = new TextEncoder();
 /** A message of a request, with its target partition. */
 export interface RoutedMessage extends Pick<Message, "key" | "value"> {
   readonly partition: string;
-  /** Whether the client specified the partition. If so, a tombstone applies only to that partition. */
+  /**
+   * Whether the client specified the partition. If so, a tombstone applies only to that partition.
+   */
   readonly isPinned: boolean;
 }
 

@@ -20,7 +20,9 @@ interface Readers {
   readonly isComplete: boolean;
 }
 
-/** Returns one warning for each reader that the caller may describe. It says if some are unknown. */
+/**
+ * Returns one warning for each reader that the caller may describe. It says if some are unknown.
+ */
 export async function unfinishedWarnings(
   { broker, session: { client } }: Pick<RouteCall, "broker" | "session">,
   { ranges, topic }: { ranges: readonly DeletedRange[]; topic: string },

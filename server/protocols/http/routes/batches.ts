@@ -1,6 +1,6 @@
 /**
- * Routes that carry Kafka record batches, for high-throughput clients. Unlike JSON, they need no work per message.
- * `poll.ts` has the route that reads many partitions.
+ * Routes that carry Kafka record batches, for high-throughput clients. Unlike JSON, they need no
+ * work per message. `poll.ts` has the route that reads many partitions.
  *
  * @module
  */
@@ -39,7 +39,10 @@ import { requireTopic } from "../common/topic_lookup.ts";
 export const WAIT_MS_MAX = 60_000;
 /** Maximum number of batches in one produce request. */
 const BATCHES_MAX = 256;
-/** Maximum number of consecutive empty reads. Skipping gigabytes of aborted batches would time out the client. */
+/**
+ * Maximum number of consecutive empty reads. Skipping gigabytes of aborted batches would time out
+ * the client.
+ */
 const EMPTY_READS_MAX = 64;
 
 /** The record batch routes. */
@@ -165,7 +168,8 @@ export const BATCH_ROUTES: readonly Route[] = [
     const poll = async () => {
       const maxBytes = responses.reserve(query.maxBytes);
       const found = await readBatches(broker, { ...deps, maxBytes, offset, partition, topicId });
-      // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of the same name.
+      // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of
+      // the same name.
       ({ topicId } = found);
       const isSatisfied = found.nextOffset > offset;
       return { ...found, isSatisfied, hasData: false, targets: [{ partition, offset }] };
@@ -187,7 +191,10 @@ export const BATCH_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** Checks the ACL. Call it first, so that an unauthorized client cannot make the node parse megabytes of headers. */
+/**
+ * Checks the ACL. Call it first, so that an unauthorized client cannot make the node parse
+ * megabytes of headers.
+ */
 function writablePartition(broker: Broker, name: string): Promise<string> {
   return broker.partitions.forKey(name, { key: null, connection: 0 });
 }
@@ -216,7 +223,10 @@ function checkHeaders(
   }
 }
 
-/** Reads until it finds a committed batch or reaches the end of the partition. Throws as `Broker.fetch` does. */
+/**
+ * Reads until it finds a committed batch or reaches the end of the partition. Throws as
+ * `Broker.fetch` does.
+ */
 export async function readBatches(
   broker: Broker,
   { isAbandoned, partition, ...options }: BatchReadOptions & {

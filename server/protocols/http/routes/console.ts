@@ -29,14 +29,20 @@ const CONTENT_SECURITY_POLICY = [
   "frame-ancestors 'none'",
 ].join("; ");
 
-/** A prepared console file. Built once and never copied, because unauthenticated clients can request it at any rate. */
+/**
+ * A prepared console file. Built once and never copied, because unauthenticated clients can request
+ * it at any rate.
+ */
 interface ServedFile {
   readonly etag: string;
   readonly gzipped: Uint8Array<ArrayBuffer>;
   readonly plain: Uint8Array<ArrayBuffer>;
 }
 
-/** A response backed by a shared buffer. It has no body stream, which would copy the buffer. Read it with {@link bytes}. */
+/**
+ * A response backed by a shared buffer. It has no body stream, which would copy the buffer. Read it
+ * with {@link bytes}.
+ */
 class SharedResponse extends Response {
   readonly #shared: Uint8Array<ArrayBuffer>;
 
@@ -50,7 +56,10 @@ class SharedResponse extends Response {
   }
 }
 
-/** Creates the console routes. `load` runs on the first request, and again on the next one if it fails. */
+/**
+ * Creates the console routes. `load` runs on the first request, and again on the next one if it
+ * fails.
+ */
 export function consoleRoutes(load: () => Promise<ConsoleFiles>): App {
   const app = newApp();
   let loading: Promise<ReadonlyMap<string, ServedFile>> | null = null;

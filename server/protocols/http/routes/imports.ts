@@ -1,5 +1,6 @@
 /**
- * Routes that `walrus restore --as` uses to create a topic whose messages keep their original offsets.
+ * Routes that `walrus restore --as` uses to create a topic whose messages keep their original
+ * offsets.
  *
  * @module
  */

@@ -24,7 +24,10 @@ import { findShownKey } from "../common/shown_keys.ts";
 const WAIT_MS_MAX = 60_000;
 /** Maximum page size. Each row needs a separate read. */
 const PAGE_ROWS_MAX = 200;
-/** Maximum key length in a URL, as text or Base64. The request line and headers are limited to 16 KiB. */
+/**
+ * Maximum key length in a URL, as text or Base64. The request line and headers are limited to 16
+ * KiB.
+ */
 const KEY_CHARS_MAX = 4000;
 /** Value of `seen` for a key that had no value. */
 const NOTHING_SEEN = "none";

@@ -1,5 +1,6 @@
 /**
- * The route by which a consumer is a member of a group. It is the consumer protocol (KIP-848) for one topic.
+ * The route by which a consumer is a member of a group. It is the consumer protocol (KIP-848) for
+ * one topic.
  *
  * @module
  */

@@ -251,7 +251,10 @@ export const MESSAGE_ROUTES: readonly Route[] = [
 ];
 
 interface Reading {
-  /** Time limit of the scan. Unlimited without a filter, so that a slow node never returns a partial page. */
+  /**
+   * Time limit of the scan. Unlimited without a filter, so that a slow node never returns a partial
+   * page.
+   */
   readonly scanMsMax: number;
   readonly isBackward: boolean;
   /** The starting point. */

@@ -24,7 +24,9 @@ export const MetricValues = z.record(
 ).openapi("MetricValues");
 export type MetricValues = z.infer<typeof MetricValues>;
 
-/** Creates the metric routes. `/metrics` is not part of the API, so the OpenAPI document omits it. */
+/**
+ * Creates the metric routes. `/metrics` is not part of the API, so the OpenAPI document omits it.
+ */
 export function metricRoutes({ hasPublicMetrics, reports }: HttpDeps): App {
   const app = newApp();
   const serve = (format: MetricFormat, { isPublic }: { isPublic: boolean }) => {
@@ -32,7 +34,8 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpDeps): App {
     return async (context: Context<AppEnv>) => {
       const { clock } = context.env.session.client;
       const broker = isPublic ? reports() : context.var.access.broker();
-      // The output is large with many partitions, so format one at a time and share it among concurrent scrapers.
+      // The output is large with many partitions, so format one at a time and share it among
+      // concurrent scrapers.
       const text = await (texts ??= new SharedReports(clock)).request(
         broker,
         async () =>

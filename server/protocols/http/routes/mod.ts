@@ -1,6 +1,7 @@
 /**
- * The HTTP routes, one file for each resource. A file has the schemas and the handlers, which translate requests to
- * broker calls and results to JSON. `app.ts` assembles them. Uses `../common/`.
+ * The HTTP routes, one file for each resource. A file has the schemas and the handlers, which
+ * translate requests to broker calls and results to JSON. `app.ts` assembles them. Uses
+ * `../common/`.
  *
  * @module
  */

@@ -299,7 +299,8 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
     ...withRunbook("runbooks/long-running-transaction.md", await oldTransactions(broker, statuses)),
   );
   if (overview.isRestored) problems.push(RESTORED_NOTE);
-  // This note may be permanent. It comes last, because the console's header shows only the first problem.
+  // This note may be permanent. It comes last, because the console's header shows only the first
+  // problem.
   problems.push(...singleReplicaProblems(overview.unhealthy, nodes.length));
   return {
     id: local.clusterId,
@@ -332,7 +333,10 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
   };
 }
 
-/** Reports long-running transactions. The coordinator may be unavailable, so it is queried only if there are any. */
+/**
+ * Reports long-running transactions. The coordinator may be unavailable, so it is queried only if
+ * there are any.
+ */
 async function oldTransactions(
   broker: Broker,
   statuses: readonly NodeStatus[],

@@ -69,9 +69,11 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
 }, async ({ broker, params: { topic }, query: { group, partition }, session }) => {
   const names = await broker.partitions.allOf(partitionIn(topic, partition));
   const ranges = await findRanges(broker, names, session.client.budgets.scheduler);
-  // ⛔ Read the topic id before the offsets. If the topic is recreated in between, the next fetch or commit fails.
+  // ⛔ Read the topic id before the offsets. If the topic is recreated in between, the next fetch or
+  // commit fails.
   const topicId = ranges[0]!.topicId ?? (await requireTopic(broker, topic)).topicId;
-  // ⛔ Read these first. A transaction that is no longer pending has then already committed its offsets.
+  // ⛔ Read these first. A transaction that is no longer pending has then already committed its
+  // offsets.
   const pending = new Set(
     group === undefined ? [] : await broker.transactionAdmin.pendingOf(group),
   );
@@ -105,7 +107,8 @@ export const COMMIT_OFFSETS_ROUTE: Route = route("POST /v1/groups/{group}/offset
   const commits = [];
   for (const [index, offset] of new Map(offsets.map((each) => [each.partition, each.offset]))) {
     const partition = await partitions.onlyOf(partitionIn(topic, index));
-    // Fail the request for an unknown partition. The coordinator would still commit the other partitions.
+    // Fail the request for an unknown partition. The coordinator would still commit the other
+    // partitions.
     if (!partitions.isKnown(partition)) await broker.logStartOffset(partition);
     commits.push({
       partition,
@@ -122,8 +125,8 @@ export const COMMIT_OFFSETS_ROUTE: Route = route("POST /v1/groups/{group}/offset
 });
 
 /**
- * Looks up the offsets of partitions, yielding between groups of them. The groups run concurrently, so an unavailable
- * leader costs one timeout instead of one per group.
+ * Looks up the offsets of partitions, yielding between groups of them. The groups run concurrently,
+ * so an unavailable leader costs one timeout instead of one per group.
  */
 async function findRanges(broker: Broker, names: readonly string[], scheduler: Scheduler) {
   const findRange = (name: string) =>

@@ -1,6 +1,7 @@
 /**
- * The long poll for many partitions of a topic. It reads only the partitions that `Broker.waitForData` reports, so an idle
- * partition costs no read, and an unavailable leader delays no other partition.
+ * The long poll for many partitions of a topic. It reads only the partitions that
+ * `Broker.waitForData` reports, so an idle partition costs no read, and an unavailable leader
+ * delays no other partition.
  *
  * @module
  */
@@ -28,10 +29,15 @@ const READ_MS_MAX = 250;
 const COLLECT_MS_MAX = 50;
 /** Maximum remaining wait once a partition is unavailable. The client may then try another node. */
 const UNAVAILABLE_WAIT_MS_MAX = 1000;
-/** Minimum interval between two waits of a poll. Each metadata change of a partition ends the wait. */
+/**
+ * Minimum interval between two waits of a poll. Each metadata change of a partition ends the wait.
+ */
 const PAUSE_MS = 10;
 
-/** A list of integers. One check covers all items, because a tail sends the list again after each response. */
+/**
+ * A list of integers. One check covers all items, because a tail sends the list again after each
+ * response.
+ */
 function integers(max: number) {
   const isValid = (list: unknown) =>
     Array.isArray(list) && list.length > 0 && list.length <= POLL_PARTITIONS_MAX &&
@@ -90,7 +96,10 @@ export const POLL_ROUTE: Route = route("POST /v1/topics/{topic}/poll", {
   return encodePollResponse(await new Poll(call, { ...json, ...params, ...query }).run());
 });
 
-/** Owns the state of one request. It reads one partition at a time, so that one reservation covers all reads. */
+/**
+ * Owns the state of one request. It reads one partition at a time, so that one reservation covers
+ * all reads.
+ */
 class Poll {
   readonly #call: RouteCall;
   readonly #options: PollOptions;
@@ -140,8 +149,9 @@ class Poll {
   async #startWait(): Promise<DataWait> {
     const { broker } = this.#call;
     const { offsets, partitions, topic, waitMs } = this.#options;
-    // ⛔ Check the ACL, the partition count and the topic id, because `waitForData` reports no errors. Pin the topic id, so
-    // that the offsets don't apply to a recreated topic of the same name.
+    // ⛔ Check the ACL, the partition count and the topic id, because `waitForData` reports no
+    // errors. Pin the topic id, so that the offsets don't apply to a recreated topic of the same
+    // name.
     this.#topicId = (await this.#localOffsets(Math.max(...partitions))).topicId!;
     const names = await broker.partitions.allOf(topic);
     const targets = partitions.map((partition, i) => (
@@ -171,7 +181,8 @@ class Poll {
     while (!this.#isComplete) {
       let index = this.#readiness.indexOf("readable");
       if (index < 0 && this.#served.size > 0) return this.#complete();
-      // A replica may have messages of a partition without a leader. Try these last, because the read may block.
+      // A replica may have messages of a partition without a leader. Try these last, because the
+      // read may block.
       if (index < 0) index = this.#readiness.indexOf("unavailable");
       if (index >= 0) {
         if (steps++ > 0 && scheduler.isTimeUp) await scheduler.nextAfter(steps);

@@ -1,5 +1,6 @@
 /**
- * Administrative queue routes: history, purge, seek, and listing and redriving individual dead letters.
+ * Administrative queue routes: history, purge, seek, and listing and redriving individual dead
+ * letters.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
  * Queue routes for workers and operators.
  *
- * A receipt is `partition.offset.holder`. The lease holder is a random id, generated for each acquire request.
+ * A receipt is `partition.offset.holder`. The lease holder is a random id, generated for each
+ * acquire request.
  *
  * @module
  */

@@ -16,7 +16,10 @@ import { only } from "../common/schemas.ts";
 import type { HttpDeps } from "../common/http_deps.ts";
 import { TOKEN_USER } from "../../../common/mod.ts";
 
-/** Maximum body size of these routes, in bytes. Keep it small, because unauthenticated clients can reach them. */
+/**
+ * Maximum body size of these routes, in bytes. Keep it small, because unauthenticated clients can
+ * reach them.
+ */
 const BODY_BYTES_MAX = 16 * 1024;
 
 /** Middleware that enforces {@link BODY_BYTES_MAX}. */

@@ -1,6 +1,6 @@
 /**
- * The two pages of single sign-on (auth/oidc/sign_on.ts). They lie beside `/v1/session`, so that their cookies have its
- * path, also behind a proxy.
+ * The two pages of single sign-on (auth/oidc/sign_on.ts). They lie beside `/v1/session`, so that
+ * their cookies have its path, also behind a proxy.
  *
  * @module
  */
@@ -13,13 +13,22 @@ import { sessionCookie } from "../common/logins.ts";
 import { problemOf } from "../common/problems.ts";
 import { type App, type AppEnv, newApp } from "../common/routes.ts";
 
-/** Each flow has its own cookie, because several tabs may sign on at once. Its name ends with the flow's `state`. */
+/**
+ * Each flow has its own cookie, because several tabs may sign on at once. Its name ends with the
+ * flow's `state`.
+ */
 const FLOW_COOKIE = "walrus-sign-on-";
 /** It outlasts the flow, and removes the cookie of an abandoned one. */
 const FLOW_COOKIE_SECONDS = 900;
-/** Maximum total length of the flows' cookies. Proxies limit a header to 8 KiB, and it also has the session. */
+/**
+ * Maximum total length of the flows' cookies. Proxies limit a header to 8 KiB, and it also has the
+ * session.
+ */
 const FLOWS_CHARS_MAX = 4000;
-/** A page of the console that fits in a cookie. ⛔ It is only a fragment, so it can't lead to another site. */
+/**
+ * A page of the console that fits in a cookie. ⛔ It is only a fragment, so it can't lead to another
+ * site.
+ */
 const PAGE = /^#[!#-[\]-~]{0,2000}$/;
 
 /** Creates the routes. `consoleUrl` ends with a slash. */

@@ -253,7 +253,8 @@ export const TOPIC_ROUTES: readonly Route[] = [
     response: noContent("The topic and its messages were deleted"),
   }, async ({ broker, params, query }) => {
     const { name } = await requireTopic(broker, params.topic);
-    // ⛔ Don't default to the locally known id. It may be stale, and belong to an earlier topic of the same name.
+    // ⛔ Don't default to the locally known id. It may be stale, and belong to an earlier topic of
+    // the same name.
     await broker.deleteTopic(name, query.id ?? null);
   }),
 

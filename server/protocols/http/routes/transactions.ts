@@ -27,7 +27,10 @@ import { type RoutedMessage, tombstoneCopies } from "../common/tombstone_copies.
 import { CommittingMember, memberOf } from "./members.ts";
 import { MessageInput, withValueTexts } from "../common/json_values.ts";
 
-/** Maximum number of partitions per request. Their offsets are stored with the commit, in at most 64 KiB. */
+/**
+ * Maximum number of partitions per request. Their offsets are stored with the commit, in at most 64
+ * KiB.
+ */
 const PARTITIONS_MAX = 1000;
 
 const partition = count.max(PARTITION_MAX);
@@ -154,7 +157,10 @@ function mustFind(report: TransactionsReport, producerId: string): TransactionsR
   throw new HttpError(404, "unknownTransaction", `producer ${producerId} has no open transaction`);
 }
 
-/** The result that is stored with a commit. Each entry identifies its topic by the index of a message in the request. */
+/**
+ * The result that is stored with a commit. Each entry identifies its topic by the index of a
+ * message in the request.
+ */
 type Result = [
   digest: string,
   ...[message: number, partition: number, at: number, count: number][],

@@ -62,7 +62,8 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
   response: jsonOf(TrimChanges, "The old and new log start offsets"),
 }, async ({ access, broker, json, params: { topic }, session }) => {
   access.must("delete", "topic", topic);
-  // Look up all offsets first, so that an unavailable partition fails the request before it deletes anything.
+  // Look up all offsets first, so that an unavailable partition fails the request before it deletes
+  // anything.
   const ranges = await mapConcurrently(
     [...await byPartition(broker, topic, json)],
     ([name, trim]) => rangeOf(broker, name, trim),
@@ -104,7 +105,8 @@ async function byPartition(
 
 /** Returns the offsets to delete from one partition. */
 async function rangeOf(broker: Broker, name: string, trim: PartitionTrim) {
-  // ⛔ Read the end before the time lookup. Otherwise a message that arrives in between would be deleted.
+  // ⛔ Read the end before the time lookup. Otherwise a message that arrives in between would be
+  // deleted.
   const { logStartOffset: first, highWatermark: next, topicId } = await broker.listOffsets(name);
   if (topicId !== (trim.topicId ?? topicId)) throw new TopicRecreatedError(name);
   let to = next;
@@ -112,7 +114,8 @@ async function rangeOf(broker: Broker, name: string, trim: PartitionTrim) {
     const offsetAt = async (timeMs: number) =>
       Math.min(next, (await broker.offsetForTime(name, timeMs))?.offset ?? next);
     to = await offsetAt(Date.parse(trim.time));
-    // ⛔ A lookup skips messages without a timestamp. Delete nothing unless some message is known to be older.
+    // ⛔ A lookup skips messages without a timestamp. Delete nothing unless some message is known to
+    // be older.
     if (to > first && await offsetAt(0) >= to) to = first;
   } else if ("offset" in trim) to = trim.offset;
   if (to > next) {

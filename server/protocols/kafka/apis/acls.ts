@@ -280,7 +280,10 @@ const REPORTED = {
 } as const;
 const READ_ONLY_OPERATIONS: readonly Operation[] = ["read", "describe", "describeConfigs"];
 
-/** Computes `authorizedOperations`, a bit set of the client's allowed operations, if the request asks for it. */
+/**
+ * Computes `authorizedOperations`, a bit set of the client's allowed operations, if the request
+ * asks for it.
+ */
 export function authorizedOperations(
   { may }: Call,
   { isRequested, name = "", resource }: {

@@ -22,7 +22,8 @@ export const AddOffsetsToTxn = api({
 }, async ({ groupId, producerEpoch: epoch, producerId, transactionalId }, { broker, version }) => {
   let error: unknown = null;
   try {
-    // The group needn't be recorded, because all groups share this coordinator. The call still starts the transaction.
+    // The group needn't be recorded, because all groups share this coordinator. The call still
+    // starts the transaction.
     const producer = { transactionalId, producerId, epoch };
     await broker.transactions.addOffsets(producer, { groupId, member: null, offsets: [] });
   } catch (reason) {

@@ -7,7 +7,10 @@
 import { api, ERROR_CODES, transactionCodeOf } from "./api.ts";
 import { offsetName } from "./offset_commit.ts";
 
-/** Version 2: PRODUCER_FENCED. Versions 4 and later are for brokers, but some clients would use them if advertised. */
+/**
+ * Version 2: PRODUCER_FENCED. Versions 4 and later are for brokers, but some clients would use them
+ * if advertised.
+ */
 export const AddPartitionsToTxn = api({
   key: 24,
   versions: [0, 3],

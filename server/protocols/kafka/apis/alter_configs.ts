@@ -29,7 +29,9 @@ import { nodeOf, RESOURCE, unknownResource } from "./describe_configs.ts";
 /** Kafka's config operations. `append` and `subtract` add and remove elements of a list. */
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
-/** Replication throttle settings. They cannot be set, but tools may clear them, as `--verify` does. */
+/**
+ * Replication throttle settings. They cannot be set, but tools may clear them, as `--verify` does.
+ */
 const THROTTLE = /^((leader|follower)\.replication\.throttled\.|replica\.alter\.log\.dirs\.io\.)/;
 
 const CONFIG_CHANGE = {
@@ -53,7 +55,10 @@ const RESPONSE = {
   }],
 } as const;
 
-/** Replaces all settings, resetting omitted ones to their defaults. All versions have the same fields. */
+/**
+ * Replaces all settings, resetting omitted ones to their defaults. All versions have the same
+ * fields.
+ */
 export const AlterConfigs = api({
   key: 33,
   versions: [0, 2],

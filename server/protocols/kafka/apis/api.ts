@@ -1,7 +1,7 @@
 /**
- * Types and helpers for defining a Kafka API. Each API's file declares its key, its versions and their differences, its
- * request and response fields (`codec/schema.ts`), and a handler. The handler translates a request to broker calls, and
- * their results to a response.
+ * Types and helpers for defining a Kafka API. Each API's file declares its key, its versions and
+ * their differences, its request and response fields (`codec/schema.ts`), and a handler. The
+ * handler translates a request to broker calls, and their results to a response.
  *
  * @module
  */
@@ -75,18 +75,28 @@ export interface Call {
   readonly budgets: SessionBudgets;
   /** The memory of this request's reads and waits. */
   readonly memory: Pick<MemoryGate, "large" | "responses" | "resume" | "suspend">;
-  /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
+  /**
+   * Returns the throttle time of the next request after a response of `responseBytes`, in
+   * milliseconds.
+   */
   delayMs(responseBytes: number): number;
-  /** Whether the connection supports vectored writes, so that a response in many slices costs no extra copy. */
+  /**
+   * Whether the connection supports vectored writes, so that a response in many slices costs no
+   * extra copy.
+   */
   supportsVectoredWrites(): boolean;
   /** Waits for new data or the timeout. The session cancels the wait on disconnect or shutdown. */
   wait(dataWait: DataWait): Promise<void>;
-  /** Blocks the connection's next request until `until` resolves. Must be called before the handler's first `await`. */
+  /**
+   * Blocks the connection's next request until `until` resolves. Must be called before the
+   * handler's first `await`.
+   */
   blockNextRequest(until: Promise<void>): void;
   /**
    * Lets the coordinator take over the memory accounting of a request that waits for other members.
    *
-   * @param payloads The request's binary fields. They are views of its buffer, which is freed during the wait.
+   * @param payloads The request's binary fields. They are views of its buffer, which is freed
+   * during the wait.
    */
   held(payloads: readonly Uint8Array[]): HeldRequest;
   /** Whether the request must not wait, because the connection is about to close. */
@@ -102,8 +112,8 @@ export type RequestTo<S extends ApiSchema> = Decoded<S["request"]>;
 export type ResponseOf<S extends ApiSchema> = Encodable<S["response"]>;
 
 /**
- * Handles the requests of one API. Returns `null` to send no response. An exception closes the connection, so broker
- * errors must be returned as error codes.
+ * Handles the requests of one API. Returns `null` to send no response. An exception closes the
+ * connection, so broker errors must be returned as error codes.
  */
 export type Handler<S extends ApiSchema> = (
   request: RequestTo<S>,
@@ -118,7 +128,10 @@ export function api<const S extends ApiSchema>(
   return { ...schema, handle };
 }
 
-/** Rejects a leader epoch that doesn't match the partition's. -1 and 0, which no partition has, skip the check. */
+/**
+ * Rejects a leader epoch that doesn't match the partition's. -1 and 0, which no partition has, skip
+ * the check.
+ */
 export function checkEpoch(
   { broker }: Call,
   partition: string,
@@ -131,8 +144,9 @@ export function checkEpoch(
 const CONCURRENCY = 64;
 
 /**
- * Like {@link mapAll}, but deduplicates the items by name. Use it if a result can be much larger than its item: a
- * request of a few hundred kilobytes can list a topic with thousands of partitions 100,000 times.
+ * Like {@link mapAll}, but deduplicates the items by name. Use it if a result can be much larger
+ * than its item: a request of a few hundred kilobytes can list a topic with thousands of partitions
+ * 100,000 times.
  */
 export async function mapDistinct<T, R>(
   items: readonly T[],
@@ -150,8 +164,9 @@ export async function mapDistinct<T, R>(
 }
 
 /**
- * Maps the items concurrently, starting them in order, and returns the results in that order. Rejects if any call does.
- * It yields to the event loop, because 100,000 items could block the node for seconds and trigger a failover.
+ * Maps the items concurrently, starting them in order, and returns the results in that order.
+ * Rejects if any call does. It yields to the event loop, because 100,000 items could block the node
+ * for seconds and trigger a failover.
  *
  * @param concurrency Maximum number of concurrent calls.
  */
@@ -168,7 +183,8 @@ export async function mapAll<T, R>(
     while (next < items.length) {
       const index = next++;
       results[index] = await mapper(items[index]!);
-      // All workers share one wait, so that the request takes only one slot in the scheduler's queue.
+      // All workers share one wait, so that the request takes only one slot in the scheduler's
+      // queue.
       if (yielding === null && scheduler.isTimeUp) {
         yielding = scheduler.nextAfter(items.length).finally(() => yielding = null);
       }
@@ -179,7 +195,9 @@ export async function mapAll<T, R>(
   return results;
 }
 
-/** Maps the partitions of all topics. Returns the topics with each partition replaced by its result. */
+/**
+ * Maps the partitions of all topics. Returns the topics with each partition replaced by its result.
+ */
 export async function mapPartitions<T extends { readonly partitions: readonly unknown[] }, R>(
   topics: readonly T[],
   { budgets }: { readonly budgets: SessionBudgets },
@@ -195,7 +213,10 @@ export async function mapPartitions<T extends { readonly partitions: readonly un
   });
 }
 
-/** Returns a check that rejects each item whose name occurs more than once. Kafka applies none of these. */
+/**
+ * Returns a check that rejects each item whose name occurs more than once. Kafka applies none of
+ * these.
+ */
 export function uniqueAmong<T>(
   items: readonly T[],
   nameOf: (item: T) => string,

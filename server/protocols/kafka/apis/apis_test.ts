@@ -352,7 +352,8 @@ Deno.test("OffsetFetch returns a retriable error while offsets are unavailable",
   const { groups: [many] } = await client.ask("OffsetFetch", 9, {
     groups: [{ groupId: "g", topics }],
   });
-  // After an error that only redirects to another coordinator, librdkafka never starts consuming the partition.
+  // After an error that only redirects to another coordinator, librdkafka never starts consuming
+  // the partition.
   assert.equal(nameOf(one.errorCode), "COORDINATOR_LOAD_IN_PROGRESS");
   assert.equal(many!.errorCode, one.errorCode);
   assert.equal(many!.topics[0]?.partitions[0]?.errorCode, one.errorCode);

@@ -1,6 +1,6 @@
 /**
- * ConsumerGroupDescribe (KIP-848): describes groups with server-side assignment. For classic groups, tools fall back to
- * DescribeGroups.
+ * ConsumerGroupDescribe (KIP-848): describes groups with server-side assignment. For classic
+ * groups, tools fall back to DescribeGroups.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * ConsumerGroupHeartbeat (KIP-848): joins or leaves a group, or renews a member's session. The coordinator assigns the
- * partitions, and the response carries the member's assignment.
+ * ConsumerGroupHeartbeat (KIP-848): joins or leaves a group, or renews a member's session. The
+ * coordinator assigns the partitions, and the response carries the member's assignment.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * Emulates `__consumer_offsets` for lag monitors (docs/internals/groups.md). Each fetch translates the internal offsets
- * topic into Kafka's format and preserves the offsets.
+ * Emulates `__consumer_offsets` for lag monitors (docs/internals/groups.md). Each fetch translates
+ * the internal offsets topic into Kafka's format and preserves the offsets.
  *
- * Keys and values start with their version, followed by the fields of Kafka's `OffsetCommitKey`, `OffsetCommitValue`,
- * `GroupMetadataKey` and `GroupMetadataValue`. The schemas below define the layout.
+ * Keys and values start with their version, followed by the fields of Kafka's `OffsetCommitKey`,
+ * `OffsetCommitValue`, `GroupMetadataKey` and `GroupMetadataValue`. The schemas below define the
+ * layout.
  *
  * @module
  */
@@ -25,7 +26,10 @@ import { parsePartitionName } from "../../../metadata/mod.ts";
 import { type Encodable, encodeFieldsInSteps, type Fields, WireWriter } from "../codec/mod.ts";
 import type { Call } from "./api.ts";
 
-/** Limits of one read. Translation blocks other clients, and offset deltas in a batch must be below 2^31. */
+/**
+ * Limits of one read. Translation blocks other clients, and offset deltas in a batch must be below
+ * 2^31.
+ */
 export const OFFSETS_READ_MAX = { bytes: 32 * 1024, count: 2 ** 30 } as const;
 
 /** Returns the encoder for one version of a key or value. */
@@ -65,8 +69,8 @@ const GROUP_VALUE = encoderOf(3, {
 });
 
 /**
- * Translates the messages from `offset` on. Omits transaction state, and records that the client may not see, which
- * leaves offset gaps.
+ * Translates the messages from `offset` on. Omits transaction state, and records that the client
+ * may not see, which leaves offset gaps.
  */
 export function offsetsRecordsOf(
   stored: StoredRecords,
@@ -80,8 +84,8 @@ export function offsetsRecordsOf(
     const isVisible = entry.kind === "offset" && call.broker.isOffsetVisible(entry);
     const fields = isVisible ? fieldsOf(entry, { writer, timestampMs: message.timestampMs }) : null;
     if (fields !== null) batch.addFields(message, fields);
-    // Fill a trailing gap with a tombstone for an unused key. Clients cannot advance past such a gap, and monitors
-    // wait until they have read the last offset.
+    // Fill a trailing gap with a tombstone for an unused key. Clients cannot advance past such a
+    // gap, and monitors wait until they have read the last offset.
     else if (message === messages.at(-1)) {
       batch.addFields(message, [OFFSET_KEY(writer, { group: "", topic: "", partition: -1 }), null]);
     }
@@ -92,7 +96,10 @@ export function offsetsRecordsOf(
   return { records, aborted: [], isHidden: false };
 }
 
-/** Returns the key and value, or `null` for the state of a KIP-848 group, which this format cannot represent. */
+/**
+ * Returns the key and value, or `null` for the state of a KIP-848 group, which this format cannot
+ * represent.
+ */
 function fieldsOf(
   { groupId: group, commitMetadata, offset, partition: { name } }: OffsetCommit,
   { timestampMs, writer }: { timestampMs: number; writer: WireWriter },

@@ -32,7 +32,10 @@ const NEW_TOPIC = {
   configs: [{ name: "string", value: { type: "string", nullable: 0 } }],
 } as const;
 
-/** Version 4: default partition count and replication factor. 5: configs in the response. 7: topic id. */
+/**
+ * Version 4: default partition count and replication factor. 5: configs in the response. 7: topic
+ * id.
+ */
 export const CreateTopics = api({
   key: 19,
   versions: [2, 7],

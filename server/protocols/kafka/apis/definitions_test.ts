@@ -7,11 +7,15 @@ const KAFKA_VERSION = "4.4.0";
 const CACHE = fileURLToPath(new URL("../../../../.cache/", import.meta.url));
 const DEFINITIONS = `${CACHE}kafka-definitions-${KAFKA_VERSION}`;
 
-/** Downloads and caches the message definitions from Kafka's Maven artifact. Returns the failure reason, or null. */
+/**
+ * Downloads and caches the message definitions from Kafka's Maven artifact. Returns the failure
+ * reason, or null.
+ */
 async function fetchDefinitions(): Promise<string | null> {
   if (await hasDefinitions()) return null;
   await Deno.mkdir(CACHE, { recursive: true });
-  // The directory is renamed once it is complete. Maven also leaves a file in its working directory.
+  // The directory is renamed once it is complete. Maven also leaves a file in its working
+  // directory.
   const directory = await Deno.makeTempDir({ dir: CACHE });
   const args = [
     "-q",

@@ -62,7 +62,9 @@ export const DeleteRecords = api({
   };
 });
 
-/** Returns the topic's partition count if its cleanup policy is `compact` alone, and otherwise 0. */
+/**
+ * Returns the topic's partition count if its cleanup policy is `compact` alone, and otherwise 0.
+ */
 async function compactOnlyPartitions({ broker, may }: Call, name: string): Promise<number> {
   // The broker reports a missing ACL or topic, and those errors take precedence.
   const topic = may("delete", "topic", name) ? await broker.describeTopic(name) : null;

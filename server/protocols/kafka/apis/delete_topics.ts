@@ -76,7 +76,8 @@ export const DeleteTopics = api({
       if (listedTwice.has(found.name)) {
         throw invalidRequest(`specify topic ${found.name} by name or id, not both`);
       }
-      // Don't pass the id for a deletion by name. The local id may be stale, and belong to an earlier topic.
+      // Don't pass the id for a deletion by name. The local id may be stale, and belong to an
+      // earlier topic.
       await broker.deleteTopic(found.name, isById ? topicId : null);
       return { name: found.name, topicId: found.topicId };
     }),

@@ -94,7 +94,8 @@ async function configsOf(
 ): Promise<readonly DescribedSetting[]> {
   if (resourceType === RESOURCE.broker) {
     const settings = await call.broker.nodeSettings(nodeOf(name));
-    // The cluster-wide resource has only dynamic settings, as in Kafka, because static values may differ by node.
+    // The cluster-wide resource has only dynamic settings, as in Kafka, because static values may
+    // differ by node.
     return settings.filter(({ synonyms }) => name !== "" || synonyms[0]!.source === "cluster");
   }
   if (resourceType === RESOURCE.group) {
@@ -109,7 +110,10 @@ async function configsOf(
   return topicConfigs(call.broker, topic);
 }
 
-/** Describes a topic's settings. Omits the replication factor, which isn't a Kafka config: tools would delete it. */
+/**
+ * Describes a topic's settings. Omits the replication factor, which isn't a Kafka config: tools
+ * would delete it.
+ */
 export function topicConfigs(broker: Broker, topic: TopicDescription): DescribedSetting[] {
   return broker.settingValues(topic).filter(({ setting }) =>
     setting !== TOPIC_SETTINGS.replicationFactor
@@ -139,7 +143,10 @@ export function configEntryOf(
   return { name: setting.name, value, readOnly, configSource, isSensitive: false };
 }
 
-/** Formats a number from 0 to 1 like Java's `Double.toString()`, because Kafka describes the parsed value. */
+/**
+ * Formats a number from 0 to 1 like Java's `Double.toString()`, because Kafka describes the parsed
+ * value.
+ */
 function javaRatioOf(ratio: number): string {
   const text = ratio > 0 && ratio < 0.001 ? ratio.toExponential().toUpperCase() : `${ratio}`;
   return text.replace(/^\d(?!\.)/, "$&.0");

@@ -81,7 +81,10 @@ export const DescribeGroups = api({
 /** The result fields that classic, consumer and share groups have in common. */
 type GroupResult = ErrorFields & { groupId: string; authorizedOperations: number };
 
-/** Builds the response of a group describe API. `describe` returns a group's remaining fields, or throws. */
+/**
+ * Builds the response of a group describe API. `describe` returns a group's remaining fields, or
+ * throws.
+ */
 export async function describeEachGroup<T extends object>(
   request: { groupIds: readonly string[]; includeAuthorizedOperations: boolean },
   call: Call,

@@ -1,6 +1,6 @@
 /**
- * DescribeProducers: returns the producer state of partitions. `kafka-transactions` uses it to find hanging
- * transactions.
+ * DescribeProducers: returns the producer state of partitions. `kafka-transactions` uses it to find
+ * hanging transactions.
  *
  * @module
  */

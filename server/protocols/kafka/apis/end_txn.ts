@@ -1,13 +1,16 @@
 /**
- * EndTxn: commits or aborts a transaction. The response is sent once the decision is durable. The transaction markers
- * are written afterward.
+ * EndTxn: commits or aborts a transaction. The response is sent once the decision is durable. The
+ * transaction markers are written afterward.
  *
  * @module
  */
 
 import { api, ERROR_CODES, transactionCodeOf } from "./api.ts";
 
-/** Version 2: PRODUCER_FENCED. 4: TRANSACTION_ABORTABLE. 5: KIP-890, which bumps the epoch for each transaction. */
+/**
+ * Version 2: PRODUCER_FENCED. 4: TRANSACTION_ABORTABLE. 5: KIP-890, which bumps the epoch for each
+ * transaction.
+ */
 export const EndTxn = api({
   key: 26,
   versions: [0, 5],

@@ -17,19 +17,19 @@ import { ThrottledError } from "../../../quotas/mod.ts";
 import { ERROR_CODES, type ErrorName } from "../codec/mod.ts";
 
 /**
- * The category of a request. Clients retry a different set of error codes in each category, and treat the others as
- * fatal.
+ * The category of a request. Clients retry a different set of error codes in each category, and
+ * treat the others as fatal.
  *
  * - `produce`: writes to a partition leader.
  * - `read`: Fetch and offset lookups.
  * - `metadata`: a topic in Metadata.
  * - `change`: admin requests for topics, settings and users.
- * - `group`: requests to the group coordinator. Avoid COORDINATOR_NOT_AVAILABLE: KafkaJS doesn't rediscover the
- *   coordinator after it, and Sarama stops.
- * - `anyNode`: FindCoordinator and ListGroups. NOT_COORDINATOR would make a client repeat the coordinator lookup, and
- *   the Java tools report it as an error.
- * - `positions`: OffsetFetch, which any node serves. Never redirect the client to another coordinator: librdkafka
- *   then stops retrying and never consumes the partition.
+ * - `group`: requests to the group coordinator. Avoid COORDINATOR_NOT_AVAILABLE: KafkaJS doesn't
+ *   rediscover the coordinator after it, and Sarama stops.
+ * - `anyNode`: FindCoordinator and ListGroups. NOT_COORDINATOR would make a client repeat the
+ *   coordinator lookup, and the Java tools report it as an error.
+ * - `positions`: OffsetFetch, which any node serves. Never redirect the client to another
+ *   coordinator: librdkafka then stops retrying and never consumes the partition.
  */
 export type Kind = "produce" | "read" | "metadata" | "change" | "group" | "anyNode" | "positions";
 
@@ -37,7 +37,8 @@ type Codes = Readonly<Record<Kind, ErrorName>>;
 
 /** Codes that make clients refresh the leader or coordinator and retry. */
 const RETRY_AFTER_LOOKUP: Codes = {
-  // Not NOT_ENOUGH_REPLICAS, which triggers no metadata refresh. If this node is isolated, there is a new leader.
+  // Not NOT_ENOUGH_REPLICAS, which triggers no metadata refresh. If this node is isolated, there is
+  // a new leader.
   produce: "NOT_LEADER_OR_FOLLOWER",
   read: "NOT_LEADER_OR_FOLLOWER",
   // Clients must not conclude that the topic doesn't exist.
@@ -55,13 +56,16 @@ const STORAGE_ERROR_CODES: Codes = {
   read: "KAFKA_STORAGE_ERROR",
 };
 
-/** Transient errors. They must map to retriable codes, because an application may exit on any other error. */
+/**
+ * Transient errors. They must map to retriable codes, because an application may exit on any other
+ * error.
+ */
 const TRANSIENT_ERRORS = {
   notLeader: RETRY_AFTER_LOOKUP,
   segmentClosed: RETRY_AFTER_LOOKUP,
   unavailable: RETRY_AFTER_LOOKUP,
-  // Not NOT_CONTROLLER for admin requests: an automatic retry could report that the topic already exists, although
-  // this request created it.
+  // Not NOT_CONTROLLER for admin requests: an automatic retry could report that the topic already
+  // exists, although this request created it.
   outcomeUnknown: {
     ...RETRY_AFTER_LOOKUP,
     produce: "REQUEST_TIMED_OUT",
@@ -103,7 +107,8 @@ const PERMANENT: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERROR
   unauthenticated: "SASL_AUTHENTICATION_FAILED",
   // Another node denied the request, and its response doesn't include the resource type.
   forbidden: "CLUSTER_AUTHORIZATION_FAILED",
-  // Not THROTTLING_QUOTA_EXCEEDED, which clients retry until they time out, without showing the reason.
+  // Not THROTTLING_QUOTA_EXCEEDED, which clients retry until they time out, without showing the
+  // reason.
   limitExceeded: "POLICY_VIOLATION",
   unknownQueue: "GROUP_ID_NOT_FOUND",
 };
@@ -180,7 +185,8 @@ export function errorFields(error: unknown, kind: Kind = "change"): ErrorFields 
     const name = problem === "unavailable" ? RETRY_AFTER_LOOKUP[kind] : GROUP_ERRORS[problem];
     return { errorCode: ERROR_CODES[name], errorMessage };
   }
-  // Not NOT_COORDINATOR, after which a member disconnects and sends no heartbeats until it has reconnected.
+  // Not NOT_COORDINATOR, after which a member disconnects and sends no heartbeats until it has
+  // reconnected.
   if (error instanceof ThrottledError && kind === "group") {
     return { errorCode: ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS, errorMessage: error.message };
   }
@@ -208,8 +214,8 @@ export function codeOf(error: unknown, kind: Kind): number {
 }
 
 /**
- * Like {@link codeOf}, for the transaction coordinator. `supportsProducerFenced` specifies whether the request version
- * supports PRODUCER_FENCED (KIP-588).
+ * Like {@link codeOf}, for the transaction coordinator. `supportsProducerFenced` specifies whether
+ * the request version supports PRODUCER_FENCED (KIP-588).
  */
 export function transactionCodeOf(
   error: unknown,
@@ -222,8 +228,8 @@ export function transactionCodeOf(
 }
 
 /**
- * Runs `work` and returns its fields together with the error fields. After an error, only the error fields are
- * returned, so the response uses the defaults for the others.
+ * Runs `work` and returns its fields together with the error fields. After an error, only the error
+ * fields are returned, so the response uses the defaults for the others.
  */
 export async function outcomeOf<T extends object>(
   work: () => T | void | Promise<T | void>,

@@ -48,7 +48,8 @@ import { errorFields, type Kind } from "./error_table.ts";
  * - Java: `RetriableException` and the handlers in `admin/internals`.
  * - librdkafka: `rd_kafka_err_action` and `rd_kafka_handle_Produce_error`.
  * - franz-go: `kerr.IsRetriable`.
- * - Sarama: `isRetriableControllerError`, `isRetriableGroupCoordinatorError`, and the producer's `retryHandler`.
+ * - Sarama: `isRetriableControllerError`, `isRetriableGroupCoordinatorError`, and the producer's
+ *   `retryHandler`.
  *
  * Each list contains the errors that all of these clients retry.
  */

@@ -10,8 +10,9 @@ import { FetchRound } from "./fetch_round.ts";
 import { FETCH, WAIT_MS_MAX } from "./fetch_schema.ts";
 
 /**
- * Responds when `minBytes` are available, the wait times out, or a partition has an error. A request without partitions
- * returns immediately, because the Java client sends one to close its fetch session and blocks on it in `close()`.
+ * Responds when `minBytes` are available, the wait times out, or a partition has an error. A
+ * request without partitions returns immediately, because the Java client sends one to close its
+ * fetch session and blocks on it in `close()`.
  */
 export const Fetch = api(FETCH, async (request, call) => {
   const { broker } = call;

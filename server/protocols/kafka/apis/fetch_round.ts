@@ -1,6 +1,6 @@
 /**
- * One round of a Fetch: fills a response within its limits on size and memory. `partitions/read/` decides what each
- * partition returns.
+ * One round of a Fetch: fills a response within its limits on size and memory. `partitions/read/`
+ * decides what each partition returns.
  *
  * @module
  */
@@ -43,16 +43,20 @@ import type { RoutedFetch } from "./redirects.ts";
 /** Maximum response size across all partitions, in bytes. A single large batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
 /**
- * Maximum throttle time that one response may cause, in milliseconds. The response is shrunk to fit. Some clients,
- * such as KafkaJS and Sarama, send group heartbeats on the same connection.
+ * Maximum throttle time that one response may cause, in milliseconds. The response is shrunk to
+ * fit. Some clients, such as KafkaJS and Sarama, send group heartbeats on the same connection.
  */
 const DELAY_MS_MAX = 5000;
-/** Minimum size of a batch that is copied or sent as a separate slice, in bytes. A smaller one is faster to move. */
+/**
+ * Minimum size of a batch that is copied or sent as a separate slice, in bytes. A smaller one is
+ * faster to move.
+ */
 const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 10 * 1024 } as const;
 
 /**
- * From this Fetch version on, all tested clients hide markers. kafka-go (version 10) and kafka-python 2.0 (version 4)
- * don't. The others get a gap marker at its own offset, because KafkaJS and Sarama ignore the last offset of a batch.
+ * From this Fetch version on, all tested clients hide markers. kafka-go (version 10) and
+ * kafka-python 2.0 (version 4) don't. The others get a gap marker at its own offset, because
+ * KafkaJS and Sarama ignore the last offset of a batch.
  */
 const HIDES_MARKERS_VERSION_MIN = 11;
 
@@ -157,7 +161,10 @@ export class FetchRound implements PollResult {
     this.#idle.clear();
   }
 
-  /** Reads the partitions in request order, so that the first ones can use the entire limit, as clients expect. */
+  /**
+   * Reads the partitions in request order, so that the first ones can use the entire limit, as
+   * clients expect.
+   */
   async #read(topics: readonly TopicRequest[]): Promise<void> {
     const { scheduler } = this.#call.budgets;
     let steps = 0;
@@ -165,7 +172,8 @@ export class FetchRound implements PollResult {
     if (scheduler.isTimeUp) await scheduler.nextAfter(steps);
     for (const { partitions, topic } of topics) {
       const results: PartitionResult[] = [];
-      // @platformatic/kafka sends the topic id as the name if the server supports no version with topic ids.
+      // @platformatic/kafka sends the topic id as the name if the server supports no version with
+      // topic ids.
       const name = (UUID.test(topic) ? await nameOfId(this.#call.broker, topic) : null) ?? topic;
       for (const partition of partitions) {
         // The client knows that this partition has more, and a later response has room for it.
@@ -187,7 +195,10 @@ export class FetchRound implements PollResult {
     this.#zone?.queryLeaders();
   }
 
-  /** Serves a partition whose consumer is at or near its end. Returns `null` if that needs an `await`. */
+  /**
+   * Serves a partition whose consumer is at or near its end. Returns `null` if that needs an
+   * `await`.
+   */
   #resultFromMemory(
     partition: PartitionRequest,
     { isById, topic }: { topic: string; isById: boolean },
@@ -249,12 +260,13 @@ export class FetchRound implements PollResult {
   }
 
   /**
-   * Call this before a redirect. Clients accept OFFSET_OUT_OF_RANGE only from the leader. They would return from the
-   * follower, and be redirected again forever.
+   * Call this before a redirect. Clients accept OFFSET_OUT_OF_RANGE only from the leader. They
+   * would return from the follower, and be redirected again forever.
    */
   async #requireInRange(partition: string, offset: number): Promise<void> {
     const { broker } = this.#call;
-    // This rejects an offset below the log start offset. Only the leader knows whether one is beyond the end.
+    // This rejects an offset below the log start offset. Only the leader knows whether one is
+    // beyond the end.
     const spec = { offset, count: 0, maxBytes: 0, maySkipToStart: true };
     const { highWatermark = 0 } = await broker.fetch(partition, spec);
     if (offset <= highWatermark || offset <= (await broker.listOffsets(partition)).highWatermark) {
@@ -265,7 +277,10 @@ export class FetchRound implements PollResult {
     found.release?.();
   }
 
-  /** Returns "full" if there is no memory for a large batch, or "inFlight" if the data is still in flight. */
+  /**
+   * Returns "full" if there is no memory for a large batch, or "inFlight" if the data is still in
+   * flight.
+   */
   async #admit(
     read: () => Promise<FetchedMessages>,
     leftBytes: number,
@@ -284,8 +299,8 @@ export class FetchRound implements PollResult {
   }
 
   /**
-   * Returns a read's records in memory that the response owns. Records that fill little of their read buffer are
-   * copied. Otherwise thousands of stalled clients could each pin a large buffer.
+   * Returns a read's records in memory that the response owns. Records that fill little of their
+   * read buffer are copied. Otherwise thousands of stalled clients could each pin a large buffer.
    */
   #keep({ bytes, held, release }: Admitted<FetchedMessages>, records: Uint8Array[]): Uint8Array[] {
     let releaseBuffer = held === undefined ? release : held.releaseBuffer;
@@ -374,7 +389,8 @@ export class FetchRound implements PollResult {
       isUncommitted,
       maySkipToStart: true,
     };
-    // The first batch of the response may exceed the limit, but later partitions get no such exception.
+    // The first batch of the response may exceed the limit, but later partitions get no such
+    // exception.
     const isFull = this.#isNearlyFull || (leftBytes <= 0 && this.bytes > 0);
     const read = isFull
       ? "full"

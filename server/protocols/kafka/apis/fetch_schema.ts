@@ -13,7 +13,10 @@ export const READ_COMMITTED = 1;
 /** Upper bound of a request's `maxWaitMs`. */
 export const WAIT_MS_MAX = 60_000;
 
-/** Version 5: log start offset. 7: fetch sessions. 9: leader epochs. 11: rack id. 12: last fetched epoch. */
+/**
+ * Version 5: log start offset. 7: fetch sessions. 9: leader epochs. 11: rack id. 12: last fetched
+ * epoch.
+ */
 export const FETCH = {
   key: 1,
   versions: [4, 12],
@@ -76,7 +79,10 @@ export interface PartitionRequest {
   readonly partition: number;
   /** The internal name, if a fetch session has already validated it. */
   readonly name?: string;
-  /** Whether a fetch session has told the client that there is more to read. The response may then omit the partition. */
+  /**
+   * Whether a fetch session has told the client that there is more to read. The response may then
+   * omit the partition.
+   */
   readonly isBehind?: boolean;
   readonly currentLeaderEpoch: number;
   readonly fetchOffset: number;
@@ -108,7 +114,10 @@ export function positionOf(
   return { partition, offset, leaderEpoch, isUncommitted: isolationLevel !== READ_COMMITTED };
 }
 
-/** A result without records or offsets. librdkafka treats null records as malformed and retries immediately. */
+/**
+ * A result without records or offsets. librdkafka treats null records as malformed and retries
+ * immediately.
+ */
 export function emptyResult(partitionIndex: number, errorCode: number): PartitionResult {
   return {
     partitionIndex,

@@ -1,6 +1,7 @@
 /**
- * Fetch sessions (KIP-227). An incremental request lists only the partitions whose position has changed, and its
- * response only those with records, an error or new offsets. See docs/internals/protocols.md for rules FS1 to FS4.
+ * Fetch sessions (KIP-227). An incremental request lists only the partitions whose position has
+ * changed, and its response only those with records, an error or new offsets. See
+ * docs/internals/protocols.md for rules FS1 to FS4.
  *
  * @module
  */
@@ -23,15 +24,29 @@ import {
 } from "./fetch_schema.ts";
 import { isKafkaTopicName } from "./names.ts";
 
-/** Estimated memory of a partition or topic in a session, including its wait and its result, in bytes. */
+/**
+ * Estimated memory of a partition or topic in a session, including its wait and its result, in
+ * bytes.
+ */
 const SESSION_ENTRY_BYTES = 1024;
-/** Maximum number of partitions and topics in a session or a request. They are handled without yielding. */
+/**
+ * Maximum number of partitions and topics in a session or a request. They are handled without
+ * yielding.
+ */
 const ENTRIES_MAX = 20_000;
-/** Maximum number of partitions that one response parks. It also spreads their rechecks over time. */
+/**
+ * Maximum number of partitions that one response parks. It also spreads their rechecks over time.
+ */
 const PARKS_PER_RESPONSE_MAX = 256;
-/** Interval at which a parked partition is read anyway, in milliseconds. A new log start offset wakes no wait. */
+/**
+ * Interval at which a parked partition is read anyway, in milliseconds. A new log start offset
+ * wakes no wait.
+ */
 export const RECHECK_MS = 5000;
-/** Usage of the `connections` pool above which sessions are evicted, to leave room for buffers and long polls. */
+/**
+ * Usage of the `connections` pool above which sessions are evicted, to leave room for buffers and
+ * long polls.
+ */
 const POOL_USAGE_MAX = 2 / 3;
 const EPOCH_MAX = 0x7fff_ffff;
 
@@ -41,18 +56,27 @@ export interface SessionCall extends Pick<Access, "may" | "mustLogIn"> {
   readonly clock: Pick<Clock, "nowMs">;
 }
 
-/** A partition in a session. Requests update it in place, so that they leave no garbage in the old generation. */
+/**
+ * A partition in a session. Requests update it in place, so that they leave no garbage in the old
+ * generation.
+ */
 class Entry implements PartitionRequest {
   readonly link: Link<Entry> = new Link(this);
   readonly name: string;
   currentLeaderEpoch = -1;
   fetchOffset = 0;
   partitionMaxBytes = 0;
-  /** The offsets that the client last received. `highWatermark` is -1 if the next result must be sent. */
+  /**
+   * The offsets that the client last received. `highWatermark` is -1 if the next result must be
+   * sent.
+   */
   highWatermark = -1;
   lastStableOffset = 0;
   logStartOffset = 0;
-  /** Reports all new data in the open segment. It continues while the entry is active, for the next time. */
+  /**
+   * Reports all new data in the open segment. It continues while the entry is active, for the next
+   * time.
+   */
   wait: DataWait | null = null;
   parkedMs = 0;
 
@@ -76,7 +100,10 @@ class Entry implements PartitionRequest {
   }
 }
 
-/** The partitions of one consumer. Each is either active, so that every round reads it, or parked until it changes. */
+/**
+ * The partitions of one consumer. Each is either active, so that every round reads it, or parked
+ * until it changes.
+ */
 export class FetchSession {
   /** The epoch that the next request must carry. */
   epoch = 1;
@@ -247,8 +274,8 @@ export class FetchSessionSlot {
   #session: FetchSession | null = null;
   #lastId = 0;
   /**
-   * Set by a wrong epoch. After a failover, @platformatic/kafka runs two fetch loops in one session. They would
-   * collide in each new session, until one has no retries left.
+   * Set by a wrong epoch. After a failover, @platformatic/kafka runs two fetch loops in one
+   * session. They would collide in each new session, until one has no retries left.
    */
   #isDisabled = false;
 
@@ -257,8 +284,9 @@ export class FetchSessionSlot {
   }
 
   /**
-   * Returns the request's updated session, `null` for a fetch without one, or an error code. A session that doesn't fit
-   * is closed, and its client continues with full fetches. Only the epoch marks a full fetch: kafka-go sends the id -1.
+   * Returns the request's updated session, `null` for a fetch without one, or an error code. A
+   * session that doesn't fit is closed, and its client continues with full fetches. Only the epoch
+   * marks a full fetch: kafka-go sends the id -1.
    */
   resolve(request: FetchRequest, call: SessionCall): FetchSession | number | null {
     const { sessionEpoch: epoch, sessionId: id } = request;
@@ -268,7 +296,8 @@ export class FetchSessionSlot {
     if (epoch <= 0) {
       if (this.#isDisabled) return null;
       if (epoch === 0 || id === this.#session?.id) this.close();
-      // Only the small frame limit bounds the cost of an unauthenticated client. A session would bypass it.
+      // Only the small frame limit bounds the cost of an unauthenticated client. A session would
+      // bypass it.
       if (epoch < 0 || call.mustLogIn) return null;
       this.#lastId = this.#lastId % EPOCH_MAX + 1;
       this.#session = new FetchSession(this.#lastId, this.#client.guard);

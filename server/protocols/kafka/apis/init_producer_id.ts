@@ -1,5 +1,6 @@
 /**
- * InitProducerId: allocates a producer id. With a transactional id, it fences all earlier producers with that id.
+ * InitProducerId: allocates a producer id. With a transactional id, it fences all earlier producers
+ * with that id.
  *
  * @module
  */
@@ -9,7 +10,9 @@ import { api, ERROR_CODES, outcomeOf, transactionCodeOf } from "./api.ts";
 /** Fields of an error response that differ from their defaults. */
 const ON_ERROR = { producerEpoch: -1 };
 
-/** Version 3: epoch bump for an existing producer id. 4: PRODUCER_FENCED. 5: TRANSACTION_ABORTABLE. */
+/**
+ * Version 3: epoch bump for an existing producer id. 4: PRODUCER_FENCED. 5: TRANSACTION_ABORTABLE.
+ */
 export const InitProducerId = api({
   key: 22,
   versions: [0, 5],

@@ -8,8 +8,8 @@ import { GroupError } from "../../../features/groups/mod.ts";
 import { api, codeOf, ERROR_CODES } from "./api.ts";
 
 /**
- * Version 1: rebalance timeout. 2: throttle time. 4: MEMBER_ID_REQUIRED for new members. 5: static membership.
- * 7: protocol type in the response. 8: reason. 9: the leader may skip the assignment.
+ * Version 1: rebalance timeout. 2: throttle time. 4: MEMBER_ID_REQUIRED for new members. 5: static
+ * membership. 7: protocol type in the response. 8: reason. 9: the leader may skip the assignment.
  */
 export const JoinGroup = api({
   key: 11,

@@ -1,5 +1,6 @@
 /**
- * ListConfigResources (KIP-1142): lists the resources that have settings, including groups that have only settings.
+ * ListConfigResources (KIP-1142): lists the resources that have settings, including groups that
+ * have only settings.
  *
  * @module
  */

@@ -23,7 +23,9 @@ function filterOf(names: readonly string[]): (name: string) => boolean {
   return (name) => wanted.size === 0 || wanted.has(name.toLowerCase());
 }
 
-/** Version 1: throttle time. 4: group states and a state filter. 5: group types and a type filter. */
+/**
+ * Version 1: throttle time. 4: group states and a state filter. 5: group types and a type filter.
+ */
 export const ListGroups = api({
   key: 16,
   versions: [0, 5],

@@ -1,5 +1,6 @@
 /**
- * ListOffsets: returns the earliest offset, the latest offset, or the first offset at or after a timestamp.
+ * ListOffsets: returns the earliest offset, the latest offset, or the first offset at or after a
+ * timestamp.
  *
  * @module
  */
@@ -17,8 +18,8 @@ const EARLIEST_LOCAL = -4;
 const LATEST_TIERED = -5;
 
 /**
- * Version 2: isolation level and throttle time. 4: leader epochs. 7: max timestamp. 8: earliest local offset. 9: latest
- * tiered offset.
+ * Version 2: isolation level and throttle time. 4: leader epochs. 7: max timestamp. 8: earliest
+ * local offset. 9: latest tiered offset.
  */
 export const ListOffsets = api({
   key: 2,
@@ -68,13 +69,16 @@ interface RequestedPartition {
   readonly currentLeaderEpoch: number;
   readonly timestamp: number;
   readonly isolationLevel: number;
-  /** Returns the check that all partitions share. Without a quorum, each further check would add a wait. */
+  /**
+   * Returns the check that all partitions share. Without a quorum, each further check would add a
+   * wait.
+   */
   readonly check: () => LeadershipCheck;
 }
 
 /**
- * ⛔ Returns the offset with its leader epoch, if the client uses epochs. Otherwise a consumer that has not received a
- * message yet would have nothing to validate after a restore.
+ * ⛔ Returns the offset with its leader epoch, if the client uses epochs. Otherwise a consumer that
+ * has not received a message yet would have nothing to validate after a restore.
  */
 async function findPosition(
   topic: string,
@@ -99,7 +103,8 @@ async function findOffset(
     const { highWatermark, lastStableOffset } = await broker.listOffsets(name);
     return { offset: isCommitted ? lastStableOffset : highWatermark };
   }
-  // This needs no leader, so a consumer can read existing data while a majority of the nodes is down.
+  // This needs no leader, so a consumer can read existing data while a majority of the nodes is
+  // down.
   if (timestamp === EARLIEST) return { offset: await broker.logStartOffset(name, check()) };
   if (timestamp === EARLIEST_LOCAL) {
     return { offset: (await broker.tierOffsets(name, check())).firstLocal };

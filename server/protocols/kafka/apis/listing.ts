@@ -1,5 +1,6 @@
 /**
- * Builds the response of a request that lists all groups or all transactional ids. Kafka doesn't paginate these.
+ * Builds the response of a request that lists all groups or all transactional ids. Kafka doesn't
+ * paginate these.
  *
  * @module
  */
@@ -13,7 +14,8 @@ const BUDGET_FRACTION_MAX = 1 / 5;
 const BYTES_MAX = 1024 ** 3;
 
 /**
- * Returns the array field of a response, with the rows that `list` adds. Only the encoder can read it.
+ * Returns the array field of a response, with the rows that `list` adds. Only the encoder can read
+ * it.
  *
  * @param schema The fields of a row, and the API's first flexible version.
  * @throws {LimitExceededError}

@@ -1,6 +1,6 @@
 /**
- * Metadata: returns the brokers, topics and partition leaders. It auto-creates unknown topics if both the client and
- * the node allow it.
+ * Metadata: returns the brokers, topics and partition leaders. It auto-creates unknown topics if
+ * both the client and the node allow it.
  *
  * @module
  */
@@ -27,7 +27,10 @@ import {
   isKafkaTopicName,
 } from "./names.ts";
 
-/** Maximum number of topics that one request auto-creates. The others are reported as unknown, so clients retry. */
+/**
+ * Maximum number of topics that one request auto-creates. The others are reported as unknown, so
+ * clients retry.
+ */
 export const CREATED_MAX = 1000;
 
 const TOPIC = {
@@ -55,9 +58,9 @@ interface RequestedTopic {
 }
 
 /**
- * Version 1: racks and controller id; an empty topic list selects none, and null selects all. 2: cluster id.
- * 3: throttle time. 4: `allowAutoTopicCreation`. 5: offline replicas. 7: leader epochs. 8: authorized operations.
- * 10: topic ids. 12: lookup by topic id.
+ * Version 1: racks and controller id; an empty topic list selects none, and null selects all. 2:
+ * cluster id. 3: throttle time. 4: `allowAutoTopicCreation`. 5: offline replicas. 7: leader epochs.
+ * 8: authorized operations. 10: topic ids. 12: lookup by topic id.
  */
 export const Metadata = api({
   key: 3,
@@ -110,7 +113,8 @@ export const Metadata = api({
       (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
       (topic) => resultFor(broker, topic, mayCreate),
     );
-  // List the brokers after the topics, because a new topic may be on a node that has just become known.
+  // List the brokers after the topics, because a new topic may be on a node that has just become
+  // known.
   return {
     ...clusterFields(call),
     topics: options.includeTopicAuthorizedOperations
@@ -124,8 +128,9 @@ export const Metadata = api({
 });
 
 /**
- * Builds the response for an unauthenticated client, which usually lacks a SASL configuration. It returns an error for
- * each topic, because most clients would log a closed connection only as "disconnected".
+ * Builds the response for an unauthenticated client, which usually lacks a SASL configuration. It
+ * returns an error for each topic, because most clients would log a closed connection only as
+ * "disconnected".
  */
 function rejectTopics(
   topics: readonly RequestedTopic[] | null,
@@ -164,7 +169,8 @@ export function clusterFields({ broker, listener }: Call): {
   const { clusterId, controller, nodes } = broker.describeCluster(listener);
   return {
     clusterId,
-    // Fall back to any node, because all nodes forward admin requests. Without a controller, clients would wait.
+    // Fall back to any node, because all nodes forward admin requests. Without a controller,
+    // clients would wait.
     controllerId: controller ?? nodes[0]?.id ?? -1,
     brokers: nodes.map(({ id: nodeId, host, port, zone }) => ({ nodeId, host, port, rack: zone })),
   };

@@ -1,9 +1,9 @@
 /**
- * The supported Kafka APIs, exported under Kafka's names. ApiVersions advertises every export, so export only APIs that
- * are fully implemented.
+ * The supported Kafka APIs, exported under Kafka's names. ApiVersions advertises every export, so
+ * export only APIs that are fully implemented.
  *
- * To add an API, write its file (see `api.ts`) and export it here. A test compares the fields with Kafka's message
- * definitions.
+ * To add an API, write its file (see `api.ts`) and export it here. A test compares the fields with
+ * Kafka's message definitions.
  *
  * @module
  */

@@ -1,14 +1,20 @@
 /**
- * Remembers the partitions that a consumer has fetched while this node led them. See `redirect_rules.ts`.
+ * Remembers the partitions that a consumer has fetched while this node led them. See
+ * `redirect_rules.ts`.
  *
  * @module
  */
 
 /** Maximum number of partition names that one connection remembers. */
 const PARTITIONS_MAX = 128;
-/** Duration of a redirect, in milliseconds. A metadata refresh may wait 500 ms behind a long poll. */
+/**
+ * Duration of a redirect, in milliseconds. A metadata refresh may wait 500 ms behind a long poll.
+ */
 const REDIRECT_MS = 750;
-/** Time after which a redirect may be forgotten, in milliseconds. It exceeds the clients' metadata refresh interval. */
+/**
+ * Time after which a redirect may be forgotten, in milliseconds. It exceeds the clients' metadata
+ * refresh interval.
+ */
 const REMEMBER_MS = 900_000;
 
 /** Owns the leader moves that one connection has seen. `Redirects` calls it. */

@@ -19,8 +19,8 @@ import { KafkaError } from "./error_table.ts";
 export const NO_TOPIC_ID = "00000000-0000-0000-0000-000000000000";
 
 /**
- * Whether a request identifies a topic by id. Don't test the name instead: an omitted name defaults to null in some
- * APIs and to an empty string in others.
+ * Whether a request identifies a topic by id. Don't test the name instead: an omitted name defaults
+ * to null in some APIs and to an empty string in others.
  */
 export function hasId({ topicId }: { readonly topicId: string }): boolean {
   return topicId !== NO_TOPIC_ID;
@@ -45,7 +45,8 @@ export async function findTopic(
   options: { create?: boolean; isForSettings?: boolean } = {},
 ): Promise<TopicDescription | null> {
   if (name !== OFFSETS_TOPIC) return await broker.describeTopic(name, options);
-  // A coordinator lookup creates the offsets topic. Create it here too, because Burrow exits if the topic is missing.
+  // A coordinator lookup creates the offsets topic. Create it here too, because Burrow exits if the
+  // topic is missing.
   if (options.create) await broker.groups.coordinator();
   return offsetsTopic(broker)[0] ?? null;
 }
@@ -75,8 +76,8 @@ function offsetsTopic(broker: Broker): TopicDescription[] {
 }
 
 /**
- * Returns a partition's internal name. ⛔ Every partition in a request must pass through this function. Otherwise a
- * client could write to internal topics, or reach a partition under an alias.
+ * Returns a partition's internal name. ⛔ Every partition in a request must pass through this
+ * function. Otherwise a client could write to internal topics, or reach a partition under an alias.
  *
  * @throws {UnknownTopicError}
  */
@@ -95,7 +96,10 @@ export function readablePartitionOf(topic: string, index: number): string {
 /** Maximum number of cached partition names. Higher indexes are not cached. */
 const CACHED_PARTITION_NAMES_MAX = 256;
 
-/** Caches the partition names of the most recent topic, because a producer writes to the same ones repeatedly. */
+/**
+ * Caches the partition names of the most recent topic, because a producer writes to the same ones
+ * repeatedly.
+ */
 export class PartitionNames {
   #topic = "";
   readonly #names: string[] = [];

@@ -12,8 +12,8 @@ import { api, codeOf } from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
 
 /**
- * Maximum number of offsets per commit call. A request can have 100,000, which in one call would block the node for
- * seconds and could exceed the append size limit.
+ * Maximum number of offsets per commit call. A request can have 100,000, which in one call would
+ * block the node for seconds and could exceed the append size limit.
  */
 const COMMIT_BATCH_SIZE = 1000;
 
@@ -30,7 +30,10 @@ const TOPIC = {
   }],
 } as const;
 
-/** Version 3: throttle time. 5: no retention time. 6: leader epoch. 7: static membership. 9: KIP-848 members. */
+/**
+ * Version 3: throttle time. 5: no retention time. 6: leader epoch. 7: static membership. 9: KIP-848
+ * members.
+ */
 export const OffsetCommit = api({
   key: 8,
   versions: [2, 9],
@@ -87,8 +90,8 @@ export async function commitAll(
       errors.push(...await commit(batch));
     }
   } catch (error) {
-    // Fail the remaining chunks. Each attempt can take seconds, during which the client may time out and commit
-    // newer offsets on another connection. These stale offsets would overwrite them.
+    // Fail the remaining chunks. Each attempt can take seconds, during which the client may time
+    // out and commit newer offsets on another connection. These stale offsets would overwrite them.
     while (errors.length < offsets.length) errors.push(error);
   }
   return errors;

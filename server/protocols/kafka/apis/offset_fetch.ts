@@ -29,8 +29,8 @@ const RESPONSE_TOPICS = [{
 }] as const;
 
 /**
- * Version 2: all topics, and a top-level error code. 3: throttle time. 5: leader epochs. 7: `requireStable`.
- * 8: multiple groups. 9: KIP-848 member id and epoch.
+ * Version 2: all topics, and a top-level error code. 3: throttle time. 5: leader epochs. 7:
+ * `requireStable`. 8: multiple groups. 9: KIP-848 member id and epoch.
  */
 export const OffsetFetch = api({
   key: 9,
@@ -102,7 +102,8 @@ async function fetchGroup(
     }));
   try {
     if (member !== null) await broker.groups.mustBeMember(groupId, member);
-    // Read pending offsets first. A transaction that is no longer pending has then already committed its offsets.
+    // Read pending offsets first. A transaction that is no longer pending has then already
+    // committed its offsets.
     const pending = new Set(requireStable ? await broker.transactionAdmin.pendingOf(groupId) : []);
     const found = await broker.groups.fetchOffsets(groupId, names ?? null);
     const resultOf = (name: string) =>
@@ -112,8 +113,9 @@ async function fetchGroup(
   } catch (error) {
     return {
       errorCode: codeOf(error, "positions"),
-      // ⛔ Repeat the error for each partition. Version 1 has no top-level code, and aiokafka ignores it: it would
-      // conclude that the group has no offsets, and skip to the end of the log.
+      // ⛔ Repeat the error for each partition. Version 1 has no top-level code, and aiokafka
+      // ignores it: it would conclude that the group has no offsets, and skip to the end of the
+      // log.
       topics: fields(topics ?? [], () => error as Error),
     };
   }
@@ -130,7 +132,10 @@ function offsetFields(found: CommittedGroupOffset | Error | undefined) {
   };
 }
 
-/** Deduplicates partitions. A partition's result can be a thousand times larger than its entry in the request. */
+/**
+ * Deduplicates partitions. A partition's result can be a thousand times larger than its entry in
+ * the request.
+ */
 export function eachPartitionOnce(topics: RequestedTopics): RequestedTopics {
   const byName = Map.groupBy(topics, ({ name }) => name);
   return Array.from(byName, ([name, each]) => {

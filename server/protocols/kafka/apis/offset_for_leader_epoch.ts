@@ -1,6 +1,6 @@
 /**
- * OffsetForLeaderEpoch: returns the end offset of a leader epoch. Consumers use it to detect log truncation after a
- * leader change.
+ * OffsetForLeaderEpoch: returns the end offset of a leader epoch. Consumers use it to detect log
+ * truncation after a leader change.
  *
  * @module
  */

@@ -28,7 +28,10 @@ import {
 } from "./api.ts";
 import { partitionOf } from "./names.ts";
 
-/** Headroom between the maximum batch size and the frame limit, for the request's other fields, in bytes. */
+/**
+ * Headroom between the maximum batch size and the frame limit, for the request's other fields, in
+ * bytes.
+ */
 const REQUEST_HEAD_BYTES = 64 * 1024;
 /** Maximum number of concurrent appends per request. An unknown partition costs up to 0.2 ms. */
 const PARTITIONS_PER_STEP = 256;
@@ -37,8 +40,8 @@ const ABORTABLE_SINCE = 11;
 const IMPLICIT_ADD_SINCE = 12;
 
 /**
- * Version 5: log start offset. 7: zstd. 8: record errors and error messages. 11: TRANSACTION_ABORTABLE. 12: a batch
- * implicitly adds its partition to the transaction.
+ * Version 5: log start offset. 7: zstd. 8: record errors and error messages. 11:
+ * TRANSACTION_ABORTABLE. 12: a batch implicitly adds its partition to the transaction.
  *
  * The advertised minimum version is 0 (`frames.ts`).
  */
@@ -85,8 +88,8 @@ type PartitionData = ProduceRequest["topicData"][number]["partitionData"][number
 type PartitionResult = ProduceResponse["responses"][number]["partitionResponses"][number];
 
 /**
- * Appends a batch to each partition. The connection's next request starts only after all of these appends have started,
- * which preserves request order. Returns `null` for acks=0.
+ * Appends a batch to each partition. The connection's next request starts only after all of these
+ * appends have started, which preserves request order. Returns `null` for acks=0.
  */
 export const Produce = api(PRODUCE, (request, call) => {
   const { acks, topicData, transactionalId } = request;
@@ -94,8 +97,8 @@ export const Produce = api(PRODUCE, (request, call) => {
     ? undefined
     : { transactionalId, mayAdd: call.version >= IMPLICIT_ADD_SINCE };
   const shared = { acks, call, write };
-  // Pending appends must not be referenced from the request or from array literals, or the garbage collector would
-  // retain them longer. See `world/short_lived.ts`.
+  // Pending appends must not be referenced from the request or from array literals, or the garbage
+  // collector would retain them longer. See `world/short_lived.ts`.
   const names = topicData.map(({ name }) => name);
   const topics = topicData.map(({ name, partitionData }) =>
     partitionData.map((data) => new ProducedPartition(name, data, shared))
@@ -111,8 +114,9 @@ export const Produce = api(PRODUCE, (request, call) => {
 });
 
 /**
- * Returns the error that closes the connection after a failed acks=0 request, which is the only way to make the
- * producer refresh its metadata. Leader changes are routine, so only other errors are logged.
+ * Returns the error that closes the connection after a failed acks=0 request, which is the only way
+ * to make the producer refresh its metadata. Leader changes are routine, so only other errors are
+ * logged.
  */
 export function acksZeroError({ errorCode, errorMessage }: PartitionResult): Error {
   const text = `produce request with acks=0 failed: ${errorMessage}`;
@@ -150,7 +154,9 @@ interface SharedFields {
   readonly write: TransactionalWrite | undefined;
 }
 
-/** The append to one partition. The same object serves as that partition's entry in the response. */
+/**
+ * The append to one partition. The same object serves as that partition's entry in the response.
+ */
 class ProducedPartition implements BatchWaiter, PartitionResult {
   readonly index: number;
   errorCode: number = ERROR_CODES.NONE;
@@ -193,7 +199,8 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
       const partition = call.names.of(this.#topic, this.index);
       const isRedirected = call.redirects.rejectsProduce(call.broker, partition, acks !== 0);
       prepareBatch(batch, call.deps, { appends, isRedirected, partition });
-      // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
+      // Read the log start offset now. When the append completes, the partition's state is no
+      // longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);
       appends.begin(partition, batch, this, write);
     } catch (error) {
@@ -214,7 +221,10 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
   }
 }
 
-/** Maps transaction errors by request version, because older clients don't know some codes or treat them as fatal. */
+/**
+ * Maps transaction errors by request version, because older clients don't know some codes or treat
+ * them as fatal.
+ */
 function errorFor(error: unknown, version: number): unknown {
   const code = errorCodeOf(error);
   if (code === "concurrentTransactions" && version < IMPLICIT_ADD_SINCE) {
@@ -244,7 +254,9 @@ export function errorResult(index: number, error: unknown): PartitionResult {
   return { index, ...fields, baseOffset: -1, recordErrors };
 }
 
-/** Rejects a corrupt, oversized or misdirected batch, and marks any other as that of a Kafka client. */
+/**
+ * Rejects a corrupt, oversized or misdirected batch, and marks any other as that of a Kafka client.
+ */
 export function prepareBatch(
   batch: Uint8Array,
   deps: KafkaDeps,

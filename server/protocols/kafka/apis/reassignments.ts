@@ -1,6 +1,6 @@
 /**
- * AlterPartitionReassignments and ListPartitionReassignments (KIP-455): change the replicas of partitions or a topic's
- * replication factor, and report the progress.
+ * AlterPartitionReassignments and ListPartitionReassignments (KIP-455): change the replicas of
+ * partitions or a topic's replication factor, and report the progress.
  *
  * @module
  */
@@ -20,7 +20,10 @@ import {
 } from "./api.ts";
 import { findTopic } from "./names.ts";
 
-/** Maximum number of partitions per topic that get an error message. The others get only the code, to save space. */
+/**
+ * Maximum number of partitions per topic that get an error message. The others get only the code,
+ * to save space.
+ */
 const MESSAGES_MAX = 8;
 
 const TOPIC = {
@@ -62,7 +65,10 @@ export const AlterPartitionReassignments = api({
   }),
 }));
 
-/** Merges duplicate topics. Each entry can cost a scan of all partitions, and a request can have 100,000 entries. */
+/**
+ * Merges duplicate topics. Each entry can cost a scan of all partitions, and a request can have
+ * 100,000 entries.
+ */
 function mergeByName(topics: readonly Decoded<typeof TOPIC>[]): Decoded<typeof TOPIC>[] {
   return Array.from(Map.groupBy(topics, ({ name }) => name), ([name, entries]) => (
     { name, partitions: entries.flatMap(({ partitions }) => partitions) }

@@ -1,15 +1,20 @@
 /**
- * Decides whether a node serves a Kafka client, or sends it to the leader with `NOT_LEADER_OR_FOLLOWER`. Pure.
- * Normally, any node serves any partition. There are three exceptions.
+ * Decides whether a node serves a Kafka client, or sends it to the leader with
+ * `NOT_LEADER_OR_FOLLOWER`. Pure. Normally, any node serves any partition. There are three
+ * exceptions.
  *
- * **A node that leaves** must send its clients away before it closes their connections, as Kafka does. Otherwise
- * `@platformatic/kafka` spends its retries on the closed port, and librdkafka can fail in a rolling restart:
+ * **A node that leaves** must send its clients away before it closes their connections, as Kafka
+ * does. Otherwise `@platformatic/kafka` spends its retries on the closed port, and librdkafka can
+ * fail in a rolling restart:
  *
- * 1. The other nodes restart. The client doesn't need them, so it doesn't reconnect and still counts them as down.
+ * 1. The other nodes restart. The client doesn't need them, so it doesn't reconnect and still
+ *    counts them as down.
  * 2. This connection closes, so all brokers are down. librdkafka 2.16 discards its brokers.
- * 3. Its coordinator cache still holds this node's discarded broker, for which the next TxnOffsetCommit waits.
+ * 3. Its coordinator cache still holds this node's discarded broker, for which the next
+ *    TxnOffsetCommit waits.
  *
- * **An impaired node** would keep its clients until their next metadata refresh, which takes minutes.
+ * **An impaired node** would keep its clients until their next metadata refresh, which takes
+ * minutes.
  *
  * **A former leader** could make a consumer get records twice:
  *
@@ -17,8 +22,8 @@
  * 2. The client refreshes its metadata, and fetches the same offset from the new leader.
  * 3. Both nodes return the next message. KafkaJS and kafka-python deliver both responses.
  *
- * It therefore redirects once for each move. Not every client gets or follows that error, so it also withholds the
- * records after a wait. A client that still reads there fetches again at once.
+ * It therefore redirects once for each move. Not every client gets or follows that error, so it
+ * also withholds the records after a wait. A client that still reads there fetches again at once.
  *
  * @module
  */
@@ -28,8 +33,8 @@ import type { LeaderLocation, NodeCondition } from "../../../broker/mod.ts";
 /** One partition of a request, and the state of the node. */
 export interface RoutedRequest extends NodeCondition {
   /**
-   * - `followerFetch`: a fetch that Kafka would serve as a follower (KIP-392). KafkaJS sends those, and would rebalance
-   *   its group after an error.
+   * - `followerFetch`: a fetch that Kafka would serve as a follower (KIP-392). KafkaJS sends those,
+   *   and would rebalance its group after an error.
    * - `delayedResponse`: the records for a fetch that has waited.
    */
   readonly kind: "produce" | "produceWithoutAcks" | "fetch" | "followerFetch" | "delayedResponse";
@@ -40,14 +45,21 @@ export interface RoutedRequest extends NodeCondition {
 export interface ConnectionHistory {
   /** See {@link alternates}. */
   readonly isRejectingTurn: boolean;
-  /** Whether the consumer read here before the leader moved. The move is `old` after its one redirect. */
+  /**
+   * Whether the consumer read here before the leader moved. The move is `old` after its one
+   * redirect.
+   */
   readonly move: "none" | "new" | "old";
   /**
-   * Whether the connection has sent ApiVersions. The fetch connections of `@platformatic/kafka` don't. After an error,
-   * that client repeats the fetch with its old offsets, and so delivers a second of messages twice.
+   * Whether the connection has sent ApiVersions. The fetch connections of `@platformatic/kafka`
+   * don't. After an error, that client repeats the fetch with its old offsets, and so delivers a
+   * second of messages twice.
    */
   readonly hasNegotiated: boolean;
-  /** Whether the previous response was withheld. A client whose fetches always wait must still make progress. */
+  /**
+   * Whether the previous response was withheld. A client whose fetches always wait must still make
+   * progress.
+   */
   readonly hasWithheld: boolean;
 }
 
@@ -64,7 +76,8 @@ export function decideRedirect(
   if (kind === "delayedResponse") {
     return history.move === "none" || history.hasWithheld ? "serve" : "withhold";
   }
-  // ⛔ No alternation: an accepted batch would overtake the rejected ones. With acks=0, nobody would resend a batch.
+  // ⛔ No alternation: an accepted batch would overtake the rejected ones. With acks=0, nobody would
+  // resend a batch.
   if (kind === "produce" && mustLeave(request)) return "redirect";
   if (alternates(request) && history.isRejectingTurn) return "redirect";
   const canFollow = kind === "fetch" && leader === "otherAddress" && history.hasNegotiated;
@@ -72,8 +85,9 @@ export function decideRedirect(
 }
 
 /**
- * Whether the node rejects and serves such requests in turns. Some clients can't follow the error: one behind a load
- * balancer returns to the same node, and the consumer of `@platformatic/kafka` retries there until it fails.
+ * Whether the node rejects and serves such requests in turns. Some clients can't follow the error:
+ * one behind a load balancer returns to the same node, and the consumer of `@platformatic/kafka`
+ * retries there until it fails.
  */
 export function alternates(request: RoutedRequest): boolean {
   const { isImpaired, kind, leader } = request;

@@ -15,7 +15,10 @@ import {
   type RoutedRequest,
 } from "./redirect_rules.ts";
 
-/** Time for which requests are rejected, in milliseconds. It covers all partitions of the requests in flight. */
+/**
+ * Time for which requests are rejected, in milliseconds. It covers all partitions of the requests
+ * in flight.
+ */
 const REJECTING_MS = 250;
 /** Time for which a client that has stayed is served, in milliseconds. */
 const SERVING_MS = 5000;
@@ -75,7 +78,10 @@ export class Redirects {
     return this.#decide(partition, { broker, kind, wasLedHere }) === "redirect";
   }
 
-  /** Remembers which of the partitions this node leads. Call it before a wait, during which a leader may move. */
+  /**
+   * Remembers which of the partitions this node leads. Call it before a wait, during which a leader
+   * may move.
+   */
   observe({ broker, isInZone }: RoutedFetch, targets: Round["targets"]): void {
     if (isInZone) return;
     for (const { partition } of targets) {

@@ -1,6 +1,7 @@
 /**
- * SASL authentication. SaslHandshake selects the mechanism, and SaslAuthenticate carries its tokens. After a version 0
- * handshake, the client sends raw length-prefixed tokens instead of SaslAuthenticate requests.
+ * SASL authentication. SaslHandshake selects the mechanism, and SaslAuthenticate carries its
+ * tokens. After a version 0 handshake, the client sends raw length-prefixed tokens instead of
+ * SaslAuthenticate requests.
  *
  * @module
  */
@@ -44,7 +45,8 @@ export const SaslAuthenticate = api({
       sessionLifetimeMs: login.lifetimeMs(clock.wallMs()),
     };
   } catch (error) {
-    // Clients may treat an error response as fatal. Closing the connection makes them try another node.
+    // Clients may treat an error response as fatal. Closing the connection makes them try another
+    // node.
     if (errorCodeOf(error) === "unavailable") throw error;
     return { ...errorFields(error), authBytes: NOTHING };
   }

@@ -16,12 +16,18 @@ import { KafkaError } from "./error_table.ts";
 export const PLAIN = "PLAIN";
 const OAUTHBEARER = "OAUTHBEARER";
 export const MECHANISMS: readonly string[] = [PLAIN, ...SCRAM_MECHANISMS, OAUTHBEARER];
-/** A shorter session lifetime is extended by the clock skew, in milliseconds. Otherwise clients would do little but log in. */
+/**
+ * A shorter session lifetime is extended by the clock skew, in milliseconds. Otherwise clients
+ * would do little but log in.
+ */
 const LIFETIME_MS_MIN = 2000;
 export const LENGTH_BYTES = 4;
 export const NOTHING = new Uint8Array(0);
 
-/** Evaluates a client token and returns the server's response. `isDone` is true once the client is authenticated. */
+/**
+ * Evaluates a client token and returns the server's response. `isDone` is true once the client is
+ * authenticated.
+ */
 export type Exchange = (message: Uint8Array) => Promise<{ response: Uint8Array; isDone: boolean }>;
 
 /** Tracks the SASL exchange of one connection. The Kafka session owns it. */
@@ -46,7 +52,9 @@ export class SaslLogin {
     return this.#hasFailed;
   }
 
-  /** Returns the time within which the client must authenticate again (KIP-368). ⛔ 0 means never. */
+  /**
+   * Returns the time within which the client must authenticate again (KIP-368). ⛔ 0 means never.
+   */
   lifetimeMs(wallMs: number): number {
     if (this.#access.identity === null || this.#exchange !== null) return 0;
     const { endMs, expiryMs } = this.#access.identity;
@@ -85,7 +93,10 @@ export class SaslLogin {
     }
   }
 
-  /** Like {@link next} for a raw token. This format has no error response, so on failure the caller must disconnect. */
+  /**
+   * Like {@link next} for a raw token. This format has no error response, so on failure the caller
+   * must disconnect.
+   */
   async nextRawToken(message: Uint8Array): Promise<readonly Uint8Array[]> {
     const response = await this.next(message);
     const length = new Uint8Array(LENGTH_BYTES);

@@ -1,5 +1,6 @@
 /**
- * DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554): manage users and their SCRAM credentials.
+ * DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554): manage users and their
+ * SCRAM credentials.
  *
  * @module
  */

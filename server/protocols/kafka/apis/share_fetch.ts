@@ -1,6 +1,7 @@
 /**
- * ShareFetch and ShareAcknowledge (KIP-932): a share group member acquires and acknowledges records. The queues that it
- * consumes have the group's name. Any node serves these requests, so responses never redirect to another leader.
+ * ShareFetch and ShareAcknowledge (KIP-932): a share group member acquires and acknowledges
+ * records. The queues that it consumes have the group's name. Any node serves these requests, so
+ * responses never redirect to another leader.
  *
  * @module
  */
@@ -23,10 +24,15 @@ import {
 } from "./api.ts";
 import { FINAL_EPOCH, INITIAL_EPOCH, type ShareSession } from "./share_sessions.ts";
 
-/** Queue actions, indexed by Kafka's acknowledge type. Type 0 is a gap, an offset without a record. */
+/**
+ * Queue actions, indexed by Kafka's acknowledge type. Type 0 is a gap, an offset without a record.
+ */
 const ACTIONS = ["accept", "accept", "release", "reject", "renew"] as const;
 const WAIT_MS_MAX = 60_000;
-/** Maximum delay of a throttled member's empty response, in milliseconds. It also delays the next acknowledgements. */
+/**
+ * Maximum delay of a throttled member's empty response, in milliseconds. It also delays the next
+ * acknowledgements.
+ */
 const THROTTLED_WAIT_MS = 500;
 const SHARE_GROUP = { isShareGroup: true };
 
@@ -51,13 +57,17 @@ const HEAD = {
   errorMessage: TEXT,
 } as const;
 
-/** Version 2 adds lock renewal and a strict mode for `maxRecords`. Walrus always enforces `maxRecords` strictly. */
+/**
+ * Version 2 adds lock renewal and a strict mode for `maxRecords`. Walrus always enforces
+ * `maxRecords` strictly.
+ */
 export const ShareFetch = api({
   key: 78,
   versions: [1, 2],
   flexible: 0,
   isPrompt: true,
-  // Not throttled, because it carries acknowledgements. A member over quota receives no records instead.
+  // Not throttled, because it carries acknowledgements. A member over quota receives no records
+  // instead.
   isQuotaExempt: true,
   request: {
     ...SESSION,
@@ -210,7 +220,10 @@ function unknownTopic(topicId: string): KafkaError {
   return new KafkaError("UNKNOWN_TOPIC_ID", `unknown topic id ${topicId}`);
 }
 
-/** The response must list every requested partition. Otherwise clients assume that its acknowledgements failed. */
+/**
+ * The response must list every requested partition. Otherwise clients assume that its
+ * acknowledgements failed.
+ */
 async function acknowledgeAll(
   request: { shareSessionEpoch: number; topics: readonly Decoded<typeof TOPIC>[] },
   { results, call: { broker, budgets }, session }: Context,
@@ -239,7 +252,10 @@ async function acknowledgeAll(
   if (request.shareSessionEpoch === FINAL_EPOCH) await session.releaseAll({ isGraceful: true });
 }
 
-/** Converts batches to offset ranges. A batch has one type for all offsets, or one per offset. @throws {KafkaError} */
+/**
+ * Converts batches to offset ranges. A batch has one type for all offsets, or one per offset.
+ * @throws {KafkaError}
+ */
 function acknowledgementsOf(
   batches: readonly Decoded<typeof BATCH>[],
   session: ShareSession,
@@ -282,7 +298,8 @@ async function take(
   if (maxRecords <= 0 || maxBytes <= 0 || existing.length === 0) return;
   const delayMs = call.delayMs(0);
   if (delayMs > 0) return await delay(call, Math.min(delayMs, THROTTLED_WAIT_MS));
-  // Call `take` even if no topic remains, because it long-polls. Otherwise the member would fetch in a tight loop.
+  // Call `take` even if no topic remains, because it long-polls. Otherwise the member would fetch
+  // in a tight loop.
   const topics = existing.filter((topic) => mayTakeFrom(topic, context));
   const disconnected = new AbortController();
   const taking = call.broker.queues.take({
@@ -327,7 +344,10 @@ async function take(
   }
 }
 
-/** If the queue was deleted, its partitions get an error that clients log and retry. Other topics are unaffected. */
+/**
+ * If the queue was deleted, its partitions get an error that clients log and retry. Other topics
+ * are unaffected.
+ */
 function mayTakeFrom(
   { partitions, topic, topicId }: { topicId: string; topic: string; partitions: number[] },
   { results, call: { broker }, session }: Context,
@@ -367,7 +387,10 @@ async function topicsOf({ results, call: { broker }, session }: Context) {
   return topics;
 }
 
-/** Builds a partition's records. Clients expect batches and acquired ranges in offset order, without duplicates. */
+/**
+ * Builds a partition's records. Clients expect batches and acquired ranges in offset order, without
+ * duplicates.
+ */
 function recordsOf(acquired: readonly Taken[]) {
   const acquiredRecords: { firstOffset: number; lastOffset: number; deliveryCount: number }[] = [];
   for (const span of acquired.flatMap(({ spans }) => spans).sort((a, b) => a.first - b.first)) {

@@ -1,6 +1,6 @@
 /**
- * DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932): manage the start offsets of
- * a share group's queues.
+ * DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932): manage
+ * the start offsets of a share group's queues.
  *
  * @module
  */

@@ -19,7 +19,10 @@ import { describeEachGroup, GROUP_STATES } from "./describe_groups.ts";
 
 const TEXT = { type: "string", nullable: 0, default: null } as const;
 
-/** Joins or leaves the group, or keeps the membership alive. The response carries the member's assignment. */
+/**
+ * Joins or leaves the group, or keeps the membership alive. The response carries the member's
+ * assignment.
+ */
 export const ShareGroupHeartbeat = api({
   key: 76,
   versions: [1, 1],

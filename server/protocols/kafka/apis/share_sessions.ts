@@ -1,6 +1,7 @@
 /**
- * Share sessions (KIP-932): the partitions that a member fetches through this node. A session is closed with the
- * connection that opened it, and its acquired records are released, because the member may have crashed.
+ * Share sessions (KIP-932): the partitions that a member fetches through this node. A session is
+ * closed with the connection that opened it, and its acquired records are released, because the
+ * member may have crashed.
  *
  * @module
  */
@@ -10,15 +11,24 @@ import type { Metrics } from "../../../metrics/mod.ts";
 import { Shares } from "../../../quotas/mod.ts";
 import { invalidRequest, KafkaError } from "./error_table.ts";
 
-/** Maximum number of sessions per node (Kafka's default) and per connection. Clients use one per connection. */
+/**
+ * Maximum number of sessions per node (Kafka's default) and per connection. Clients use one per
+ * connection.
+ */
 export const SHARE_SESSIONS_MAX = 2000;
 const CONNECTION_SESSIONS_MAX = 4;
-/** Maximum number of partitions in a node's sessions, including nonexistent ones. A topic counts as 20 partitions. */
+/**
+ * Maximum number of partitions in a node's sessions, including nonexistent ones. A topic counts as
+ * 20 partitions.
+ */
 const PARTITIONS_MAX = 2_000_000;
 const TOPIC_WEIGHT = 20;
 /** Memory used by one partition in a session, in bytes. */
 const PARTITION_BYTES = 24;
-/** A session with more partitions than this may grow only while the node is below half of {@link PARTITIONS_MAX}. */
+/**
+ * A session with more partitions than this may grow only while the node is below half of
+ * {@link PARTITIONS_MAX}.
+ */
 const SMALL_SESSION_PARTITIONS = PARTITIONS_MAX / 2 / SHARE_SESSIONS_MAX;
 /** Maximum length of a member id. Kafka clients generate at most 36 characters. */
 const MEMBER_CHARS_MAX = 255;
@@ -49,7 +59,10 @@ export class ShareSession {
   /** @param broker The broker that served the session's last request. */
   constructor(readonly groupId: string, readonly memberId: string, public broker: Broker) {}
 
-  /** Identifies this session's leases. Leases that the member acquired through another node outlive this session. */
+  /**
+   * Identifies this session's leases. Leases that the member acquired through another node outlive
+   * this session.
+   */
   get id(): string {
     return this.#id ??= this.broker.queues.newLeaseHolder();
   }
@@ -76,8 +89,8 @@ export class ShareSession {
   }
 
   /**
-   * Releases all acquired records. It never throws: if a release fails, the acquisition lock expires instead.
-   * `isGraceful` specifies that the member closed the session and didn't crash.
+   * Releases all acquired records. It never throws: if a release fails, the acquisition lock
+   * expires instead. `isGraceful` specifies that the member closed the session and didn't crash.
    */
   async releaseAll({ isGraceful }: { isGraceful: boolean }): Promise<void> {
     const { broker, groupId: queue } = this;
@@ -114,7 +127,8 @@ export class ShareSessions {
   }
 
   /**
-   * Returns the request's session and increments its epoch. The closing epoch removes the session instead.
+   * Returns the request's session and increments its epoch. The closing epoch removes the session
+   * instead.
    *
    * @throws {KafkaError | ForbiddenError}
    */
@@ -127,7 +141,8 @@ export class ShareSessions {
       const text = `the member id must have 1 to ${MEMBER_CHARS_MAX} characters`;
       throw invalidRequest(text);
     }
-    // ⛔ Sessions are keyed by user. Otherwise a client could close another user's session and use up delivery attempts.
+    // ⛔ Sessions are keyed by user. Otherwise a client could close another user's session and use
+    // up delivery attempts.
     const user = broker.queues.workerOf(groupId);
     const key = JSON.stringify([user, groupId, memberId]);
     const entry = this.#all.get(key);
@@ -154,7 +169,10 @@ export class ShareSessions {
     return session;
   }
 
-  /** Checks the partition limit after a session has grown. @throws {KafkaError} The member must reopen the session. */
+  /**
+   * Checks the partition limit after a session has grown.
+   * @throws {KafkaError} The member must reopen the session.
+   */
   requireCapacityFor(session: ShareSession): void {
     if (session.size <= SMALL_SESSION_PARTITIONS) return;
     const all = this.#all.values().reduce((sum, entry) => sum + entry.session.size, 0);
@@ -195,7 +213,10 @@ export class ShareSessions {
     this.#all.delete(key);
   }
 
-  /** Closes all sessions on disconnect. `isGraceful`: the node closed the connection, so the member didn't crash. */
+  /**
+   * Closes all sessions on disconnect. `isGraceful`: the node closed the connection, so the member
+   * didn't crash.
+   */
   close({ isGraceful = false } = {}): void {
     for (const key of [...this.#own]) {
       this.#all.get(key)!.session.releaseAll({ isGraceful });

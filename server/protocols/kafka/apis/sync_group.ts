@@ -1,12 +1,16 @@
 /**
- * SyncGroup: returns a member's assignment. The response waits until the group leader has sent all assignments.
+ * SyncGroup: returns a member's assignment. The response waits until the group leader has sent all
+ * assignments.
  *
  * @module
  */
 
 import { api, outcomeOf } from "./api.ts";
 
-/** Version 1 adds the throttle time, 3 static membership, and 5 the protocol, which must match the group's. */
+/**
+ * Version 1 adds the throttle time, 3 static membership, and 5 the protocol, which must match the
+ * group's.
+ */
 export const SyncGroup = api({
   key: 14,
   versions: [0, 5],

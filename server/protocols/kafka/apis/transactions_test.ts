@@ -18,7 +18,9 @@ function nameOf({ errorCode }: { errorCode: number }): string | undefined {
   return Object.entries(ERROR_CODES).find(([, code]) => code === errorCode)?.[0];
 }
 
-/** Calls `use` with a connection to a node that has the topic `t`, and with an initialized producer. */
+/**
+ * Calls `use` with a connection to a node that has the topic `t`, and with an initialized producer.
+ */
 async function withProducer(
   use: (kafka: KafkaConnection, producer: Producer, broker: Broker) => Promise<void>,
 ): Promise<void> {

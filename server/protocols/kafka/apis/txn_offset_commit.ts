@@ -1,5 +1,6 @@
 /**
- * TxnOffsetCommit: a producer adds consumer offsets to its transaction. They take effect when the transaction commits.
+ * TxnOffsetCommit: a producer adds consumer offsets to its transaction. They take effect when the
+ * transaction commits.
  *
  * @module
  */
@@ -9,8 +10,9 @@ import { api, codeOf, ERROR_CODES } from "./api.ts";
 import { commitAll, offsetsOf, withCodes } from "./offset_commit.ts";
 
 /**
- * Version 2 adds the leader epoch, 3 the consumer's group metadata (KIP-447), and 4 TRANSACTION_ABORTABLE. Version 5
- * belongs to the KIP-890 transaction protocol, which needs no AddOffsetsToTxn.
+ * Version 2 adds the leader epoch, 3 the consumer's group metadata (KIP-447), and 4
+ * TRANSACTION_ABORTABLE. Version 5 belongs to the KIP-890 transaction protocol, which needs no
+ * AddOffsetsToTxn.
  */
 export const TxnOffsetCommit = api({
   key: 28,
@@ -60,7 +62,8 @@ export const TxnOffsetCommit = api({
   return {
     topics: withCodes(topics, errors, (error) => {
       const code = codeOf(error, "group");
-      // Producers treat STALE_MEMBER_EPOCH as fatal. With the codes below, they abort the transaction and continue.
+      // Producers treat STALE_MEMBER_EPOCH as fatal. With the codes below, they abort the
+      // transaction and continue.
       if (code === ERROR_CODES.STALE_MEMBER_EPOCH) return ERROR_CODES.ILLEGAL_GENERATION;
       const isAbortable = code === ERROR_CODES.INVALID_TXN_STATE && version >= 4;
       return isAbortable ? ERROR_CODES.TRANSACTION_ABORTABLE : code;

@@ -1,6 +1,6 @@
 /**
- * WriteTxnMarkers: lets an operator abort a hanging transaction with `kafka-transactions abort`. Kafka's coordinators
- * also use this API, but Walrus's don't, so commit markers are rejected.
+ * WriteTxnMarkers: lets an operator abort a hanging transaction with `kafka-transactions abort`.
+ * Kafka's coordinators also use this API, but Walrus's don't, so commit markers are rejected.
  *
  * @module
  */
@@ -8,7 +8,9 @@
 import { api, invalidRequest, mapPartitions, outcomeOf } from "./api.ts";
 import { partitionOf } from "./names.ts";
 
-/** Version 2 is not supported. It only adds the transaction version, which is for inter-broker use. */
+/**
+ * Version 2 is not supported. It only adds the transaction version, which is for inter-broker use.
+ */
 export const WriteTxnMarkers = api({
   key: 27,
   versions: [1, 1],

@@ -37,14 +37,23 @@ const MIB = 1024 * 1024;
 const STALL_MS_MAX = 15_000;
 /** Minimum average rate of a transfer. It bounds the total time of a response that trickles in. */
 const BYTES_PER_MS_MIN = 16;
-/** Maximum time that a broker's quota adds to the timeout of the next request (KIP-219), in milliseconds. */
+/**
+ * Maximum time that a broker's quota adds to the timeout of the next request (KIP-219), in
+ * milliseconds.
+ */
 const THROTTLE_MS_MAX = 120_000;
-/** Idle time after which a connection is replaced, in milliseconds. A firewall may have dropped it silently. */
+/**
+ * Idle time after which a connection is replaced, in milliseconds. A firewall may have dropped it
+ * silently.
+ */
 const IDLE_MS_MAX = 120_000;
 /** Maximum size of a response to a request without `allocate`, in bytes. */
 const SMALL_BYTES_MAX = 256 * 1024;
 const DEFAULT_LIMITS = { bytesMax: 8 * MIB, elementsMax: ELEMENTS_MAX } as const;
-/** Limits of the responses that a client can't split. A partition with three replicas has seven elements. */
+/**
+ * Limits of the responses that a client can't split. A partition with three replicas has seven
+ * elements.
+ */
 const LIMITS: { readonly [N in SourceApi]?: { bytesMax: number; elementsMax: number } } = {
   Metadata: { bytesMax: 16 * MIB, elementsMax: 600_000 },
   DescribeAcls: { bytesMax: 16 * MIB, elementsMax: 300_000 },
@@ -53,7 +62,9 @@ const LIMITS: { readonly [N in SourceApi]?: { bytesMax: number; elementsMax: num
 
 type RequestHeader = Parameters<typeof decodeResponseInSteps>[0];
 
-/** Serves one call at a time, and bounds its responses. The owner must close it after any failure. */
+/**
+ * Serves one call at a time, and bounds its responses. The owner must close it after any failure.
+ */
 export class BrokerConnection {
   /** Time from which the SASL session is too old for a new request. */
   expiryMs = Infinity;

@@ -2,7 +2,8 @@
  * Reads the security settings from the properties file of a Java or librdkafka client
  * (docs/reference/mirror-source.md).
  *
- * ⛔ Errors name properties, but never their values: after a syntax mistake, any value may contain a password.
+ * ⛔ Errors name properties, but never their values: after a syntax mistake, any value may contain a
+ * password.
  *
  * @module
  */
@@ -38,7 +39,10 @@ const PEM_BLOCK = /-----BEGIN ([A-Z ]{1,40})-----((?:[^-]|-(?!-))*)-----END \1--
 const CONVERT_KEYSTORE = "openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem (for JKS, " +
   "first: keytool -importkeystore -srckeystore keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12)";
 
-/** The properties that can supply a PEM item, in order of precedence, and the command that converts a binary store. */
+/**
+ * The properties that can supply a PEM item, in order of precedence, and the command that converts
+ * a binary store.
+ */
 interface PemItem {
   readonly label: string;
   readonly names: readonly string[];
@@ -71,7 +75,10 @@ const KEY: PemItem = {
   conversion: CONVERT_KEYSTORE,
 };
 
-/** Reads a properties file and the files that it names. The path "" means plaintext. @throws {RejectedError} */
+/**
+ * Reads a properties file and the files that it names. The path "" means plaintext.
+ * @throws {RejectedError}
+ */
 export async function readSecurity(path: string, read: ReadFile | undefined): Promise<Security> {
   if (path === "") return { tls: null, sasl: null };
   if (read === undefined) throw new RejectedError("this node can't read properties files");
@@ -172,7 +179,9 @@ async function readTls(properties: Properties, read: ReadFile): Promise<Outbound
   };
 }
 
-/** Returns the blocks with this label. It restores the line breaks, which line continuations remove. */
+/**
+ * Returns the blocks with this label. It restores the line breaks, which line continuations remove.
+ */
 function pemBlocks(text: string, wanted: string): string[] {
   const blocks = text.matchAll(PEM_BLOCK).filter(([, label]) => label!.endsWith(wanted));
   return Array.from(blocks, ([block, label, body]) => {

@@ -32,7 +32,10 @@ export function callBudget(): Allocate {
   };
 }
 
-/** Sends the items in consecutive chunks. `send` returns the results of a non-empty prefix of its chunk. */
+/**
+ * Sends the items in consecutive chunks. `send` returns the results of a non-empty prefix of its
+ * chunk.
+ */
 export async function inChunks<Item, Result>(
   items: readonly Item[],
   { send, size }: { size: number; send: (chunk: Item[]) => Promise<Result[]> },
@@ -50,7 +53,9 @@ export async function inChunks<Item, Result>(
   return results;
 }
 
-/** Sends each item to the address at its index in `routes`. If a broker fails, only its items fail. */
+/**
+ * Sends each item to the address at its index in `routes`. If a broker fails, only its items fail.
+ */
 export async function byBroker<Item, Result>(
   items: readonly Item[],
   { routes, send }: {

@@ -1,5 +1,6 @@
 /**
- * Prepares a connection to a mirror's source: TCP or TLS, API versions, SASL, and the check of the cluster id.
+ * Prepares a connection to a mirror's source: TCP or TLS, API versions, SASL, and the check of the
+ * cluster id.
  *
  * @module
  */
@@ -54,7 +55,10 @@ export async function handshake(connection: BrokerConnection, target: Target): P
   mustBeCluster(clusterId, { expected: source.clusterId, name: connection.name });
 }
 
-/** Returns the cluster id. ⛔ It throws for a broker of another cluster, whose offsets have other records. */
+/**
+ * Returns the cluster id. ⛔ It throws for a broker of another cluster, whose offsets have other
+ * records.
+ */
 export function mustBeCluster(
   clusterId: string | null,
   { expected, name }: { expected: string; name: string },

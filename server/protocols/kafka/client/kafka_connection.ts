@@ -36,7 +36,10 @@ export class KafkaConnection {
     this.#connection = connection;
   }
 
-  /** Sends a request and returns its response. @throws {Error} if the node closes the connection. */
+  /**
+   * Sends a request and returns its response.
+   * @throws {Error} if the node closes the connection.
+   */
   async ask<N extends ApiName>(
     api: N,
     version: number,
@@ -68,7 +71,10 @@ export class KafkaConnection {
     return await response;
   }
 
-  /** Serializes writes. The kernel may accept only part of a request, and concurrent writes would then interleave. */
+  /**
+   * Serializes writes. The kernel may accept only part of a request, and concurrent writes would
+   * then interleave.
+   */
   #write(bytes: Uint8Array): Promise<void> {
     const write = () => this.#connection.write(bytes);
     const written = this.#writing?.then(write) ?? write();

@@ -41,7 +41,10 @@ const CHUNK = {
   coordinators: 100,
   commits: 100,
 } as const;
-/** The first versions that take several groups (KIP-699, KIP-709). Older ones need a request for each. */
+/**
+ * The first versions that take several groups (KIP-699, KIP-709). Older ones need a request for
+ * each.
+ */
 const BATCHED = { coordinators: 4, commits: 8 } as const;
 const GROUPS_MAX = 200_000;
 /** The replica id of a consumer. */
@@ -67,7 +70,10 @@ const STALE: ReadonlySet<string | null> = new Set([
   "FENCED_LEADER_EPOCH",
 ]);
 
-/** Returns the function that creates clients. A client has no connection or timer until its first call. */
+/**
+ * Returns the function that creates clients. A client has no connection or timer until its first
+ * call.
+ */
 export function kafkaSources(world: SourceWorld): OpenSource {
   return (address) => new KafkaSource(world, address);
 }
@@ -76,11 +82,16 @@ interface PartitionItem {
   readonly source: SourcePartition;
 }
 
-/** Translates calls to requests. It retries no error code, because the caller must refresh its metadata first. */
+/**
+ * Translates calls to requests. It retries no error code, because the caller must refresh its
+ * metadata first.
+ */
 class KafkaSource implements Source {
   readonly #brokers: SourceBrokers;
   readonly #scheduler: Scheduler;
-  /** The broker that has last listed each group, which is its coordinator. `null` if several have. */
+  /**
+   * The broker that has last listed each group, which is its coordinator. `null` if several have.
+   */
   #listedBy: ReadonlyMap<string, string | null> = new Map();
 
   constructor(world: SourceWorld, address: SourceAddress) {
@@ -250,7 +261,10 @@ class KafkaSource implements Source {
     return [...groups.values()];
   }
 
-  /** Kafka lists all groups to a user who may describe the cluster. `DescribeAcls` needs the same right. */
+  /**
+   * Kafka lists all groups to a user who may describe the cluster. `DescribeAcls` needs the same
+   * right.
+   */
   async groupVisibility() {
     const filter = { ...ALL_ACLS, resourceNameFilter: PROBED_GROUP };
     const acls = await this.#brokers.askAny({ api: "DescribeAcls", body: filter }).catch(
@@ -270,7 +284,8 @@ class KafkaSource implements Source {
         return "some";
       }
       if (group.errorCode !== ERROR_CODES.NONE || group.authorizedOperations < 0) continue;
-      // `allow.everyone.if.no.acl.found` allows all operations on this group, but none on groups that have ACLs.
+      // `allow.everyone.if.no.acl.found` allows all operations on this group, but none on groups
+      // that have ACLs.
       return (group.authorizedOperations & 1 << OPERATION_CODES.delete) === 0
         ? "unlessDenied"
         : "some";
@@ -348,7 +363,10 @@ class KafkaSource implements Source {
     this.#brokers.close();
   }
 
-  /** MR5: it sends nothing without groups, because the first FindCoordinator creates `__consumer_offsets`. */
+  /**
+   * MR5: it sends nothing without groups, because the first FindCoordinator creates
+   * `__consumer_offsets`.
+   */
   #coordinators(groups: readonly string[]): Promise<(string | Failure)[]> {
     const allocate = callBudget();
     const send = async (chunk: string[]) => {
@@ -414,7 +432,10 @@ function byTopic<Item extends PartitionItem, Sent>(items: Item[], convert: (item
   );
 }
 
-/** Builds the topics of a Fetch request. It keeps the order of the partitions, so a topic may occur several times. */
+/**
+ * Builds the topics of a Fetch request. It keeps the order of the partitions, so a topic may occur
+ * several times.
+ */
 function topicRuns<Item extends PartitionItem, Sent>(items: Item[], convert: (item: Item) => Sent) {
   const runs: { topic: string; topicId: string; partitions: Sent[] }[] = [];
   for (const item of items) {

@@ -18,7 +18,9 @@ const FETCHED_TOPIC = {
   topicId: { type: "uuid", since: FETCH_BY_ID },
 } as const;
 
-/** ⛔ MR5: none of these APIs writes. The minimum versions have the fields that the mirror relies on. */
+/**
+ * ⛔ MR5: none of these APIs writes. The minimum versions have the fields that the mirror relies on.
+ */
 export const SOURCE_APIS = {
   ApiVersions: { ...APIS.ApiVersions, versions: [0, 0] },
   SaslHandshake: { ...APIS.SaslHandshake, versions: [1, 1] },
@@ -69,7 +71,10 @@ export interface SourceRequest<N extends SourceApi> {
   readonly allocate?: Allocate;
 }
 
-/** Small requests that are sent without waiting for each other. Their number may depend on the negotiated version. */
+/**
+ * Small requests that are sent without waiting for each other. Their number may depend on the
+ * negotiated version.
+ */
 export interface PipelinedRequests<N extends SourceApi> extends Omit<SourceRequest<N>, "body"> {
   readonly bodies: (version: number) => SourceRequest<N>["body"][];
 }

@@ -25,7 +25,10 @@ const BROKERS_MAX = 1000;
 const CONNECTIONS_MAX = 256;
 /** Maximum number of addresses that one request tries. The next request begins with the others. */
 const ATTEMPTS_MAX = 5;
-/** Minimum time between two changes of the broker that supplies metadata, unless it fails, in milliseconds. */
+/**
+ * Minimum time between two changes of the broker that supplies metadata, unless it fails, in
+ * milliseconds.
+ */
 const ROTATION_MS_MIN = 10_000;
 const ADDRESS = /^[\w.:%[\]-]{1,261}$/;
 
@@ -35,11 +38,17 @@ class Channel {
   connection: BrokerConnection | null = null;
   /** Number of requests that are queued or in flight. */
   requests = 0;
-  /** The latest failure of the broker. Queued requests share it, so that their timeouts don't add up. */
+  /**
+   * The latest failure of the broker. Queued requests share it, so that their timeouts don't add
+   * up.
+   */
   failure: BrokerError | null = null;
 }
 
-/** Routes the requests of one `Source`. Each broker has one connection for fetches, and one for other requests. */
+/**
+ * Routes the requests of one `Source`. Each broker has one connection for fetches, and one for
+ * other requests.
+ */
 export class SourceBrokers {
   readonly #world: SourceWorld;
   readonly #source: SourceAddress;
@@ -83,7 +92,10 @@ export class SourceBrokers {
     return { ...response, clusterId };
   }
 
-  /** Selects another broker for metadata. A broker that is cut off from its controller reports stale leaders. */
+  /**
+   * Selects another broker for metadata. A broker that is cut off from its controller reports stale
+   * leaders.
+   */
   suspectMetadata(): void {
     const nowMs = this.#world.clock.nowMs();
     const [first] = this.#candidates;

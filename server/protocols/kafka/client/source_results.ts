@@ -15,7 +15,10 @@ import { ERROR_CODES } from "../codec/mod.ts";
 import { errorName, excerpt, type SourceResponse } from "./source_apis.ts";
 
 const TOPIC_NAME = /^[\w.-]{1,249}$/;
-/** Older versions of Metadata report stale epochs during a reassignment (KAFKA-9212). Java's client ignores them too. */
+/**
+ * Older versions of Metadata report stale epochs during a reassignment (KAFKA-9212). Java's client
+ * ignores them too.
+ */
 const RELIABLE_EPOCHS = 9;
 /** The `configSource` of a built-in default. */
 const DEFAULT_CONFIG = 5;
@@ -41,12 +44,18 @@ export class Entries<Entry extends { readonly errorCode: number }> {
   }
 }
 
-/** Returns a partition's key in {@link Entries}. A long topic name is cut, because each partition would copy it. */
+/**
+ * Returns a partition's key in {@link Entries}. A long topic name is cut, because each partition
+ * would copy it.
+ */
 export function partitionKey(topic: string, index: number): string {
   return `${index} ${topic.slice(0, 250)}`;
 }
 
-/** Returns the result if all offsets are from -1 to 2^52. The end of a batch that starts there is still exact. */
+/**
+ * Returns the result if all offsets are from -1 to 2^52. The end of a batch that starts there is
+ * still exact.
+ */
 export function checked<Result>(result: Result, offsets: readonly number[]): OrError<Result> {
   return offsets.every(isOffset) ? { ...result, error: null } : INVALID_OFFSET;
 }

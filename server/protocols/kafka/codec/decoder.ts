@@ -19,14 +19,15 @@ import type { Decoded, Fields } from "./schema.ts";
 import type { WireReader } from "./wire.ts";
 
 /**
- * Maximum number of array elements in one message, across all arrays. A decoded element is many times larger than its
- * encoding, so the message size alone doesn't bound memory. The limit exceeds the number of partitions in a cluster.
+ * Maximum number of array elements in one message, across all arrays. A decoded element is many
+ * times larger than its encoding, so the message size alone doesn't bound memory. The limit exceeds
+ * the number of partitions in a cluster.
  */
 export const ELEMENTS_MAX = 100_000;
 
 /**
- * Decodes one message. `bytes` and `records` fields are views of the reader's buffer. Fields that are absent in this
- * version get their default values.
+ * Decodes one message. `bytes` and `records` fields are views of the reader's buffer. Fields that
+ * are absent in this version get their default values.
  *
  * @throws {MalformedError}
  */
@@ -102,7 +103,10 @@ function valueCode(type: TypeLayout, { scope, target }: Assignment): string {
     }`;
 }
 
-/** Reads the types that begin with a length, and enforces their limits. Called by the generated code. */
+/**
+ * Reads the types that begin with a length, and enforces their limits. Called by the generated
+ * code.
+ */
 class SizedReader {
   readonly #reader: WireReader;
   readonly #isFlexible: boolean;

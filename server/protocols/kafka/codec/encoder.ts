@@ -29,8 +29,9 @@ const SHORT_TEXT_MAX = 50;
 const ENCODER = new TextEncoder();
 
 /**
- * Encodes one message, omitting fields that are absent in this version. A null in a non-nullable field becomes an empty
- * value, and an oversized string is truncated. A response must not fail because the client is old or sent a long name.
+ * Encodes one message, omitting fields that are absent in this version. A null in a non-nullable
+ * field becomes an empty value, and an oversized string is truncated. A response must not fail
+ * because the client is old or sent a long name.
  */
 export function encodeFieldsInSteps<F extends Fields>(
   fields: F,
@@ -102,7 +103,10 @@ function valueCode(type: TypeLayout, { scope, source }: Operand): string {
   }`;
 }
 
-/** An array of structs that is encoded as it grows. A million elements then need no objects, and no large buffer. */
+/**
+ * An array of structs that is encoded as it grows. A million elements then need no objects, and no
+ * large buffer.
+ */
 export class EncodedArray<F extends Fields> {
   count = 0;
   lengthBytes = 0;

@@ -1,6 +1,7 @@
 /**
- * Turns a schema into one JavaScript function per version, at its first use. V8 can optimize such a function for the
- * message's own objects. An interpreter of all schemas has to look up each field by its name.
+ * Turns a schema into one JavaScript function per version, at its first use. V8 can optimize such a
+ * function for the message's own objects. An interpreter of all schemas has to look up each field
+ * by its name.
  *
  * ⛔ The source text comes only from the schemas in this repository, and never from a message.
  *
@@ -38,7 +39,10 @@ export class Scope {
   }
 }
 
-/** Returns a cache of the functions whose source `generate` returns. Check a client's version before the lookup. */
+/**
+ * Returns a cache of the functions whose source `generate` returns. Check a client's version before
+ * the lookup.
+ */
 export function generatedFunctions<Generated>(
   generate: (layout: Layout, scope: Scope) => string,
 ): (fields: Fields, version: MessageVersion) => Generated {

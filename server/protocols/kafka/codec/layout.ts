@@ -10,8 +10,9 @@
  * | struct          | fields                        | fields, tagged fields          |
  * | nullable struct | int8 1 and the struct, or -1  | the same                       |
  *
- * Tagged fields (KIP-482) are an unsigned count, then an unsigned tag, an unsigned length and a value for each field.
- * The decoder skips unknown tags. The encoder writes only the tagged fields that have a value.
+ * Tagged fields (KIP-482) are an unsigned count, then an unsigned tag, an unsigned length and a
+ * value for each field. The decoder skips unknown tags. The encoder writes only the tagged fields
+ * that have a value.
  *
  * @module
  */

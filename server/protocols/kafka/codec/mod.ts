@@ -1,9 +1,11 @@
 /**
- * The Kafka protocol codec, which converts between bytes and typed values. It contains no policy, and it passes record
- * batches through without parsing them.
+ * The Kafka protocol codec, which converts between bytes and typed values. It contains no policy,
+ * and it passes record batches through without parsing them.
  *
- * - `schema.ts` defines the schemas, which list a message's fields and versions. TypeScript types are derived from them.
- * - `encoder.ts` and `decoder.ts` generate the code for any schema, using the primitive types in `wire.ts`.
+ * - `schema.ts` defines the schemas, which list a message's fields and versions. TypeScript types
+ *   are derived from them.
+ * - `encoder.ts` and `decoder.ts` generate the code for any schema, using the primitive types in
+ *   `wire.ts`.
  *
  * Decoding uses bounded memory and throws only typed errors, even on malformed input.
  *

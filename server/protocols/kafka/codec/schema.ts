@@ -1,7 +1,8 @@
 /**
  * The schema format for Kafka messages, and the TypeScript types that are derived from a schema.
  *
- * A schema lists a message's fields in wire order. A field is either a type or an object with a type and options:
+ * A schema lists a message's fields in wire order. A field is either a type or an object with a
+ * type and options:
  *
  * | definition                                 | meaning                                                  |
  * | ------------------------------------------ | -------------------------------------------------------- |
@@ -20,7 +21,9 @@ export interface ScalarValues {
   int8: number;
   int16: number;
   int32: number;
-  /** An offset, a timestamp or a size. Values above 2^53 are rounded, but no log grows that large. */
+  /**
+   * An offset, a timestamp or a size. Values above 2^53 are rounded, but no log grows that large.
+   */
   int64: number;
   float64: number;
   /** An exact 64-bit identifier. Kafka's message definitions call this int64, too. */
@@ -69,21 +72,27 @@ export interface ApiSchema {
   readonly key: number;
   /** The minimum and maximum supported versions. */
   readonly versions: readonly [number, number];
-  /** The first flexible version (KIP-482), with compact lengths and tagged fields. Unknown tags are skipped. */
+  /**
+   * The first flexible version (KIP-482), with compact lengths and tagged fields. Unknown tags are
+   * skipped.
+   */
   readonly flexible: number;
   /**
-   * Exempts the API from the byte-rate quota. Set it for requests that connect, maintain group membership, renew leases
-   * or end transactions. If these were throttled, a member would be removed from its group and its successor would
-   * reread the same data, or a transaction would time out. The data that these requests store is still throttled
-   * (auth/call_costs.ts).
+   * Exempts the API from the byte-rate quota. Set it for requests that connect, maintain group
+   * membership, renew leases or end transactions. If these were throttled, a member would be
+   * removed from its group and its successor would reread the same data, or a transaction would
+   * time out. The data that these requests store is still throttled (auth/call_costs.ts).
    */
   readonly isQuotaExempt?: true;
   /**
-   * Marks an `isQuotaExempt` API whose response grows with the cluster, such as Metadata. Users over quota get a
-   * separate rate limit for these APIs.
+   * Marks an `isQuotaExempt` API whose response grows with the cluster, such as Metadata. Users
+   * over quota get a separate rate limit for these APIs.
    */
   readonly isLookup?: true;
-  /** Sends the response before the event loop turn ends, so the client can proceed while the node serves others. */
+  /**
+   * Sends the response before the event loop turn ends, so the client can proceed while the node
+   * serves others.
+   */
   readonly isPrompt?: true;
   readonly request: Fields;
   readonly response: Fields;
@@ -97,7 +106,9 @@ type DecodedField<F> = F extends { readonly type: infer T }
   ? DecodedType<T> | (F extends { readonly nullable: number } ? null : never)
   : DecodedType<F>;
 
-/** The decoded form of a schema. Fields that are absent in the version have their default values. */
+/**
+ * The decoded form of a schema. Fields that are absent in the version have their default values.
+ */
 export type Decoded<F> = { readonly [Name in keyof F]: DecodedField<F[Name]> };
 
 type EncodableType<T> = T extends "records" ? Uint8Array | readonly Uint8Array[]

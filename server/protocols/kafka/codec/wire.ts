@@ -1,5 +1,6 @@
 /**
- * Kafka's primitive wire types, in big-endian order: a bounds-checked reader, and a writer that doesn't copy large data.
+ * Kafka's primitive wire types, in big-endian order: a bounds-checked reader, and a writer that
+ * doesn't copy large data.
  *
  * | type         | bytes                                                                           |
  * | ------------ | ------------------------------------------------------------------------------- |
@@ -29,7 +30,10 @@ import {
 } from "../../../../world/mod.ts";
 
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
-/** Minimum size of data that is referenced instead of copied, in bytes. Below it, a copy is cheaper than a slice. */
+/**
+ * Minimum size of data that is referenced instead of copied, in bytes. Below it, a copy is cheaper
+ * than a slice.
+ */
 export const ZERO_COPY_BYTES_MIN = 4096;
 const FIRST_BUFFER_BYTES = 256;
 /** Maximum size of a buffer that is reused for the next message, in bytes. */
@@ -91,7 +95,10 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Writes primitive types to a list of slices. Small values go into its own buffers; large data is only referenced. */
+/**
+ * Writes primitive types to a list of slices. Small values go into its own buffers; large data is
+ * only referenced.
+ */
 export class WireWriter {
   readonly #parts: Uint8Array[] = [];
   #partsBytes = 0;

@@ -3,12 +3,14 @@
  *
  * A driver is a program in `../clients/` that takes `BOOTSTRAP ROLE`, and runs until it is killed.
  *
- * - The role `produce` runs four loops. Each creates a producer, sends {@link MESSAGES_PER_PRODUCER} messages 10 ms
- *   apart, waits for their results, closes the producer, and repeats. Message N has the value `PRODUCER:N`, and goes
- *   to the topic at index N modulo 3 of {@link TOPICS}. Two loops enable idempotence if the library has it, and two use
- *   the library's default.
- * - The role `consume OFFSET` reads all topics from that offset. It reads one byte from stdin before it reports a
- *   message, so that the harness sets its pace. After the end of stdin, it runs at full speed.
+ * - The role `produce` runs four loops. Each creates a producer, sends
+ *   {@link MESSAGES_PER_PRODUCER} messages 10 ms apart, waits for their results, closes the
+ *   producer, and repeats. Message N has the value `PRODUCER:N`, and goes to the topic at index N
+ *   modulo 3 of {@link TOPICS}. Two loops enable idempotence if the library has it, and two use the
+ *   library's default.
+ * - The role `consume OFFSET` reads all topics from that offset. It reads one byte from stdin
+ *   before it reports a message, so that the harness sets its pace. After the end of stdin, it runs
+ *   at full speed.
  *
  * | line on stdout | meaning |
  * | -------------- | ------- |
@@ -22,11 +24,16 @@
  * @module
  */
 
-/** Each topic has one partition, because only then can `PUT` rotate its leader. The drivers have the same constant. */
+/**
+ * Each topic has one partition, because only then can `PUT` rotate its leader. The drivers have the
+ * same constant.
+ */
 export const TOPICS = ["orders-0", "orders-1", "orders-2"];
 /** Number of messages that each producer sends. The drivers have the same constant. */
 export const MESSAGES_PER_PRODUCER = 24;
-/** Matches errors that no leader kill may cause, because the log never loses a committed message. */
+/**
+ * Matches errors that no leader kill may cause, because the log never loses a committed message.
+ */
 const TRUNCATION = /truncat|out.?of.?range|offset.?reset|data.?loss|lost records/i;
 
 /** The values of each partition, in the order of {@link TOPICS} and by offset. */
@@ -121,8 +128,9 @@ export class ProducerHistory extends History {
   }
 
   /**
-   * Returns the duplicates, reorderings and gaps in the log. Only a message that has failed may be missing before a
-   * later one of its producer. A kill causes retries, so only idempotent producers are checked after one.
+   * Returns the duplicates, reorderings and gaps in the log. Only a message that has failed may be
+   * missing before a later one of its producer. A kill causes retries, so only idempotent producers
+   * are checked after one.
    */
   checkSequences(log: Log, { isAfterKill = false } = {}): string[] {
     const acknowledged = new Set(this.acknowledged.map(({ value }) => value));

@@ -1,10 +1,12 @@
 /**
- * Runs one client library against three distant nodes: `main.ts [--repeats-after-kill] -- DRIVER…`. `../hostile.sh` calls it.
+ * Runs one client library against three distant nodes: `main.ts [--repeats-after-kill] -- DRIVER…`.
+ * `../hostile.sh` calls it.
  *
  * One consumer stays many segments behind, and one reads at the tail. There are three phases:
  *
  * 1. The harness writes with `PUT`, so the leaders rotate.
- * 2. New producers write all the time, and fill a segment about twice per second. All must keep their order.
+ * 2. New producers write all the time, and fill a segment about twice per second. All must keep
+ *    their order.
  * 3. Partition leaders are killed. Only now may the library report errors.
  *
  * The last line of the output has the counts, or the reason for the failure.
@@ -34,7 +36,10 @@ import { ConsumerHistory, type Log, ProducerHistory, TOPICS } from "./history.ts
 
 const ONE_WAY_DELAY_MS = 50;
 const SEGMENT_ENTRIES = 16;
-/** Number of messages in each partition before the drivers start. The lagging consumer stays this far behind. */
+/**
+ * Number of messages in each partition before the drivers start. The lagging consumer stays this
+ * far behind.
+ */
 const BACKLOG_ENTRIES = 60 * SEGMENT_ENTRIES;
 /** Number of messages that `PUT` adds to each partition while the tail consumer reads. */
 const PUT_ENTRIES = 10 * SEGMENT_ENTRIES;
@@ -44,7 +49,9 @@ const PRODUCERS_BEFORE_KILLS = 20;
 /** Number of producers that finish after each restart. */
 const PRODUCERS_PER_KILL = 4;
 const KILLS = 3;
-/** A leader is paused for this long before it is killed, so that it dies with requests in flight. */
+/**
+ * A leader is paused for this long before it is killed, so that it dies with requests in flight.
+ */
 const PAUSE_BEFORE_KILL_MS = 150;
 const PACE_INTERVAL_MS = 20;
 /** Maximum number of problems in the last line of the output. */
@@ -53,7 +60,8 @@ const ENVIRONMENT = {
   WALRUS_MAX_SEGMENT_ENTRIES: `${SEGMENT_ENTRIES}`,
   WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0",
   WALRUS_MONITOR_CHECK_MS: "500",
-  // No balancing: as on Kafka, a leader move can reorder the messages of a producer that is not idempotent.
+  // No balancing: as on Kafka, a leader move can reorder the messages of a producer that is not
+  // idempotent.
   WALRUS_BALANCE_AFTER_MS: "3600000",
 };
 
@@ -85,7 +93,8 @@ class Scenario {
     this.#lagging = consumeFrom(0);
     this.#tail = consumeFrom(BACKLOG_ENTRIES);
     this.#tail.allowAll();
-    // The lagging consumer gets one message for each acknowledged one, so its lag is the same on any host.
+    // The lagging consumer gets one message for each acknowledged one, so its lag is the same on
+    // any host.
     let allowed = 0;
     this.#pacer = setInterval(() => {
       const { length } = this.#produced.acknowledged;
@@ -102,7 +111,10 @@ class Scenario {
     });
   }
 
-  /** Runs all phases, and compares the reports with the log. @throws if the client or the cluster fails. */
+  /**
+   * Runs all phases, and compares the reports with the log.
+   * @throws if the client or the cluster fails.
+   */
   async run({ repeatsAfterKill }: { repeatsAfterKill: boolean }): Promise<void> {
     await this.#writeWithPut();
     this.#producer = new Driver([...this.#command, "produce"], this.#produced);
@@ -191,7 +203,10 @@ class Scenario {
     await untilReceived();
   }
 
-  /** Waits until the open producers have finished, and `count` in total. Then waits for the tail consumer. */
+  /**
+   * Waits until the open producers have finished, and `count` in total. Then waits for the tail
+   * consumer.
+   */
   async #untilProgress(count: number): Promise<void> {
     const history = this.#produced;
     const open = [...history.open];
@@ -211,7 +226,8 @@ class Scenario {
   /** Kills the leader of a partition, and restarts it when no partition has it as the leader. */
   async #killLeader(partition: string): Promise<void> {
     const { clientPorts, nodes } = this.#running;
-    // Most drivers send their first batches to the other partitions right after the first acknowledgement.
+    // Most drivers send their first batches to the other partitions right after the first
+    // acknowledgement.
     const { acknowledged } = this.#produced;
     const seen = acknowledged.length;
     await this.#until(

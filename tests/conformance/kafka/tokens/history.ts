@@ -1,12 +1,14 @@
 /**
  * Records what the driver of one client reports, and compares it with the log.
  *
- * A driver is a program in `../clients/` that takes `NAME BOOTSTRAP TOKEN_FILE TOKEN_URL SECRET`, and runs until it is
- * killed. NAME is its library, its topic, its group and its client id at the provider. Java and librdkafka request
- * their own tokens. The others read the file, which the harness renews.
+ * A driver is a program in `../clients/` that takes `NAME BOOTSTRAP TOKEN_FILE TOKEN_URL SECRET`,
+ * and runs until it is killed. NAME is its library, its topic, its group and its client id at the
+ * provider. Java and librdkafka request their own tokens. The others read the file, which the
+ * harness renews.
  *
- * One producer sends about five messages per second, to each partition in turn. A value is `PARTITION:TIME`, with the
- * time of its creation in milliseconds. One consumer reads the topic from the start.
+ * One producer sends about five messages per second, to each partition in turn. A value is
+ * `PARTITION:TIME`, with the time of its creation in milliseconds. One consumer reads the topic
+ * from the start.
  *
  * | line on stdout | meaning |
  * | -------------- | ------- |
@@ -34,14 +36,20 @@ export class TokenHistory extends History {
     return true;
   }
 
-  /** Whether the consumer has all acknowledged messages up to `timeMs`, and a later one of each partition. */
+  /**
+   * Whether the consumer has all acknowledged messages up to `timeMs`, and a later one of each
+   * partition.
+   */
   hasPassed(timeMs: number): boolean {
     const later = [...this.acknowledged.intersection(this.consumed)].filter(isAfter(timeMs));
     return [...this.acknowledged.difference(this.consumed)].every(isAfter(timeMs)) &&
       PARTITIONS.every((partition) => later.some((value) => value.startsWith(`${partition}:`)));
   }
 
-  /** Returns the lost messages, and those that were written or read although they were created after `endMs`. */
+  /**
+   * Returns the lost messages, and those that were written or read although they were created after
+   * `endMs`.
+   */
   compare(stored: ReadonlySet<string>, endMs: number): string[] {
     return Object.entries({
       "was acknowledged, but is not in the log": [...this.acknowledged.difference(stored)],

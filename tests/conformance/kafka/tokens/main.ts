@@ -1,8 +1,10 @@
 /**
- * Runs client libraries with short-lived tokens against three nodes: `main.ts DRIVER…`. `../tokens.sh` calls it.
+ * Runs client libraries with short-lived tokens against three nodes: `main.ts DRIVER…`.
+ * `../tokens.sh` calls it.
  *
- * Each argument is a command with one word per line, and ends with the client's name. The output has one line per
- * client: PASS or FAIL, the name, and the counts or the first problem. `../../README.md` describes the phases.
+ * Each argument is a command with one word per line, and ends with the client's name. The output
+ * has one line per client: PASS or FAIL, the name, and the counts or the first problem.
+ * `../../README.md` describes the phases.
  *
  * @module
  */
@@ -37,7 +39,9 @@ interface Site {
   readonly admin: WalrusClient;
 }
 
-/** Owns the drivers, and takes them through the phases. A client that fails doesn't stop the others. */
+/**
+ * Owns the drivers, and takes them through the phases. A client that fails doesn't stop the others.
+ */
 class Scenario implements AsyncDisposable {
   readonly #site: Site;
   readonly #drivers: ReadonlyMap<string, Driver<TokenHistory>>;
@@ -90,7 +94,10 @@ class Scenario implements AsyncDisposable {
     await Promise.all([...this.#drivers.values()].map((driver) => driver.kill()));
   }
 
-  /** Lets all tokens expire, and checks the log. It compares creation times, so a slow host causes no failure. */
+  /**
+   * Lets all tokens expire, and checks the log. It compares creation times, so a slow host causes
+   * no failure.
+   */
   async #lockOut(): Promise<void> {
     const { admin, provider } = this.#site;
     await provider.stop();

@@ -165,7 +165,8 @@ export const CURSORS_AND_DISKS: readonly InvalidTrace[] = [
     after: [on(2, "takeBack", { length: 1 })],
   },
   {
-    // The node has not applied the partition's deletion yet. It must continue at its current log end.
+    // The node has not applied the partition's deletion yet. It must continue at its current log
+    // end.
     name: "A node appends after rolled-back records, in a deleted segment",
     rule: "AppendAtLogEnd",
     before: [

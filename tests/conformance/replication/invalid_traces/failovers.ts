@@ -254,7 +254,10 @@ export const FAILOVERS: readonly InvalidTrace[] = [
   },
 ];
 
-/** Node 2 loses an acknowledged record in a power loss. It has not yet determined which segments are uncertain. */
+/**
+ * Node 2 loses an acknowledged record in a power loss. It has not yet determined which segments are
+ * uncertain.
+ */
 function forgetful(): TraceEvent[] {
   return [
     ...cluster({ durability: "none" }),

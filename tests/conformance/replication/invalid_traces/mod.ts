@@ -1,6 +1,6 @@
 /**
- * For each rule, a trace that violates it. The checker must reject the offending event with the rule's name, and accept
- * the same trace without that event.
+ * For each rule, a trace that violates it. The checker must reject the offending event with the
+ * rule's name, and accept the same trace without that event.
  *
  * @module
  */

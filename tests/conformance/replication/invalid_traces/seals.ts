@@ -28,7 +28,9 @@ const withAnotherDisk = (node: number): TraceEvent =>
   ({ ...restarted(node, 0)[0]!, incarnation: `disk ${node} b`, logs: [] }) as TraceEvent;
 /** Nodes 1 and 2 have a sealed segment with two messages. */
 const sealedOnTwo = [...cluster({ replicas: [1, 2] }), ...put(0, [11, 12], [2]), ...rollover(2)];
-/** Node 3 loses the disk with its copy. The command that adds it as a replica commits afterwards. */
+/**
+ * Node 3 loses the disk with its copy. The command that adds it as a replica commits afterwards.
+ */
 const countedTooLate = [
   ...sealedOnTwo,
   ...copied(3, [11, 12]),
