@@ -56,6 +56,13 @@ Deno.test("Lint rules accept valid files", () => {
   assert.deepEqual(checkTree(HEALTHY), []);
 });
 
+Deno.test("A comment has at most 100 columns", () => {
+  const brokenAt = (columns: number) =>
+    rulesBroken(plant("storage/log.ts", `${DOC}${"// ".padEnd(columns, "x")}\nexport {};\n`));
+  assert.deepEqual(brokenAt(100), []);
+  assert.deepEqual(brokenAt(101), ["comment-width storage/log.ts"]);
+});
+
 const IN_A_CORE = [
   "export const f = () => Date.now();",
   "export const f = () => new Date();",

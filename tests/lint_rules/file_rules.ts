@@ -41,12 +41,26 @@ export const fileRules: Readonly<Deno.lint.Plugin> = {
     "no-module-state": { create: noModuleState },
     "no-silent-truncation": { create: noSilentTruncation },
     "module-doc": { create: moduleDoc },
+    "comment-width": { create: commentWidth },
     "contained-requests": { create: containedRequests },
     "one-backoff": { create: oneBackoff },
     "bounded-log-reads": { create: boundedLogReads },
     "no-unchecked-cast": { create: noUncheckedCast },
   },
 };
+
+/** A comment that exceeds the formatter's width. A row of a table or diagram can't be wrapped. */
+const WIDE_COMMENT = /^(?=.{101}) *(?:\/\/|\/?\*)(?! *\||.*│)/gmu;
+
+function commentWidth(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
+  return {
+    Program() {
+      for (const { index } of context.sourceCode.text.matchAll(WIDE_COMMENT)) {
+        context.report({ range: [index, index + 1], message: "Wrap this comment at 100 columns." });
+      }
+    },
+  };
+}
 
 function noAmbientIo(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   const path = context.filename;
