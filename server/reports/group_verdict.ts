@@ -33,14 +33,12 @@ const NO_MEMBER = "";
 
 /** A lagging partition whose owner commits nothing. Times are Unix times in milliseconds. */
 export interface Stall extends Pick<GroupOffset, "committedOffset" | "partition" | "topic"> {
-  readonly member: string;
+  readonly member: string | null;
   /** The first sample with this member. */
   readonly sinceMs: number;
   /** The first sample with any member, or none. */
   readonly firstMs: number;
-  /**
-   * Sums of committed offsets, which reveal progress. A stall from 0.4.0 has none, and is ignored.
-   */
+  /** Sums of committed offsets, which reveal progress. */
   readonly ownerSum: number;
   readonly groupSum: number;
   /** How long the member may need for one batch. `null` if there is no limit. */

@@ -445,6 +445,7 @@ export class CycleLayout {
         tail === undefined || (wasPopped ? tail.isFreed : log.extents.includes(tail))
       );
     this.#singleLog.invalidate();
+    this.prefill.onCommitFailed();
     for (const extent of this.#journal.log.rollBack()) this.#store.files.release(extent.range);
     this.#placer.undo({ isUntouched });
     return isUntouched ? cycle.records.slice(0, this.#originalRecordCount) : null;

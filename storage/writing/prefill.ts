@@ -52,14 +52,17 @@ export class PrefillBudget {
 
   /** Called when a commit reaches new space. Returns the number of zeroes per byte, or 0. */
   nextFill(): number {
-    if (this.#creditMs < 0) {
-      this.#pauseMs = Math.min(PAUSE_MS_MAX, -this.#creditMs * PAUSE_PER_LOSS);
-      this.#creditMs = 0;
-      this.#commitsLeft = 0;
-    }
+    if (this.#creditMs < 0) this.pause(-this.#creditMs * PAUSE_PER_LOSS);
     if (this.#commitsLeft === 0) return 0;
     const { max, min } = ZEROES_PER_BYTE;
     return Math.min(max, min + this.#creditMs / this.#targetMs);
+  }
+
+  /** Stops the fills for this much commit time. */
+  pause(ms: number): void {
+    this.#pauseMs = Math.min(PAUSE_MS_MAX, ms);
+    this.#creditMs = 0;
+    this.#commitsLeft = 0;
   }
 
   record(durationMs: number, { isNewSpace }: { isNewSpace: boolean }): void {
@@ -124,6 +127,11 @@ export class Prefill {
   record(durationMs: number): void {
     if (this.#space === null) return;
     this.#budget.record(durationMs, { isNewSpace: this.#space === "new" });
+  }
+
+  /** On a copy-on-write file system, the zeroes may have filled the disk. */
+  onCommitFailed(): void {
+    this.#budget.pause(PAUSE_MS_MAX);
   }
 
   #fill(

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { MessageReader } from "../../records/mod.ts";
+import { MessageReader, NO_TIMESTAMP } from "../../records/mod.ts";
 import type { Routes } from "../routing/mod.ts";
 import { fetchPartition } from "./fetch.ts";
 
@@ -13,7 +13,10 @@ const READ = { count: 1000, maxBytes: 16 * 1024 };
 /** A read ends with its segment, which compaction may have emptied. */
 const READS_MAX = 8;
 
-/** Returns the first message at or after an offset, or `null` if a few reads find none. */
+/**
+ * Returns the first message at or after an offset, or `null` if a few reads find none.
+ * ⛔ An undecodable message counts. Otherwise an operator would skip the healthy one after it.
+ */
 export async function findNextMessage(
   routes: Routes,
   partition: string,
@@ -24,14 +27,20 @@ export async function findNextMessage(
     const spec = { isUncommitted, offset, ...READ };
     const fetched = await decompression.readInTurn(() => fetchPartition(routes, partition, spec));
     try {
-      const { bytes, count, firstOffset = offset } = fetched;
+      const { bytes, firstOffset = offset } = fetched;
       if (decompression.mustWait(bytes.length)) await decompression.next();
-      const reader = new MessageReader({ bytes, firstOffset }, { offset, decompression });
-      if (reader.next()) {
-        return { offset: reader.offset, timestampMs: reader.message().timestampMs };
-      }
-      if (firstOffset + count <= offset) break;
-      offset = firstOffset + count;
+      const unreadable: number[] = [];
+      const onUnreadable = (_: number, first: number) => unreadable.push(Math.max(first, offset));
+      const reader = new MessageReader({ bytes, firstOffset }, {
+        offset,
+        decompression,
+        onUnreadable,
+      });
+      const hasMessage = reader.next();
+      if (unreadable.length > 0) return { offset: unreadable[0]!, timestampMs: NO_TIMESTAMP };
+      if (hasMessage) return { offset: reader.offset, timestampMs: reader.timestampMs };
+      if (reader.endOffset <= offset) break;
+      offset = reader.endOffset;
     } finally {
       fetched.release?.();
     }

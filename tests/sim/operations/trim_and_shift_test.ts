@@ -16,6 +16,7 @@ async function setUp(seed: string) {
     /** Both return the new offsets, or the error message. */
     trim: post("/v1/topics/t/trim"),
     reset: post("/v1/groups/g/reset"),
+    transact: post("/v1/transactions"),
     write: async (partition: string, timesMs: readonly number[]) => {
       for (const timestampMs of timesMs) {
         const batch = producedBatch({ values: ["v"], timestampMs });
@@ -53,6 +54,16 @@ Deno.test("A shift of all partitions omits those without a committed offset", as
   await reset({ topic: "t", partition: 0, to: "latest" });
   assert.deepEqual(await reset({ topic: "t", shiftBy: -1 }), [2]);
   assert.deepEqual(await reset({ topic: "t", partition: 1, shiftBy: 1 }), [1]);
+  finish();
+});
+
+Deno.test("A shift by one skips a message, not only a transaction marker", async () => {
+  const { finish, reset, transact } = await setUp("markers");
+  for (const value of ["a", "poison", "c"]) {
+    await transact({ messages: [{ topic: "t", partition: 0, value }] });
+  }
+  await reset({ topic: "t", partition: 0, offset: 1 });
+  assert.deepEqual(await reset({ topic: "t", partition: 0, shiftBy: 1 }), [3]);
   finish();
 });
 
