@@ -5,7 +5,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
-import type { MiddlewareHandler } from "hono";
+import type { Context, Next } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import { type Access, CLUSTER_OWNER, LOCAL_OWNER } from "../../../auth/mod.ts";
 import { deletedCookie, logIn } from "../common/logins.ts";
@@ -23,13 +23,13 @@ import { TOKEN_USER } from "../../../common/mod.ts";
 const BODY_BYTES_MAX = 16 * 1024;
 
 /** Middleware that enforces {@link BODY_BYTES_MAX}. */
-export const sessionBodyLimit: MiddlewareHandler = (context, next) => {
+export function sessionBodyLimit(context: Context, next: Next): Promise<Response | void> {
   // Hono's middleware needs a real `Request`.
   const { body, headers, method, url } = context.req.raw;
   if (method !== "POST") return next();
   context.req.raw = new Request(url, { body, headers, method });
   return limitBody(context, next);
-};
+}
 
 const limitBody = bodyLimit({
   maxSize: BODY_BYTES_MAX,
