@@ -59,6 +59,8 @@ Deno.test("A slow node is tried again, and check names it only after a relapse",
     clock.runUntil(() => leader.node!.broker.nodeCondition().isImpaired === isImpaired, { maxMs });
   loaded.slowDown(leader, CRAWLING.slowness);
   await until(true, 20_000);
+  // The node's status would wait for about a second behind the backlog of its link.
+  await clock.runFor(2000);
   assert.equal(await administer(checkOf), "");
   await until(false, 60_000);
   await until(true, 300_000);
