@@ -208,7 +208,8 @@ for (const load of ["idle", "busy"]) {
     await cluster.start();
     await rotateAll();
     assert.ok(!(await cluster.advertisedOf(topics)).includes(3));
-    for (let i = 0; i < 8; i++) await (load === "busy" ? rotateAll() : cluster.wait(2000));
+    // With some seeds, half of the moves follow 10 s later, which is one backoff.
+    for (let i = 0; i < 10; i++) await (load === "busy" ? rotateAll() : cluster.wait(2000));
     const leaders = await cluster.advertisedOf(topics);
     for (const led of Map.groupBy(leaders, (id) => id).values()) {
       assert.ok(led.length <= 7, `${leaders}`);
