@@ -40,7 +40,8 @@ function nats(settings: string): Pick<ServerKind, "start"> {
       const file = `${folder}/nats.conf`;
       const jetstream = `jetstream {\nstore_dir: "${folder}"\n${settings}\n}`;
       await Deno.writeTextFile(file, `host: 127.0.0.1\nport: ${ports[0]}\n${jetstream}\n`);
-      const server = await startServer(["nats-server", "--config", file], ports[0]!);
+      const command = ["nats-server", "--config", file, "--log", `${folder}/nats.log`];
+      const server = await startServer(command, ports[0]!);
       return { version: "", ports, pids: [server.pid], stop: () => server.kill("SIGKILL") };
     },
   };
