@@ -99,10 +99,7 @@ const LANES = {
   read: { allocates: true },
   /** Socket writes of large responses. */
   send: {},
-  /**
-   * Large values in JSON responses. They hold a lot of memory, so they do not queue behind
-   * requests.
-   */
+  /** Large values in JSON responses. They hold much memory, so they don't wait for requests. */
   encode: {},
   // Decompression and record scans. One batch can take many milliseconds. Other work then gets
   // equal time, because an append needs several turns. (A multi-line doc comment here makes

@@ -343,7 +343,7 @@ export class DataFiles {
   /** Returns whether a file has a contiguous free range of `bytes`. */
   hasRangeOf(bytes: number): boolean {
     for (const { free } of this.withSpace()) {
-      if (free.within(0, Infinity).some(({ length }) => length >= bytes)) return true;
+      for (const { length } of free.within(0, Infinity)) if (length >= bytes) return true;
     }
     return false;
   }

@@ -77,7 +77,8 @@ Deno.test("tsc rejects arguments of the wrong type", async () => {
 
 Deno.test("TypeScript 5 finds the declarations from a CommonJS project", () => {
   for (const name of [LIBRARY_PACKAGE, `${LIBRARY_PACKAGE}/client`]) {
-    const options = { module: ts.ModuleKind.CommonJS };
+    // TypeScript 6 has another default.
+    const options = { moduleResolution: ts.ModuleResolutionKind.Node10 };
     const found = ts.resolveModuleName(name, `${project.folder}/example.ts`, options, ts.sys);
     assert.equal(found.resolvedModule?.extension, ".d.ts", name);
   }
