@@ -32,7 +32,7 @@ export const SLOW_DISK = { samples: 5, factor: 10 } as const;
  * wait, and one peer carries nearly the same rate. A producer's shared buffer slows all its
  * partitions alike.
  */
-const OUTPACED = { ticks: 8, waitingMin: 0.5, peerWaitingMax: 0.05, peerRateMin: 0.8 } as const;
+const OUTPACED = { ticks: 10, waitingMin: 0.5, peerWaitingMax: 0.05, peerRateMin: 0.8 } as const;
 /**
  * Harm that continues for this long is repeated. A tie counts only then, because old reports cause
  * brief ones.
@@ -153,18 +153,26 @@ function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | 
   };
 }
 
-/** Returns the node's load in the last ticks. */
-export function loadOf({ tickMs, work }: Pick<Samples, "tickMs" | "work">): Load {
-  const averageOf = (field: "ledBytes" | "waitMs") =>
-    work.slice(-OUTPACED.ticks).reduce((sum, each) => sum + each[field], 0) / OUTPACED.ticks /
-    tickMs;
-  return { bytesPerMs: averageOf("ledBytes"), waiting: averageOf("waitMs") };
+/** Returns the node's load, for a saturated peer. An overload that has just begun counts fully. */
+export function loadOf(samples: Pick<Samples, "tickMs" | "work">): Load {
+  const latest = (samples.work.at(-1)?.waitMs ?? 0) / samples.tickMs;
+  const waiting = Math.max(latest, averageOf(samples, "waitMs"));
+  return { bytesPerMs: averageOf(samples, "ledBytes"), waiting };
+}
+
+/** Returns a field's average per millisecond, over the last ticks. */
+function averageOf(
+  { tickMs, work }: Pick<Samples, "tickMs" | "work">,
+  field: "ledBytes" | "waitMs",
+): number {
+  const total = work.slice(-OUTPACED.ticks).reduce((sum, each) => sum + each[field], 0);
+  return total / (OUTPACED.ticks * tickMs);
 }
 
 /** Whether the node's appends keep waiting. One long pause doesn't count. */
 export function isSaturated(samples: Pick<Samples, "tickMs" | "work">): boolean {
   const waits = samples.work.slice(-OUTPACED.ticks).filter(({ waitMs }) => waitMs > 0);
-  return waits.length >= OUTPACED.ticks - 1 && loadOf(samples).waiting >= OUTPACED.waitingMin;
+  return waits.length >= OUTPACED.ticks - 1 && averageOf(samples, "waitMs") >= OUTPACED.waitingMin;
 }
 
 /** A load into one partition, or one that saturates all nodes, proves nothing about this node. */

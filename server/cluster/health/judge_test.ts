@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { WorkSample } from "../../common/mod.ts";
 import { EMPTY_REPORT, type HealthReport, type Load, PADDING_BYTES } from "./health_calls.ts";
-import { type CommitSample, judge, type Judgment, SLOW_DISK, STALL } from "./judge.ts";
+import { type CommitSample, judge, type Judgment, loadOf, SLOW_DISK, STALL } from "./judge.ts";
 import { findSuspects } from "./link_blame.ts";
 
 /** What node 1 observes at each tick of a period. */
@@ -19,6 +19,12 @@ const CONGESTED = { ...SLOW, isCongested: true };
 const YIELDING = { verdict: { cause: "network", reason: "slow", isRepeated: false } } as const;
 const STALLING: Period = { appendMs: 900, reports: [CONGESTED, {}, {}] };
 const CARRYING: Load = { bytesPerMs: 2000, waiting: 0 };
+const NEWLY_WAITING = loadOf({
+  tickMs: 1000,
+  work: [...Array(9).fill(0), 200].map((waitMs) => (
+    { appendMs: 5, clientBytes: 2e6, ledBytes: 2e6, waitMs }
+  )),
+});
 const INCIDENT: Period = { ...STALLING, ticks: 5 };
 
 function faultyTo(...peers: number[]): Partial<HealthReport> {
@@ -84,8 +90,10 @@ const ROWS: readonly [verdicts: string, name: string, ...Period[]][] = [
   ["", "a bulk load into one partition", { waitMs: 900, peerLoads: [{ ...CARRYING, bytesPerMs: 500 }] }],
   ["", "a saturated cluster", { waitMs: 900, peerLoads: [CARRYING, { ...CARRYING, waiting: 0.3 }] }],
   ["", "one long pause", {}, { ticks: 2, waitMs: 9000, peerLoads: [CARRYING] }],
+  ["", "a burst that only its peers carry", {}, { ticks: 8, waitMs: 9000, peerLoads: [CARRYING] }],
+  ["", "an overload that has just reached a peer", { waitMs: 900, peerLoads: [NEWLY_WAITING] }],
   // Faults.
-  ["1", "a load that only its peers carry", { ticks: 9, waitMs: 900, peerLoads: [CARRYING, CARRYING] }],
+  ["1", "a load that only its peers carry", { ticks: 11, waitMs: 900, peerLoads: [CARRYING, CARRYING] }],
   ["1", "stalled appends", INCIDENT],
   ["1,2", "a stall beside a slow disk", { ...INCIDENT, reports: [CONGESTED, { verdict: { ...YIELDING.verdict, cause: "disk" } }, {}] }],
   ["1", "the end of equally slow links", { reports: [{ ...SLOW, ...faultyTo(2, 3) }, SLOW, SLOW] }, { ticks: 1, reports: [faultyTo(2, 3), {}, {}] }],

@@ -15,7 +15,10 @@ import { CLIENT_PORT } from "../machine.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { SHAPE } from "./rates.ts";
 
-/** Each stage offers this multiple of the capacity. */
+/**
+ * Each stage offers this multiple of the slowest node's capacity. The first one must be short. If
+ * it lasted, that node would rightly yield to its faster peers.
+ */
 const STAGES = [1, 10];
 /** The time until a stage is measured, and the duration of that, in milliseconds. */
 const STAGE_MS = { warmUp: 2000, measured: 4000 };
@@ -184,7 +187,8 @@ export async function runOverloadCase(
   let lightCount = 0;
   for (const factor of STAGES) {
     everyMs = baseEveryMs / factor;
-    await clock.runFor(Math.max(STAGE_MS.warmUp, 1000 * WARM_UP_BYTES / capacity));
+    const settleMs = factor === 1 ? 0 : 1000 * WARM_UP_BYTES / capacity;
+    await clock.runFor(Math.max(STAGE_MS.warmUp, settleMs));
     shares.fill(0);
     await clock.runFor(STAGE_MS.measured / 2);
     // Later messages may still be in flight at the end.

@@ -4,8 +4,9 @@ import { runFairShares } from "./fair_shares.ts";
 import { drawOverloadCase, runOverloadCase } from "./overload.ts";
 
 // In seed 5, a saturated disk was called impaired. In 99447448, 22 slowed producers counted as
-// light. In 21432601, the batches of 60 producers left no space for a light client.
-for (const seed of new Set([5, 21432601, 99447448, ...testSeeds(3)])) {
+// light. In 21432601, the batches of 60 producers left no space for a light client. In 5106, the
+// slowest node yielded as the overload began.
+for (const seed of new Set([5, 5106, 21432601, 99447448, ...testSeeds(3)])) {
   Deno.test(`Overload costs neither the rate nor a leader, seed ${seed}`, async () => {
     const spec = drawOverloadCase(seed);
     const { bytesPerSecond, lightMs, problems } = await runOverloadCase(spec);
