@@ -552,7 +552,7 @@ export class WalStore implements LogStore {
           `${bytesMax}. Split it into smaller batches.`,
       );
     }
-    return this.#reserve.rejection(log.name, batch);
+    return this.#reserve.rejection(log.name, batch, this.#commit);
   }
 
   async #truncateLogTail(

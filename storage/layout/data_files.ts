@@ -340,14 +340,6 @@ export class DataFiles {
     }
   }
 
-  /** Returns whether a file has a contiguous free range of `bytes`. */
-  hasRangeOf(bytes: number): boolean {
-    for (const { free } of this.withSpace()) {
-      for (const { length } of free.within(0, Infinity)) if (length >= bytes) return true;
-    }
-    return false;
-  }
-
   release(range: ByteRange): void {
     range.file.free.release(range.start, range.start + range.length);
     range.file.stale.add(range.start, range.start + range.length);

@@ -52,11 +52,16 @@ async function commitAll(walrus: Walrus): Promise<void> {
   for (const [topic, count] of walrus.topicEntryCounts()) await walrus.commit(topic, count);
 }
 
-Deno.test("A log drains after a second restart on a full disk", async () => {
-  for (const [sizeMib, entryBytes] of [[16, 100_000], [20, 30_000]] as const) {
+Deno.test("A log drains after repeated restarts on a full disk", async () => {
+  for (
+    const [sizeMib, entryBytes] of [[3.5, 300_000], [5, 30_000], [16, 100_000], [
+      20,
+      30_000,
+    ]] as const
+  ) {
     const drive = newDrive({ capacityBytes: sizeMib * MIB });
     let walrus = await openWalrusOn(drive);
-    for (let round = 0; round < 2; round++) {
+    for (let round = 0; round < 3; round++) {
       await fill(walrus, entryBytes);
       walrus = await openWalrusOn(drive);
       await commitAll(walrus);

@@ -24,6 +24,7 @@ import type { GroupCommit } from "./group_commit.ts";
 import { type Journal, type JournalData, LINK_BYTES } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
 import type { Reserve } from "./reserve.ts";
+import { bodyBytesOf } from "./staging.ts";
 import type { StoreDeps } from "./store_parts.ts";
 
 /**
@@ -520,8 +521,7 @@ export class CheckpointManager {
    * @throws {DiskError}
    */
   async #copyRecords(): Promise<void> {
-    const { layout, journal } = this.#options;
-    const { disk, journaled: records } = this.#store;
+    const { journaled: records } = this.#store;
     // Drop the records of logs that are being deleted, because the checkpoint will not contain
     // those logs.
     for (const log of [...records.logs]) {
@@ -529,33 +529,54 @@ export class CheckpointManager {
     }
     const logs = [...records.logs];
     if (logs.length === 0) return;
-    layout.begin();
     const data: JournalData[] = [];
-    layout.data = data;
     for (const log of logs) {
       for (const frame = records.framesOf(log); frame.next();) {
         data.push({ log, position: frame.position, offset: frame.offset, parts: [{ ...frame }] });
       }
     }
-    const touched = layout.list.touched;
+    const copies: number[] = [];
+    try {
+      await this.#copy(data, copies);
+    } catch (error) {
+      records.release(copies);
+      throw error;
+    } finally {
+      // Reset the layout, so that undoing it cannot release the frames again.
+      this.#options.layout.begin();
+    }
+    const frames = new Map<LogState, number[]>(logs.map((log) => [log, []]));
+    for (const [index, { log }] of data.entries()) frames.get(log)!.push(copies[index]!);
+    for (const [log, journaled] of frames) records.replace(log, journaled);
+  }
+
+  /**
+   * Commits `data` to the journal, and adds its new frames to `copies`. A commit needs contiguous
+   * space, so a full disk takes several.
+   */
+  async #copy(data: JournalData[], copies: number[]): Promise<void> {
+    const { layout, journal } = this.#options;
+    layout.begin();
+    layout.data = data;
     try {
       await layout.layOutJournal({ dirty: [], records: [] });
-      for (const file of touched) file.isDirty = true;
-      await disk.commit(layout.list.writes, touched.map((file) => file.disk!));
     } catch (error) {
-      records.release(layout.journaled);
-      layout.begin();
-      throw error;
+      if (!isNoSpace(error) || !this.#mayFitInGaps(data)) throw error;
+      await this.#copy(data.slice(0, data.length >> 1), copies);
+      return await this.#copy(data.slice(data.length >> 1), copies);
     }
+    for (const frame of layout.journaled) copies.push(frame);
+    const { touched, writes } = layout.list;
+    for (const file of touched) file.isDirty = true;
+    await this.#store.disk.commit(writes, touched.map((file) => file.disk!));
     for (const file of touched) file.isDirty = false;
     journal.log.moveToExtents(true);
-    const frames = new Map<LogState, number[]>(logs.map((log) => [log, []]));
-    for (const [index, { log }] of data.entries()) {
-      frames.get(log)!.push(layout.journaled[index]!);
-    }
-    for (const [log, journaled] of frames) records.replace(log, journaled);
-    // The logs now own the frames. Reset the layout so that undoing it cannot release them.
-    layout.begin();
+  }
+
+  /** Each rejected append tries the copy again, so a hopeless one must write nothing. */
+  #mayFitInGaps(data: readonly JournalData[]): boolean {
+    const bytes = data.reduce((sum, { parts }) => sum + bodyBytesOf(parts), 0);
+    return data.length > 1 && bytes <= this.#store.files.freeBytes;
   }
 
   #dropJournal(): void {

@@ -24,7 +24,7 @@
 
 import type { StoreDeps } from "./store_parts.ts";
 import { isNoSpace } from "./extent_placer.ts";
-import { RESERVE_FILE } from "../layout/mod.ts";
+import { alignExtent, type ByteRange, RESERVE_FILE } from "../layout/mod.ts";
 import { DiskFullError, hasMessages, type RecordBatch } from "../common/mod.ts";
 
 /** Minimum interval between attempts to reserve the space, in milliseconds. */
@@ -59,6 +59,8 @@ export interface ReserveOptions {
   urgent?: { bytes: number; logs: ReadonlySet<string> };
 }
 
+type ReserveDeps = Pick<StoreDeps, "clock" | "disk" | "files" | "limits" | "logger">;
+
 /** The part of the reserved space that an append may use: all of it, or only the urgent part. */
 type ReserveAccess = "critical" | "urgent";
 
@@ -66,10 +68,12 @@ type ReserveAccess = "critical" | "urgent";
  * Owns the reserve file. The store consults it before appends, and reports disk-full errors to it.
  */
 export class Reserve {
-  readonly #world: Pick<StoreDeps, "clock" | "disk" | "files" | "logger">;
+  readonly #world: ReserveDeps;
   readonly #options: ReserveOptions | null;
   /** Size of the file in bytes, or 0 if it does not exist. */
   #reservedBytes = 0;
+  /** Free space of a data file that stands in for the file. See {@link #tryReserveInFiles}. */
+  #heldRange: ByteRange | null = null;
   #journaledOnlyBytes = 0;
   #checkpointBytes = 0;
   /**
@@ -86,10 +90,7 @@ export class Reserve {
   #nextTryMs = -Infinity;
 
   /** With `null` options, no space is reserved and no append is rejected. */
-  constructor(
-    world: Pick<StoreDeps, "clock" | "disk" | "files" | "logger">,
-    options: ReserveOptions | null,
-  ) {
+  constructor(world: ReserveDeps, options: ReserveOptions | null) {
     this.#world = world;
     this.#options = options;
   }
@@ -192,13 +193,15 @@ export class Reserve {
 
   /**
    * Returns an error if the batch may not use the remaining space, or `null` if it may be appended.
+   *
+   * @param options.pendingBytes Size of the appends that {@link setJournaledBytes} has not counted.
    */
-  rejection(logName: string, batch: RecordBatch): Error | null {
+  rejection(logName: string, batch: RecordBatch, { pendingBytes = 0 } = {}): Error | null {
     if (this.#options === null || this.#isReserved) return null;
     // Allow control records, which are small and which consumers depend on: a read advances the
     // shared cursor, and `read_committed` consumers wait for transaction markers.
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
-    if (this.#hasSpaceInFiles()) return null;
+    if (this.#tryReserveInFiles(batch, pendingBytes)) return null;
     this.#maybeReserve();
     if (this.#lastError !== null) {
       return new DiskFullError(
@@ -219,13 +222,33 @@ export class Reserve {
     let neededBytes = scale * bytes + (urgent?.bytes ?? 0) + this.#startupBytes();
     // The file may have stopped growing early, so the next epoch's copy must fit here too.
     if (growsWithStore) neededBytes += this.#journaledOnlyBytes;
-    // That copy needs one range. Ask for twice its size, because appends shrink the range too.
-    if (growsWithStore && !files.hasRangeOf(2 * this.#journaledOnlyBytes)) return false;
     // All gaps of a small store are small.
     if (scale < 1) return files.freeBytes >= neededBytes;
     // Ignore small gaps. A large store always has many, but large appends cannot use them and would
     // use the reserve.
     return files.hasCapacityFor(neededBytes);
+  }
+
+  /**
+   * A store that started small also withholds the space for the next epoch's journal. A check is
+   * not enough there, because one append can double an extent, and so take all free space.
+   */
+  #tryReserveInFiles({ bytes }: RecordBatch, pendingBytes: number): boolean {
+    if (!this.#options!.growsWithStore) return this.#hasSpaceInFiles();
+    const { files, limits: { extentWriteBytesMin, journalExtentBytesMin } } = this.#world;
+    const newBytes = pendingBytes + Math.min(bytes.length, extentWriteBytesMin);
+    const length = alignExtent(this.#journaledOnlyBytes + newBytes + 2 * journalExtentBytesMin);
+    const previous = this.#heldRange;
+    this.#releaseRange();
+    const range = this.#hasSpaceInFiles() ? files.allocate(length) : null;
+    if (range === null && previous !== null) files.hold(previous);
+    this.#heldRange = range ?? previous;
+    return range !== null;
+  }
+
+  #releaseRange(): void {
+    if (this.#heldRange !== null) this.#world.files.release(this.#heldRange);
+    this.#heldRange = null;
   }
 
   /**
@@ -304,6 +327,7 @@ export class Reserve {
         }
         throw error;
       });
+      this.#releaseRange();
       this.#isUndersized = false;
       this.#lastError = null;
       if (this.#isFullLogged) this.#world.logger.log("info", "disk space is available again");
@@ -338,6 +362,7 @@ export class Reserve {
   async #releaseAll(): Promise<void> {
     // A resize can start during any await. It would then count the deleted file as reserved.
     while (this.#work !== null) await this.#work;
+    this.#releaseRange();
     if (this.#reservedBytes === 0) return;
     const bytes = this.#reservedBytes;
     this.#reservedBytes = 0;

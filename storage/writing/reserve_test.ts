@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
-import type { DataFiles } from "../layout/mod.ts";
+import { type DataFiles, DEFAULT_LIMITS } from "../layout/mod.ts";
 import { openLogStore } from "../open_log_store.ts";
 import { batchOf, RecordBatchBuilder } from "../common/mod.ts";
 import { Reserve } from "./reserve.ts";
@@ -137,7 +137,7 @@ Deno.test("Reserve.rejection() reports a full disk only if the disk is full", as
   const clock = new SimClock();
   const drive = new SimDrive({ clock, random: new SeededRandom("reserve") });
   const files = fake<DataFiles>({ hasCapacityFor: () => false, otherFiles: new Map() });
-  const world = { disk: drive.mount(), clock, logger: silentLogger, files };
+  const world = { disk: drive.mount(), clock, logger: silentLogger, files, limits: DEFAULT_LIMITS };
   const reserve = new Reserve(world, RESERVE);
   const rejection = () => reserve.rejection("other", batchOf(record));
   const journaledOnlyBytes = 8 * MIB;
