@@ -32,6 +32,8 @@ import type { StoreDeps } from "./store_parts.ts";
  * never need them.
  */
 const GROW_AHEAD_FILES_MIN = 4;
+/** Busy logs move to a new file one by one. With this many extents, they mostly share a file. */
+const SHARED_FILE_EXTENTS_MIN = 16;
 /**
  * Backoff after a failure to create a file in advance, in milliseconds. On a full disk, every
  * commit would retry.
@@ -348,7 +350,9 @@ export class CheckpointManager {
     this.#growAheadAtMs = Infinity;
     // A commit syncs each file that it writes, so the next extents of all busy logs should share
     // one.
-    const wantedBytes = this.#options.layout.bypassingCount * 2 * limits.extentBytesMax;
+    const { bypassingCount } = this.#options.layout;
+    const extents = Math.max(2 * bypassingCount, bypassingCount > 1 ? SHARED_FILE_EXTENTS_MIN : 0);
+    const wantedBytes = extents * limits.extentBytesMax;
     const growing = files.grow(limits.extentBytesMax, { wantedBytes }).then(
       () => {
         this.#growAheadAtMs = -Infinity;

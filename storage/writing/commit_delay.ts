@@ -14,7 +14,7 @@ import type { Clock, Timer } from "../../world/mod.ts";
 import type { StorageLimits } from "../layout/mod.ts";
 
 /** Maximum delay regardless of disk latency, in milliseconds. */
-const DELAY_MS_MAX = 5;
+const DELAY_MS_MAX = 10;
 /** Fraction of the expected bytes that ends the delay. It is below 1 because batch sizes vary. */
 const TARGET_FRACTION = 7 / 8;
 /**
@@ -27,11 +27,11 @@ const SKIP_COUNT_MAX = 512;
  * fire milliseconds late. Delaying therefore pays off only if nine in ten delays succeed.
  */
 const SKIP_COUNT_DECAY = 15 / 16;
-/** From this duration on, in milliseconds, even smaller commits of busy logs gain from a delay. */
-const SLOW_COMMIT_MS_MIN = 1;
-/** Their minimum size, as a fraction of the usual one. It admits five batches of 16 KiB. */
+/** A disk is slow if its commits take this long, in milliseconds, plus this much for each byte. */
+const SLOW_COMMIT_MS = { min: 1, perByte: 1 / 500_000 } as const;
+/** There, busy logs gain from a delay at this fraction of the usual size: five batches of 16 KiB. */
 const SLOW_COMMIT_FRACTION = 1 / 4;
-/** Their backoff is milder, because a late timer costs little compared with a slow commit. */
+/** The backoff is milder, because a late timer costs little compared with a slow commit. */
 const SLOW_SKIP_COUNT_MAX = 32;
 const SLOW_SKIP_COUNT_DECAY = 3 / 4;
 
@@ -53,6 +53,7 @@ export class CommitDelay {
   #targetBytes = 0;
   #deadlineMs = 0;
   #waiting: { resolve: () => void; timer: Timer } | null = null;
+  #isSlow = false;
   #backOff = 0;
   #commitsToSkip = 0;
 
@@ -66,8 +67,8 @@ export class CommitDelay {
 
   /** Called after each commit that synced. */
   recordCommit({ bytes, endMs, hasOnlyBusyLogs, startMs }: SyncedCommit): void {
-    const isSlow = hasOnlyBusyLogs && endMs - startMs >= SLOW_COMMIT_MS_MIN;
-    const bytesMin = isSlow ? SLOW_COMMIT_FRACTION * this.#bytesMin : this.#bytesMin;
+    this.#isSlow = endMs - startMs >= SLOW_COMMIT_MS.min + SLOW_COMMIT_MS.perByte * bytes;
+    const bytesMin = this.#bytesMin * (this.#isSlow && hasOnlyBusyLogs ? SLOW_COMMIT_FRACTION : 1);
     this.#targetBytes = bytes < bytesMin ? 0 : TARGET_FRACTION * bytes;
     this.#deadlineMs = endMs + Math.min(DELAY_MS_MAX, endMs - startMs);
   }
@@ -92,10 +93,9 @@ export class CommitDelay {
 
   #end({ hasSucceeded }: { hasSucceeded: boolean }): void {
     const { resolve, timer } = this.#waiting!;
-    const isSmall = this.#targetBytes < TARGET_FRACTION * this.#bytesMin;
     this.#backOff = hasSucceeded
-      ? (isSmall ? SLOW_SKIP_COUNT_DECAY : SKIP_COUNT_DECAY) * this.#backOff
-      : Math.min(isSmall ? SLOW_SKIP_COUNT_MAX : SKIP_COUNT_MAX, 2 * this.#backOff + 1);
+      ? (this.#isSlow ? SLOW_SKIP_COUNT_DECAY : SKIP_COUNT_DECAY) * this.#backOff
+      : Math.min(this.#isSlow ? SLOW_SKIP_COUNT_MAX : SKIP_COUNT_MAX, 2 * this.#backOff + 1);
     this.#commitsToSkip = hasSucceeded ? 0 : this.#backOff;
     this.#targetBytes = 0;
     this.#waiting = null;
