@@ -5,7 +5,6 @@
  */
 
 import type { Context, HonoRequest } from "hono";
-import { matchedRoutes } from "hono/route";
 import type { RouterRoute } from "hono/types";
 import { UnauthenticatedError } from "../../common/mod.ts";
 import {
@@ -45,11 +44,9 @@ import {
   type App,
   type AppEnv,
   HttpError,
-  invalidRequest,
   LINES_TYPE,
   mediaTypeOf,
   newApp,
-  parametersOf,
   problemOf,
   problemResponse,
   type Route,
@@ -139,20 +136,6 @@ export function makeApp(deps: HttpDeps): App {
       return error;
     }
   };
-  /**
-   * Rejects unknown query parameters. Ignoring a misspelled `dryRun` would change what the request
-   * does.
-   */
-  const unknownParameterOf = (context: Context<AppEnv>): HttpError | null => {
-    const request = context.req;
-    const route = matchedRoutes(context).find(({ method }) => method === request.method);
-    const valid = parameters.get(`${route?.method} ${route?.path}`);
-    const unknown = Object.keys(request.query()).filter((name) => valid?.includes(name) === false);
-    if (valid === undefined || unknown.length === 0) return null;
-    const hint = valid.length === 0 ? "this route takes no parameters" : `use ${valid.join(", ")}`;
-    const detail = `unknown query parameter ${unknown.join(", ")}: ${hint}`;
-    return invalidRequest(detail);
-  };
   app.use(async (context, next) => {
     const { req } = context;
     // Read the body only on paths that require authentication. Anyone could send large bodies to
@@ -165,10 +148,8 @@ export function makeApp(deps: HttpDeps): App {
     }
     // ⛔ A browser sends the console's cookie from other ports and subdomains too.
     if (origin !== null) req.raw.headers.delete("cookie");
-    const rejection = await admit(context, origin !== null) ?? unknownParameterOf(context) ??
-      rejectionOfEncoding(req) ??
-      rejectionOfLines(req) ??
-      (isServed ? await rejectionOfJson(req) : null);
+    const rejection = await admit(context, origin !== null) ?? rejectionOfEncoding(req) ??
+      rejectionOfLines(req) ?? (isServed ? await rejectionOfJson(req) : null);
     if (isServed) {
       const { access, connection: { meter } } = context.env.session.client;
       meter.setName("http", req.header("walrus-client-id") ?? "", req.header("user-agent") ?? "");
@@ -178,10 +159,9 @@ export function makeApp(deps: HttpDeps): App {
     if (rejection === null) await next();
     else context.res = failureResponse(rejection, context);
     if (origin !== null) shareWith(origin, context.res);
-    for (const [name, value] of HEADERS) {
-      // Avoid `context.header`, which creates a new response.
-      if (!context.res.headers.has(name)) context.res.headers.set(name, value);
-    }
+    // Avoid `context.header`, which creates a new response.
+    const { headers } = context.res;
+    for (const [name, value] of HEADERS) if (!headers.has(name)) headers.set(name, value);
   });
   app.onError(failureResponse);
   app.notFound(({ req }) => {
@@ -223,7 +203,6 @@ export function makeApp(deps: HttpDeps): App {
     scheme: "bearer",
     description: "An access token of an OpenID Connect provider",
   });
-  const parameters = parametersOf(app);
   return app;
 }
 

@@ -45,6 +45,7 @@ export class HttpServer implements SessionServer {
   readonly #sessions: WeakMap<object, HttpSession> = new WeakMap();
   readonly #app: App;
   readonly #bodyBytesMax: number;
+  #date = { second: NaN, text: "" };
 
   constructor(deps: HttpDeps) {
     this.#app = makeApp(deps);
@@ -135,7 +136,7 @@ export class HttpServer implements SessionServer {
     const { status } = response;
     const fields = fieldsOf(response);
     // `node:http` would read the real clock, so a simulation could not be replayed.
-    fields.Date = new Date(session.client.clock.wallMs()).toUTCString();
+    fields.Date = this.#dateOf(session.client.clock.wallMs());
     // Omit Content-Length. These statuses don't allow it, and for HEAD the body's size is unknown.
     if (incoming.method === "HEAD" || status === 204 || status === 304) {
       outgoing.writeHead(status, fields).end();
@@ -156,6 +157,12 @@ export class HttpServer implements SessionServer {
     const last = chunks.pop();
     for (const chunk of chunks) outgoing.write(chunk);
     outgoing.end(last);
+  }
+
+  #dateOf(wallMs: number): string {
+    const second = Math.floor(wallMs / 1000);
+    if (second !== this.#date.second) this.#date = { second, text: new Date(wallMs).toUTCString() };
+    return this.#date.text;
   }
 }
 

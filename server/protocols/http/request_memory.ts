@@ -5,7 +5,7 @@
  */
 
 import type { Context } from "hono";
-import { overlay, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../mod.ts";
+import { PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../mod.ts";
 import { hasBody } from "./common/exchange.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./common/request_body.ts";
 import type { AppEnv } from "./common/routes.ts";
@@ -26,15 +26,12 @@ const METADATA_PATH = /^\/(metrics|v1\/(metrics|cluster|nodes?|topics(\/[^/]+)?)
 const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|poll|produce|producers)$/;
 
 /**
- * Reserves memory for the request, and gives its route a broker that reserves memory for large
- * messages.
+ * Reserves memory for the request's state.
  *
  * @throws {UnavailableError} if the reservation times out.
  */
 export async function admitMemory(context: Context<AppEnv>): Promise<void> {
   const { env: { session: { memoryGate, client } }, req } = context;
-  const access = context.get("access");
-  context.set("access", overlay(access, { broker: () => memoryGate.broker(access.broker()) }));
   if (WORKER_PATH.test(req.path)) return;
   // Read the body first, to keep the reservation order. A JSON body is already read, and lines are
   // streamed.

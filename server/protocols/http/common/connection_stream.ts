@@ -5,7 +5,7 @@
  */
 
 import { Duplex } from "node:stream";
-import { hostOf, joinBytes, type Scheduler } from "../../../../world/mod.ts";
+import { hostOf, type Scheduler } from "../../../../world/mod.ts";
 import type { AcceptedClient, ClientConnection, ConnectionGuard } from "../../mod.ts";
 
 /** Initial read size, in bytes. An idle connection holds one such buffer. */
@@ -38,6 +38,8 @@ export class ConnectionStream extends Duplex {
   readonly #guard: ConnectionGuard;
   readonly #scheduler: Scheduler;
   #readBytes = CHUNK_BYTES_MIN;
+  /** The unused rest of the last read's buffer. Small requests share one allocation. */
+  #unused = new Uint8Array(0);
 
   constructor({ budgets, connection, guard }: AcceptedClient) {
     super({ allowHalfOpen: true, highWaterMark: CHUNK_BYTES_MAX });
@@ -55,7 +57,8 @@ export class ConnectionStream extends Duplex {
   override _read(): void {
     if (this.isReading) return;
     this.isReading = true;
-    const into = new Uint8Array(this.#readBytes);
+    const mayReuse = this.#unused.length >= CHUNK_BYTES_MIN / 4;
+    const into = mayReuse ? this.#unused : new Uint8Array(this.#readBytes);
     this.#connection.read(into).then(async (count) => {
       // One read can contain many requests, so yield if this turn's time is used up.
       if (this.#scheduler.isTimeUp) {
@@ -66,7 +69,8 @@ export class ConnectionStream extends Duplex {
       this.reads++;
       if (count === null) return this.push(null);
       const isFull = count === into.length;
-      this.#readBytes = isFull ? Math.min(2 * into.length, CHUNK_BYTES_MAX) : CHUNK_BYTES_MIN;
+      this.#readBytes = isFull ? Math.min(2 * this.#readBytes, CHUNK_BYTES_MAX) : CHUNK_BYTES_MIN;
+      this.#unused = into.length > CHUNK_BYTES_MIN ? new Uint8Array(0) : into.subarray(count);
       this.push(into.subarray(0, count));
     }).catch((error) => {
       this.#connection.flow.onHangUp();
@@ -89,7 +93,7 @@ export class ConnectionStream extends Duplex {
 
   async #writeAll(parts: readonly Uint8Array[]): Promise<void> {
     const isShort = parts.reduce((sum, { length }) => sum + length, 0) <= JOINED_BYTES_MAX;
-    for (const part of isShort ? [joinBytes(parts)] : parts) await this.#connection.write(part);
+    for (const part of isShort ? [Buffer.concat(parts)] : parts) await this.#connection.write(part);
   }
 
   override _final(done: () => void): void {

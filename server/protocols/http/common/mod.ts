@@ -7,4 +7,4 @@
 
 export { HttpError, invalidRequest, problemOf, problemResponse } from "./problems.ts";
 export { LINES_TYPE, mediaTypeOf } from "./request_body.ts";
-export { type App, type AppEnv, newApp, parametersOf, type Route } from "./routes.ts";
+export { type App, type AppEnv, newApp, type Route } from "./routes.ts";

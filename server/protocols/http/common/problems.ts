@@ -5,7 +5,6 @@
  */
 
 import { STATUS_CODES } from "node:http";
-import { HTTPException } from "hono/http-exception";
 import { type ErrorCode, errorCodeOf, wireMessage } from "../../../common/mod.ts";
 import { GroupError, type GroupProblem } from "../../../features/groups/mod.ts";
 import { z } from "@hono/zod-openapi";
@@ -107,12 +106,7 @@ export function withDetail(error: unknown, more: string): HttpError {
 /** Converts an error to problem details. */
 export function problemOf(error: unknown): Problem {
   const { code, status } = classify(error);
-  const isHttpError = error instanceof HttpError || error instanceof HTTPException;
-  const detail = status === 415 && !(error instanceof HttpError)
-    ? "expected Content-Type: application/json"
-    : isHttpError
-    ? error.message
-    : wireMessage(error);
+  const detail = error instanceof HttpError ? error.message : wireMessage(error);
   const problem = { title: STATUS_CODES[status] ?? "", status, detail, code };
   const storedLines = error instanceof HttpError ? error.storedLines : undefined;
   return storedLines === undefined ? problem : { ...problem, storedLines };
@@ -120,7 +114,6 @@ export function problemOf(error: unknown): Problem {
 
 function classify(error: unknown): { code: string; status: number } {
   if (error instanceof HttpError) return error;
-  if (error instanceof HTTPException) return { code: "invalidRequest", status: error.status };
   if (error instanceof GroupError) {
     return { code: error.problem, status: GROUP_STATUSES[error.problem] ?? 409 };
   }

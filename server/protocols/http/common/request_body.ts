@@ -161,5 +161,6 @@ export class RequestBody {
 
 /** Returns the media type of a `Content-Type` without its parameters, or "" if there is none. */
 export function mediaTypeOf(contentType: string | undefined): string {
+  if (contentType === JSON_TYPE || contentType === BYTES_TYPE) return contentType;
   return (contentType ?? "").replace(/;.*/s, "").trim().toLowerCase();
 }

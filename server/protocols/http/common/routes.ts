@@ -5,16 +5,17 @@
  * @module
  */
 
-import { OpenAPIHono, type RouteConfig, z } from "@hono/zod-openapi";
+import { OpenAPIHono, type RouteConfig, type z } from "@hono/zod-openapi";
 import type { Context, HonoRequest } from "hono";
+import { RegExpRouter } from "hono/router/reg-exp-router";
 import type { Access } from "../../../auth/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { BufferedResponse } from "./exchange.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
 import type { HttpDeps } from "./http_deps.ts";
-import { invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
-import { BYTES_TYPE, JSON_TYPE } from "./request_body.ts";
+import { HttpError, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
+import { BYTES_TYPE, JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 import { UNSTABLE } from "./schemas.ts";
 
 /** The context of a handler. */
@@ -33,11 +34,13 @@ export interface RouteCall {
   readonly deps: HttpDeps;
   readonly session: HttpSession;
   readonly largeValues: LargeValueSink;
-  readonly access: Access;
-  /** The broker, which checks the client's ACLs. */
+  readonly access: Omit<Access, "broker">;
+  /** The broker, which checks the client's ACLs and reserves memory for large messages. */
   readonly broker: Broker;
-  /** Aborts when the response is sent or the client disconnects. */
+  /** Aborts when the response is sent or the client disconnects. It is costly to create. */
   readonly closed: AbortSignal;
+  /** Each of these ends a long poll. ⛔ They outlive the request, so remove your listeners. */
+  readonly stopSignals: readonly AbortSignal[];
   /** The headers of a successful response, in lower case. A handler may add some. */
   readonly responseHeaders: Record<string, string>;
 }
@@ -57,8 +60,6 @@ interface RouteSpec {
   /** The successful response. Other fields are those of an OpenAPI response. */
   readonly response: { status: 200 | 201 | 202 | 204; description: string };
 }
-
-type UntypedInput = { out: Record<"json", never> };
 
 type InputOf<Spec extends RouteSpec> = {
   readonly [Part in "params" | "query" | "headers" | "json"]: z.output<Spec[Part]>;
@@ -93,9 +94,11 @@ export function route<Spec extends RouteSpec>(
     request: { ...request, ...body && { body } },
     responses: { [status]: response, ...PROBLEMS },
   };
+  const jsonSchema = (body as Partial<JsonContent<z.ZodType>>)?.content?.[JSON_TYPE]?.schema;
   const respond = async (context: Context<AppEnv>, deps: HttpDeps): Promise<Response> => {
-    const call = callOf(context, { deps, spec });
-    const result = await handle(call as RouteCall & InputOf<Spec>);
+    const call = new ValidatedCall(context, { deps, spec });
+    if (jsonSchema) call.json = await readJson(context.req, { jsonSchema, isRequired: !!json });
+    const result = await handle(call as RouteCall as RouteCall & InputOf<Spec>);
     if (result instanceof Response) return result;
     const headers = call.responseHeaders;
     const isBytes = result instanceof Uint8Array;
@@ -108,41 +111,87 @@ export function route<Spec extends RouteSpec>(
   };
   return (app, { deps, tag }) => {
     app.openAPIRegistry.registerPath({ tags: [tag], ...config });
-    // Hono validates only the body. Its validators are asynchronous, which is slower.
-    const served = { ...config, hide: true, request: { ...body && { body } } };
+    // Omit Hono's validators. Each is a middleware, which costs several promises.
+    const served = { ...config, hide: true, request: {} };
     app.openapi<RouteConfig>(served, (context: Context<AppEnv>) => respond(context, deps));
   };
 }
 
-function callOf(
-  context: Context<AppEnv, string, UntypedInput>,
-  { deps, spec }: { deps: HttpDeps; spec: RouteSpec },
-): RouteCall & InputOf<RouteSpec> {
-  const { env: { largeValues, session }, req } = context;
-  const access = context.get("access");
-  return {
-    context,
-    deps,
-    session,
-    largeValues,
-    access,
-    broker: access.broker(),
-    responseHeaders: {},
-    query: spec.query && validate(spec.query, queryOf(req)),
-    params: spec.params && validate(spec.params, req.param()),
-    headers: spec.headers && validate(spec.headers, headersOf(req, spec.headers)),
-    json: req.valid("json"),
-    get closed() {
-      return req.raw.signal;
-    },
-  };
+/** A class, because V8 makes an object literal with getters a slow dictionary. */
+class ValidatedCall implements RouteCall {
+  readonly context: Context<AppEnv>;
+  readonly deps: HttpDeps;
+  readonly session: HttpSession;
+  readonly largeValues: LargeValueSink;
+  readonly access: Access;
+  readonly broker: Broker;
+  readonly responseHeaders: Record<string, string> = {};
+  readonly query: unknown;
+  readonly params: unknown;
+  readonly headers: unknown;
+  json: unknown;
+
+  constructor(context: Context<AppEnv>, { deps, spec }: { deps: HttpDeps; spec: RouteSpec }) {
+    const { env: { largeValues, session }, req } = context;
+    this.context = context;
+    this.deps = deps;
+    this.session = session;
+    this.largeValues = largeValues;
+    this.access = context.get("access");
+    this.broker = session.memoryGate.broker(this.access.broker());
+    this.query = queryOf(req, spec.query);
+    this.params = spec.params && validate(spec.params, req.param());
+    this.headers = spec.headers && validate(spec.headers, headersOf(req, spec.headers));
+  }
+
+  get closed(): AbortSignal {
+    return this.context.req.raw.signal;
+  }
+
+  get stopSignals(): readonly AbortSignal[] {
+    return [this.session.client.connection.closed, this.session.finishing];
+  }
 }
 
-/** A repeated parameter is an array. */
-function queryOf(request: HonoRequest): Record<string, unknown> {
+/**
+ * Validates the query. A repeated parameter is an array. An unknown one is an error, because
+ * ignoring a misspelled `dryRun` would change what the request does.
+ *
+ * @throws {HttpError}
+ */
+export function queryOf(request: HonoRequest, schema?: z.ZodObject): unknown {
   const query: Record<string, string | string[] | undefined> = request.queries();
-  for (const name in query) if (query[name]!.length === 1) query[name] = query[name]![0]!;
-  return query;
+  const shape = schema?.shape ?? {};
+  const unknown: string[] = [];
+  for (const name in query) {
+    if (!Object.hasOwn(shape, name)) unknown.push(name);
+    else if (query[name]!.length === 1) query[name] = query[name]![0]!;
+  }
+  if (unknown.length === 0) return schema && validate(schema, query);
+  const hint = schema ? `use ${Object.keys(shape).join(", ")}` : "this route takes no parameters";
+  throw invalidRequest(`unknown query parameter ${unknown.join(", ")}: ${hint}`);
+}
+
+/** Returns `undefined` for an allowed body of another type. @throws {HttpError} */
+async function readJson(
+  request: HonoRequest,
+  { isRequired, jsonSchema }: { isRequired: boolean; jsonSchema: z.ZodType },
+): Promise<unknown> {
+  const type = mediaTypeOf(request.header("content-type"));
+  if (type === JSON_TYPE) return validate(jsonSchema, parseJson(await request.text()));
+  if (!isRequired) return undefined;
+  if (type === "" && (await request.arrayBuffer()).byteLength === 0) {
+    return validate(jsonSchema, {});
+  }
+  throw new HttpError(415, "invalidRequest", `expected Content-Type: ${JSON_TYPE}`);
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw invalidRequest("Malformed JSON in request body");
+  }
 }
 
 function headersOf(request: HonoRequest, { shape }: z.ZodObject): Record<string, unknown> {
@@ -153,20 +202,12 @@ function headersOf(request: HonoRequest, { shape }: z.ZodObject): Record<string,
 function validate<T>(schema: z.ZodType<T>, input: unknown): T {
   const result = schema.safeParse(input);
   if (result.success) return result.data;
-  throw errorOfIssues(result.error);
+  throw invalidRequest([...new Set(result.error.issues.map(issueText))].join("; "));
 }
 
-function errorOfIssues({ issues }: z.ZodError): Error {
-  return invalidRequest([...new Set(issues.map(issueText))].join("; "));
-}
-
-/** Creates an application without routes. */
+/** Creates an application without routes. Its router is fast, but refuses ambiguous paths. */
 export function newApp(): App {
-  return new OpenAPIHono<AppEnv>({
-    defaultHook: (result) => {
-      if (!result.success) throw errorOfIssues(result.error);
-    },
-  });
+  return new OpenAPIHono<AppEnv>({ router: new RegExpRouter() });
 }
 
 function issueText(issue: z.core.$ZodIssue): string {
@@ -190,18 +231,6 @@ function unionText(forms: readonly (readonly z.core.$ZodIssue[])[]): string {
   const texts = closest.filter(({ length }) => length === issuesMin)
     .map((issues) => issues.map(issueText).join("; "));
   return [...new Set(texts)].join(", or ");
-}
-
-/** Returns the query parameters of each documented route, by method and path. */
-export function parametersOf(app: App): ReadonlyMap<string, readonly string[]> {
-  const parameters = new Map<string, readonly string[]>();
-  for (const definition of app.openAPIRegistry.definitions) {
-    if (definition.type !== "route") continue;
-    const { method, path, request } = definition.route;
-    const names = request?.query instanceof z.ZodObject ? Object.keys(request.query.shape) : [];
-    parameters.set(`${method.toUpperCase()} ${path.replaceAll(/{(.+?)}/g, ":$1")}`, names);
-  }
-  return parameters;
 }
 
 /** A JSON body. */

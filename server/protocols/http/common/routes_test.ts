@@ -9,7 +9,7 @@ import { AppendQuery } from "../routes/messages.ts";
 import { problemResponse } from "./problems.ts";
 
 /** Returns the API's error detail for a request with this query and body. */
-async function detailOf(query: string, body: unknown): Promise<string> {
+async function detailOf(query: string, body: unknown, type = "application/json"): Promise<string> {
   const app = newApp();
   app.onError((error) => problemResponse(error));
   app.use((context, next) => {
@@ -23,12 +23,12 @@ async function detailOf(query: string, body: unknown): Promise<string> {
     response: noContent("The request is valid"),
   }, () => {});
   register(app, { deps: fake<HttpDeps>({}), tag: "Test" });
-  const headers = { "Content-Type": "application/json" };
+  const headers = { "Content-Type": type };
   const response = await app.request(`/${query}`, {
     method: "POST",
     headers,
     body: JSON.stringify(body),
-  }, {});
+  }, { session: { memoryGate: { broker: (inner: unknown) => inner } } });
   return response.status === 204 ? "" : (await response.json()).detail;
 }
 
@@ -47,6 +47,16 @@ Deno.test("newApp() returns human-readable validation errors", async () => {
     await detailOf("", { text: "x" }),
     "value: required; unknown field text: use value, key, headers, partition, timestamp",
   );
+});
+
+Deno.test("route() accepts a JSON body only with its media type", async () => {
+  for (const type of ["", "text/plain"]) {
+    assert.equal(
+      await detailOf("", { value: "x" }, type),
+      "expected Content-Type: application/json",
+    );
+  }
+  assert.equal(await detailOf("", undefined), "Malformed JSON in request body");
 });
 
 Deno.test("Bytes accepts only valid Base64, of any length", () => {

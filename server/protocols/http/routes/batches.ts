@@ -157,10 +157,9 @@ export const BATCH_ROUTES: readonly Route[] = [
         "walrus-partition-count": count,
       }),
     },
-  }, async ({ broker, closed, params: { topic }, deps, query, responseHeaders, session }) => {
+  }, async ({ broker, params: { topic }, deps, query, responseHeaders, session, stopSignals }) => {
     const { client } = session;
     const { budgets, clock } = client;
-    const stopSignals = [session.finishing, closed];
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
     const { offset, waitMs } = query;
     let { topicId = null } = query;
@@ -229,13 +228,13 @@ function checkHeaders(
  */
 export async function readBatches(
   broker: Broker,
-  { isAbandoned, partition, ...options }: BatchReadOptions & {
+  options: BatchReadOptions & {
     partition: string;
     topicId: string | null;
     isAbandoned?: () => boolean;
   },
 ): Promise<CommittedBatches & { topicId: string }> {
-  const { maxBytes, decompression } = options;
+  const { crc32c, decompression, isAbandoned, maxBytes, partition } = options;
   for (let { offset, topicId } = options, reads = 1;; reads++) {
     const spec = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, topicId };
     const found = await decompression.readInTurn(() => {
@@ -250,9 +249,8 @@ export async function readBatches(
       return { bytes: new Uint8Array(0), nextOffset: offset, topicId };
     }
     const records = { firstOffset: offset, leaderEpoch: 0, ...found };
-    const batches = await committedBatchesOf(records, { ...options, offset }).finally(
-      found.release,
-    );
+    const batches = await committedBatchesOf(records, { crc32c, decompression, maxBytes, offset })
+      .finally(found.release);
     const shouldStop = batches.nextOffset === offset || reads === EMPTY_READS_MAX;
     if (shouldStop || batches.bytes.length > 0) return { ...batches, topicId };
     offset = batches.nextOffset;

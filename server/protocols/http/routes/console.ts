@@ -29,6 +29,9 @@ const CONTENT_SECURITY_POLICY = [
   "frame-ancestors 'none'",
 ].join("; ");
 
+/** The files that `console/build.ts` creates beside the page. */
+const ASSETS: readonly string[] = ["docs.json", "icon.svg", "main.css", "main.js"];
+
 /**
  * A prepared console file. Built once and never copied, because unauthenticated clients can request
  * it at any rate.
@@ -74,8 +77,7 @@ export function consoleRoutes(load: () => Promise<ConsoleFiles>): App {
     return responseWith(file, request, name);
   };
   app.get("/", ({ req }) => respond(req.raw, "index.html"));
-  app.get("/docs.json", ({ req }) => respond(req.raw, "docs.json"));
-  app.get("/:name{[a-z]+\\.(css|js|svg)}", ({ req }) => respond(req.raw, req.param("name")));
+  for (const name of ASSETS) app.get(`/${name}`, ({ req }) => respond(req.raw, name));
   return app;
 }
 

@@ -14,7 +14,7 @@ import {
 } from "../../../metrics/mod.ts";
 import { SharedReports } from "../../../reports/mod.ts";
 import type { HttpDeps } from "../common/http_deps.ts";
-import { type App, type AppEnv, contentOf, newApp, PROBLEMS } from "../common/routes.ts";
+import { type App, type AppEnv, contentOf, newApp, PROBLEMS, queryOf } from "../common/routes.ts";
 import { UNSTABLE } from "../common/schemas.ts";
 
 /** Metric values by name. A metric with labels is a list of samples. */
@@ -45,7 +45,11 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpDeps): App {
     };
   };
   app.get("/metrics", serve(PROMETHEUS_FORMAT, { isPublic: hasPublicMetrics }));
-  app.get("/v1/metrics", serve(JSON_FORMAT, { isPublic: false }));
+  const serveJson = serve(JSON_FORMAT, { isPublic: false });
+  app.get("/v1/metrics", (context) => {
+    queryOf(context.req); // It takes no parameters.
+    return serveJson(context);
+  });
   app.openAPIRegistry.registerPath({
     tags: ["Cluster"],
     method: "get",

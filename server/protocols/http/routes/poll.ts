@@ -130,13 +130,10 @@ class Poll {
   }
 
   async run(): Promise<PollResponse> {
-    const { closed, session: { client, finishing } } = this.#call;
-    client.guard.detach(untilAborted([closed, finishing]).then(() => this.#complete()));
-    for (let rounds = 0; !this.#isComplete; rounds++) {
-      if (rounds > 1) await sleep(this.#clock, PAUSE_MS);
-      const wait = await this.#startWait();
-      await this.#readDuring(wait).finally(() => wait.cancel());
-    }
+    const { session: { client }, stopSignals } = this.#call;
+    const reading = this.#readUntilComplete();
+    client.guard.detach(untilAborted(stopSignals, reading).then(() => this.#complete()));
+    await reading;
     return {
       partitionCount: client.budgets.partitionCount(this.#options.topic),
       partitions: [...this.#found.values()],
@@ -144,6 +141,14 @@ class Poll {
       unavailable: [...this.#unavailable],
       slow: this.#slow,
     };
+  }
+
+  async #readUntilComplete(): Promise<void> {
+    for (let rounds = 0; !this.#isComplete; rounds++) {
+      if (rounds > 1) await sleep(this.#clock, PAUSE_MS);
+      const wait = await this.#startWait();
+      await this.#readDuring(wait).finally(() => wait.cancel());
+    }
   }
 
   async #startWait(): Promise<DataWait> {
@@ -221,7 +226,7 @@ class Poll {
   }
 
   async #read(partition: number, offset: number): Promise<void> {
-    const { broker, deps } = this.#call;
+    const { broker, deps: { crc32c, decompression } } = this.#call;
     if (this.#unavailable.has(partition)) {
       if (offset >= (await this.#localOffsets(partition)).lastStableOffset!) return;
     }
@@ -229,7 +234,8 @@ class Poll {
     const limitBytes = this.#memory.responses.reserve(this.#options.maxBytes);
     if (this.#lengthBytes >= limitBytes) return this.#complete();
     const { bytes, nextOffset } = await readBatches(broker, {
-      ...deps,
+      crc32c,
+      decompression,
       partition: partitionName(this.#options.topic, partition),
       offset,
       maxBytes: limitBytes - this.#lengthBytes,

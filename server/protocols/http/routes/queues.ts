@@ -235,7 +235,8 @@ export const QUEUE_ROUTES: readonly Route[] = [
       ),
     }),
     response: jsonOf(Jobs, "The jobs; empty if the wait timed out"),
-  }, async ({ broker: { queues }, closed, context, largeValues, params: name, query, session }) => {
+  }, async (call) => {
+    const { broker: { queues }, context, largeValues, params: name, query, session } = call;
     // Reject a body, which the other worker routes have. Ignoring it would silently drop `waitMs`.
     if (Number(context.req.header("content-length")) > "{}".length) {
       const detail =
@@ -256,7 +257,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
       worker: worker ?? client.connection.remote,
       // Reserve nothing during the wait, because thousands of workers may be waiting.
       bytesMax: () => session.memoryGate.responses.limitOf(PAGE_BYTES_MAX),
-      signals: [closed, session.finishing],
+      signals: call.stopSignals,
     });
     const jobs = acquired.flatMap((messages) => jobsOf(messages, { holder, largeValues }));
     const { maxAttempts, leaseMs: defaultMs } = queues.settings(name, HTTP_QUEUE);
