@@ -6,6 +6,7 @@
  */
 
 import { statfs } from "node:fs/promises";
+import { basename } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { openLibc } from "../../../world/real/libc.ts";
 
@@ -116,6 +117,24 @@ export class FaultyVolume {
   }
 
   /**
+   * Limits the write rate of this process's cgroup until disposal, as a cloud volume does. It needs
+   * the controller `blkio` of cgroup v1, or `io` of v2.
+   */
+  limitWrites(bytesPerSecond: number): Disposable {
+    const device = Deno.readTextFileSync(`/sys/block/${basename(this.#device)}/dev`).trim();
+    const groups = Deno.readTextFileSync("/proc/self/cgroup");
+    const [v1, v2] = [/:blkio:(.*)/, /^0::(.*)/m].map((pattern) => pattern.exec(groups)?.[1]);
+    const setLimit = (rate: number | null) => {
+      const [file, value] = v1 === undefined
+        ? [`${v2}/io.max`, `wbps=${rate ?? "max"}`]
+        : [`/blkio${v1}/blkio.throttle.write_bps_device`, rate ?? 0];
+      Deno.writeTextFileSync(`/sys/fs/cgroup${file}`, `${device} ${value}`);
+    };
+    setLimit(bytesPerSecond);
+    return { [Symbol.dispose]: () => setLimit(null) };
+  }
+
+  /**
    * Blocks all writes without failing them. Returns a function that unblocks them. Until then no
    * writer can exit.
    */
@@ -184,7 +203,7 @@ export class FaultyVolume {
     this.#device = await run("losetup", "--find", "--show", this.#image);
     await run("mount", this.#device, this.path);
     // Limit requests to one page, so that each one is atomic.
-    const queue = `/sys/block/${this.#device.split("/").at(-1)}/queue/max_sectors_kb`;
+    const queue = `/sys/block/${basename(this.#device)}/queue/max_sectors_kb`;
     await Deno.writeTextFile(queue, `${PAGE_BYTES / KIB}`);
   }
 

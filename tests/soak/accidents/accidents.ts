@@ -9,10 +9,15 @@ import assert from "node:assert/strict";
 import { pause, until } from "../../cluster/mod.ts";
 import { bulkLoad, replay } from "../day/bulk.ts";
 import { eventsOf, readTimeline } from "../day/timeline.ts";
+import { withSteadyProducer } from "./steady_producer.ts";
 import { cutPower, type Host, type Subject } from "./subject.ts";
 
 const BULK_MESSAGES = 200_000;
 const REPLAYS = 3;
+/** A steady rate that one node's disk can no longer carry, in bytes per second. */
+const THROTTLED = { steady: 5e6, disk: 3e6, durationMs: 40_000 } as const;
+/** A steady rate below the fair share of saturated disks, in bytes per second. */
+const SHARED = { steady: 2e6, disk: 15e6, bulkProducers: 2 } as const;
 /** The file system needs blocks of its own to allocate the rest. */
 const FREE_BYTES = 64 * 1024;
 /** In this time, each partition gets a message. */
@@ -52,6 +57,8 @@ export const ACCIDENTS: Readonly<Record<string, (scene: Scene) => Promise<unknow
   },
   "full disk": fillDisk,
   "rolling restart": ({ site, victim }) => site.roll(victim.node.options.executable!),
+  "steady beside bulk": shareDisks,
+  "throttled node": throttleNode,
   "power loss, one node missing": losePower,
 };
 
@@ -59,6 +66,22 @@ export const ACCIDENTS: Readonly<Record<string, (scene: Scene) => Promise<unknow
 export async function untilRecovered(load: Subject["load"]): Promise<void> {
   await pause(NOTICE_MS);
   assert.ok(await load.drain(), "the clients did not recover");
+}
+
+function shareDisks(scene: Scene): Promise<void> {
+  return withSteadyProducer({ ...scene, bytesPerSecond: SHARED.steady }, async () => {
+    using limits = new DisposableStack();
+    for (const { volume } of scene.hosts) limits.use(volume.limitWrites(SHARED.disk));
+    const { bulkProducers: length } = SHARED;
+    await Promise.all(Array.from({ length }, () => bulkLoad(scene.site, BULK_MESSAGES / length)));
+  });
+}
+
+function throttleNode(scene: Scene): Promise<void> {
+  return withSteadyProducer({ ...scene, bytesPerSecond: THROTTLED.steady }, async () => {
+    using _limit = scene.victim.volume.limitWrites(THROTTLED.disk);
+    await pause(THROTTLED.durationMs);
+  });
 }
 
 /**

@@ -15,8 +15,10 @@ const NOISE = { factor: 1.5, pauseMs: 3000, warnings: 5 } as const;
 
 /** What an accident has cost on one release. */
 export interface Cost {
-  /** The longest time from a send of a light client to its delivery. */
+  /** The longest time from a send to its delivery, except in a bulk load. */
   readonly pauseMs: number;
+  /** The client with that pause. Their retry backoffs differ by seconds. */
+  readonly client: string;
   /** The warnings and errors in the nodes' logs. */
   readonly warnings: number;
   readonly steps: readonly string[];
@@ -32,9 +34,11 @@ export interface Comparison {
 /** Returns the pause and the warnings since a time. */
 export function costSince(timeline: Timeline, startMs: number): Omit<Cost, "steps"> {
   const recent = timeline.filter(({ timeMs }) => timeMs >= startMs);
-  const delays = eventsOf(recent, "delivery").map(({ sentMs, timeMs }) => timeMs - sentMs);
+  const longest = eventsOf(recent, "delivery")
+    .map(({ client, sentMs, timeMs }) => ({ client, pauseMs: timeMs - sentMs }))
+    .reduce((a, b) => b.pauseMs > a.pauseMs ? b : a);
   const warnings = eventsOf(recent, "finding").filter(({ kind }) => kind.startsWith("node "));
-  return { pauseMs: Math.max(...delays), warnings: warnings.length };
+  return { ...longest, warnings: warnings.length };
 }
 
 /** Returns the names of the values that are worse beyond noise. */
@@ -48,6 +52,7 @@ export function regressionsOf({ before, now }: Comparison): string[] {
 export function tableOf(rows: readonly Comparison[]): string {
   const columns: Record<string, (cost: Cost) => string> = {
     "Longest pause, s": ({ pauseMs }) => (pauseMs / 1000).toFixed(1),
+    "Its client": ({ client }) => client,
     "Warnings": ({ warnings }) => `${warnings}`,
     "Operator's steps": ({ steps }) => steps.join(", ") || "none",
   };

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Cost, costSince, regressionsOf } from "./table.ts";
 
 Deno.test("An accident is worse with a longer pause, more warnings or another step", () => {
-  const before: Cost = { pauseMs: 2000, warnings: 4, steps: [] };
+  const before: Cost = { client: "kcat", pauseMs: 2000, warnings: 4, steps: [] };
   const worse = (now: Partial<Cost>) =>
     regressionsOf({ accident: "kill", before, now: { ...before, ...now } });
   assert.deepEqual(worse({ pauseMs: 6000, warnings: 11 }), []);
@@ -20,5 +20,5 @@ Deno.test("An accident's cost omits earlier events, and the logs of clients", ()
     { ...finding, kind: "node error", timeMs: 110 },
     { ...finding, kind: "client log", timeMs: 110 },
   ], 100);
-  assert.deepEqual(cost, { pauseMs: 35, warnings: 1 });
+  assert.deepEqual(cost, { client: "kcat", pauseMs: 35, warnings: 1 });
 });

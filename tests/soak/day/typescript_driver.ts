@@ -7,10 +7,8 @@
 // deno-lint-ignore-file no-console
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { WalrusClient } from "../../../client/mod.ts";
+import { type ReceivedMessage, WalrusClient } from "../../../client/mod.ts";
 
-/** They run in one process, so that the order of the output is the order of processing. */
-const MEMBERS = 2;
 const [user, role, addresses, authority, password, ...topics] = Deno.args;
 
 function connect(): Promise<WalrusClient> {
@@ -29,15 +27,26 @@ async function produce(): Promise<void> {
   }
 }
 
+function deliver(topic: string, message: ReceivedMessage): void {
+  const { offset, partition } = message;
+  console.log(`consumed ${topic} ${Number(message.text())} ${partition} ${offset}`);
+}
+
+/** Two members run in one process, so that the order of the output is the order of processing. */
 async function consume(): Promise<void> {
-  const client = await connect();
-  await Promise.all(topics.map(async (topic) => {
-    for await (const message of client.tail(topic, { group: user, from: "earliest" })) {
-      const { offset, partition } = message;
-      console.log(`consumed ${topic} ${Number(message.text())} ${partition} ${offset}`);
-    }
-  }));
+  const [plain, batching] = [await connect(), await connect()];
+  const options = { group: user, from: "earliest" } as const;
+  await Promise.all([
+    ...topics.map(async (topic) => {
+      for await (const message of plain.tail(topic, options)) deliver(topic, message);
+    }),
+    ...topics.map(async (topic) => {
+      for await (const messages of batching.batches(topic, options)) {
+        for (const message of messages) deliver(topic, message);
+      }
+    }),
+  ]);
 }
 
 if (role === "produce") await produce();
-else await Promise.all(Array.from({ length: MEMBERS }, consume));
+else await consume();
