@@ -77,6 +77,12 @@ export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
   shape: "200 messages per second, while other clients run at the full rate",
   metric: P99,
   result: "p50 / p99 beside a bulk load",
+}, {
+  row: "cloud",
+  title: "Cloud volume",
+  shape: "1 partition, 1 producer, 1 consumer, on a modeled disk that syncs in 1 ms",
+  metric: RATE,
+  result: "One partition, cloud volume",
 }];
 
 /**

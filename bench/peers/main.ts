@@ -83,6 +83,11 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
       peers: KAFKAS,
       timing: { rounds: 4, seconds: 20, warmUpSeconds: 15 },
     })),
+    cloud: everyday("1:full:1:1", {
+      peers: KAFKAS,
+      disk: "cloud",
+      timing: { rounds: 3, seconds: 10, warmUpSeconds: 15 },
+    }),
   },
   paths: { load, consumer, put, get, transactions, shares: sharesBy(500) },
   more: {

@@ -57,6 +57,8 @@ export interface Row {
   readonly nodes?: number;
   /** Whether Walrus and Kafka require TLS. */
   readonly hasTls?: boolean;
+  /** A modeled disk, as in `--disk`. Each server gets a volume of its own. */
+  readonly disk?: string;
   /** Source file of the program in {@link Turn.java}. */
   readonly java?: URL;
   /** Whether the program runs a second time, in {@link Turn.secondJava}. */
@@ -88,7 +90,7 @@ export interface Turn {
   readonly round: number;
   /** Approximate duration of each load. */
   readonly seconds: number;
-  /** The directory that contains the data of all servers. */
+  /** The directory that contains the data of this server. */
   readonly dir: string;
   /**
    * The row's disk budget per second of load, for all replicas. Only the rows of `everyday.ts`

@@ -7,6 +7,7 @@
 
 import { pause } from "../../tests/cluster/mod.ts";
 import { machineTicks, otherProcessesTicks } from "../../tests/process_usage.ts";
+import { mountDisk } from "../disks/volume.ts";
 import { inTurn, type Samples } from "./comparison.ts";
 import { startJava } from "./java.ts";
 import { Counts, type Row, type Timing, type Turn } from "./row.ts";
@@ -73,7 +74,7 @@ export async function measureRow(
       ]),
     ),
   );
-  await untilQuiet(servers, plan.dir);
+  for (const turn of turns) await turn.untilQuiet();
   const measured = (turn: Turn, round: number): Turn => {
     const { samples } = results.servers.get(turn.name)!;
     return { ...turn, round, keep: (name, value) => add(samples, name, value) };
@@ -86,7 +87,7 @@ export async function measureRow(
       const ownUs = processorUs(turn.server);
       await row.load(measured(turn, round));
       inTurnsUs += processorUs(turn.server) - ownUs;
-      await untilQuiet(servers, plan.dir);
+      await turn.untilQuiet();
     }
     const { all, stolen } = machineTicks();
     const percent = (ticks: number) => 100 * Math.max(0, ticks) / (all - machine.all);
@@ -94,7 +95,7 @@ export async function measureRow(
     add(results.noise, "CPU of other processes, %", percent(otherProcessesTicks() - others));
     const outside = 1 - inTurnsUs / (usOf(servers) - beforeUs);
     add(results.noise, "server CPU outside of turns, %", 100 * outside);
-    add(results.noise, "write and fsync, ms", probeDiskMs(plan.dir));
+    add(results.noise, "write and fsync, ms", probeDiskMs(turns[0]!.dir));
   }
   for (const turn of turns) await row.finish?.(measured(turn, plan.rounds));
   return results;
@@ -140,12 +141,12 @@ async function startAll(
     stack: AsyncDisposableStack;
   },
 ): Promise<Turn[]> {
-  const { dir, seconds } = plan;
+  const { seconds } = plan;
   const { isPinned = false } = row;
   const ofLoad = row.java ? "kafka" : "load";
   const needs = [...peers.values()].flatMap(({ kind }) => kind.needs ?? []);
   const { missing, tools } = await findTools(new Set([ofLoad, ...needs] as const));
-  await Deno.mkdir(dir, { recursive: true });
+  await Deno.mkdir(plan.dir, { recursive: true });
   const started = [];
   for (const [name, { protocol, kind }] of peers) {
     const reason = missing.get(ofLoad) ?? (kind.needs && missing.get(kind.needs));
@@ -153,10 +154,12 @@ async function startAll(
       results.skipped.set(name, reason);
       continue;
     }
+    const volume = row.disk === undefined ? null : stack.use(await mountDisk(row.disk));
+    const dir = volume?.directory ?? plan.dir;
     const folder = await Deno.realPath(await Deno.makeTempDir({ dir }));
     const server = stack.adopt(await kind.start({ folder, tools }), (server) => server.stop());
     results.servers.set(name, { version: server.version, samples: new Map() });
-    started.push({ name, server, protocol, counts: new Counts(seconds) });
+    started.push({ name, server, protocol, dir, counts: new Counts(seconds) });
   }
   const java = row.java && started.length > 0
     ? stack.use(startJava(row.java, { ...tools, isPinned }))
@@ -169,9 +172,8 @@ async function startAll(
     ...own,
     round: 0,
     seconds,
-    dir,
     diskBytesPerSecondMax: DISK_BYTES_MAX / loadSeconds(peers, plan),
-    untilQuiet: () => untilQuiet(servers, dir),
+    untilQuiet: () => untilQuiet(servers, own.dir),
     tools,
     java: java!,
     secondJava: secondJava!,

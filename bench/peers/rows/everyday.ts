@@ -42,7 +42,7 @@ const WARM_UP_NICE = -15;
 /** The producers of the OpenMessaging Benchmark. */
 const TUNED = ["no-keys", "linger.ms=1", "batch.size=131072"];
 
-type Options = Pick<Row, "goals" | "hasTls" | "isPinned" | "nodes" | "peers" | "timing">;
+type Options = Pick<Row, "disk" | "goals" | "hasTls" | "isPinned" | "nodes" | "peers" | "timing">;
 
 /** Returns the row for a {@link SHAPE}. Each node stores a replica of every partition. */
 export function everyday(
@@ -55,6 +55,7 @@ export function everyday(
       `${partitions} partitions, ${rate === "full" ? "full rate" : `${rate} messages/s`}`,
       `${producers} producers, a group of ${consumers}`,
       options.nodes && `${options.nodes} nodes`,
+      options.disk && `the disk ${options.disk}`,
       options.hasTls && "TLS",
       options.isPinned && "pinned",
       isTuned && TUNED.join(", "),
