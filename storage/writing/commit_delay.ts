@@ -29,7 +29,7 @@ const SKIP_COUNT_MAX = 512;
 const SKIP_COUNT_DECAY = 15 / 16;
 /** A disk is slow if its commits take this long, in milliseconds, plus this much for each byte. */
 const SLOW_COMMIT_MS = { min: 1, perByte: 1 / 500_000 } as const;
-/** There, busy logs gain from a delay at this fraction of the usual size: five batches of 16 KiB. */
+/** There, busy logs are delayed from this fraction of the usual size: five batches of 16 KiB. */
 const SLOW_COMMIT_FRACTION = 1 / 4;
 /** The backoff is milder, because a late timer costs little compared with a slow commit. */
 const SLOW_SKIP_COUNT_MAX = 32;
