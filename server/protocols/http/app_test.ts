@@ -52,7 +52,8 @@ Deno.test("makeApp() allows login behind a proxy when anonymous access is enable
     openAccess: () => access,
     connection: idleConnection(),
   };
-  const env = fake<AppEnv["Bindings"]>({ session: { client } });
+  const memoryGate = { broker: <T>(inner: T) => inner };
+  const env = fake<AppEnv["Bindings"]>({ session: { client, memoryGate } });
   const ask = async (path: string, body: unknown) => {
     const headers = { "content-type": "application/json", origin: "http://console.example.com" };
     const request = { method: "POST", headers, body: JSON.stringify(body) };

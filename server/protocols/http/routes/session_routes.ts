@@ -113,7 +113,7 @@ export const SESSION_ROUTES: readonly Route[] = [
 ];
 
 function sessionOf(
-  { mustLogIn, isClusterOpen, acls, certificateRefusal, identity, user }: Access,
+  { mustLogIn, isClusterOpen, acls, certificateRefusal, identity, user }: Omit<Access, "broker">,
   { hasClientCa = false, isEncrypted, issuers = [], schemas }: HttpDeps,
 ): Session {
   const isOwner = user === CLUSTER_OWNER || user === LOCAL_OWNER;
