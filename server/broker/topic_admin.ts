@@ -296,7 +296,7 @@ export class TopicAdmin implements MirroredTopics {
       throw new UnknownTopicError(
         topic,
         `it is not created automatically, because the mirror ${mirror} selects this name. ` +
-          `Create it in the source, or here with "walrus cli register ${topic}", or exclude it from the mirror`,
+          `Create it in the source, or here with "walrus cli topics create ${topic}", or exclude it from the mirror`,
       );
     }
   }
