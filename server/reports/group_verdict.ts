@@ -104,7 +104,7 @@ export function stallsOf(
       const { batchMs, sinceMs } = previous?.member === member
         ? previous
         : { batchMs: batchMsOf(report, { lag: owner.lag, member }), sinceMs: atMs };
-      const restarts = restartsOf(recent.filter((event) => event.atMs >= firstMs));
+      const restarts = restartsOf(recent.filter((event) => event.atMs >= firstMs), report);
       return {
         topic,
         partition,
@@ -141,13 +141,24 @@ export function stallFinder(
 
 /**
  * Counts the restarts of each client. Only a loss before a join counts, because clients share ids.
+ * Omits a client with at most one restart for each of its members, which is a rolling deploy.
  */
-export function restartsOf(rebalances: readonly RebalanceEvent[]): Map<string, number> {
-  const byClient = Map.groupBy(rebalances, ({ clientId, host }) => `${clientId} at ${host}`);
+export function restartsOf(
+  rebalances: readonly RebalanceEvent[],
+  { members }: Pick<GroupReport, "members">,
+): Map<string, number> {
+  if (rebalances.length === 0) return new Map();
+  const clientOf = ({ clientId, host }: Pick<RebalanceEvent, "clientId" | "host">) =>
+    `${clientId} at ${host}`;
+  const byClient = Map.groupBy(rebalances, clientOf);
+  const running = Map.groupBy(members, clientOf);
   const isRestart = ({ reason }: RebalanceEvent, i: number, events: RebalanceEvent[]) =>
     ["left", "sessionTimeout", "rebalanceTimeout"].includes(reason) &&
     events[i - 1]?.reason === "joined";
-  return new Map([...byClient].map(([client, all]) => [client, all.filter(isRestart).length]));
+  const counts = [...byClient].map(([client, all]) =>
+    [client, all.filter(isRestart).length] as const
+  );
+  return new Map(counts.filter(([client, count]) => count > (running.get(client)?.length ?? 0)));
 }
 
 function batchMsOf(

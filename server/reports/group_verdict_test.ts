@@ -39,7 +39,8 @@ function replay(library: string, lines: readonly string[][], lagMs = Infinity): 
   for (const [seconds, ...fields] of lines) {
     const atMs = 1000 * Number(seconds);
     if (fields.length === 1) {
-      rebalances.unshift({ atMs, reason: fields[0] as RebalanceReason, clientId: "", host: "" });
+      const reason = fields[0] as RebalanceReason;
+      rebalances.unshift({ atMs, reason, clientId: CLIENT_IDS[library]!, host: "::1" });
       continue;
     }
     const report = reportOf(library, fields);
@@ -74,4 +75,15 @@ Deno.test("A member is judged by its own partitions, and by the age of its next 
   assert.deepEqual(replay("java", beside("a")), []);
   assert.deepEqual(replay("java", beside("b")), ["hung"]);
   assert.deepEqual(replay("java", beside("b"), 100), []);
+});
+
+Deno.test("A rolling deploy of members that share a host is not a crash loop", () => {
+  const after = (length: number) =>
+    replay("librdkafka", [
+      ["0", "a:5:9", "b:5:9", "c:5:9"],
+      ...Array.from({ length }, () => [["30", "left"], ["30", "joined"]]).flat(),
+      ["60", "d:5:9", "e:5:9", "f:5:9"],
+    ]);
+  assert.deepEqual(after(3), []);
+  assert.deepEqual(after(4), ["crashing"]);
 });

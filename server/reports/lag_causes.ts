@@ -144,10 +144,11 @@ function missingMembers({ lag, members, type }: InspectedGroup): LagCause[] {
   }];
 }
 
-function frequentRebalances({ nowMs, rebalances }: InspectedGroup): LagCause[] {
+function frequentRebalances({ members, nowMs, rebalances }: InspectedGroup): LagCause[] {
   const { restarts, withinMs } = CRASH_LOOP;
   const recent = rebalances.filter(({ atMs }) => nowMs - atMs <= withinMs);
-  return [...restartsOf(recent)].filter(([, count]) => count >= restarts).map(([client, count]) => {
+  const looping = [...restartsOf(recent, { members })].filter(([, count]) => count >= restarts);
+  return looping.map(([client, count]) => {
     const text = `Consumer ${client} has left and joined ${count} times in ` +
       `${durationText(withinMs)}. Check whether it crashes, or exceeds max.poll.interval.ms.`;
     return { kind: "frequentRebalances", severity: "warning", text, position: null };
