@@ -108,9 +108,12 @@ function stallText({ group, members, positions }: InspectedGroup, row: Inspected
   const { length } = positions.filter((each) => each.member === row.member && isStuck(each));
   const message = `offset ${row.nextOffset} of ${nameOf(row)}`;
   const where = length === 1 ? `at ${message}` : `in one of ${length} partitions`;
+  const other = length === 1
+    ? ""
+    : " (for another message, pass its partition, and its offset plus one)";
   return `${who} is stuck ${where}: ` +
     `it ${symptom} committed nothing for ${time}. ${step}. ` +
-    `Only if the log blames ${message}, stop the consumers and skip it: ` +
+    `Only if the log blames ${message}, stop the consumers and skip it${other}: ` +
     `walrus cli groups reset ${quoteForShell(group)} ${nameOf(row)} --to ${row.nextOffset! + 1}`;
 }
 

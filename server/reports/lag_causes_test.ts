@@ -20,7 +20,7 @@ const STUCK: InspectedOffset = {
   verdict: "hung",
 };
 
-function kindsOf(change: Partial<InspectedOffset>, reasons: RebalanceReason[] = []): string[] {
+function causesOf(positions: InspectedOffset[], reasons: RebalanceReason[] = []) {
   return lagCausesOf({
     group: "g",
     type: "classic",
@@ -29,9 +29,13 @@ function kindsOf(change: Partial<InspectedOffset>, reasons: RebalanceReason[] = 
     topics: [],
     lag: 2,
     nowMs: 0,
-    positions: [{ ...STUCK, ...change }],
+    positions,
     rebalances: reasons.toReversed().map((reason) => ({ ...MEMBER, atMs: 0, reason })),
-  }).map(({ kind }) => kind);
+  });
+}
+
+function kindsOf(change: Partial<InspectedOffset>, reasons: RebalanceReason[] = []): string[] {
+  return causesOf([{ ...STUCK, ...change }], reasons).map(({ kind }) => kind);
 }
 
 Deno.test("lagCausesOf() blames a consumer only if nothing else explains the stall", () => {
@@ -50,4 +54,10 @@ Deno.test("lagCausesOf() tells a crash loop from one restart of several consumer
   assert.deepEqual(after("left", "joined", "sessionTimeout", "joined", "left", "joined"), [
     "frequentRebalances",
   ]);
+});
+
+Deno.test("lagCausesOf() says how to skip a message in a partition that it doesn't name", () => {
+  assert.match(causesOf([STUCK])[0]!.text, /skip it: walrus cli groups reset g t\/0 --to 2$/);
+  const [first] = causesOf([0, 1, 2, 3].map((partition) => ({ ...STUCK, partition })));
+  assert.match(first!.text, /one of 4 partitions.*for another message, pass its partition/);
 });
