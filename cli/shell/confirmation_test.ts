@@ -64,6 +64,7 @@ Deno.test("walrus cli says how many messages a command would delete, and asks fi
   assert.deepEqual([messageCount, partitionCount, retention.ms], [3, 1, 86_400_000]);
 
   assert.match(await ask("topics trim t 1 --yes"), /^The queue q [^?]*$/);
-  assert.equal(await ask("register t --partitions 2 --yes"), "");
+  assert.match(await ask("register t --partitions 2 --yes"), /increases to 2[^?]*$/);
   assert.match(await ask("topics trim t/0 2"), /Delete 1 message /);
+  assert.match(await ask("topics alter t --config retention.ms=7 --yes"), /queue q loses[^?]*$/);
 });

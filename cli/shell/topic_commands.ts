@@ -27,7 +27,7 @@ import {
   type YesFlag,
 } from "./parts.ts";
 import { replicationCommand } from "./replication_command.ts";
-import { trimCommand, warnOfUnfinished } from "./trim_command.ts";
+import { trimCommand, warnOfPreview, warnOfUnfinished } from "./trim_command.ts";
 
 interface CreateFlags extends TopicOptions {
   config?: Record<string, string>;
@@ -35,6 +35,12 @@ interface CreateFlags extends TopicOptions {
 
 interface AlterFlags extends Pick<CreateFlags, "config" | "partitions">, YesFlag {
   deleteConfig?: Record<string, null>;
+}
+
+interface Change extends YesFlag {
+  deps: ShellDeps;
+  topic: string;
+  change: object;
 }
 
 const COMPRESSION = "compression.type";
@@ -88,9 +94,8 @@ export function registerCommand(deps: ShellDeps): Command {
         if (settings.length > 0) {
           flags.config = { ...Object.fromEntries(settings), ...flags.config };
         }
-        const { config = {}, yes, ...options } = flags;
-        const question = () => registerQuestion(client, { ...flags, topic });
-        await requireConfirmation(deps, { question, yes });
+        const { config = {}, yes: _, ...options } = flags;
+        await confirmRegister(client, { ...flags, deps, topic });
         await client.register(topic, { ...options, settings: config });
         maybeWarnOfCompression(deps, flags.config?.[COMPRESSION]);
         printOk(deps.output);
@@ -126,37 +131,35 @@ function withCreateFlags(command: ShellCommand): ShellCommand {
     .addOption(configOption("set a topic setting; can be repeated"));
 }
 
-async function registerQuestion(
+async function confirmRegister(
   client: WalrusClient,
-  { topic, ...flags }: CreateFlags & { topic: string },
-): Promise<string | null> {
+  { deps, topic, yes, ...flags }: CreateFlags & Omit<Change, "change">,
+): Promise<void> {
   // `REGISTER` accepts `partitions` among the settings. It never changes the replication factor.
   const { partitions = flags.partitions, "replication.factor": _, ...settings } = flags.config ??
     {};
-  if (partitions === undefined && flags.config === undefined) return null;
+  if (partitions === undefined && flags.config === undefined) return;
   try {
     const change = { partitions: partitions && Number(partitions), settings };
-    return await changeQuestion(client, { change, topic });
+    await confirmChange(client, { change, deps, topic, yes });
   } catch (error) {
     // A user who can't alter the topic may still be authorized to create it.
-    if (error instanceof UnknownTopicError || error instanceof ForbiddenError) return null;
+    if (error instanceof UnknownTopicError || error instanceof ForbiddenError) return;
     throw error;
   }
 }
 
-/**
- * Returns the question for an irreversible change to a topic, or `null` if the change is
- * reversible.
- */
-async function changeQuestion(
+/** Prompts before an irreversible change to a topic. Without a prompt, it only prints warnings. */
+async function confirmChange(
   client: WalrusClient,
-  { change, topic }: { change: object; topic: string },
-): Promise<string | null> {
-  const { warnings } = await client.http<TopicChangePreview>(
-    `PATCH /v1/topics/${topic}?dryRun=true`,
-    change,
-  );
-  return warnings.length === 0 ? null : `${warnings.join(" ")} Change ${topic}?`;
+  { change, deps, topic, yes }: Change,
+): Promise<void> {
+  const preview = (options = {}) =>
+    client.http<TopicChangePreview>(`PATCH /v1/topics/${topic}?dryRun=true`, change, options);
+  if (yes || deps.confirm === null) return await warnOfPreview(deps, preview);
+  const { warnings } = await preview();
+  if (warnings.length === 0) return;
+  await requireConfirmation(deps, { question: `${warnings.join(" ")} Change ${topic}?` });
 }
 
 function createCommand(deps: ShellDeps): Command {
@@ -253,8 +256,7 @@ function alterCommand(deps: ShellDeps): Command {
       }
       const change = { partitions, settings };
       return deps.withClient(async (client) => {
-        const question = () => changeQuestion(client, { change, topic });
-        await requireConfirmation(deps, { question, yes });
+        await confirmChange(client, { change, deps, topic, yes });
         await client.http(`PATCH /v1/topics/${topic}`, change);
         maybeWarnOfCompression(deps, config?.[COMPRESSION]);
         printOk(deps.output);

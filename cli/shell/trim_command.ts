@@ -119,10 +119,20 @@ export async function warnOfUnfinished(
 ): Promise<void> {
   const { partition, topic } = splitPartition(name)!;
   const body = { ...target, partition: partition ?? undefined, dryRun: true };
+  await warnOfPreview(
+    deps,
+    (options) => client.http(`POST /v1/topics/${topic}/trim`, body, options),
+  );
+}
+
+/** Prints the warnings of a dry run. A slow or failed dry run never fails the command. */
+export async function warnOfPreview(
+  deps: ShellDeps,
+  preview: (options: { timeoutMs: number }) => Promise<Pick<TrimChanges, "warnings">>,
+): Promise<void> {
   try {
-    const options = { timeoutMs: CHECK_MS_MAX };
-    const preview = await client.http<TrimChanges>(`POST /v1/topics/${topic}/trim`, body, options);
-    for (const warning of preview.warnings ?? []) deps.warn(warning);
+    const { warnings = [] } = await preview({ timeoutMs: CHECK_MS_MAX });
+    for (const warning of warnings) deps.warn(warning);
   } catch (error) {
     // The deletion reports any other error itself.
     if (isRetriable(error)) {
