@@ -35,8 +35,9 @@ async function withCli(
         paintError: paint,
       };
       // Connecting may be slow on a busy host.
-      const owner = ["cli", "--wait", "60s", "--addr", node.address, "--data-dir", folder];
-      const code = await runProgram([...owner, ...args], { output });
+      const start = ["cli", "--wait", "60s", "--addr", node.address];
+      const owner = args[0] === "--user" ? [] : ["--data-dir", folder];
+      const code = await runProgram([...start, ...owner, ...args], { output });
       return [code, said.out, said.error];
     }, password);
   });
@@ -202,4 +203,20 @@ Deno.test("walrus cli says that producers must compress, wherever it sets or sho
     match((await cli("topics", "describe", "t"))[2], /Producers must compress/);
     await cli("topics", "alter", "t", "--delete-config", "compression.type");
     strictEqual((await cli("topics", "describe", "t"))[2], "");
+  }));
+
+Deno.test("A trim's preview says that it omits the groups which the user may not describe", () =>
+  withCli(async (cli, password) => {
+    const run = (line: string) => cli(...line.split(" "));
+    await run("topics create t");
+    await run("put t a");
+    await run("groups reset hidden t --to earliest");
+    await cli("users", "add", "bob", "--new-password-file", password);
+    await run("grant bob delete topic t");
+    const login = ["--user", "bob", "--password-file", password];
+    const preview = async () =>
+      (await cli(...login, "topics", "trim", "t", "latest", "--dry-run"))[2];
+    match(await preview(), /^walrus: Only the groups and queues that you may describe .*\n$/);
+    await run("grant bob describe group *");
+    match(await preview(), /^walrus: The group hidden loses .*\n$/);
   }));

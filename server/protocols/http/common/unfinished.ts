@@ -24,7 +24,7 @@ interface Readers {
  * Returns one warning for each reader that the caller may describe. It says if some are unknown.
  */
 export async function unfinishedWarnings(
-  { broker, session: { client } }: Pick<RouteCall, "broker" | "session">,
+  { access, broker, session: { client } }: Pick<RouteCall, "access" | "broker" | "session">,
   { ranges, topic }: { ranges: readonly DeletedRange[]; topic: string },
 ): Promise<string[]> {
   const deleted = ranges.filter(({ from, to }) => to > from);
@@ -63,7 +63,12 @@ export async function unfinishedWarnings(
       .catch((error) => client.guard.reportIfBug(error));
     return warningsOf(noun, isDone === true ? await work : { readers: [], isComplete: false });
   };
-  return (await Promise.all([warn("group", groups()), warn("queue", queues())])).flat();
+  const warnings = (await Promise.all([warn("group", groups()), warn("queue", queues())])).flat();
+  // Only a wildcard matches the empty name. The warning doesn't reveal whether other groups exist.
+  if (!access.may("describe", "group", "")) {
+    warnings.push("Only the groups and queues that you may describe were checked.");
+  }
+  return warnings;
 }
 
 function warningsOf(noun: string, { isComplete, readers }: Readers): string[] {

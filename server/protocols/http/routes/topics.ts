@@ -225,7 +225,8 @@ export const TOPIC_ROUTES: readonly Route[] = [
       z.union([TopicDetails, TopicChangePreview]),
       "The topic, or the result of a dry run",
     ),
-  }, async ({ broker, json: { partitions, settings }, params: { topic }, query, session }) => {
+  }, async ({ access, broker, json, params: { topic }, query, session }) => {
+    const { partitions, settings } = json;
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
     const current = await requireTopic(broker, topic);
     const newCount = current.partitions.length === partitions ? undefined : partitions;
@@ -235,7 +236,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
       const deleted = await broker.previewSettings(topic, changes);
       const preview = previewOf(deleted, newCount);
       preview.warnings.push(
-        ...await unfinishedWarnings({ broker, session }, { ...deleted, topic }),
+        ...await unfinishedWarnings({ access, broker, session }, { ...deleted, topic }),
       );
       return preview;
     }

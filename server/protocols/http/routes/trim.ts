@@ -78,7 +78,10 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
     { partition: parsePartitionName(name).index, from, to }
   ));
   if (!json.dryRun) return { changes };
-  const warnings = await unfinishedWarnings({ broker, session }, { ranges: changes, topic });
+  const warnings = await unfinishedWarnings({ access, broker, session }, {
+    ranges: changes,
+    topic,
+  });
   return { changes, ...warnings.length > 0 && { warnings } };
 });
 
