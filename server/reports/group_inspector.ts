@@ -170,7 +170,11 @@ export class GroupInspector {
 
   #keyOf({ endOffset, lag, partition, topic }: GroupOffset): string {
     const name = partitionName(topic, partition);
-    return `${name} ${this.#deps.routes.partitionNow(name)?.topicEpoch} ${endOffset! - lag!}`;
+    const info = this.#deps.routes.partitionNow(name);
+    // Each compaction may remove the cached message.
+    const { cleanedBefore, purgedBefore, readBefore } = info?.compaction ?? {};
+    const version = [info?.topicEpoch, cleanedBefore, purgedBefore, readBefore].join();
+    return `${name} ${version} ${endOffset! - lag!}`;
   }
 
   async #findNext(position: GroupOffset): Promise<NextMessage | null> {

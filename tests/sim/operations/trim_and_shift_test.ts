@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
-import { producedBatch } from "../../helpers/records/mod.ts";
+import { keyedBatch, producedBatch } from "../../helpers/records/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
 import { sendHttp } from "../clients/http_client.ts";
 
@@ -86,5 +86,19 @@ Deno.test("A group's report finds an open transaction whose start was trimmed", 
   assert.deepEqual(await trim({ partition: 0, offset: 1 }), [1]);
   const group = await administer((broker) => broker.inspectGroup("g"));
   assert.notEqual(group!.positions[0]!.blockedMs, null);
+  finish();
+});
+
+Deno.test("A group's report doesn't name a message that compaction has since removed", async () => {
+  const { administer, ask, clock, finish, reset } = await setUp("compaction");
+  assert.equal(await ask("REGISTER c cleanup.policy=compact segment.ms=60000"), "OK");
+  const batch = keyedBatch(["a", "a", "b", "a"].map((key) => ({ key, value: "v" })));
+  await administer((broker) => broker.openAppends().append("c", batch));
+  await reset({ topic: "c", to: "earliest" });
+  const nextOffset = async () =>
+    (await administer((broker) => broker.inspectGroup("g")))!.positions[0]!.nextOffset;
+  assert.equal(await nextOffset(), 0);
+  await clock.runFor(180_000);
+  assert.equal(await nextOffset(), 2);
   finish();
 });
