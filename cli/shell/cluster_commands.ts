@@ -200,7 +200,7 @@ function removeNodeCommand(deps: ShellDeps): Command {
     name: "remove",
     summary: "Drain a node and remove it from the cluster.",
     note: "Draining runs in the background. Run nodes to see the remaining replicas.",
-    examples: ["nodes remove 3", "nodes"],
+    examples: ["nodes remove 3", "nodes list"],
   }).argument("<id>", "", positiveInteger)
     .option("--accept-loss", "declare the node lost, even if it has the only copy of some messages")
     .option("-y, --yes", "don't prompt for confirmation")

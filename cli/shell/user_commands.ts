@@ -216,7 +216,7 @@ function deleteCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "delete",
     summary: "Delete a user and its ACLs, and close its sessions.",
-    examples: ["users delete alice", "users"],
+    examples: ["users delete alice", "users list"],
   }).argument("<user>", "", principal)
     .clientAction(async (client, name: string) => {
       const users = await listOf(client, "users");

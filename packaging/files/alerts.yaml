@@ -107,8 +107,8 @@ groups:
         annotations:
           summary: "{{ $value }} segments have no complete copy"
           description: >-
-            Consumers stop at the damage. `walrus cli damage` shows the topics, offsets and times, and
-            `walrus cli damage accept` gives them up.
+            Consumers stop at the damage. `walrus cli damage list` shows the topics, offsets and times,
+            and `walrus cli damage accept` gives them up.
           runbook_url: docs/operating/runbooks/lost-messages.md
 
       - alert: WalrusCorruptData

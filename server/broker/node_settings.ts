@@ -245,6 +245,8 @@ export class NodeSettings {
     await this.#metadata.refresh();
     const { nodes, nodeSettings } = this.#metadata.state;
     if (node === ALL_NODES || nodes.has(node)) return nodeSettings.get(node) ?? {};
-    throw new InvalidSettingError(`unknown node ${node}: list the nodes with walrus cli nodes`);
+    throw new InvalidSettingError(
+      `unknown node ${node}: list the nodes with walrus cli nodes list`,
+    );
   }
 }

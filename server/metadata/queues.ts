@@ -176,7 +176,7 @@ export class QueueTable {
       : Math.max(capacityIn({ max: TOPIC_QUEUES_MAX, total, used }), Number(used === 0));
     if (total >= TOPIC_QUEUES_MAX || capacity <= 0) {
       return `queue limit reached for ${topic}: it has ${total} of at most ${TOPIC_QUEUES_MAX} queues, ` +
-        `${used} of them owned by ${ownerName}. List them with walrus cli queues, ` +
+        `${used} of them owned by ${ownerName}. List them with walrus cli queues list, ` +
         `and delete unused ones with walrus cli queues delete`;
     }
     const shares = this.#partitionShares;
@@ -230,7 +230,7 @@ export class QueueTable {
     const max = Math.min(QUEUE_PARTITIONS_MAX, affordable);
     if (size === 0 || total + size * count <= max) return null;
     return `cannot add ${count} partitions to ${topic}: it has ${size} queues, and the cluster's ` +
-      `queues use ${total} of at most ${max} partitions. Delete unused queues (see walrus cli queues)` +
+      `queues use ${total} of at most ${max} partitions. Delete unused queues (see walrus cli queues list)` +
       (max === affordable ? ", or raise --memory" : "");
   }
 

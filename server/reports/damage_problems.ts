@@ -36,7 +36,7 @@ export function damageProblems(statuses: readonly NodeStatus[]): ClusterProblem[
   return [...problems, {
     severity: "error",
     text,
-    advice: "An administrator can list them: walrus cli damage",
+    advice: "An administrator can list them: walrus cli damage list",
   }];
 }
 

@@ -84,7 +84,8 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
   }, {
     limit: "topic_queues",
     what: "queues per topic",
-    advice: "At the limit, queue creation fails for that topic. List queues with walrus cli queues",
+    advice:
+      "At the limit, queue creation fails for that topic. List queues with walrus cli queues list",
     max: TOPIC_QUEUES_MAX,
     use: () => ({ used: state().queues.queuesPerTopicMax }),
   }, {

@@ -72,7 +72,7 @@ export function accessProblems(report: AccessReport): ClusterProblem[] {
       severity: "note",
       text: `unauthenticated clients have access through the ACLs of ${principals}: ${open}`,
       advice:
-        `When all clients authenticate, list the ACLs with walrus cli users, and remove each, as in: walrus cli revoke ${ANONYMOUS} read topic NAME`,
+        `When all clients authenticate, list the ACLs with walrus cli users list, and remove each, as in: walrus cli revoke ${ANONYMOUS} read topic NAME`,
     });
   }
   if (total > 0) {

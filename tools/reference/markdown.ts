@@ -6,7 +6,7 @@
 
 /** Text that is formatted as inline code. Markdown would misread some of it as emphasis or HTML. */
 const IDENTIFIERS = [
-  /walrus cli [a-z-]+(?: (?:delete|remove))?/,
+  /walrus cli [a-z-]+(?: (?:delete|list|remove))?/,
   /--[a-z][a-z-]+/,
   /[\w.:]*<[\w ]+>(?:\.<\w+>|\w+)?/, // dlq.<topic>.<queue>
   /[a-z]+(?:\.[a-z]{2,})+(?:=\w+)?/, // group.protocol=consumer

@@ -865,7 +865,7 @@ export class Queues implements QueueApi {
 /** Returns the error for a queue that doesn't exist. */
 export function unknownQueue({ queue, topic }: QueueName): UnknownQueueError {
   return new UnknownQueueError(
-    `queue ${queue} not found in topic ${topic}: list queues with walrus cli queues`,
+    `queue ${queue} not found in topic ${topic}: list queues with walrus cli queues list`,
   );
 }
 

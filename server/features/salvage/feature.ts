@@ -80,7 +80,7 @@ export function salvageFeature(
     endpoints: [copies.endpoints, heldState.endpoints, serve(SALVAGE_RPC, { accept, producers })],
     metrics: [defineMetrics({
       walrus_damaged_segments: gauge(
-        "Segments without a complete copy, reported by one node each. Capped at 100. See `walrus cli damage`.",
+        "Segments without a complete copy, reported by one node each. Capped at 100. See `walrus cli damage list`.",
         () => report().length,
       ),
     })],

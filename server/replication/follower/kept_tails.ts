@@ -146,7 +146,7 @@ export class KeptTails {
     if (isCommitted(tail)) {
       logger.log(
         "warn",
-        "kept acknowledged messages that a seal lacks: run walrus cli damage",
+        "kept acknowledged messages that a seal lacks: run walrus cli damage list",
         fields,
       );
     } else {
