@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DIRECT_BLOCK_BYTES, type Disk, type DiskWrite, sleep } from "../../world/mod.ts";
-import { batchOf, openLogStore, type StorageLimits } from "../mod.ts";
+import { batchOf, DiskFullError, openLogStore, type StorageLimits } from "../mod.ts";
 import { payloadsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import { PrefillBudget } from "./prefill.ts";
@@ -27,6 +27,8 @@ interface Load {
   /** Sizes of the appends, in turns. */
   sizes?: number[];
   limits?: Partial<StorageLimits>;
+  /** Index of the append whose first attempt runs out of space. The costs start after it. */
+  failingIndex?: number;
 }
 
 function* blocksOf({ file, fileOffset, length }: DiskWrite): Generator<string> {
@@ -64,7 +66,12 @@ async function run(load: Load) {
     { length: COMMITS },
     (_, index) => new Uint8Array(sizes[index % sizes.length]!).fill(1 + index % 255),
   );
-  for (const payload of payloads) {
+  for (const [index, payload] of payloads.entries()) {
+    if (index === load.failingIndex) {
+      drive.fail({ op: "write", code: "NoSpace" });
+      await assert.rejects(clock.settle(logs[0]!.append(batchOf(payload))), DiskFullError);
+      Object.assign(costs, { bytes: 0, ms: 0 });
+    }
     await clock.settle(Promise.all(logs.map((log) => log.append(batchOf(payload)))));
   }
   drive.crash("lost");
@@ -94,6 +101,11 @@ Deno.test("LogStore prefills nothing on a fast disk, or for large commits", asyn
   for (const load of [{ roundTripMs: 0.1 }, { roundTripMs: 1, sizes: [65 * KIB] }]) {
     assert.equal((await run(load)).bytes, (await runWithoutFills(load)).bytes);
   }
+});
+
+Deno.test("LogStore pauses the prefill after a failed commit", async () => {
+  const load = { roundTripMs: 1, failingIndex: COMMITS / 2 };
+  assert.equal((await run(load)).bytes, (await runWithoutFills(load)).bytes);
 });
 
 Deno.test("LogStore keeps busy logs out of the journal while small and large cycles alternate", async () => {
