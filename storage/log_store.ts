@@ -185,7 +185,7 @@ export class WalStore implements LogStore {
     const allocator = new FrameAllocator(deps);
     const placer = new ExtentPlacer(deps, allocator);
     const journal = new Journal(deps, { allocator, list: placer.list, log });
-    const layout = new CycleLayout(deps, journal, placer);
+    const layout = new CycleLayout(deps, { journal, placer, reserve: this.#reserve });
     // The mover runs concurrently with the commit cycle, so it needs its own placer.
     const mover = new RecordMover(deps, journal, new ExtentPlacer(deps, allocator));
     this.#checkpointWriter = new CheckpointWriter(deps, {

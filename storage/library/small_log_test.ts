@@ -77,3 +77,18 @@ Deno.test("A drained log accepts appends, although its journal and reserve fille
     await commitAll(walrus);
   }
 });
+
+Deno.test("A log drains after bursts of appends have filled the disk", async () => {
+  for (const [sizeMib, topicCount] of [[6, 10], [10, 10], [12, 28]] as const) {
+    const drive = newDrive({ capacityBytes: sizeMib * MIB });
+    const writer = await openWalrusOn(drive);
+    const topics = Array.from({ length: topicCount }, (_, index) => `${index}`);
+    const append = (topic: string) => writer.appendForTopic(topic, new Uint8Array(100_000));
+    await assert.rejects(async () => {
+      for (;;) await Promise.all(topics.map(append));
+    }, DiskFullError);
+    await using walrus = await openWalrusOn(drive);
+    assert(walrus.topicEntryCount("0") > 0, `${sizeMib} MiB`);
+    await commitAll(walrus);
+  }
+});

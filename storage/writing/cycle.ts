@@ -20,6 +20,7 @@ import type { Journal, JournalData } from "./journal.ts";
 import { JournalBypass } from "./journal_bypass.ts";
 import type { LogState } from "./log_state.ts";
 import { Prefill } from "./prefill.ts";
+import type { Reserve } from "./reserve.ts";
 import { SingleLogWrites } from "./single_log_writes.ts";
 import {
   bodyBytesOf,
@@ -272,6 +273,7 @@ export class CycleLayout {
   readonly #store: StoreDeps;
   readonly #placer: ExtentPlacer;
   readonly #journal: Journal;
+  readonly #reserve: Reserve;
   readonly #singleLog: SingleLogWrites;
   /** Whether this cycle is a single-log write, which goes directly to the log's extents. */
   #isSingleLog = false;
@@ -281,10 +283,14 @@ export class CycleLayout {
   /** Number of catalog records in the cycle before the layout added its own. */
   #originalRecordCount = 0;
 
-  constructor(store: StoreDeps, journal: Journal, placer: ExtentPlacer) {
+  constructor(
+    store: StoreDeps,
+    { journal, placer, reserve }: { journal: Journal; placer: ExtentPlacer; reserve: Reserve },
+  ) {
     this.#store = store;
     this.#journal = journal;
     this.#placer = placer;
+    this.#reserve = reserve;
     this.#singleLog = new SingleLogWrites(store.limits);
     this.prefill = new Prefill(store.disk, store.limits);
     this.#bypass = new JournalBypass(store.limits.bypassSampleCommits);
@@ -373,7 +379,7 @@ export class CycleLayout {
     if (isOnlyWrite) this.#singleLog.widen(cycle.dirty[0]!, this.list.writes);
     const hasWaited = first > 0;
     if (cycle.isAnySynced && !hasWaited) this.prefill.maybeAdd(this.placements, this.list);
-    return this.layOutJournal(cycle);
+    return this.#reserveAndLayOutJournal(cycle);
   }
 
   async #layOutAfter(
@@ -408,7 +414,13 @@ export class CycleLayout {
       if (!log.hasJournaled || log.isClosed || isPlaced) continue;
       await this.#placer.tryPlace(log, NO_STAGED_FRAMES, cycle);
     }
-    await this.layOutJournal(cycle);
+    await this.#reserveAndLayOutJournal(cycle);
+  }
+
+  #reserveAndLayOutJournal(cycle: Cycle): Promise<void> | undefined {
+    const growing = this.#reserve.growForJournal(this.data, this.#store.journaled.bytes);
+    if (growing === undefined) return this.layOutJournal(cycle);
+    return growing.then(() => this.layOutJournal(cycle));
   }
 
   /** Resets the layout for a new cycle. */

@@ -22,6 +22,8 @@
  * @module
  */
 
+import { DiskError } from "../../world/mod.ts";
+import type { JournalData } from "./journal.ts";
 import type { StoreDeps } from "./store_parts.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import { alignExtent, type ByteRange, RESERVE_FILE } from "../layout/mod.ts";
@@ -147,6 +149,44 @@ export class Reserve {
     this.#maybeReserve();
   }
 
+  /**
+   * Grows a small file before a burst of messages enters the journal. Afterwards, the disk may be
+   * too full, and the next epoch could not copy them. Returns a promise only if there is work.
+   *
+   * @throws {DiskError} `NoSpace` if neither the disk nor the data files have the space.
+   */
+  growForJournal(data: readonly JournalData[], journaledBytes: number): Promise<void> | undefined {
+    if (!this.#options?.growsWithStore) return undefined;
+    let newBytes = 0;
+    for (const { parts } of data) {
+      for (const { bodyStart, end, entryCount } of parts) {
+        if (entryCount > 0) newBytes += end - bodyStart;
+      }
+    }
+    const bytes = journaledBytes + newBytes;
+    return newBytes === 0 || this.#covers(bytes) ? undefined : this.#growToCover(bytes);
+  }
+
+  #covers(journaledBytes: number): boolean {
+    const fileBytes = Math.max(0, this.#reservedBytes - this.#scale() * this.#options!.bytes);
+    return journaledBytes <= fileBytes + (this.#heldRange?.length ?? 0);
+  }
+
+  async #growToCover(journaledBytes: number): Promise<void> {
+    while (this.#work !== null) await this.#work;
+    if (this.#reservedBytes > 0 && !this.#covers(journaledBytes)) {
+      // Do not grow in advance here, because the burst itself needs space too.
+      const bytes = alignExtent(this.#scale() * this.#options!.bytes + journaledBytes);
+      this.#work = this.#reserveSpace(bytes).finally(() => this.#work = null);
+      await this.#work;
+    }
+    // The file still counts as reserved after an error other than a full disk.
+    if (this.#isReserved || this.#covers(journaledBytes)) return;
+    if (this.#tryReserveInFiles(journaledBytes - this.#journaledOnlyBytes)) return;
+    const text = "Failed to reserve space for the journal: the disk is full.";
+    throw new DiskError("allocate", "NoSpace", RESERVE_FILE, text);
+  }
+
   /** Lets the next attempt start at once, unless the last one failed. */
   #maybeResetBackoff(): void {
     if (!this.#isUndersized && this.#lastError === null) this.#nextTryMs = -Infinity;
@@ -201,7 +241,8 @@ export class Reserve {
     // Allow control records, which are small and which consumers depend on: a read advances the
     // shared cursor, and `read_committed` consumers wait for transaction markers.
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
-    if (this.#tryReserveInFiles(batch, pendingBytes)) return null;
+    const batchBytes = Math.min(batch.bytes.length, this.#world.limits.extentWriteBytesMin);
+    if (this.#tryReserveInFiles(pendingBytes + batchBytes)) return null;
     this.#maybeReserve();
     if (this.#lastError !== null) {
       return new DiskFullError(
@@ -233,10 +274,9 @@ export class Reserve {
    * A store that started small also withholds the space for the next epoch's journal. A check is
    * not enough there, because one append can double an extent, and so take all free space.
    */
-  #tryReserveInFiles({ bytes }: RecordBatch, pendingBytes: number): boolean {
+  #tryReserveInFiles(newBytes: number): boolean {
     if (!this.#options!.growsWithStore) return this.#hasSpaceInFiles();
-    const { files, limits: { extentWriteBytesMin, journalExtentBytesMin } } = this.#world;
-    const newBytes = pendingBytes + Math.min(bytes.length, extentWriteBytesMin);
+    const { files, limits: { journalExtentBytesMin } } = this.#world;
     const length = alignExtent(this.#journaledOnlyBytes + newBytes + 2 * journalExtentBytesMin);
     const previous = this.#heldRange;
     this.#releaseRange();
@@ -317,9 +357,9 @@ export class Reserve {
     this.#reservedBytes = bytes;
   }
 
-  async #reserveSpace(): Promise<void> {
+  async #reserveSpace(bytes = this.#targetBytes()): Promise<void> {
     try {
-      await this.#resize(this.#targetBytes()).catch(async (error) => {
+      await this.#resize(bytes).catch(async (error) => {
         // If the urgent part does not fit, reserve at least the critical part.
         const urgentDoesNotFit = this.#options?.urgent !== undefined && isNoSpace(error);
         if (urgentDoesNotFit && this.#reservedBytes < this.#criticalBytes()) {
