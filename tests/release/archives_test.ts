@@ -17,7 +17,8 @@ Deno.test("The arm64 archive stores messages under emulation, and both architect
       `
       export QEMU_LD_PREFIX="${TOOLS}/aarch64/image" XDG_CACHE_HOME=$PWD/cache
       start() { $1/walrus serve --node-id 1 --data-dir data & x86_64/walrus cli --wait 600s nodes; }
-      logs() { timeout 120 kcat -b 127.0.0.1:8080 -t logs -X check.crcs=true "$@"; }
+      # An emulated node on a busy host needs more than kcat's 5 s for its first response.
+      logs() { timeout 600 kcat -m 300 -b 127.0.0.1:8080 -t logs -X check.crcs=true "$@"; }
       aarch64/walrus version >version
       start aarch64
       x86_64/walrus cli register logs
