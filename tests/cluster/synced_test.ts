@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { buildShim } from "../../ffi/mod.ts";
 import { IoTrace, recordedBytes, recordedEnvironment } from "../helpers/ffi/mod.ts";
 import { inFolder, testEffort } from "../helpers/world/mod.ts";
 import { frame, NumberedLoad, RawClient, requestOnce, testOnBackends, withCluster } from "./mod.ts";
 
+/** An executable always loads its own shim, which records nothing. So run the source. */
+const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 const PARTITIONS = 500;
 const MESSAGES = 10_000;
 /** Number of large messages for each of the five producers. */
@@ -68,7 +71,7 @@ async function checkSynced(backend: Record<string, string>, load: Load, folder: 
   await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) => {
     await load(port!, (id) => acknowledged.set(id, recordedBytes(record)));
     await node!.kill();
-  }, { nodes: 1 });
+  }, { nodes: 1, script: MAIN });
   const files = new DurableFiles();
   /** The trace positions at which the first and the last bytes of each message became durable. */
   const durable = new Map<string, number>();

@@ -28,7 +28,7 @@ export interface LocalNodeOptions {
   namespace?: NodeNamespace;
   /** The script to run from source. Default: `main.ts`. */
   script?: string;
-  /** The executable to run instead of a script. Default: `WALRUS_EXECUTABLE`. */
+  /** The executable to run instead of a script. Default without `script`: `WALRUS_EXECUTABLE`. */
   executable?: string;
   /** Added to this process's environment. */
   environment?: Record<string, string>;
@@ -117,7 +117,8 @@ export class LocalNode {
   /** Starts the process. Use `ready()` to wait until it accepts requests. */
   start(): void {
     const { options } = this;
-    const executable = options.executable ?? Deno.env.get("WALRUS_EXECUTABLE");
+    const executable = options.executable ??
+      (options.script === undefined ? Deno.env.get("WALRUS_EXECUTABLE") : undefined);
     const { program, args, env } = launchOptions(executable, options.script);
     args.push("serve", "--node-id", `${options.nodeId}`, "--data-dir", options.dataDir);
     args.push("--raft-port", `${options.raftPort}`, "--client-port", `${options.clientPort}`);
