@@ -147,9 +147,14 @@ export async function runOverloadCase(
   const cluster = await startCluster(spec, { build, onLine });
   problems.clear(); // each start warns that the cluster has no users
   const { clock } = cluster;
+  // Each byte leaves its entry node on both links. A higher rate lasts only while a follower lags.
+  const entryNodes = Math.min(
+    spec.findsLeader ? producers : Math.ceil(producers / 2),
+    disks.length,
+  );
   const capacity = Math.min(
     ...disks,
-    disks.length === 1 ? Infinity : spec.linkBytesPerSecond * Math.min(producers, disks.length),
+    disks.length === 1 ? Infinity : spec.linkBytesPerSecond * entryNodes,
   );
   const batch = keyedBatch([{ key: "k", value: "v".repeat(batchBytes) }]);
   const shares: number[] = Array(producers).fill(0);
