@@ -88,6 +88,8 @@ export interface FailoverDeps
 interface Failure {
   count: number;
   notBeforeMs: number;
+  /** The last attempt's error. Only a new reason is logged, and the job reports a lasting one. */
+  reason: string;
 }
 
 /** A segment that needs a recovery. */
@@ -325,8 +327,9 @@ export class Failover {
     } catch (error) {
       const count = (failure?.count ?? 0) + 1;
       const delayMs = BACKOFF.delayMs(count, this.#deps.random);
-      this.#failures.set(partition, { count, notBeforeMs: clock.nowMs() + delayMs });
-      this.#log.add("failed", target, { reason: (error as Error).message });
+      const reason = (error as Error).message;
+      this.#failures.set(partition, { count, notBeforeMs: clock.nowMs() + delayMs, reason });
+      if (reason !== failure?.reason) this.#log.add("failed", target, { reason });
     } finally {
       this.#running.delete(partition);
       this.#startDue();

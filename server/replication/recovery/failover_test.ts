@@ -196,6 +196,21 @@ Deno.test("Failover starts no more recoveries when its node is no longer the Raf
   failover.stop();
 });
 
+Deno.test("Failover warns once of a recovery that keeps failing for the same reason", async () => {
+  const warnings: unknown[] = [];
+  const logger: Logger = {
+    ...silentLogger,
+    log: (level, _message, fields) => {
+      if (level === "warn") warnings.push(fields?.["partition"]);
+    },
+  };
+  const { clock, failover } = setUp({ stuck: 2, logger });
+  failover.start();
+  await clock.runFor(20_000);
+  assert.deepEqual(warnings.sort(), ["stuck 0", "stuck 1"]);
+  failover.stop();
+});
+
 Deno.test("Failover logs one error for many segments with possible data loss", async () => {
   const errors: unknown[] = [];
   const logger: Logger = {
