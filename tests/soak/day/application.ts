@@ -11,6 +11,7 @@
  * | producer's output | `acked TOPIC NUMBER`, `failed TOPIC NUMBER REASON` |
  * | consumer's output | `consumed TOPIC NUMBER PARTITION OFFSET`           |
  * |                   | `uncommitted TOPIC NUMBER`, if it can't commit     |
+ * |                   | `joined`, before it repeats those messages         |
  *
  * Any other output is the client's log.
  *
@@ -114,13 +115,13 @@ export class Application {
       const [code, signal] = await once(driver, "close");
       if (this.#isStopped) return;
       this.#report("exit", `${role}: status ${signal ?? code}`);
-      if (role === "consume") this.topics.forEach((topic) => topic.onConsumerExit());
       await pause(this.client === "platformatic" ? PLATFORMATIC_RESTART_MS : RESTART_MS);
     }
   }
 
   #onLine(role: string, line: string): void {
     if (this.#isStopped) return;
+    if (line === "joined") return this.topics.forEach((topic) => topic.onJoined());
     const [event, name, value, ...rest] = line.split(" ");
     const topic = this.topics.find((topic) => topic.name === name);
     const number = Number(value);

@@ -50,8 +50,8 @@ export class TopicHistory {
   /** The highest offset and number that were consumed in each partition. */
   readonly #ends: { offset: number; number: number }[] = [];
   /**
-   * The messages that a consumer could not commit, and those of them that its successor may repeat
-   * once.
+   * The messages that a consumer could not commit, and those of them that may be repeated once,
+   * because a consumer has joined the group since.
    */
   readonly #uncommitted: Set<number> = new Set();
   #repeatable: Set<number> = new Set();
@@ -92,7 +92,7 @@ export class TopicHistory {
     this.#uncommitted.add(number);
   }
 
-  onConsumerExit(): void {
+  onJoined(): void {
     this.#repeatable = this.#repeatable.union(this.#uncommitted);
     this.#uncommitted.clear();
   }

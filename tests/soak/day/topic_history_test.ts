@@ -43,7 +43,7 @@ Deno.test("TopicHistory lets compaction remove only a message that a later one r
   }
 });
 
-Deno.test("Only the next consumer may repeat an uncommitted message, and only once", () => {
+Deno.test("An uncommitted message may be repeated only after a join, and only once", () => {
   const kinds: string[] = [];
   const topic = new TopicHistory("t", { isCompacted: false, report: (kind) => kinds.push(kind) });
   const message = { number: topic.send(), partition: 0, offset: 0 };
@@ -54,6 +54,6 @@ Deno.test("Only the next consumer may repeat an uncommitted message, and only on
   consume();
   topic.onUncommitted(0);
   assert.deepEqual(consume(), ["redelivery"]);
-  topic.onConsumerExit();
+  topic.onJoined();
   assert.deepEqual([consume(), consume()], [[], ["redelivery"]]);
 });

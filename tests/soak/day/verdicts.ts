@@ -42,6 +42,12 @@ const OWN_WARNINGS: Readonly<Record<string, RegExp>> = {
 const ROTATION_REMINDER = /job=password-rotation .* exposed to a removed node/;
 
 /**
+ * Platformatic may commit while it rejoins, and then sends an invalid request. Kafka closes that
+ * connection too.
+ */
+const NULL_MEMBER_ID = /client id \\"platformatic\\": Non-nullable field \\"memberId\\" is null/;
+
+/**
  * kafka-go forgets its member id if the coordinator moves during its join. It then waits until that
  * member's session ends. To see it on Kafka, reassign the group's offsets partition just before a
  * JoinGroup request.
@@ -138,6 +144,7 @@ function isHarmless(
 ): boolean {
   const earlier = disruptions.filter((each) => each.timeMs <= timeMs);
   if (kind === "node warning") {
+    if (NULL_MEMBER_ID.test(text)) return true;
     return ROTATION_REMINDER.test(text) && earlier.some((each) => each.removedAddress);
   }
   if (kind !== "client log") return false;

@@ -122,6 +122,15 @@ Deno.test("judge() fails a node's warning, even during a stop", () => {
   ]);
 });
 
+Deno.test("judge() allows a null member id only from Platformatic", () => {
+  const kindsOf = (client: string) => {
+    const reason = `client id "${client}": Non-nullable field "memberId" is null near byte 19.`;
+    const text = `disconnected a client reason=${JSON.stringify(reason)}`;
+    return run([{ ...finding("node warning", 101), source: "primary 1", text }]).kinds;
+  };
+  assert.deepEqual([kindsOf("platformatic"), kindsOf("kafkajs")], [[], ["node warning"]]);
+});
+
 Deno.test("judge() fails steady growth, but no cycle, step or warm-up", () => {
   const kindsOf = (heapAt: (minute: number) => number) =>
     run(Array.from({ length: 24 }, (_, i) => ({

@@ -64,6 +64,8 @@ async function platformatic() {
     },
     async consume() {
       const consumer = new Consumer({ ...options, groupId: name });
+      // After a join, it resumes at the committed offsets. It also rejoins if its coordinator returns too late.
+      consumer.on("consumer:group:join", () => console.log("joined"));
       const start = { mode: "committed", fallbackMode: "earliest" };
       const stream = await consumer.consume({ topics, ...start });
       // Version 1.35 never looks for a new coordinator. It keeps consuming, and commits nothing, also on Kafka.
