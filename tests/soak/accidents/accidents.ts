@@ -20,6 +20,7 @@ const THROTTLED = { steady: 5e6, disk: 3e6, durationMs: 40_000 } as const;
 const SHARED = { steady: 2e6, disk: 15e6, bulkProducers: 2 } as const;
 /** The file system needs blocks of its own to allocate the rest. */
 const FREE_BYTES = 64 * 1024;
+const REFILL_MS = 50;
 /** In this time, each partition gets a message. */
 const NOTICE_MS = 4000;
 /** The operator acts if the clients haven't recovered after this time. */
@@ -85,19 +86,28 @@ function throttleNode(scene: Scene): Promise<void> {
 }
 
 /**
- * A node has preallocated files, and frees space by itself. So the disk is filled until an append
- * fails.
+ * A node has preallocated files, and frees space by itself. So another program keeps taking all
+ * free space, and a bulk load runs until the node gives up a segment.
  */
 async function fillDisk({ findings, load, site, victim: { volume } }: Scene): Promise<void> {
   const startMs = Date.now();
-  await until("the node rejects appends", async () => {
-    await volume.fill({ leaveBytes: FREE_BYTES });
-    await bulkLoad(site, BULK_MESSAGES / 10);
-    return eventsOf(readTimeline(findings.folder), "finding").some(({ text, timeMs }) =>
-      timeMs >= startMs && text.includes("the disk is full;")
-    );
-  });
-  await untilRecovered(load);
+  let isFilling = true;
+  const keepFull = async () => {
+    while (isFilling) {
+      await volume.fill({ leaveBytes: FREE_BYTES });
+      await pause(REFILL_MS);
+    }
+  };
+  const suffer = async () => {
+    await until("the node abandons a segment", async () => {
+      await bulkLoad(site, BULK_MESSAGES / 10);
+      return eventsOf(readTimeline(findings.folder), "finding").some(({ text, timeMs }) =>
+        timeMs >= startMs && text.includes("abandoned")
+      );
+    });
+    await untilRecovered(load);
+  };
+  await Promise.all([keepFull(), suffer().finally(() => isFilling = false)]);
   await volume.freeCapacity();
 }
 

@@ -18,6 +18,8 @@ const VALUE_BYTES = 4000;
 const TICK_MS = 20;
 /** Time at the full rate before the accident, in which the JVM warms up. */
 const WARM_UP_MS = 8000;
+/** The accident starts only with a smaller backlog. Otherwise the pause would be the driver's. */
+const BACKLOG_MS_MAX = 200;
 
 /**
  * Produces during `accident`. The longest wait for an acknowledgement counts as a delivery.
@@ -30,7 +32,9 @@ export async function withSteadyProducer(
 ): Promise<void> {
   await using admin = await site.connect();
   await admin.createTopic(TOPIC, { partitions: 6 });
-  const [program, ...args] = commandOf(CLIENT, findings.folder);
+  // Without its optimizing compiler, the JVM can't encrypt this rate.
+  const [program, ...args] = commandOf(CLIENT, findings.folder)
+    .filter((arg) => !arg.startsWith("-XX:TieredStopAtLevel"));
   args.push(CLIENT, "produce", site.addresses, site.authority, PASSWORD);
   using driver = spawn(program!, args, { stdio: ["pipe", "pipe", "ignore"] });
   const sentTimesMs: number[] = [];
@@ -55,9 +59,16 @@ export async function withSteadyProducer(
     const dueBytes = bytesPerSecond * (Date.now() - startMs) / 1000;
     while (sentTimesMs.length * VALUE_BYTES < dueBytes) send();
   }, TICK_MS);
+  using sending = new DisposableStack();
+  sending.adopt(timer, clearInterval);
   await pause(WARM_UP_MS);
+  await until("the steady producer keeps up", () => {
+    const oldestMs = sentTimesMs[delaysMs.size] ?? Infinity;
+    return Date.now() - oldestMs < BACKLOG_MS_MAX;
+  });
   const warmCount = sentTimesMs.length;
-  await accident().finally(() => clearInterval(timer));
+  await accident();
+  sending.dispose();
   await drain();
   assert.deepEqual([...new Set(failures)], []);
 

@@ -12,13 +12,16 @@ import { eventsOf, type Timeline } from "../day/timeline.ts";
  * partitions.
  */
 const NOISE = { factor: 1.5, pauseMs: 3000, warnings: 5 } as const;
+/**
+ * Pauses that chance can cause on any release. franz-go refreshes its metadata when a connection
+ * breaks, and then waits 5 s. The first response may precede the detection of the failure.
+ */
+const CHANCE_PAUSES_MS: Readonly<Record<string, number>> = { "franz-go": 6000 };
 
 /** What an accident has cost on one release. */
 export interface Cost {
-  /** The longest time from a send to its delivery, except in a bulk load. */
-  readonly pauseMs: number;
-  /** The client with that pause. Their retry backoffs differ by seconds. */
-  readonly client: string;
+  /** Each client's longest time from a send to its delivery, except in a bulk load. */
+  readonly pausesMs: Readonly<Record<string, number>>;
   /** The warnings and errors in the nodes' logs. */
   readonly warnings: number;
   readonly steps: readonly string[];
@@ -31,28 +34,38 @@ export interface Comparison {
   readonly now: Cost;
 }
 
-/** Returns the pause and the warnings since a time. */
+/** Returns the pauses and the warnings since a time. */
 export function costSince(timeline: Timeline, startMs: number): Omit<Cost, "steps"> {
   const recent = timeline.filter(({ timeMs }) => timeMs >= startMs);
-  const longest = eventsOf(recent, "delivery")
-    .map(({ client, sentMs, timeMs }) => ({ client, pauseMs: timeMs - sentMs }))
-    .reduce((a, b) => b.pauseMs > a.pauseMs ? b : a);
+  const pausesMs: Record<string, number> = {};
+  for (const { client, sentMs, timeMs } of eventsOf(recent, "delivery")) {
+    pausesMs[client] = Math.max(pausesMs[client] ?? 0, timeMs - sentMs);
+  }
   const warnings = eventsOf(recent, "finding").filter(({ kind }) => kind.startsWith("node "));
-  return { ...longest, warnings: warnings.length };
+  return { pausesMs, warnings: warnings.length };
+}
+
+function longestOf({ pausesMs }: Cost): { client: string; pauseMs: number } {
+  const [client, pauseMs] = Object.entries(pausesMs).reduce((a, b) => b[1] > a[1] ? b : a);
+  return { client, pauseMs };
 }
 
 /** Returns the names of the values that are worse beyond noise. */
 export function regressionsOf({ before, now }: Comparison): string[] {
-  const worse = (["pauseMs", "warnings"] as const)
-    .filter((name) => now[name] > NOISE.factor * before[name] + NOISE[name]);
-  return now.steps.length > before.steps.length ? [...worse, "steps"] : worse;
+  const limitMs = NOISE.factor * longestOf(before).pauseMs + NOISE.pauseMs;
+  const worse = Object.entries(now.pausesMs)
+    .filter(([client, ms]) => ms > Math.max(limitMs, CHANCE_PAUSES_MS[client] ?? 0))
+    .map(([client]) => `pause of ${client}`);
+  if (now.warnings > NOISE.factor * before.warnings + NOISE.warnings) worse.push("warnings");
+  if (now.steps.length > before.steps.length) worse.push("steps");
+  return worse;
 }
 
 /** Formats a Markdown table. Each cell has the last release, then the working tree. */
 export function tableOf(rows: readonly Comparison[]): string {
   const columns: Record<string, (cost: Cost) => string> = {
-    "Longest pause, s": ({ pauseMs }) => (pauseMs / 1000).toFixed(1),
-    "Its client": ({ client }) => client,
+    "Longest pause, s": (cost) => (longestOf(cost).pauseMs / 1000).toFixed(1),
+    "Its client": (cost) => longestOf(cost).client,
     "Warnings": ({ warnings }) => `${warnings}`,
     "Operator's steps": ({ steps }) => steps.join(", ") || "none",
   };
