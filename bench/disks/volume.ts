@@ -5,12 +5,14 @@
  * @module
  */
 
-import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
+import { setQueueAttribute } from "../../tests/helpers/world/queue_attribute.ts";
 import { runProgram } from "../../tests/processes.ts";
 
 const SOURCE = fileURLToPath(new URL("timed_file.c", import.meta.url));
 const VOLUME_BYTES = 10 * 2 ** 30;
+/** The largest request that `timed_file.c` accepts. */
+const REQUEST_KIB_MAX = 256;
 
 /** A disk's timing. `flushUs` is 0 if it has no volatile write cache. */
 type DiskModel = Record<"latencyUs" | "flushUs" | "iops" | "bytesPerSecond", number>;
@@ -48,11 +50,10 @@ export async function mountDisk(name: string): Promise<AsyncDisposable & { direc
 
   const device = (await runProgram("losetup", ["--find", "--show", "--direct-io=on", file])).trim();
   runAtEnd("losetup", ["--detach", device]);
+  // Each request counts against the IOPS, so its size must not depend on the device's last user.
+  cleanup.use(setQueueAttribute(device, { name: "max_sectors_kb", value: `${REQUEST_KIB_MAX}` }));
   if (flushUs === 0) {
-    // The setting would outlast the loop device's use.
-    const setting = `/sys/block/${basename(device)}/queue/write_cache`;
-    await Deno.writeTextFile(setting, "write through");
-    cleanup.defer(() => Deno.writeTextFile(setting, "write back"));
+    cleanup.use(setQueueAttribute(device, { name: "write_cache", value: "write through" }));
   }
 
   if (fileSystem === "xfs") await runProgram("mkfs.xfs", ["-q", "-K", device]);

@@ -9,6 +9,7 @@ import { statfs } from "node:fs/promises";
 import { basename } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { openLibc } from "../../../world/real/libc.ts";
+import { setQueueAttribute } from "./queue_attribute.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -40,6 +41,7 @@ export class FaultyVolume {
   readonly #folder: string;
   readonly #sizeKiB: number;
   #device = "";
+  #requestLimit: Disposable | null = null;
 
   private constructor(folder: string, sizeMiB: number) {
     this.#folder = folder;
@@ -203,8 +205,8 @@ export class FaultyVolume {
     this.#device = await run("losetup", "--find", "--show", this.#image);
     await run("mount", this.#device, this.path);
     // Limit requests to one page, so that each one is atomic.
-    const queue = `/sys/block/${basename(this.#device)}/queue/max_sectors_kb`;
-    await Deno.writeTextFile(queue, `${PAGE_BYTES / KIB}`);
+    const limit = { name: "max_sectors_kb", value: `${PAGE_BYTES / KIB}` };
+    this.#requestLimit = setQueueAttribute(this.#device, limit);
   }
 
   /**
@@ -221,6 +223,8 @@ export class FaultyVolume {
   async #unmount(): Promise<void> {
     if (this.#device === "") return;
     await unmount(this.path);
+    this.#requestLimit?.[Symbol.dispose]();
+    this.#requestLimit = null;
     await run("losetup", "--detach", this.#device);
     this.#device = "";
     const endMs = performance.now() + RELEASE_MS_MAX;
