@@ -79,7 +79,7 @@ export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
   result: "p50 / p99 beside a bulk load",
 }, {
   row: "cloud",
-  title: "Cloud volume",
+  title: "Cloud disk",
   shape: "1 partition, 1 producer, 1 consumer, on a modeled disk that syncs in 1 ms",
   metric: RATE,
   result: "One partition, cloud volume",
