@@ -92,6 +92,21 @@ test("Prometheus scrapes a cluster", (t) =>
       for (let i = 0; i < 20; i++) await client.put("orders", `${i}`);
       await client.commit("orders", 1, { group: "billing" });
       await openTransaction(clientPorts[0]!, { id: "slow", topic: "orders" });
+      await client.fetch("orders", 0);
+      await t.step("The tail cache reports its usage", async () => {
+        // Only a group commit with several busy partitions uses the cache. This burst also
+        // waits for admission, which a panel shows.
+        const topics = Array.from({ length: 12 }, (_, i) => `busy-${i}`);
+        for (const topic of topics) await client.register(topic);
+        await until("the cache is in use", async () => {
+          await Promise.all(
+            topics.map((topic) => client.produce(topic, Array(50).fill("x".repeat(10_000)))),
+          );
+          return await valueOf(clientPorts[0]!, "walrus_memory_pool_used_bytes", {
+            pool: "tail_cache",
+          }) > 0;
+        });
+      });
 
       const { panels }: Dashboard = JSON.parse(await Deno.readTextFile(`${FILES}/grafana.json`));
       for (const panel of panels) {
@@ -106,19 +121,6 @@ test("Prometheus scrapes a cluster", (t) =>
           }
         });
       }
-      await t.step("The tail cache reports its usage", async () => {
-        // Only a group commit with several busy partitions uses the cache.
-        const topics = Array.from({ length: 12 }, (_, i) => `busy-${i}`);
-        for (const topic of topics) await client.register(topic);
-        await until("the cache is in use", async () => {
-          await Promise.all(
-            topics.map((topic) => client.produce(topic, Array(50).fill("x".repeat(10_000)))),
-          );
-          return await valueOf(clientPorts[0]!, "walrus_memory_pool_used_bytes", {
-            pool: "tail_cache",
-          }) > 0;
-        });
-      });
       await t.step("promtool accepts the metrics of each node", async () => {
         await prometheus.untilData("walrus_queue_blocked", ["reason"]);
         for (const target of targets) {
