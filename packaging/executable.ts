@@ -16,7 +16,8 @@ import { mustPassSmokeCheck } from "./smoke_check.ts";
 import { hostTarget, type Target } from "./target.ts";
 import { BuildError, DENO_PINNED, DIST } from "./tools.ts";
 
-const SHIM_BESIDE = "walrus_shim.so";
+/** The file name of the shim in a compiled program. */
+export const SHIM_BESIDE = "walrus_shim.so";
 const LAUNCHER_HINT = "For a self-extracting executable, pass --form launcher.";
 
 /** The result of a build. */

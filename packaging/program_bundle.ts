@@ -87,8 +87,11 @@ function entryText(build: BuildInfo, shimBeside: string | undefined): string {
     `};`,
   ];
   if (shimBeside !== undefined) {
+    // Without a copy in memory, the runtime tries one in `TMPDIR`. If that fails too, a node warns.
     lines.push(
-      `Deno.env.set("WALRUS_SHIM", import.meta.dirname + ${JSON.stringify(`/${shimBeside}`)});`,
+      `import { copyLibraryToMemory } from "../../ffi/memory_library.ts";`,
+      `const shim = import.meta.dirname + ${JSON.stringify(`/${shimBeside}`)};`,
+      `Deno.env.set("WALRUS_SHIM", copyLibraryToMemory(shim) ?? shim);`,
     );
   }
   lines.push(

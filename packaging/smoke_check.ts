@@ -139,7 +139,8 @@ class CheckedNode implements AsyncDisposable {
       env: {
         PATH: "",
         XDG_CACHE_HOME: this.#folder,
-        TMPDIR: this.#folder,
+        // A hardened host has no temporary directory from which a library can be loaded.
+        TMPDIR: "/proc/no-such-directory",
         NODE_OPTIONS: "--require ./for-another-program.js",
         WALRUS_LOG_LEVEL: "debug",
         WALRUS_SCHEMA_REGISTRY: `http://127.0.0.1:${this.registryPort}`,

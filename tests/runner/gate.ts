@@ -116,6 +116,7 @@ export const SUITES = {
       ...clusterFiles("rolling_upgrade").map(fileStep),
       fileStep("tests/npm/outbox_test.ts"),
       taskStep("test:kafka clients kcat confluent-kafka"),
+      ...clusterFiles("compiled_program").map(fileStep),
       ...EXECUTABLE_STEPS,
     ),
   ],

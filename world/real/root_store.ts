@@ -35,12 +35,22 @@ export function emptyRootStore(): void {
     value: Deno.env.get(name),
   }));
   for (const name of FILE_VARIABLES) Deno.env.delete(name);
-  // An invalid name fails only if the store isn't loaded yet.
-  state = !tryLoad(INVALID_STORE) && tryLoad("") ? "empty" : "loaded";
+  state = !isLoaded() && tryLoad("") ? "empty" : "loaded";
   for (const { name, value } of saved) {
     if (value === undefined) Deno.env.delete(name);
     else Deno.env.set(name, value);
   }
+}
+
+/**
+ * Returns whether Deno has already loaded the store, to download the program's dependencies.
+ *
+ * The probe is a store with an invalid name: loading it fails, unless a store is loaded already.
+ * `deno` forgets that failure. The runtime of `deno compile` keeps it, and would fail every later
+ * `fetch` and TLS connection. A compiled program downloads nothing, so it needs no probe.
+ */
+function isLoaded(): boolean {
+  return !Deno.build.standalone && tryLoad(INVALID_STORE);
 }
 
 function tryLoad(store: string): boolean {
