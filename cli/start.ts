@@ -44,6 +44,7 @@ export async function start(
   const { runProgram } = await import("./program.ts");
   // In a checkout, that import may have needed the public CAs to download all dependencies.
   emptyRootStore();
+  (await import("./process/open_file_limit.ts")).raiseOpenFileLimit();
   if (args[0] === "cli") (await import("./process/garbage_limit.ts")).limitGarbage();
   return await runProgram(args, options);
 }

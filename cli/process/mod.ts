@@ -9,5 +9,4 @@ export { logCrashes } from "./crash_log.ts";
 export { GarbageCollector } from "./garbage_collector.ts";
 export { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
 export { watchMemory } from "./memory_watch.ts";
-export { raiseOpenFileLimit } from "./open_file_limit.ts";
 export { type ProcessSignals, StopRequest } from "./process_signals.ts";

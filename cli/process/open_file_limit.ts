@@ -5,7 +5,7 @@
  * @module
  */
 
-import { openLibc } from "../../world/real/mod.ts";
+import { openLibc } from "../../world/real/libc.ts";
 
 const RLIMIT_NOFILE = 7;
 const SIGNATURE = { parameters: ["i32", "buffer"], result: "i32" } as const;
@@ -19,4 +19,14 @@ export function raiseOpenFileLimit(): void {
     libc.symbols.setrlimit(RLIMIT_NOFILE, softAndHard.fill(softAndHard[1]!));
   }
   libc.close();
+}
+
+/**
+ * Sets both limits to 0, so that the process can open no more files or sockets. Open ones keep
+ * working. Does nothing without glibc.
+ */
+export function forbidOpeningFiles(): void {
+  const libc = openLibc({ setrlimit: SIGNATURE });
+  libc?.symbols.setrlimit(RLIMIT_NOFILE, new BigUint64Array(2));
+  libc?.close();
 }

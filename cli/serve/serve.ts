@@ -56,7 +56,6 @@ import {
   GarbageCollector,
   logCrashes,
   type ProcessSignals,
-  raiseOpenFileLimit,
   readMemoryLimits,
   StopRequest,
   watchMemory,
@@ -100,7 +99,6 @@ export async function serve(
   signals: ProcessSignals,
   { program, ...bundled }: BundledResources & { program: string },
 ): Promise<number> {
-  raiseOpenFileLimit();
   // Prepare the directory first, because it may contain the log files.
   if (plan.dataDir !== null) {
     await prepareDataDirectory(plan.dataDir, [plan.logFile, plan.auditLog]);

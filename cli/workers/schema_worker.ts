@@ -9,6 +9,7 @@ import { createContext, Script } from "node:vm";
 import { Converter } from "../../server/schemas/formats/mod.ts";
 import { readLines } from "../../world/lines.ts";
 import { exposeCollector } from "../process/garbage_collector.ts";
+import { forbidOpeningFiles } from "../process/open_file_limit.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
 /**
@@ -39,6 +40,8 @@ export async function serveConversions(): Promise<void> {
   // If the host runs out of memory, Linux then kills this process instead of the node.
   await Deno.writeTextFile("/proc/self/oom_score_adj", "1000").catch(() => {});
   const collectGarbage = exposeCollector();
+  // ⛔ In a compiled program, `import()` reads any file without asking for a permission.
+  forbidOpeningFiles();
   revokePermissions();
   const converter = new Converter(() => performance.now());
   const output = Deno.stdout.writable.getWriter();

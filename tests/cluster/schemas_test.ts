@@ -3,7 +3,7 @@ import { WalrusClient } from "../../client/mod.ts";
 import type { KeyPage, Message, MessagePage } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { avroRecord, TestRegistry } from "../helpers/test_registry.ts";
-import { inFolder } from "../helpers/world/mod.ts";
+import { inFolder, skippable, WHY_NOT_LINUX } from "../helpers/world/mod.ts";
 import { startCommand } from "./command.ts";
 import { withCluster } from "./mod.ts";
 
@@ -273,3 +273,20 @@ Deno.test("Code in the sandbox can't use files, the network, processes or the en
   }).output();
   assert.equal(new TextDecoder().decode(stdout), `\n${"NotCapable\n".repeat(6)}`);
 });
+
+Deno.test(
+  skippable("The sandbox can open no file, even where no permission is checked", WHY_NOT_LINUX),
+  async () => {
+    // This is the case of `import()` in a compiled program.
+    const code = `
+    import { serveConversions } from "${import.meta.resolve("../../cli/workers/schema_worker.ts")}";
+    Deno.permissions.revokeSync = () => ({ state: "prompt" });
+    await serveConversions();
+    console.log(await Deno.readFile("/etc/passwd").then(() => "allowed", String));`;
+    const { stdout } = await new Deno.Command(Deno.execPath(), {
+      args: ["eval", code],
+      stdin: "null",
+    }).output();
+    assert.match(new TextDecoder().decode(stdout), /Too many open files/);
+  },
+);

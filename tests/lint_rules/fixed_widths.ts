@@ -34,6 +34,7 @@ const REVIEWED: Readonly<Record<string, string>> = {
   "cli/process/garbage_collector.ts": "constants",
   "cli/process/open_file_limit.ts": "a constant",
   "ffi/held_signals.ts": "a constant",
+  "ffi/memory_library.ts": "constants and a descriptor",
   "ffi/native_network.ts": "a port",
   "ffi/reactor.ts": "descriptors and slots; callers check lengths",
   "ffi/shim.ts": "an errno or a descriptor",
