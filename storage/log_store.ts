@@ -34,6 +34,7 @@ import {
   toCorruptRange,
 } from "./writing/mod.ts";
 import {
+  type ByteRange,
   CATALOG_LOG_ID,
   CHECKPOINT_NAMES,
   dataFileNumber,
@@ -111,6 +112,8 @@ export class WalStore implements LogStore {
   readonly #isNew: boolean;
   readonly #logs = new Map<string, WalLog>();
   readonly #deletions = new PendingDeletions();
+  /** Deleted logs that have not released their extents yet. */
+  readonly #deleting = new Set<LogState>();
   readonly #commit: GroupCommit;
   readonly #checkpointWriter: CheckpointWriter;
   readonly #checkpoints: CheckpointManager;
@@ -154,7 +157,9 @@ export class WalStore implements LogStore {
       mark: new CheckpointMark(epoch),
     };
     this.#deps = deps;
-    this.#reserve = new Reserve(deps, options.reserve);
+    const allocator = new FrameAllocator(deps);
+    const placer = new ExtentPlacer(deps, allocator);
+    this.#reserve = new Reserve({ ...deps, placer }, options.reserve);
     const cold = new ColdLogs(deps, this.#reserve);
     this.#cold = cold;
     this.reader = new LogReader({
@@ -182,8 +187,6 @@ export class WalStore implements LogStore {
       files.markAllocated({ file, start, length: sizeBytes });
       file.cold.release(start, start + sizeBytes);
     }
-    const allocator = new FrameAllocator(deps);
-    const placer = new ExtentPlacer(deps, allocator);
     const journal = new Journal(deps, { allocator, list: placer.list, log });
     const layout = new CycleLayout(deps, { journal, placer, reserve: this.#reserve });
     // The mover runs concurrently with the commit cycle, so it needs its own placer.
@@ -346,6 +349,22 @@ export class WalStore implements LogStore {
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
+  }
+
+  /**
+   * Returns the data files, and the owners of their space that the files don't record themselves.
+   * The simulation checks them: see layout/data_files.ts.
+   */
+  describeSpace(): { files: DataFiles; owners: Map<string, readonly ByteRange[]> } {
+    const rangesOf = (extents: readonly Extent[]) => extents.map(({ range }) => range);
+    const owners = new Map<string, readonly ByteRange[]>([
+      ["the journal", rangesOf(this.#checkpoints.journalExtents)],
+      ["a pending release", this.#commit.pendingReleases],
+    ]);
+    for (const log of [...this.#logs.values(), ...this.#deleting]) {
+      if (log.cold === null) owners.set(`log ${log.id}`, rangesOf(log.extents));
+    }
+    return { files: this.#deps.files, owners };
   }
 
   // Methods called by `WalLog`.
@@ -512,6 +531,7 @@ export class WalStore implements LogStore {
   async #delete(name: string, state: WalLog): Promise<void> {
     state.isClosed = true;
     this.#deletions.begin(name, state.id);
+    this.#deleting.add(state);
     this.#commit.filling.rejectLog(state, new LogClosedError(`Log ${name} was deleted.`));
     this.#commit.filling.dropLog(state);
     this.#reserve.criticalLogs.delete(state);
@@ -524,6 +544,7 @@ export class WalStore implements LogStore {
     filling.records.push({ kind: "deleted", logId: state.id });
     this.#deletions.markLogged(name, state.id);
     this.#release(state, state.extents.splice(0));
+    this.#deleting.delete(state);
     await this.#reserve.watch("critical", this.#commit.sync());
   }
 

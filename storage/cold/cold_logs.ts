@@ -385,12 +385,15 @@ export class ColdLogs implements ColdStorage {
     if (keptBytes < length) {
       const rest: ByteRange = { file, start: start + keptBytes, length: length - keptBytes };
       tail.sizeBytes = keptBytes;
+      files.withhold(rest, "cold list");
       this.#retire(() => files.release(rest));
     }
     for (const extent of log.extents) {
       const gapBytes = smallGapAfter(extent);
       if (gapBytes === 0) continue;
-      extent.sizeBytes = extent.range.length + gapBytes;
+      const { range } = extent;
+      files.claim({ file: range.file, start: range.start + range.length, length: gapBytes });
+      extent.sizeBytes = range.length + gapBytes;
       files.markAllocated(extent.range);
     }
   }
@@ -451,7 +454,7 @@ export class ColdLogs implements ColdStorage {
       throw error;
     }
     if (lost !== null) {
-      const ranges = lost.take();
+      const ranges = lost.take().map((range) => files.withhold(range, "cold list"));
       this.#losses.found = total;
       this.#retire(() => {
         for (const range of ranges) files.release(range);

@@ -1,6 +1,20 @@
 /**
  * The data files of a store, and the extent allocator.
  *
+ * ⛔ Each byte of a data file has exactly one owner. With two, one would overwrite the other's
+ * records. With none, the space would be lost until the next start.
+ *
+ * | owner | recorded in |
+ * | ----- | ----------- |
+ * | the free list | `DataFile.free`, or `DataFile.holes` if the file system has the blocks back |
+ * | a log | its extents, or `DataFile.cold` for a cold log |
+ * | the journal | `CheckpointManager.journalExtents` |
+ * | a deletion that is not durable yet | `Cycle.releases` |
+ * | the reserve, or a background task | {@link DataFiles.withheld} |
+ *
+ * The methods that change an owner assert what they can see. The storage simulation checks the
+ * whole table after each step, through `WalStore.describeSpace`.
+ *
  * @module
  */
 
@@ -26,6 +40,9 @@ export interface ByteRange {
   readonly start: number;
   readonly length: number;
 }
+
+/** The owners of space that is neither free nor in an extent. */
+export type Withholder = "reserve" | "record mover" | "hole punching" | "cold list";
 
 /** Returns the name of the data file with the given number. */
 export function dataFileName(number: number): string {
@@ -157,6 +174,7 @@ export class DataFiles {
   #withSpace: DataFile[] | null = null;
   /** Sizes of the directory's other files at open time, by name. */
   readonly otherFiles: Map<string, number> = new Map();
+  readonly #withheld = new Map<ByteRange, Withholder>();
   #nextNumber = 1;
   #totalBytes = 0;
 
@@ -289,16 +307,40 @@ export class DataFiles {
     return this.#byNumber.get(number) ?? new DataFile(number, null);
   }
 
-  /** Marks an extent's space as allocated. Called when the store is opened. */
+  /**
+   * Marks an extent's space as allocated, when the store is opened. It asserts nothing, because the
+   * range comes from the disk.
+   */
   markAllocated(range: ByteRange): void {
     const { file, start, length } = range;
     file.free.remove(start, start + length);
     file.writtenBytes = Math.max(file.writtenBytes, start + length);
   }
 
-  /** Withholds a free range from allocation until it is passed to `release`. */
+  /** Like {@link markAllocated}, for an extent that only recovery needs. */
   hold({ file, start, length }: ByteRange): void {
     file.free.remove(start, start + length);
+  }
+
+  /** Allocates exactly this range, which must be free. */
+  claim({ file, start, length }: ByteRange): void {
+    assert(file.free.contains(start, start + length), "only free space gets a new owner");
+    file.free.remove(start, start + length);
+  }
+
+  /** The ranges that were passed to {@link withhold}, and not released since. */
+  get withheld(): ReadonlyMap<ByteRange, Withholder> {
+    return this.#withheld;
+  }
+
+  /**
+   * Records the owner of a range that it has just allocated or cut from an extent. The owner passes
+   * the same object to {@link release} or {@link releaseAsHole}.
+   */
+  withhold(range: ByteRange, owner: Withholder): ByteRange {
+    assert(!isListed(range), "withheld space is neither free nor part of a cold log");
+    this.#withheld.set(range, owner);
+    return range;
   }
 
   /**
@@ -309,6 +351,21 @@ export class DataFiles {
     for (const file of this.withSpace()) {
       const start = file.free.allocate(length);
       if (start >= 0) return { file, start, length };
+    }
+    return null;
+  }
+
+  /** Like {@link allocate}, but avoids the `excluded` ranges, even where they are free. */
+  allocateOutside(length: number, excluded: readonly ByteRange[]): ByteRange | null {
+    for (const file of this.withSpace()) {
+      const obstacles = excluded.filter((range) => range.file === file)
+        .sort((a, b) => a.start - b.start);
+      let from = 0;
+      for (const obstacle of [...obstacles, { start: file.sizeBytes, length: 0 }]) {
+        const start = file.free.allocateWithin(length, { from, to: obstacle.start });
+        if (start >= 0) return { file, start, length };
+        from = Math.max(from, obstacle.start + obstacle.length);
+      }
     }
     return null;
   }
@@ -340,9 +397,22 @@ export class DataFiles {
     }
   }
 
+  /** Returns a range from its owner to the free list. */
   release(range: ByteRange): void {
+    this.#giveUp(range);
     range.file.free.release(range.start, range.start + range.length);
     range.file.stale.add(range.start, range.start + range.length);
+  }
+
+  /** Like {@link release}, for a range whose blocks the file system may have taken back. */
+  releaseAsHole(range: ByteRange): void {
+    this.#giveUp(range);
+    range.file.holes.release(range.start, range.start + range.length);
+  }
+
+  #giveUp(range: ByteRange): void {
+    assert(!isListed(range), "released space is neither free already nor part of a cold log");
+    this.#withheld.delete(range);
   }
 
   /** Returns the free parts of `ranges` that can be punched as holes. */
@@ -353,7 +423,7 @@ export class DataFiles {
 
   /**
    * Removes and returns the first complete hole units in `[from, to)` of `source` (the file's
-   * `free` or `holes`).
+   * `free` or `holes`). They are withheld until they are released.
    */
   removeUnits(
     file: DataFile,
@@ -367,7 +437,7 @@ export class DataFiles {
       const unitsMax = Math.max(1, Math.floor(bytesMax / this.#holeUnitBytes));
       const rangeBytes = Math.min(units.length, unitsMax * this.#holeUnitBytes);
       source.remove(units.start, units.start + rangeBytes);
-      return { file, start: units.start, length: rangeBytes };
+      return this.withhold({ file, start: units.start, length: rangeBytes }, "hole punching");
     }
     return null;
   }
@@ -379,12 +449,15 @@ export class DataFiles {
    */
   async fillHole(range: ByteRange): Promise<void> {
     const { file, start, length } = range;
+    assert(file.holes.contains(start, start + length), "only a hole is filled");
     file.holes.remove(start, start + length);
+    this.withhold(range, "hole punching");
     let target = file.holes;
     try {
       await this.#writableDisk.fillHole(diskRangeOf(range));
       target = file.free;
     } finally {
+      this.#giveUp(range);
       target.release(start, start + length);
     }
   }
@@ -431,7 +504,7 @@ export class DataFiles {
       for (const range of spareRanges) {
         // Ranges in `holes` may be allocated, so a failure only wastes space.
         await disk.punchHole(diskRangeOf(range)).catch(() => {});
-        range.file.holes.release(range.start, range.start + range.length);
+        this.releaseAsHole(range);
       }
     }
   }
@@ -643,6 +716,12 @@ export class DataFiles {
     this.#totalBytes += file.sizeBytes;
     this.#nextNumber = Math.max(this.#nextNumber, file.number + 1);
   }
+}
+
+/** Returns whether any part of the range is in its file's free list, or belongs to a cold log. */
+function isListed({ file: { cold, free, holes }, start, length }: ByteRange): boolean {
+  const end = start + length;
+  return free.overlaps(start, end) || holes.overlaps(start, end) || cold.overlaps(start, end);
 }
 
 function diskRangeOf({ file, start, length }: ByteRange): DiskRange {

@@ -130,6 +130,14 @@ export class FreeSpace {
     return (this.#starts[this.#firstEndingAfter(start)] ?? end) < end;
   }
 
+  /** Whether every byte of `[start, end)` is in the set. */
+  contains(start: number, end: number): boolean {
+    if (start >= end) return true;
+    const index = this.#firstEndingAfter(start);
+    return index < this.#starts.length && this.#starts[index]! <= start &&
+      end <= this.#ends[index]!;
+  }
+
   /**
    * Yields the set's ranges within `[from, to)`, in ascending order. ⚠ Do not modify the set while
    * iterating.

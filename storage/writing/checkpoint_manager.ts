@@ -170,6 +170,11 @@ export class CheckpointManager {
     return this.#olderStart.serial;
   }
 
+  /** The extents of the journal, and those that recovery may need until the epoch has started. */
+  get journalExtents(): Extent[] {
+    return [...this.#options.journal.log.extents, ...this.#heldExtents];
+  }
+
   /**
    * The obsolete prefix of a journal extent. ⛔ Neither checkpoint may need it. Earlier extents are
    * already free.
@@ -465,6 +470,10 @@ export class CheckpointManager {
         await checkpointWriter.writeBoth(() => this.#image(null));
         this.#freeHeldExtents();
         this.freeReleased(cycle);
+        // ⛔ Those checkpoints have no journal, so the new one needs another epoch. Otherwise, after
+        // a crash before its first checkpoint, recovery would pair them with its commit record,
+        // miss the journal that the record describes, and refuse to open the store.
+        epoch.number = 1 + epoch.number % 0xffffffff;
         await this.#startJournal();
       }
       start = this.#journalImage();

@@ -330,6 +330,11 @@ export class CycleLayout {
     return this.#layOutFrom(cycle, 0);
   }
 
+  /** Called before the cycle is written. See {@link ExtentPlacer.confirm}. */
+  confirm(): void {
+    this.#placer.confirm();
+  }
+
   /** Called when a cycle and its concurrent move have completed. */
   recordDuration(durationMs: number): void {
     if (this.#busyCount > 0) this.#bypass.record(durationMs);

@@ -218,7 +218,7 @@ export class Eraser {
     }
     // ⛔ A new journal epoch can write both checkpoints before the deletion's cycle has marked its
     // space as stale.
-    if (!commit.hasPendingReleases) return;
+    if (commit.pendingReleases.length === 0) return;
     await commit.sync();
     await commit.inFlightDone();
   }
@@ -316,7 +316,7 @@ export class Eraser {
       } finally {
         // Record the hole even after a failure, because any part of the range may have been
         // punched.
-        file.holes.add(range.start, range.start + range.length);
+        files.releaseAsHole(range);
       }
       this.#canPunch &&= isPunched;
       at = range.start + range.length;

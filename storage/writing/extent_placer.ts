@@ -8,13 +8,14 @@
 import { assert, DIRECT_BLOCK_BYTES, DiskError, type DiskWrite } from "../../world/mod.ts";
 import {
   alignExtent,
+  type ByteRange,
   type CatalogRecord,
   type Extent,
   frameBytes,
   TERMINATOR_BYTES,
 } from "../layout/mod.ts";
 import { emptyList } from "../common/mod.ts";
-import { ExtentSpaceNeeded, type FrameAllocator } from "./frame_allocator.ts";
+import { cutOffPartOf, ExtentSpaceNeeded, type FrameAllocator } from "./frame_allocator.ts";
 import type { LogState } from "./log_state.ts";
 import {
   bodyBytesOf,
@@ -74,6 +75,8 @@ export class ExtentPlacer {
    * failed.
    */
   #rejection: { bytes: number; error: unknown } | null = null;
+  /** Whether {@link confirm} was called since {@link begin}. */
+  #isConfirmed = false;
 
   constructor(store: StoreDeps, allocator: FrameAllocator) {
     this.#store = store;
@@ -85,6 +88,31 @@ export class ExtentPlacer {
     this.list.clear();
     emptyList(this.placements);
     this.#rejection = null;
+    this.#isConfirmed = false;
+  }
+
+  /**
+   * Returns the ranges that the placements have freed, and that {@link undo} would take back.
+   *
+   * ⛔ Only later placements may allocate them, because the same undo frees those first. Any other
+   * owner would share its bytes with a log:
+   *
+   * 1. Log A gets a new extent, which frees the unused end of its old one.
+   * 2. The cycle waits for a new data file, for log B.
+   * 3. An append arrives, and the reserve withholds the first free range: A's old end.
+   * 4. The file doesn't fit on the disk. The undo gives the end back to A.
+   * 5. The reserve later releases its range. Log C gets it, and overwrites A's new records.
+   */
+  revocableRanges(): ByteRange[] {
+    if (this.#isConfirmed) return [];
+    return this.placements
+      .flatMap(({ tail, sizeBytes }) => tail === undefined ? [] : [cutOffPartOf(tail, sizeBytes)])
+      .filter(({ length }) => length > 0);
+  }
+
+  /** Called before the frames are written. From then on, the freed ranges stay free. */
+  confirm(): void {
+    this.#isConfirmed = true;
   }
 
   /**
@@ -113,8 +141,8 @@ export class ExtentPlacer {
   }
 
   /**
-   * Undoes all placements. `isUntouched` means that none was written and that no freed space was
-   * reused.
+   * Undoes all placements. `isUntouched` means that none was written and that no log has changed
+   * since. Only then do the logs get their {@link revocableRanges} back.
    */
   undo({ isUntouched }: { isUntouched: boolean }): void {
     // Undo in reverse order, because a placement may use space that the previous one freed.

@@ -108,14 +108,14 @@ export class FrameAllocator {
   }
 
   /**
-   * Undoes {@link add} for a log whose frames will not be written. The freed space must not have
-   * been reused.
+   * Undoes {@link add} for a log whose frames will not be written. `tail` and `sizeBytes` describe
+   * the log's last extent before that call. The part that `add` cut off must still be free.
    */
   undo(log: LogState, { tail, sizeBytes }: { tail: Extent | undefined; sizeBytes: number }): void {
     for (const extent of log.rollBack()) this.#store.files.release(extent.range);
     if (tail === undefined) return;
+    this.#store.files.claim(cutOffPartOf(tail, sizeBytes));
     tail.sizeBytes = sizeBytes;
-    this.#store.files.markAllocated(tail.range);
     if (!tail.isFreed) return;
     tail.isFreed = false;
     log.extents.push(tail);
@@ -146,7 +146,7 @@ export class FrameAllocator {
     const target = Math.max(alignExtent(bytesMin), Math.min(extentBytesMax, alignExtent(useful)));
     const range = this.#tryPreferred(log, target) ?? this.#allocate(target, alignExtent(bytesMin));
     if (range === null) {
-      if (spare !== null) this.#store.files.markAllocated(spare);
+      if (spare !== null) this.#store.files.claim(spare);
       throw new ExtentSpaceNeeded(target, this.#floorOf(target, alignExtent(bytesMin)));
     }
     const isFresh = range.start >= range.file.writtenBytes;
@@ -241,6 +241,12 @@ export class FrameAllocator {
     log.layOut(body);
     return location;
   }
+}
+
+/** Returns the range that an extent has lost since it had `sizeBytes`. It may be empty. */
+export function cutOffPartOf({ range }: Extent, sizeBytes: number): ByteRange {
+  const { file, length, start } = range;
+  return { file, start: start + length, length: alignExtent(sizeBytes) - length };
 }
 
 /**

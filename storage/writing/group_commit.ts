@@ -12,7 +12,7 @@ import { CommitDelay } from "./commit_delay.ts";
 import type { CommitRecorder } from "./commit_recorder.ts";
 import { Cycle, type CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
-import type { DataFile } from "../layout/mod.ts";
+import type { ByteRange, DataFile } from "../layout/mod.ts";
 import {
   DiskFullError,
   emptyList,
@@ -252,9 +252,9 @@ export class GroupCommit {
     return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
-  /** Whether a deletion has released space that is not free yet. */
-  get hasPendingReleases(): boolean {
-    return this.#filling.releases.length > 0 || (this.#inFlight?.releases.length ?? 0) > 0;
+  /** The space that deletions have released, and that is not free yet. */
+  get pendingReleases(): ByteRange[] {
+    return this.#filling.releases.concat(this.#inFlight?.releases ?? []);
   }
 
   /** Resolves when the in-flight cycle completes, or immediately if there is none. */
@@ -396,6 +396,7 @@ export class GroupCommit {
       assert(!this.#mover.isMoving, "a cycle is laid out only after the last move has finished");
       const laidOut = this.#layout.layOut(cycle);
       if (laidOut !== undefined) await laidOut;
+      this.#layout.confirm();
       const committed = this.#commit(cycle);
       this.#maybeMove(cycle);
       if (committed !== undefined) await committed;

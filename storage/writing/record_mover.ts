@@ -89,7 +89,10 @@ export class RecordMover {
     const length = this.#journal.bytesToReserveFor(logsMax);
     let reservedRange: ByteRange | null = null;
     try {
-      if (length > 0) reservedRange = await this.#store.files.allocateOrGrow(length);
+      const { files } = this.#store;
+      if (length > 0) {
+        reservedRange = files.withhold(await files.allocateOrGrow(length), "record mover");
+      }
     } catch (error) {
       if (!isNoSpace(error)) throw error;
       this.wasOutOfSpace = true;

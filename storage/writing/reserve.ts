@@ -25,7 +25,7 @@
 import { DiskError } from "../../world/mod.ts";
 import type { JournalData } from "./journal.ts";
 import type { StoreDeps } from "./store_parts.ts";
-import { isNoSpace } from "./extent_placer.ts";
+import { type ExtentPlacer, isNoSpace } from "./extent_placer.ts";
 import { alignExtent, type ByteRange, RESERVE_FILE } from "../layout/mod.ts";
 import { DiskFullError, hasMessages, type RecordBatch } from "../common/mod.ts";
 
@@ -61,7 +61,10 @@ export interface ReserveOptions {
   urgent?: { bytes: number; logs: ReadonlySet<string> };
 }
 
-type ReserveDeps = Pick<StoreDeps, "clock" | "disk" | "files" | "limits" | "logger">;
+interface ReserveDeps extends Pick<StoreDeps, "clock" | "disk" | "files" | "limits" | "logger"> {
+  /** The placer of the commit cycles. */
+  readonly placer: Pick<ExtentPlacer, "revocableRanges">;
+}
 
 /** The part of the reserved space that an append may use: all of it, or only the urgent part. */
 type ReserveAccess = "critical" | "urgent";
@@ -276,13 +279,16 @@ export class Reserve {
    */
   #tryReserveInFiles(newBytes: number): boolean {
     if (!this.#options!.growsWithStore) return this.#hasSpaceInFiles();
-    const { files, limits: { journalExtentBytesMin } } = this.#world;
+    const { files, limits: { journalExtentBytesMin }, placer } = this.#world;
     const length = alignExtent(this.#journaledOnlyBytes + newBytes + 2 * journalExtentBytesMin);
     const previous = this.#heldRange;
     this.#releaseRange();
-    const range = this.#hasSpaceInFiles() ? files.allocate(length) : null;
-    if (range === null && previous !== null) files.hold(previous);
+    const range = this.#hasSpaceInFiles()
+      ? files.allocateOutside(length, placer.revocableRanges())
+      : null;
+    if (range === null && previous !== null) files.claim(previous);
     this.#heldRange = range ?? previous;
+    if (this.#heldRange !== null) files.withhold(this.#heldRange, "reserve");
     return range !== null;
   }
 

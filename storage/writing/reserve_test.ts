@@ -138,7 +138,7 @@ Deno.test("Reserve.rejection() reports a full disk only if the disk is full", as
   const drive = new SimDrive({ clock, random: new SeededRandom("reserve") });
   const files = fake<DataFiles>({ hasCapacityFor: () => false, otherFiles: new Map() });
   const world = { disk: drive.mount(), clock, logger: silentLogger, files, limits: DEFAULT_LIMITS };
-  const reserve = new Reserve(world, RESERVE);
+  const reserve = new Reserve({ ...world, placer: { revocableRanges: () => [] } }, RESERVE);
   const rejection = () => reserve.rejection("other", batchOf(record));
   const journaledOnlyBytes = 8 * MIB;
   const cover = async (bytes: number) => {

@@ -1,6 +1,6 @@
 /**
  * Runs seeds: `main.ts FROM COUNT [--full-disk] [--refused-writes] [--refused-changes]
- * [--failing-disk] [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data]`. Prints
+ * [--reserve] [--failing-disk] [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data]`. Prints
  * the command that reproduces each failed seed.
  *
  * @module
@@ -14,6 +14,7 @@ const options: SimulationOptions = {
   withFullDisk: Deno.args.includes("--full-disk"),
   withRefusedWrites: Deno.args.includes("--refused-writes"),
   withRefusedChanges: Deno.args.includes("--refused-changes"),
+  withReserve: Deno.args.includes("--reserve"),
   withFailingDisk: Deno.args.includes("--failing-disk"),
   withCorruptCheckpoint: Deno.args.includes("--rotten-index"),
   withErasure: Deno.args.includes("--erasure"),

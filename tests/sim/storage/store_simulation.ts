@@ -24,6 +24,7 @@ import {
   type StorageLimits,
   StoreFailedError,
 } from "../../../storage/mod.ts";
+import type { ReserveOptions } from "../../../storage/writing/mod.ts";
 import { positionOf } from "../../helpers/storage/mod.ts";
 import { mustMatchVerified, type VerifiedLogs, verifyClosedStore } from "./closed_store.ts";
 import { ErasureModel } from "./erasure_model.ts";
@@ -31,6 +32,7 @@ import { ColdListCorruption, contentOf, maybeCorruptCheckpoint } from "./index_c
 import { compareRecords, LogModel, type OpenChange, recordsOf } from "./log_model.ts";
 import { addRecord, startOf } from "./model_record.ts";
 import { RandomBatches } from "./random_batches.ts";
+import { mustHaveOneOwner } from "./space_owners.ts";
 import { withSlowMoves } from "./slow_moves.ts";
 import { bypassLimits, TINY_LIMITS } from "../../helpers/storage/tiny_limits.ts";
 
@@ -51,6 +53,8 @@ export interface SimulationOptions {
   withRefusedWrites?: boolean;
   /** With either of the previous two options: also truncates, trims and deletes logs. */
   withRefusedChanges?: boolean;
+  /** With `withFullDisk`: the store has a reserve that grows with it, as the library's does. */
+  withReserve?: boolean;
   /** Syncs and writes fail sometimes. Then the process restarts, or the power fails. */
   withFailingDisk?: boolean;
   /** One of the two checkpoints may be corrupted after the store has stopped. */
@@ -79,6 +83,13 @@ const SESSIONS = 4;
 const OPERATIONS_PER_SESSION = 40;
 /** Maximum number of steps that a process keeps running after its store has failed. */
 const STEPS_AFTER_FAILURE = 100;
+/** The library's reserve, scaled to `TINY_LIMITS`. */
+const RESERVE: ReserveOptions = {
+  bytes: 32 * 1024,
+  aheadBytes: { min: 32 * 1024, max: 128 * 1024 },
+  growsWithStore: true,
+  mayUseReserve: (_log, isControl) => isControl,
+};
 const DURABILITIES: FsyncPolicy[] = ["each", "each", "each", "none", { ms: 5 }];
 
 /** A store and its model, driven by one seed. */
@@ -99,6 +110,8 @@ export class StoreSimulation {
   readonly #erasure = new ErasureModel();
   #models = new Map<string, LogModel>();
   #store!: LogStore;
+  /** The store from its start until its process ends, and otherwise `null`. */
+  #running: LogStore | null = null;
   #boot = 1;
   #failure: unknown = null;
   /** The store has been created. */
@@ -379,6 +392,7 @@ export class StoreSimulation {
   }
 
   async #open(): Promise<void> {
+    this.#running = null;
     const mounted = this.drive.mount();
     const { wrapDisk, crc, isPlain } = this.#options;
     const disk = isPlain
@@ -393,7 +407,9 @@ export class StoreSimulation {
       limits: this.#limits,
       durability: this.#durability,
       bootId: `boot ${this.#boot}`,
+      ...(this.#options.withReserve && { reserve: RESERVE }),
     });
+    this.#running = this.#store;
   }
 
   async #operate(): Promise<void> {
@@ -467,6 +483,9 @@ export class StoreSimulation {
     const batch = this.#batches.next();
     const builder = new RecordBatchBuilder();
     for (const record of batch) addRecord(builder, record);
+    // A rejection reaches its caller only after it has released the reserve.
+    const isRolledBack = log.endPosition < model.end && log.endPosition >= model.acknowledged;
+    if (isRolledBack && this.#options.withReserve) model.refuse(log.endPosition);
     const position = model.end;
     assert.equal(log.endPosition, position, `${model.name}: the end before an append`);
     const records = model.records;
@@ -475,6 +494,9 @@ export class StoreSimulation {
     const end = model.end;
     this.#note(`append ${model.name} ${position} +${batch.length}`);
     const appendResult = log.append(builder);
+    // The reserve rejects an append at once, so the next one takes its position.
+    const isRefused = log.endPosition === position && this.#store.failure === null;
+    if (isRefused && this.#options.withReserve) model.cut(position);
     appendResult.then((at) => {
       assert.equal(at, position, `${model.name}: the position of an append`);
       model.acknowledged = Math.max(model.acknowledged, end);
@@ -692,7 +714,7 @@ export class StoreSimulation {
 
   async #settleAll(): Promise<void> {
     for (const model of [...this.#models.values()]) {
-      while (model.change !== null) if (!await this.clock.step()) break;
+      while (model.change !== null) if (!await this.#step()) break;
       if (this.#store.get(model.name) !== undefined) await this.#settle(model);
     }
   }
@@ -713,7 +735,14 @@ export class StoreSimulation {
   };
 
   async #steps(count: number): Promise<void> {
-    for (let index = 0; index < count; index++) if (!await this.clock.step()) return;
+    for (let index = 0; index < count; index++) if (!await this.#step()) return;
+  }
+
+  /** Runs the next task, and checks the store's space. Returns false if there is no task. */
+  async #step(): Promise<boolean> {
+    const hasRun = await this.clock.step();
+    if (this.#running?.failure === null) mustHaveOneOwner(this.#running);
+    return hasRun;
   }
 
   /** Advances the clock until the promise settles. */
@@ -724,7 +753,7 @@ export class StoreSimulation {
     };
     promise.then(watch, watch);
     for (let idle = 0; !isSettled && idle < 3;) {
-      if (!await this.clock.step()) idle++;
+      if (!await this.#step()) idle++;
     }
     assert(isSettled, "every operation ends while the disk works");
     return await promise;
@@ -785,6 +814,7 @@ export function commandOf(seed: number, options: SimulationOptions): string {
     (options.withFullDisk ? " --full-disk" : "") +
     (options.withRefusedWrites ? " --refused-writes" : "") +
     (options.withRefusedChanges ? " --refused-changes" : "") +
+    (options.withReserve ? " --reserve" : "") +
     (options.withFailingDisk ? " --failing-disk" : "") +
     (options.withCorruptCheckpoint ? " --rotten-index" : "") +
     (options.withErasure ? " --erasure" : "") +

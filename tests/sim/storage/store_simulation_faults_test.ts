@@ -24,6 +24,10 @@ Deno.test("LogStore upholds its guarantees when logs are truncated, trimmed and 
   await tryStores(15, { ...options, withFailingDisk: true });
 });
 
+Deno.test("LogStore upholds its guarantees on a full disk with the library's reserve", async () => {
+  await tryStores(60, { withFullDisk: true, withRefusedChanges: true, withReserve: true });
+});
+
 Deno.test("LogStore upholds its guarantees on a full and failing disk", async () => {
   await tryStores(30, { withFullDisk: true, withFailingDisk: true });
 });
@@ -68,6 +72,8 @@ Deno.test("LogStore upholds its guarantees with the regression seeds", async () 
   // The journal continued in space that a log had freed in the same cycle. After the crash both
   // owned it.
   await runSeeds([50436896], { isPlain: true, withFailingDisk: true });
+  // Checkpoints without a journal had the epoch of the next journal. The store didn't open again.
+  await runSeeds([93], { withFullDisk: true, withRefusedWrites: true, withRefusedChanges: true });
   // A truncation never completed. A trim never completed, and blocked all other operations.
   for (const from of [71000022, 72001096]) {
     await runSeeds([from], { isPlain: true, withFullDisk: true, withRefusedChanges: true });
