@@ -7,7 +7,7 @@
 import { rm } from "node:fs/promises";
 import { commitOfSource, VERSION } from "../cli/common/version.ts";
 import { buildCompiledForm, findRuntime } from "./compiled_form.ts";
-import type { Form } from "./form.ts";
+import { configuredForm, type Form } from "./form.ts";
 import { buildLauncherForm, buildUnpackedForm } from "./launcher_form.ts";
 import { makeNotice } from "./notice.ts";
 import type { Codec } from "./payload.ts";
@@ -17,7 +17,8 @@ import { hostTarget, type Target } from "./target.ts";
 import { BuildError, DENO_PINNED, DIST } from "./tools.ts";
 
 const SHIM_BESIDE = "walrus_shim.so";
-const LAUNCHER_HINT = "For a self-extracting executable, pass --form launcher.";
+const LAUNCHER_HINT =
+  "For a self-extracting executable, pass --form launcher, or set EXECUTABLE_FORM=launcher.";
 
 /** The result of a build. */
 export interface BuiltExecutable {
@@ -31,7 +32,10 @@ export interface BuiltExecutable {
 export interface BuildOptions {
   /** Default: `dist/walrus`. */
   output?: string;
-  /** Default: `compiled` if its runtime is available, otherwise `launcher`. */
+  /**
+   * Default: the variable `EXECUTABLE_FORM`. Without it, `compiled` if its runtime is available,
+   * otherwise `launcher`.
+   */
   form?: Form | undefined;
   codec?: Codec;
   /** Default: this host. */
@@ -44,7 +48,8 @@ export interface BuildOptions {
  */
 export async function buildExecutable(options: BuildOptions = {}): Promise<BuiltExecutable> {
   mustBeLinux();
-  return await exclusively(() => build(options));
+  const form = options.form ?? configuredForm();
+  return await exclusively(() => build({ ...options, form }));
 }
 
 /**
