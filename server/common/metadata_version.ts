@@ -5,13 +5,13 @@
  */
 
 /** The newest metadata version that this build supports. It reads all earlier ones. */
-export const METADATA_FORMAT = 5;
+export const METADATA_FORMAT = 6;
 
 /** The oldest metadata version that this build runs and writes: that of the last release. */
-export const METADATA_FORMAT_MIN = 4;
+export const METADATA_FORMAT_MIN = 5;
 
 /** The release that introduced each metadata version, from 1 to {@link METADATA_FORMAT_MIN}. */
-const RELEASES = ["0.1", "0.2", "0.3", "0.4"];
+const RELEASES = ["0.1", "0.2", "0.3", "0.4", "0.5"];
 
 /**
  * Returns the steps that take a cluster from an older metadata version to one that this build runs.

@@ -1,6 +1,12 @@
 import assert from "node:assert/strict";
 import { registration } from "../../tests/helpers/metadata/mod.ts";
-import { type Command, decodeCommand, encodeCommand, METADATA_FORMAT } from "./command.ts";
+import {
+  type Command,
+  decodeCommand,
+  encodeCommand,
+  METADATA_FORMAT,
+  METADATA_FORMAT_MIN,
+} from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
 import { FIRST_COPY_CODE } from "./mirror_info.ts";
 import { MetadataState } from "./state.ts";
@@ -56,10 +62,10 @@ Deno.test("requireFormat() names the feature and the command that enables it", (
 Deno.test("MetadataMachine takes no snapshot of an old log until it has replayed the finalization", () => {
   const machine = new MetadataMachine();
   const commands: Command[] = [
-    ...[3, 4].map((formatMax) =>
+    ...[METADATA_FORMAT_MIN - 1, METADATA_FORMAT_MIN].map((formatMax) =>
       registration(1, { build: { version: "x", commit: "y", formatMax } })
     ),
-    { kind: "raiseFormat", format: 4 },
+    { kind: "raiseFormat", format: METADATA_FORMAT_MIN },
   ];
   const allowed = commands.map((command, index) => {
     machine.apply(index + 1, encodeCommand(command));

@@ -59,16 +59,10 @@ type QueueCounts<T> = Record<typeof QUEUE_COUNTS[number], T>;
 /** The message counts of a queue over time. */
 export type QueueTrends = QueueCounts<Trend>;
 
-/** 0.4.0 sends only these fields. Its stalls are ignored. */
-type SentStall =
-  & Partial<Stall>
-  & Pick<Stall, "committedOffset" | "member" | "partition" | "sinceMs" | "topic">;
-type SentEvents = Omit<GroupEvents, "stalls"> & { readonly stalls: readonly SentStall[] };
-
 const HISTORY_RPC = defineService("consumerHistory", {
   lags: rpc<{ groups: readonly string[]; fromMs: number }, Samples>({ timeoutMs: TIMEOUT_MS }),
-  stalls: rpc<number, [group: string, SentStall[]][]>({ timeoutMs: TIMEOUT_MS }),
-  events: rpc<string, SentEvents>({ timeoutMs: TIMEOUT_MS }),
+  stalls: rpc<number, [group: string, Stall[]][]>({ timeoutMs: TIMEOUT_MS }),
+  events: rpc<string, GroupEvents>({ timeoutMs: TIMEOUT_MS }),
   queue: rpc<{ queue: string; topic: string; fromMs: number }, QueueCounts<Samples>>({
     timeoutMs: TIMEOUT_MS,
   }),
@@ -141,7 +135,7 @@ export class ConsumerHistory {
     const all = await this.#askAll(this.endpoints.events, group);
     const rebalances = all.flatMap((each) => each.rebalances).sort((a, b) => b.atMs - a.atMs);
     return {
-      stalls: all.flatMap((each) => each.stalls).filter(isComplete),
+      stalls: all.flatMap((each) => each.stalls),
       rebalances: rebalances.slice(0, REBALANCES_MAX),
     };
   }
@@ -154,7 +148,7 @@ export class ConsumerHistory {
     );
     const byGroup = new Map<string, Stall[]>();
     for (const [group, stalls] of all.flat()) {
-      byGroup.getOrInsert(group, []).push(...stalls.filter(isComplete));
+      byGroup.getOrInsert(group, []).push(...stalls);
     }
     return byGroup;
   }
@@ -228,10 +222,6 @@ export class ConsumerHistory {
       this.#queues[count].add(atMs, readings);
     }
   }
-}
-
-function isComplete(stall: SentStall): stall is Stall {
-  return stall.firstMs !== undefined;
 }
 
 function byCount<T>(make: (count: typeof QUEUE_COUNTS[number]) => T): QueueCounts<T> {

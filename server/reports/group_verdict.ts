@@ -28,7 +28,7 @@ const TIMER_CLIENTS: readonly string[] = ["rdkafka", "walrus-client"];
 const KAFKAJS_ASSIGNOR = "RoundRobinAssigner";
 /** Maximum number of tracked partitions per group. */
 const STALLS_MAX = 200;
-/** Not `null`, for which 0.4.0 would look up a member. */
+/** The `member` of a stall whose partition has no owner. */
 const NO_MEMBER = "";
 
 /** A lagging partition whose owner commits nothing. Times are Unix times in milliseconds. */

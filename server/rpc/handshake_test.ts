@@ -99,7 +99,7 @@ Deno.test("versionRejection() accepts adjacent versions, and advises an upgrade 
   );
   assert.match(
     rejectionOf(PROTOCOL_VERSION - 2)!,
-    /versions \d+ and \d+: .* Run Walrus 0.4 .* finalize/,
+    /versions \d+ and \d+: .* Run Walrus 0.5 .* finalize/,
   );
 });
 

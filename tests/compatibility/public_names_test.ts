@@ -6,9 +6,7 @@ import { frozenVersions, readFrozen, requireCompatible } from "./releases.ts";
  * Names of the last release that this one removes, after the notice that
  * `docs/reference/compatibility.md` requires.
  */
-const REMOVED: readonly string[] = ["messages", "messages/live"].flatMap((path) =>
-  ["filter", "filter: string"].map((name) => `http GET /v1/topics/{topic}/${path} query ${name}`)
-);
+const REMOVED: readonly string[] = [];
 
 const names = await publicNames();
 

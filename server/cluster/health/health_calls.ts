@@ -88,7 +88,7 @@ export const HEALTH_RPC = defineService("health", {
       ),
     })),
   }),
-  /** Only a saturated node calls it. 0.4 lacks it. */
+  /** Only a saturated node calls it. */
   load: rpc<Uint8Array, Load>({ request: RAW, allowsOneShot: true }),
   /** Returns as many bytes as it receives. */
   echo: rpc<Uint8Array, Uint8Array>({ request: RAW, response: RAW, allowsOneShot: true }),

@@ -9,14 +9,23 @@ import assert from "node:assert/strict";
 import type { FrozenFormats } from "./mod.ts";
 
 /** The release that the lists apply to. */
-const VERSION = "0.4.0";
+const VERSION = "0.5.0";
 
 /** The RPCs that it calls only on older nodes. */
-const METHODS: readonly string[] = ["health.probe"];
+const METHODS: readonly string[] = [];
+
+/** The fields of a stall that older nodes omit, and the paths of stalls. */
+const STALL_FIELDS = ["firstMs", "ownerSum", "groupSum", "batchMs", "heldMs", "restarts"];
+const STALLS = [
+  "consumerHistory.stalls response/0/1/0",
+  "consumerHistory.events response/stalls/0",
+];
 
 /** The JSON type that only older nodes send, by path. */
 const TYPES: Readonly<Record<string, string>> = {
-  "status.report response/saturatedMs": "undefined",
+  ...Object.fromEntries(
+    STALLS.flatMap((path) => STALL_FIELDS.map((field) => [`${path}/${field}`, "undefined"])),
+  ),
 };
 
 /**
