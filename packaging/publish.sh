@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `deno task release:publish`: signs and publishes dist/release. The release workflow calls it, and
-# docs/internals/releasing.md lists its variables. Requires cosign, gh, skopeo and npm.
+# docs/internals/releasing.md lists its variables. Requires cosign, gh, skopeo, and npm 11.5.1 or later.
 set -euo pipefail
 
 version=$(node -p 'require("./deno.json").version')
@@ -31,15 +31,14 @@ else
   echo "::warning::The image was not pushed, because IMAGE is not set."
 fi
 
-if [ -n "${NPM_TOKEN:-}" ]; then
-  registry=$(npm config get registry)
-  echo "${registry#https:}:_authToken=\${NPM_TOKEN}" >"$temporary/npmrc"
+# Trusted publishing: npm exchanges the workflow's OIDC token for a short-lived token of each package.
+if [ "${PUBLISH_TO_NPM:-}" = true ]; then
   for tarball in ./*.tgz; do
     [ "$tarball" != "./walrus-chart-$version.tgz" ] || continue
-    npm publish --userconfig "$temporary/npmrc" --access public --tag "$npm_tag" "$tarball"
+    npm publish --access public --tag "$npm_tag" "$tarball"
   done
 else
-  echo "::warning::The npm packages were not published, because NPM_TOKEN is not set."
+  echo "::warning::The npm packages were not published, because PUBLISH_TO_NPM is not true."
 fi
 
 gh release edit "$tag" --draft=false

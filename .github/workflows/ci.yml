@@ -10,16 +10,27 @@ on:
 permissions:
   contents: read
 
+# A called workflow doesn't inherit the caller's `env`, so each workflow reads the variable itself.
+env:
+  EXECUTABLE_FORM: ${{ vars.EXECUTABLE_FORM || 'compiled' }}
+
 jobs:
   gate:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    # Tests mount file systems and create namespaces, and Docker's default seccomp profile blocks io_uring.
+    # The init process reaps the orphans of killed nodes.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # upgrade tests export the last release
-      # The gate fails if it must skip a test that needs root.
-      - run: sudo -E env "PATH=$PATH" .ci/run
+      - uses: ./.github/actions/setup
+        with:
+          task: gate
+      - run: .ci/run
 
   # The README's commands and the npm packages, in a shallow clone and without root. This job has never run.
   macos:
@@ -27,7 +38,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Start a node and send a message
         run: |
           npx -y deno@2.9.6 --version

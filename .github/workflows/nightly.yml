@@ -9,6 +9,9 @@ on:
 permissions:
   contents: read
 
+env:
+  EXECUTABLE_FORM: ${{ vars.EXECUTABLE_FORM || 'compiled' }}
+
 jobs:
   parts:
     runs-on: ubuntu-24.04
@@ -16,7 +19,7 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: denoland/setup-deno@v2
         with:
           deno-version: 2.9.6
@@ -42,7 +45,7 @@ jobs:
     env:
       TLA2TOOLS_JAR: /tmp/tla2tools.jar
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # upgrade tests export the last release
       - uses: ./.github/actions/setup
@@ -57,7 +60,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: denoland/setup-deno@v2
         with:
           deno-version: 2.9.6

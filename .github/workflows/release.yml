@@ -8,6 +8,9 @@ on:
 permissions:
   contents: read
 
+env:
+  EXECUTABLE_FORM: ${{ vars.EXECUTABLE_FORM || 'compiled' }}
+
 jobs:
   gate:
     uses: ./.github/workflows/ci.yml
@@ -19,10 +22,9 @@ jobs:
       image: node:20-bookworm
       options: --privileged --init
     env:
-      EXECUTABLE_FORM: ${{ vars.EXECUTABLE_FORM || 'compiled' }}
       WALRUS_TEST_SEED: "1"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
         with:
           task: release
@@ -33,7 +35,7 @@ jobs:
           mkdir dist/unpacked
           tar -xf dist/release/walrus-*-linux-x86_64.tar.gz -C dist/unpacked --strip-components=1
           WALRUS_EXECUTABLE=$PWD/dist/unpacked/walrus deno task test:cluster
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: dist/release
@@ -47,14 +49,19 @@ jobs:
     environment: release
     permissions:
       contents: write
-      id-token: write
+      id-token: write # for Sigstore, and for npm's trusted publishing
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: denoland/setup-deno@v2
         with:
           deno-version: 2.9.6
-      - uses: sigstore/cosign-installer@v3
-      - uses: actions/download-artifact@v4
+      # Trusted publishing needs npm 11.5.1. The runner's default Node.js has an older one.
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+          package-manager-cache: false
+      - uses: sigstore/cosign-installer@v4.1.2 # there is no tag v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: dist/release
@@ -64,4 +71,4 @@ jobs:
           IMAGE: ${{ vars.IMAGE }}
           REGISTRY_USER: ${{ vars.REGISTRY_USER }}
           REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN }}
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+          PUBLISH_TO_NPM: ${{ vars.PUBLISH_TO_NPM }}

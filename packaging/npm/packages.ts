@@ -52,7 +52,12 @@ export function buildLibraryPackage(outputDir: string): Promise<string> {
 async function pack(stage: () => Promise<{ name: string }>, outputDir: string): Promise<string> {
   await rm(STAGING, { recursive: true, force: true });
   for (const folder of [STAGING, outputDir]) await Deno.mkdir(folder, { recursive: true });
-  const common = { version: VERSION, license: config.license, type: "module" };
+  const common = {
+    version: VERSION,
+    license: config.license,
+    type: "module",
+    ...repositoryField(),
+  };
   const manifest = { ...await stage(), ...common, engines: { node: ">=20.5" } };
   await Deno.writeTextFile(`${STAGING}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`);
   for (const name of ["LICENSE", "README.md"]) {
@@ -62,6 +67,16 @@ async function pack(stage: () => Promise<{ name: string }>, outputDir: string): 
   await inStaging("chmod", ["-R", "u=rwX,go=rX", "."]);
   const name = await inStaging("npm", ["pack", "--pack-destination", resolve(outputDir)]);
   return resolve(outputDir, name.trim());
+}
+
+/**
+ * Returns the `repository` field in a GitHub workflow. npm's trusted publishing rejects a package
+ * that doesn't name the repository whose workflow publishes it.
+ */
+function repositoryField(): { repository?: { type: string; url: string } } {
+  const server = Deno.env.get("GITHUB_SERVER_URL");
+  const name = Deno.env.get("GITHUB_REPOSITORY");
+  return server && name ? { repository: { type: "git", url: `git+${server}/${name}.git` } } : {};
 }
 
 async function stageLibrary(): Promise<{ name: string }> {
