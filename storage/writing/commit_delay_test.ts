@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { type Disk, sleep } from "../../world/mod.ts";
 import { batchOf, openLogStore } from "../mod.ts";
+import { CommitDelay } from "./commit_delay.ts";
 import { withMethods } from "../../tests/helpers/storage/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 
@@ -64,4 +65,29 @@ Deno.test("LogStore stops waiting for slow clients", async () => {
   const thinkMs = (client: number) => 3 * COMMIT_MS + client;
   const [long, short] = [await run({ bytes: KIB, thinkMs }), await run({ bytes: 10, thinkMs })];
   assert(long.meanMs < 1.1 * short.meanMs, `${long.meanMs} ms and ${short.meanMs} ms`);
+});
+
+/** Returns how many commits skip the delay after each of several delays that time out. */
+async function skipsAfterTimeouts(commitMs: number, timeouts: number): Promise<number[]> {
+  const clock = new SimClock();
+  const delay = new CommitDelay(clock, { delayedCycleBytesMin: KIB });
+  const skips: number[] = [];
+  for (let skipped = 0; skips.length <= timeouts;) {
+    const endMs = clock.nowMs();
+    delay.recordCommit({ bytes: KIB, startMs: endMs - commitMs, endMs, hasOnlyBusyLogs: true });
+    const waiting = delay.wait(1);
+    if (waiting === undefined) {
+      skipped++;
+      continue;
+    }
+    await clock.settle(waiting);
+    skips.push(skipped);
+    skipped = 0;
+  }
+  return skips.slice(1);
+}
+
+Deno.test("CommitDelay backs off after a timeout, and less far on a slow disk", async () => {
+  assert.deepEqual(await skipsAfterTimeouts(COMMIT_MS, 7), [1, 3, 7, 15, 31, 32, 32]);
+  assert.deepEqual((await skipsAfterTimeouts(0.2, 11)).slice(5), [63, 127, 255, 511, 512, 512]);
 });

@@ -245,8 +245,11 @@ export class Reserve {
     // shared cursor, and `read_committed` consumers wait for transaction markers.
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
     const batchBytes = Math.min(batch.bytes.length, this.#world.limits.extentWriteBytesMin);
-    if (this.#tryReserveInFiles(pendingBytes + batchBytes)) return null;
-    this.#maybeReserve();
+    const fits = this.#tryReserveInFiles(pendingBytes + batchBytes);
+    // A small store has little free space in its files. If it waited for a rejection to restore the
+    // reserve, that rejection could come long after the disk had space again.
+    if (!fits || this.#options.growsWithStore) this.#maybeReserve();
+    if (fits) return null;
     if (this.#lastError !== null) {
       return new DiskFullError(
         `Failed to reserve disk space (${this.#lastError}). Nothing was appended; fix the cause and retry.`,

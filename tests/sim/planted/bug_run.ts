@@ -179,8 +179,9 @@ async function search(
   const bug = PLANTED_BUGS[name]!;
   const seedsMax = options.seedsMax ?? bug.seedsMax ?? SEEDS_MAX;
   if (bug.test !== undefined) return await findByTest(name, copy, bug.test);
-  if (bug.scenario === "store" || bug.scenario === "raft" || bug.scenario === "gaps") {
-    return await findInPart(name, copy, PARTS[bug.scenario](seedsMax, bug.firstSeed));
+  if (bug.scenario !== null && Object.hasOwn(PARTS, bug.scenario)) {
+    const program = PARTS[bug.scenario as keyof typeof PARTS](seedsMax, bug.firstSeed);
+    return await findInPart(name, copy, program);
   }
   if (bug.scenario === "failovers") {
     const program = ["tests/sim/replication/failovers.ts", bug.situation!, `${seedsMax}`];
@@ -205,6 +206,10 @@ async function search(
 /** The command lines of the component simulations, for a given number of seeds. */
 const PARTS = {
   store: (seeds: number) => ["tests/sim/storage/main.ts", "1", `${seeds}`, "--failing-disk"],
+  reserve: (seeds: number) => [
+    ...["tests/sim/storage/main.ts", "1", `${seeds}`],
+    ...["--full-disk", "--refused-changes", "--reserve", "--until-failure"],
+  ],
   raft: (
     seeds: number,
     first = 0,

@@ -45,11 +45,12 @@ export interface PlantedBug {
    *
    * - `store`: single log stores on failing disks (`tests/sim/storage/`), for bugs that replication
    *   masks.
+   * - `reserve`: the same stores on full disks, with the library's reserve.
    * - `raft`: standalone Raft groups (`tests/sim/raft/`).
    * - `gaps`: offsets without a message (`gaps.ts`).
    * - `failovers`: one `situation` of `failovers.ts`.
    */
-  readonly scenario: ScenarioName | "store" | "raft" | "gaps" | "failovers" | null;
+  readonly scenario: ScenarioName | "store" | "reserve" | "raft" | "gaps" | "failovers" | null;
   readonly situation?: SituationName;
   /**
    * A directed test that must fail, for a schedule that random faults rarely produce. If it is set,

@@ -1,6 +1,6 @@
 /**
  * Runs seeds: `main.ts FROM COUNT [--full-disk] [--refused-writes] [--refused-changes]
- * [--reserve] [--failing-disk] [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data]`. Prints
+ * [--reserve] [--failing-disk] [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data] [--until-failure]`. Prints
  * the command that reproduces each failed seed.
  *
  * @module
@@ -32,6 +32,7 @@ for (let seed = from; seed < from + count; seed++) {
     print(`Seed ${seed} fails: ${(error as Error).stack}`);
     print(simulation.transcript.slice(-30).join("\n"));
     print(`To repeat it: ${commandOf(seed, options)}`);
+    if (Deno.args.includes("--until-failure")) Deno.exit(1);
   }
 }
 print(`${count} seeds, ${failed} failed`);

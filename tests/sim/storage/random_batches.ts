@@ -10,6 +10,7 @@ import type { ModelRecord } from "./model_record.ts";
 /** The size of a payload is random, below one of these bounds. */
 const SMALL_BYTES_MAX = [20, 200, 1500] as const;
 const LARGE_BYTES_MAX = 24_000;
+const HUGE_BYTES = { min: 20_000, max: 60_000 };
 const MESSAGES_MAX = 9;
 
 /** Generates a sequence of random batches. */
@@ -27,20 +28,32 @@ export class RandomBatches {
     this.#messages = isPlain ? null : random.fork("messages");
   }
 
-  next(): ModelRecord[] {
+  /** With `isHuge`, the batch is one entry of `HUGE_BYTES`. */
+  next({ isHuge = false } = {}): ModelRecord[] {
     const random = this.#random;
+    if (isHuge) {
+      const payload = this.#payloadOf(
+        HUGE_BYTES.min + random.below(HUGE_BYTES.max - HUGE_BYTES.min),
+      );
+      return [{ kind: "entry", payload, positions: 1, timestampMs: -1 }];
+    }
     const isLarge = random.below(40) === 0;
     const count = isLarge ? 1 + random.below(3) : 1 + random.below(6);
     const sizeMax = isLarge
       ? LARGE_BYTES_MAX
       : SMALL_BYTES_MAX[random.below(SMALL_BYTES_MAX.length)]!;
     return Array.from({ length: count }, () => {
-      const payload = new Uint8Array(random.below(sizeMax));
-      const text = new TextEncoder().encode(`${this.#serial++} `);
-      for (let at = 0; at < payload.length; at++) payload[at] = text[at % text.length]!;
+      const payload = this.#payloadOf(random.below(sizeMax));
       const kind = random.below(5) === 0 ? "control" : "entry";
       return this.#maybeMessages({ kind, payload, positions: 1, timestampMs: -1 });
     });
+  }
+
+  #payloadOf(lengthBytes: number): Uint8Array {
+    const payload = new Uint8Array(lengthBytes);
+    const text = new TextEncoder().encode(`${this.#serial++} `);
+    for (let at = 0; at < payload.length; at++) payload[at] = text[at % text.length]!;
+    return payload;
   }
 
   #maybeMessages(record: ModelRecord): ModelRecord {

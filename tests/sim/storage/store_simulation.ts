@@ -83,12 +83,13 @@ const SESSIONS = 4;
 const OPERATIONS_PER_SESSION = 40;
 /** Maximum number of steps that a process keeps running after its store has failed. */
 const STEPS_AFTER_FAILURE = 100;
-/** The library's reserve, scaled to `TINY_LIMITS`. */
-const RESERVE: ReserveOptions = {
-  bytes: 32 * 1024,
-  aheadBytes: { min: 32 * 1024, max: 128 * 1024 },
-  growsWithStore: true,
-  mayUseReserve: (_log, isControl) => isControl,
+/** Free space of a drive that is not full, with `withReserve`. */
+const PLENTY_BYTES = 1024 * 1024;
+/** An extent must hold several huge entries, or it would leave no unused end for the reserve. */
+const RESERVE_LIMITS = {
+  extentBytesMax: 256 * 1024,
+  fileBytesMin: 256 * 1024,
+  fileBytesMax: 256 * 1024,
 };
 const DURABILITIES: FsyncPolicy[] = ["each", "each", "each", "none", { ms: 5 }];
 
@@ -105,6 +106,7 @@ export class StoreSimulation {
   readonly #batches: RandomBatches;
   readonly #durability: FsyncPolicy;
   readonly #limits: StorageLimits;
+  readonly #reserve: ReserveOptions;
   readonly #moves: SeededRandom;
   readonly #absences: SeededRandom;
   readonly #erasure = new ErasureModel();
@@ -112,6 +114,8 @@ export class StoreSimulation {
   #store!: LogStore;
   /** The store from its start until its process ends, and otherwise `null`. */
   #running: LogStore | null = null;
+  /** Whether the model was compared with the running store, and follows it. */
+  #isOperating = false;
   #boot = 1;
   #failure: unknown = null;
   /** The store has been created. */
@@ -140,7 +144,10 @@ export class StoreSimulation {
       : {};
     const bypass = options.isPlain ? {} : bypassLimits(this.random.fork("bypass"));
     const prefill = options.isPlain ? {} : { prefillBytesMax: 2 ** 16 };
-    this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...bypass, ...prefill, ...options.limits };
+    const roomy = options.withReserve ? RESERVE_LIMITS : {};
+    const varied = { ...drawn, ...lone, ...bypass, ...prefill, ...roomy };
+    this.#limits = { ...TINY_LIMITS, ...varied, ...options.limits };
+    this.#reserve = reserveOptions(this.random.fork("reserve"));
     this.#moves = this.random.fork("moves");
     this.#absences = this.random.fork("absences");
     this.#coldCorruption = options.withSeals
@@ -196,6 +203,7 @@ export class StoreSimulation {
     await this.#start();
     this.#checkJournal();
     await this.#checkAll();
+    this.#isOperating = true;
     const operations = this.random.below(OPERATIONS_PER_SESSION);
     const { withFailingDisk, isPlain } = this.#options;
     for (let index = 0; index < operations && this.#store.failure === null; index++) {
@@ -250,7 +258,7 @@ export class StoreSimulation {
   async #start(): Promise<void> {
     const { withFullDisk, withFailingDisk } = this.#options;
     const planFaults = () => {
-      this.drive.capacityBytes = Infinity;
+      this.drive.capacityBytes = this.#plentyOfSpace();
       if (withFullDisk && this.#isMade) this.#changeFreeSpace();
       if (!withFailingDisk || this.random.below(3) === 0) return;
       const op = this.random.below(4) === 0 ? "write" : "sync";
@@ -377,8 +385,12 @@ export class StoreSimulation {
   #changeFreeSpace(): void {
     if (this.random.below(4) > 0) return;
     this.drive.capacityBytes = this.random.below(2) === 0
-      ? Infinity
+      ? this.#plentyOfSpace()
       : this.drive.usedBytes + this.random.below(48) * 1024;
+  }
+
+  #plentyOfSpace(): number {
+    return this.#options.withReserve ? this.drive.usedBytes + PLENTY_BYTES : Infinity;
   }
 
   #maybeRefuse(): void {
@@ -393,6 +405,7 @@ export class StoreSimulation {
 
   async #open(): Promise<void> {
     this.#running = null;
+    this.#isOperating = false;
     const mounted = this.drive.mount();
     const { wrapDisk, crc, isPlain } = this.#options;
     const disk = isPlain
@@ -407,7 +420,7 @@ export class StoreSimulation {
       limits: this.#limits,
       durability: this.#durability,
       bootId: `boot ${this.#boot}`,
-      ...(this.#options.withReserve && { reserve: RESERVE }),
+      ...(this.#options.withReserve && { reserve: this.#reserve }),
     });
     this.#running = this.#store;
   }
@@ -415,6 +428,7 @@ export class StoreSimulation {
   async #operate(): Promise<void> {
     if (this.#options.withErasure) await this.#maybeErase();
     if (this.#options.withSeals && this.#store.failure === null) await this.#maybeSeal();
+    if (this.#options.withReserve && this.random.below(2) === 0) await this.#appendBurst();
     if (this.#store.failure !== null) return;
     const what = this.random.below(100);
     if (what < 62) return await this.#append();
@@ -475,17 +489,41 @@ export class StoreSimulation {
     }
   }
 
+  /** Huge appends give several logs new extents in one cycle. Small ones arrive during it. */
+  async #appendBurst(): Promise<void> {
+    for (let left = 1 + this.random.below(3); left > 0; left--) {
+      this.#startAppend({ isHuge: true });
+    }
+    for (let left = this.random.below(4); left > 0; left--) {
+      await this.#steps(1);
+      this.#startAppend();
+    }
+    await this.#settleAll();
+    // Without a consumer, the reserve would soon reject everything.
+    if (this.#store.unusedBytes < RESERVE_LIMITS.extentBytesMax / 2) {
+      await this.#change(this.#pick(["trim", "delete"] as const));
+    }
+  }
+
   async #append(): Promise<void> {
+    if (!this.#startAppend()) return;
+    if (this.random.below(3) === 0) await this.#steps(1);
+    if (this.#store.backlogged) await this.#until(this.#store.drained());
+  }
+
+  /** Returns false if the log that it picks can't be appended to. */
+  #startAppend(size: { isHuge?: boolean } = {}): boolean {
+    if (this.#store.failure !== null) return false;
     const model = this.#model();
-    if (model.change !== null) return;
+    if (model.change !== null) return false;
     const log = this.#logOf(model);
-    if (log.isSealed) return assert(model.wasSealed, `nobody has sealed ${model.name}`);
-    const batch = this.#batches.next();
+    if (log.isSealed) {
+      assert(model.wasSealed, `nobody has sealed ${model.name}`);
+      return false;
+    }
+    const batch = this.#batches.next(size);
     const builder = new RecordBatchBuilder();
     for (const record of batch) addRecord(builder, record);
-    // A rejection reaches its caller only after it has released the reserve.
-    const isRolledBack = log.endPosition < model.end && log.endPosition >= model.acknowledged;
-    if (isRolledBack && this.#options.withReserve) model.refuse(log.endPosition);
     const position = model.end;
     assert.equal(log.endPosition, position, `${model.name}: the end before an append`);
     const records = model.records;
@@ -512,8 +550,7 @@ export class StoreSimulation {
         model.refuse(log.endPosition);
       }
     });
-    if (this.random.below(3) === 0) await this.#steps(1);
-    if (this.#store.backlogged) await this.#until(this.#store.drained());
+    return true;
   }
 
   async #sync(): Promise<void> {
@@ -681,7 +718,8 @@ export class StoreSimulation {
   }
 
   #model(): LogModel {
-    const name = this.#pick(NAMES);
+    // Fewer logs get larger extents before the disk is full.
+    const name = this.#pick(this.#options.withReserve ? NAMES.slice(0, 4) : NAMES);
     let model = this.#models.get(name);
     if (model === undefined) {
       const own = this.#options.durability === undefined && this.random.below(4) === 0
@@ -741,8 +779,21 @@ export class StoreSimulation {
   /** Runs the next task, and checks the store's space. Returns false if there is no task. */
   async #step(): Promise<boolean> {
     const hasRun = await this.clock.step();
-    if (this.#running?.failure === null) mustHaveOneOwner(this.#running);
+    if (this.#running?.failure !== null) return hasRun;
+    mustHaveOneOwner(this.#running);
+    if (this.#options.withReserve && this.#isOperating) this.#adoptRejections();
     return hasRun;
+  }
+
+  /**
+   * A log rolls a rejected control record back at once, but its caller learns of that only after
+   * the reserve file is deleted. The model must not wait that long.
+   */
+  #adoptRejections(): void {
+    for (const model of this.#models.values()) {
+      const end = this.#store.get(model.name)?.endPosition ?? model.end;
+      if (model.change === null && end >= model.acknowledged && end < model.end) model.refuse(end);
+    }
   }
 
   /** Advances the clock until the promise settles. */
@@ -758,6 +809,20 @@ export class StoreSimulation {
     assert(isSettled, "every operation ends while the disk works");
     return await promise;
   }
+}
+
+/**
+ * Returns a reserve like the library's. In three of four stores, its file exceeds `PLENTY_BYTES`, so
+ * a free range of a data file must stand in for it.
+ */
+function reserveOptions(random: Random): ReserveOptions {
+  const min = random.below(4) === 0 ? 32 * 1024 : 16 * PLENTY_BYTES;
+  return {
+    bytes: 128 * 1024,
+    aheadBytes: { min, max: 4 * min },
+    growsWithStore: true,
+    mayUseReserve: (_log, isControl) => isControl,
+  };
 }
 
 /**
