@@ -142,6 +142,7 @@ export class WalStore implements LogStore {
       clock,
       disk,
       epoch,
+      failStop: options.failStop,
       files,
       limits,
       logger,
@@ -241,6 +242,9 @@ export class WalStore implements LogStore {
   set onStalled(listener: LogStore["onStalled"]) {
     this.#commit.onStalled = listener;
   }
+  failIfBroken(error: unknown): void {
+    this.#deps.failStop.check(error);
+  }
   observeCheckpoints(listener: (writing: Promise<void>) => void): void {
     this.#checkpointWriter.onWrite = listener;
   }
@@ -330,8 +334,8 @@ export class WalStore implements LogStore {
     const entry = this.#logs.get(name);
     if (entry !== undefined) this.#logs.delete(name);
     await this.#deletions.finish(name, {
-      begun: entry === undefined ? null : this.#delete(name, entry),
-      sync: () => this.#reserve.watch("critical", this.#commit.sync()),
+      begun: entry === undefined ? null : this.#deps.failStop.watch(this.#delete(name, entry)),
+      sync: () => this.#deps.failStop.watch(this.#reserve.watch("critical", this.#commit.sync())),
     });
   }
 
@@ -380,7 +384,10 @@ export class WalStore implements LogStore {
     const appended = Promise.withResolvers<number>();
     this.#reserve.watch(access, appended.promise).then(
       (position) => waiter.resolve(position),
-      (error) => waiter.reject(error),
+      (error) => {
+        this.failIfBroken(error);
+        waiter.reject(error);
+      },
     );
     return appended;
   }
@@ -416,7 +423,7 @@ export class WalStore implements LogStore {
 
   trimHead(log: LogState, position: number): Promise<void> {
     const trim = this.#withExtents(log, () => this.#findAndTrimHead(log, position));
-    return this.#reserve.watchTrim(trim);
+    return this.#deps.failStop.watch(this.#reserve.watchTrim(trim));
   }
 
   // Internals.
@@ -795,7 +802,12 @@ class WalLog extends LogState implements Log {
     return waiter.promise;
   }
   appendFor(waiter: AppendWaiter, batch: RecordBatch): void {
-    this.#store.append(this, batch, waiter);
+    try {
+      this.#store.append(this, batch, waiter);
+    } catch (error) {
+      this.#store.failIfBroken(error);
+      throw error;
+    }
   }
   read(position: number, limits: ReadLimits): Promise<ReadResult> {
     return this.#store.reader.read(this, position, limits);
@@ -804,7 +816,12 @@ class WalLog extends LogState implements Log {
     return this.#store.reader.readFromOffset(this, offset, limits);
   }
   readTail(offset: number, limits: TailLimits): ReadResult | null {
-    return this.#store.reader.readTail(this, offset, limits);
+    try {
+      return this.#store.reader.readTail(this, offset, limits);
+    } catch (error) {
+      this.#store.failIfBroken(error);
+      throw error;
+    }
   }
   locate(from: number, to: number): Promise<LocatedFrames | null> {
     return this.#store.reader.locate(this, from, to);

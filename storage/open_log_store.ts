@@ -36,7 +36,7 @@ import {
   rewriteLostFooters,
   writeBack,
 } from "./recovery/mod.ts";
-import { isNoSpace, type ReserveOptions } from "./writing/mod.ts";
+import { FailStop, isNoSpace, type ReserveOptions } from "./writing/mod.ts";
 
 /**
  * Maximum number of recovery attempts. Recovery restarts if a second read of the same data returns
@@ -135,8 +135,11 @@ async function openOnce(world: LogStoreWorld, options: LogStoreOptions): Promise
     });
     const { image, report } = recovered;
     for (const name of options.markers?.(report) ?? []) addEmptyLog(image, name);
+    const failStop = new FailStop(disk);
     const store = new WalStore({
       ...deps,
+      disk: failStop.disk,
+      failStop,
       durability,
       files,
       recovered,
@@ -148,7 +151,7 @@ async function openOnce(world: LogStoreWorld, options: LogStoreOptions): Promise
     });
     // ⛔ Allow changes only now that all required files were found and all extents have claimed
     // their space.
-    await files.allowChanges(disk, image.storeId);
+    await files.allowChanges(failStop.disk, image.storeId);
     const { damaged, lost } = checkpoint.cold;
     if (lost.length > 0) {
       const text = "dropped sealed logs whose index records are corrupt in both copies";

@@ -25,8 +25,11 @@ export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
 
+/** A failed {@link assert}. Unlike after {@link assertLocal}, shared state may be corrupt. */
+export class BrokenInvariantError extends AssertionError {}
+
 /**
- * Throws {@link AssertionError} unless `condition` holds. `message` states the invariant.
+ * Throws {@link BrokenInvariantError} unless `condition` holds. `message` states the invariant.
  *
  * ⛔ It first calls the listeners of {@link onBrokenInvariant}. Request handlers, retry loops and
  * background jobs catch errors, and that must not let the node continue with a corrupt log.
@@ -36,7 +39,7 @@ export function assert(condition: unknown, message: string): asserts condition {
 }
 
 function brokenInvariant(message: string): AssertionError {
-  const error = new AssertionError(`Invariant broken: ${message}`);
+  const error = new BrokenInvariantError(`Invariant broken: ${message}`);
   // Node.js, which runs the client library, has no global events.
   globalThis.dispatchEvent?.(new CustomEvent(BROKEN_INVARIANT, { detail: error }));
   return error;

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { DiskError } from "../../world/mod.ts";
+import { AssertionError, DiskError } from "../../world/mod.ts";
 
 /** The log was deleted, the store is closed, or an append targeted a sealed log. */
 export class LogClosedError extends Error {
@@ -29,6 +29,7 @@ export class StoreFailedError extends Error {
 
 const DISK_ADVICE =
   "Check the disk, then restart the process; acknowledged data will be recovered from disk.";
+const BUG_ADVICE = "This is a bug in Walrus. Please report it, and restart the process.";
 const LOST_FILES_ADVICE = "Stop the process, restore the files, and start it again.";
 /**
  * Returns the operator advice for an unusable data directory. ⛔ Never advise deleting or emptying
@@ -51,7 +52,8 @@ export function storeFailure(cause: unknown): StoreFailedError {
   if (cause instanceof StoreFailedError) return cause;
   const reason = cause instanceof Error ? cause.message : cause;
   const isLost = cause instanceof DiskError && cause.code === "NotFound";
-  const advice = isLost ? LOST_FILES_ADVICE : DISK_ADVICE;
+  const diskAdvice = isLost ? LOST_FILES_ADVICE : DISK_ADVICE;
+  const advice = cause instanceof AssertionError ? BUG_ADVICE : diskAdvice;
   return new StoreFailedError(`The log store has failed and rejects appends. ${reason} ${advice}`, {
     cause,
   });

@@ -28,6 +28,8 @@ import { StoredEntry } from "./entry.ts";
 export interface TopicHost {
   /** Frees the consumed space of all topics. Never rejects. */
   readonly trimAll: () => Promise<unknown>;
+  /** See `LogStore.failIfBroken`. */
+  readonly failIfBroken: (error: unknown) => void;
   readonly logger: Logger;
   /** Whether the store reserves space for read position updates. */
   readonly hasReserve: boolean;
@@ -166,8 +168,8 @@ export class Topic {
 
   /** Advances the read position to at least `offset`, and persists it. */
   async commit(offset: number): Promise<void> {
-    assert(offset <= this.#readableEndOffset, "only acknowledged entries are committed");
     await this.#enqueue(async () => {
+      assert(offset <= this.#readableEndOffset, "only acknowledged entries are committed");
       await this.#loadReadPosition();
       return { moved: this.#advanceTo(offset) };
     });
@@ -194,7 +196,9 @@ export class Topic {
    * disk, the next attempt retries. If the store has failed, the next append reports it.
    */
   trim(): Promise<void> {
-    return this.#trimming ??= this.#trim().catch(() => {}).finally(() => this.#trimming = null);
+    return this.#trimming ??= this.#trim().catch(this.#host.failIfBroken).finally(() =>
+      this.#trimming = null
+    );
   }
 
   /** Runs a step that may move the read position, and waits until the position is persisted. */
@@ -203,13 +207,14 @@ export class Topic {
   ): Promise<T> {
     for (let mayRetry = this.#host.hasReserve;; mayRetry = false) {
       const running = this.#readQueue.then(step);
-      this.#readQueue = running.catch(() => {});
+      this.#readQueue = running.catch(this.#host.failIfBroken);
       const result = await running;
       try {
         // Wait outside the queue, so that the next read can start before this update is durable.
         await result.moved;
         return result;
       } catch (error) {
+        this.#host.failIfBroken(error);
         if (!(error instanceof DiskFullError) || !mayRetry) throw error;
         // The rejection has released the reserve.
         await this.#host.trimAll();

@@ -206,7 +206,15 @@ export class Walrus implements AsyncDisposable {
           : { limits }),
       });
       const hasReserve = limits === undefined;
-      const host = { hasReserve, logger, persistEvery, trimEveryBytes, ahead: new Map() };
+      const failIfBroken = (error: unknown) => store.failIfBroken(error);
+      const host = {
+        failIfBroken,
+        hasReserve,
+        logger,
+        persistEvery,
+        trimEveryBytes,
+        ahead: new Map(),
+      };
       return new Walrus(store, { clock, disk, host, durability });
     } catch (error) {
       await disk.close();

@@ -45,15 +45,17 @@ import { SalvageReader } from "./salvage_reader.ts";
 class StaleRead {}
 
 /** Dependencies of a {@link LogReader}. */
-type ReaderDeps = Pick<StoreDeps, "indexes" | "journaled" | "key" | "limits" | "tails"> & {
-  disk: Pick<Disk, "read">;
-  /** Loads a cold log's extents. Returns a promise only if that needs I/O. */
-  loadExtents: (log: LogState) => Promise<void> | undefined;
-  /** Makes a cold log warm, so that checkpoints contain its image again. */
-  makeWarm: (log: LogState) => void;
-  /** See `LogStore.onDamage`. */
-  onDamage: (log: LogState, kind: "corrupt" | "unreadable") => void;
-};
+type ReaderDeps =
+  & Pick<StoreDeps, "failStop" | "indexes" | "journaled" | "key" | "limits" | "tails">
+  & {
+    disk: Pick<Disk, "read">;
+    /** Loads a cold log's extents. Returns a promise only if that needs I/O. */
+    loadExtents: (log: LogState) => Promise<void> | undefined;
+    /** Makes a cold log warm, so that checkpoints contain its image again. */
+    makeWarm: (log: LogState) => void;
+    /** See `LogStore.onDamage`. */
+    onDamage: (log: LogState, kind: "corrupt" | "unreadable") => void;
+  };
 
 /**
  * Serves all reads of one store, and builds frame indexes on demand. Called by the store's logs.
@@ -296,11 +298,14 @@ export class LogReader {
           if (!(error instanceof StaleRead)) throw error;
         }
       }
+      assert(false, `log ${log.name} holds the records between its start and its end`);
+    } catch (error) {
+      this.#store.failStop.check(error);
+      throw error;
     } finally {
       log.users--;
       if (--this.#inFlightCount === 0) this.#onIdle();
     }
-    assert(false, `log ${log.name} holds the records between its start and its end`);
   }
 
   async #readOnce(log: LogState, position: number, limits: ReadLimits): Promise<ReadResult> {

@@ -237,7 +237,7 @@ export class CheckpointManager {
       return;
     }
     if (!this.commit.journaled.hasOld) {
-      if (!this.commit.filling.hasNewExtents) this.#writing = this.#write(this.#active);
+      if (!this.commit.filling.hasNewExtents) this.#startWrite(this.#active);
     } else if (cycle.moveBytes > 0 && this.commit.movedBytes === 0) {
       // The disk is full. Abandon this checkpoint, and retry when the next one is due.
       this.#endCheckpoint();
@@ -320,6 +320,7 @@ export class CheckpointManager {
         if (this.commit.failure === null) await files.remove(file);
       };
       this.#background = this.#background.then(remove).catch((error) => {
+        this.#store.failStop.check(error);
         this.#failedRemovals.push(file);
         logger.log("warn", "failed to delete an empty data file", {
           file: file.name,
@@ -358,7 +359,8 @@ export class CheckpointManager {
         this.#growAheadAtMs = -Infinity;
       },
       // If the disk is full, the append that needs the space reports it.
-      () => {
+      (error) => {
+        this.#store.failStop.check(error);
         this.#growAheadAtMs = clock.nowMs() + GROW_AHEAD_RETRY_MS;
       },
     );
@@ -629,15 +631,22 @@ export class CheckpointManager {
    * Writes a checkpoint concurrently with later cycles. All records before its mark must be in
    * their extents.
    */
-  async #write(active: ActiveCheckpoint): Promise<void> {
-    const { checkpointWriter, journal } = this.#options;
-    const { clock, logger, mark } = this.#store;
+  #startWrite(active: ActiveCheckpoint): void {
+    const { journal } = this.#options;
+    const { mark } = this.#store;
     this.#assertExtentsRecorded();
     mark.finishMoving();
     // ⛔ Only the journal after the mark has the extents of moved records. Its loss must not pass
     // for a torn write.
     active.journal.syncedEnd = mark.writtenEndOf(journal.log);
     active.isWriting = true;
+    this.#writing = this.#write(active);
+  }
+
+  /** Never rejects. */
+  async #write(active: ActiveCheckpoint): Promise<void> {
+    const { checkpointWriter } = this.#options;
+    const { clock, failStop, logger } = this.#store;
     // ⛔ Abort if a new journal epoch has started, because its checkpoints are newer than this one.
     const throwIfSuperseded = () => {
       if (this.#active !== active) throw new Error("checkpoint superseded by a new journal epoch");
@@ -659,6 +668,7 @@ export class CheckpointManager {
       [this.#olderStart, this.#newerStart] = [this.#newerStart, active.start];
       this.#options.recorder.dropBefore(this.olderSerial);
     } catch (error) {
+      failStop.check(error);
       if (this.#active !== active) return;
       this.#writeFailure = error;
       // The journal since the older checkpoint is retained. No data is lost, but recovery takes

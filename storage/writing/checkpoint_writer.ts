@@ -116,7 +116,7 @@ export class CheckpointWriter {
 
   #enqueue(write: () => Promise<void>): Promise<void> {
     const previousWrite = this.#writing ?? Promise.resolve();
-    const writing = previousWrite.catch(() => {}).then(write);
+    const writing = this.#store.failStop.watch(previousWrite.catch(() => {}).then(write));
     this.#writing = writing;
     const clear = () => {
       if (this.#writing === writing) this.#writing = null;

@@ -133,6 +133,7 @@ export class GroupCommit {
     // Losing the directory is as fatal as a failed sync. Later writes would succeed but be missing
     // at the next start.
     store.disk.lost.then((error) => this.fail(error));
+    store.failStop.onBroken = (error) => this.fail(error);
   }
 
   /** The cycle that new appends go to. */
@@ -226,7 +227,8 @@ export class GroupCommit {
     if (this.failure !== null) return Promise.reject(this.failure);
     assert(this.#betweenCyclesTask === null, "at most one task waits for the end of a cycle");
     return new Promise((resolve, reject) => {
-      this.#betweenCyclesTask = { run: () => Promise.try(work).then(resolve, reject), reject };
+      const run = () => this.#store.failStop.watch(Promise.try(work)).then(resolve, reject);
+      this.#betweenCyclesTask = { run, reject };
       this.requestCycle();
     });
   }
@@ -341,6 +343,7 @@ export class GroupCommit {
 
   /** Fails the store, and rejects all pending and future appends. */
   fail(cause: unknown): void {
+    this.#store.failStop.check(cause);
     if (this.failure !== null) return;
     this.failure = storeFailure(cause);
     this.stop();

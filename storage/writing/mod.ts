@@ -16,6 +16,7 @@ export * from "./cycle.ts";
 export * from "./write_list.ts";
 export * from "./eraser.ts";
 export * from "./extent_placer.ts";
+export * from "./fail_stop.ts";
 export * from "./frame_allocator.ts";
 export * from "./group_commit.ts";
 export * from "./journal.ts";

@@ -54,7 +54,8 @@ export class RecordMover {
   start(logs: ReadonlySet<LogState>, { bytesMax, next }: { bytesMax: number; next: Cycle }): void {
     this.movedBytes = 0;
     this.wasOutOfSpace = false;
-    this.#moving = this.#move(logs, { bytesMax, next }).then(() => null, (error) => ({ error }));
+    const moving = this.#store.failStop.watch(this.#move(logs, { bytesMax, next }));
+    this.#moving = moving.then(() => null, (error) => ({ error }));
   }
 
   /**
