@@ -594,6 +594,7 @@ export class WalStore implements LogStore {
       const length = before.length - tail.range.length;
       if (length > 0) filling.releases.push({ file: tail.file, start, length });
     }
+    assert(this.#eraser.isTruncating(log), "the eraser spares frames that a crash would restore");
     log.truncateAt(point);
     this.#deps.tails.drop(log);
     log.damaged = log.damaged.filter(({ first }) => first.position < point.position);
@@ -631,6 +632,10 @@ export class WalStore implements LogStore {
 
   #release(log: LogState, extents: Extent[]): void {
     assert(log.cold === null, "CL4: a log is warm before it loses extents");
+    assert(
+      this.#deps.mark.mayLoseExtents(log),
+      "a log's image is preserved before it loses extents",
+    );
     this.#eraser.recordDeletion();
     for (const extent of extents) {
       assert(!extent.isFreed, "a freed extent never returns to its log");

@@ -5,7 +5,14 @@
  * @module
  */
 
-import { type Clock, type Disk, type Logger, type Random, silentLogger } from "../world/mod.ts";
+import {
+  type Clock,
+  type Disk,
+  type DiskFile,
+  type Logger,
+  type Random,
+  silentLogger,
+} from "../world/mod.ts";
 import {
   type Crc32c,
   crc32cByTables,
@@ -33,6 +40,7 @@ import {
   recover,
   type Recovered,
   type RecoveryWorld,
+  type ReloadedDisk,
   rewriteLostFooters,
   writeBack,
 } from "./recovery/mod.ts";
@@ -178,16 +186,15 @@ async function recoverAndWriteBack(
     const { report, unsyncedFrames, image } = recovered;
     if (report.clean) return { checkpoint, recovered };
     const startMs = clock.nowMs();
-    if (!report.powerMayHaveFailed) await clearBootId(checkpoint, image, { disk, crc });
+    const droppable = await prepareCacheDrop(checkpoint, recovered, { disk, crc });
     // A file that contains only cold logs was synced before the checkpoint and has not been written
     // since.
     const warmFiles = [...files.all()].filter(({ number, sizeBytes }) =>
       sizeBytes === 0 || checkpoint.cold.bytesIn(number) < sizeBytes
     );
-    // ⛔ Drop the cached pages before the first write to these files. See
-    // docs/internals/crash-recovery.md.
-    await disk.reload(warmFiles.map((file) => file.disk!));
-    const bytes = await writeBack(unsyncedFrames, { disk, files, key: { crc, salt: image.salt } });
+    const reloaded = await droppable.drop(warmFiles.map((file) => file.disk!));
+    const key = { crc, salt: image.salt };
+    const bytes = await writeBack(unsyncedFrames, { ...reloaded, files, key });
     if (bytes !== null) {
       report.bytesWrittenBack = bytes;
       report.durationMs += clock.nowMs() - startMs;
@@ -209,11 +216,30 @@ function emptyCheckpoint(
   return { image, cold, lastCommit, isFallback: false, damaged: [], file: null };
 }
 
+/** A page cache whose loss the next process will notice. */
+interface DroppableCache {
+  /**
+   * ⛔ Drops the cached pages before the first write to these files. See
+   * docs/internals/crash-recovery.md.
+   */
+  drop(files: readonly DiskFile[]): Promise<ReloadedDisk>;
+}
+
 /**
- * Clears the boot id in the checkpoint. ⛔ Call it before dropping the page cache, which may hold
- * the only copy of acknowledged but unsynced records. If this process then crashes, the next one
- * must assume that they are lost.
+ * ⛔ Clears the boot id before the page cache can be dropped. The cache may hold the only copy of
+ * acknowledged but unsynced records. If this process then crashes, the next one must assume that
+ * they are lost.
  */
+async function prepareCacheDrop(
+  checkpoint: FoundCheckpoint,
+  { image, report }: Recovered,
+  { disk, crc }: { disk: Disk; crc: Crc32c },
+): Promise<DroppableCache> {
+  if (!report.powerMayHaveFailed) await clearBootId(checkpoint, image, { disk, crc });
+  return { drop: (files) => disk.reload(files).then(() => ({ reloaded: disk })) };
+}
+
+/** Clears the boot id in the checkpoint, unless every acknowledged record is synced. */
 async function clearBootId(
   { file }: FoundCheckpoint,
   image: StoreImage,

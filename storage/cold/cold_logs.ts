@@ -97,6 +97,8 @@ export class ColdLogs implements ColdStorage {
   #rewriteAtMs = -Infinity;
   /** Whether the last write that was reported to `onWrite` failed. */
   #hasFailed = false;
+  /** Whether {@link begin} has made the list that recovery used safe to write. */
+  #hasBegun = false;
 
   constructor(store: StoreDeps, reserve: Pick<Reserve, "requireReservedSpace">) {
     this.#store = store;
@@ -147,6 +149,7 @@ export class ColdLogs implements ColdStorage {
       this.#nextGeneration = Math.max(this.#nextGeneration, generation + 1);
       if (generation !== found.list?.generation) this.#retire(() => disk.remove(name));
     }
+    this.#hasBegun = found.list === undefined;
     if (found.list === undefined) return;
     const list = await ColdList.open(disk, { end: found.list, key });
     this.#list = list;
@@ -159,6 +162,7 @@ export class ColdLogs implements ColdStorage {
     // ⛔ Drop the cached pages, as for data files. After a lost write, the kernel may also lose the
     // next write to the same location.
     if (!found.isClean) await disk.reload(list.files);
+    this.#hasBegun = true;
   }
 
   /** See `Log.seal`. */
@@ -409,6 +413,10 @@ export class ColdLogs implements ColdStorage {
       log.isSealed && !log.hasJournaled && log.extentsSyncedPosition === log.endPosition,
       "CL4: a cold log is sealed, and all its records are synced in its extents",
     );
+    assert(
+      this.#store.mark.isUnchanged(log) && !log.isClosed && log.damaged.length === 0,
+      "a log becomes cold only if it is unchanged since the checkpoint mark",
+    );
     for (const { file, range, start, usedBytes } of log.extents) {
       // The extent's frames are synced, and have overwritten any stale data in this range.
       file.markErased(start, start + usedBytes);
@@ -438,6 +446,10 @@ export class ColdLogs implements ColdStorage {
     try {
       list = await ColdList.create(disk, { generation, key });
       const places = await this.#copyRecords(list, { lost, pause });
+      assert(
+        [...places.keys()].filter((log) => log.cold !== null).length === this.#count,
+        "a rewrite visits every log that is still cold, so that none of its space counts as lost",
+      );
       this.#live.fill(0);
       this.#liveBytes = 0;
       this.#count = 0;
@@ -503,6 +515,7 @@ export class ColdLogs implements ColdStorage {
   }
 
   async #append(list: ColdList, batch: ColdBatch): Promise<void> {
+    assert(this.#hasBegun, "the cold list's cached pages are dropped before its first write");
     await this.#reserve.requireReservedSpace();
     await list.append(this.#store.disk, batch);
   }

@@ -301,6 +301,10 @@ export class Topic {
    */
   async #persistPosition(previousOffset: number): Promise<void> {
     const offset = this.#readOffset;
+    assert(
+      (this.#pendingUpdates.at(-1)?.position ?? -1) < this.log.endPosition,
+      "rejected updates of the read position are undone before the next append",
+    );
     this.#pendingUpdates.push({ position: this.log.endPosition, previousOffset });
     try {
       await this.log.append(batchOf(new ByteWriter(8).u64(offset).view, "control"));

@@ -288,7 +288,8 @@ export class LogReader {
     try {
       const loading = log.isClosed ? undefined : this.#store.loadExtents(log);
       if (loading !== undefined) await loading;
-      for (let attempts = 0; attempts < STALE_READS_MAX; attempts++) {
+      for (let attempts = 0;; attempts++) {
+        assert(attempts < STALE_READS_MAX, "a log holds the records between its start and its end");
         if (log.isClosed) throw new LogClosedError(`Log ${log.name} is closed.`);
         if (position !== null) checkRange(log, position);
         try {
@@ -298,7 +299,6 @@ export class LogReader {
           if (!(error instanceof StaleRead)) throw error;
         }
       }
-      assert(false, `log ${log.name} holds the records between its start and its end`);
     } catch (error) {
       this.#store.failStop.check(error);
       throw error;

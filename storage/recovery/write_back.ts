@@ -17,7 +17,7 @@
  * @module
  */
 
-import type { Disk, DiskFile, DiskWrite } from "../../world/mod.ts";
+import { assert, type Disk, type DiskFile, type DiskWrite } from "../../world/mod.ts";
 import {
   cursorOver,
   type DataFiles,
@@ -38,6 +38,11 @@ const COMMIT_WRITES = 256;
 /** Number of logs that are read concurrently. Their data is not in the page cache. */
 const READ_CONCURRENCY = 32;
 
+/** A disk whose data files were dropped from the page cache. Only such a disk is written back. */
+export interface ReloadedDisk {
+  readonly reloaded: Disk;
+}
+
 /** Dependencies of {@link writeBack}. */
 interface WriteBackWorld extends FrameSource {
   disk: Disk;
@@ -53,9 +58,9 @@ interface WriteBackWorld extends FrameSource {
  */
 export async function writeBack(
   ranges: readonly UnsyncedFrameRange[],
-  world: WriteBackWorld,
+  { reloaded: disk, ...world }: Omit<WriteBackWorld, "disk"> & ReloadedDisk,
 ): Promise<number | null> {
-  const rewriter = new WriteBack(world);
+  const rewriter = new WriteBack({ ...world, disk });
   // ⛔ Process each log's ranges in order. If a frame is evicted, the preceding range appears to end
   // in zeroes, and writes them over that frame. In log order, the frame's own read follows and
   // detects the loss.
@@ -77,6 +82,8 @@ class WriteBack {
   readonly #world: WriteBackWorld;
   #writes: DiskWrite[] = [];
   readonly #files = new Set<DiskFile>();
+  /** The logs of which a range is being read. */
+  readonly #readingLogs = new Set<number>();
   #pendingBytes = 0;
   /** Serializes commits, because the disk accepts only one at a time. */
   #lastCommit: Promise<void> = Promise.resolve();
@@ -89,6 +96,12 @@ class WriteBack {
    * Queues a range for rewriting. Returns false if its bytes have changed since the recovery scan.
    */
   async add(range: UnsyncedFrameRange): Promise<boolean> {
+    assert(!this.#readingLogs.has(range.logId), "a log's ranges are rewritten one after another");
+    this.#readingLogs.add(range.logId);
+    return await this.#add(range).finally(() => this.#readingLogs.delete(range.logId));
+  }
+
+  async #add(range: UnsyncedFrameRange): Promise<boolean> {
     const cursor = cursorOver(range.extent, this.#world, {
       ...range,
       windowBytes: WINDOW_BYTES_MIN,

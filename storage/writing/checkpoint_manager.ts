@@ -176,8 +176,17 @@ export class CheckpointManager {
    */
   get obsoleteJournal(): { extent: Extent; bytes: number } | null {
     const { extent, bytes } = this.#olderStart;
+    assert(
+      extent !== this.#newerStart.extent || bytes <= this.#newerStart.bytes,
+      "E2: the obsolete journal ends before the marks of both checkpoints",
+    );
     const isRetained = extent !== null && this.#options.journal.log.extents.includes(extent);
     return isRetained ? { extent, bytes } : null;
+  }
+
+  /** Whether recovery no longer needs any data of an earlier journal epoch. */
+  get hasEpochStarted(): boolean {
+    return this.#options.checkpointWriter.hasBothOf(this.#store.epoch.number);
   }
 
   /** Forces a checkpoint that starts after this call. @throws {DiskFullError | DiskError} */
@@ -444,6 +453,10 @@ export class CheckpointManager {
   async begin(cycle: Cycle | null): Promise<void> {
     const { journal, checkpointWriter } = this.#options;
     const { epoch, random } = this.#store;
+    assert(
+      cycle?.hasNewExtents !== true && !this.commit.filling.hasNewExtents,
+      "a new journal epoch doesn't replay the extents that its checkpoints contain",
+    );
     const serial = ++this.serial;
     this.#endCheckpoint();
     await this.commit.syncDirtyFiles();
@@ -486,6 +499,10 @@ export class CheckpointManager {
     if (cycle !== null && cycle.releases.length > 0) this.freeReleased(cycle);
     // ⛔ Do not use the journal's current tail, because the copied records may span several extents.
     this.#checkpointTail = startTail;
+    assert(
+      this.#checkpointTail.generation === start.extents.at(-1)?.generation,
+      "the journal is retained from the extent in which replay starts",
+    );
     this.#newerStart = { ...NO_REPLAY_START, serial };
     this.#olderStart = this.#newerStart;
     this.#resetCheckpointCounters();
@@ -507,6 +524,10 @@ export class CheckpointManager {
   async #startJournal(): Promise<void> {
     const { disk, limits, files, epoch } = this.#store;
     const { journal } = this.#options;
+    assert(
+      this.#options.checkpoint === null,
+      "the recovered checkpoint is durable before any space is reused",
+    );
     const bytes = Math.max(limits.journalExtentBytesMin, 2 * LINK_BYTES);
     const range = await files.allocateOrGrow(alignExtent(bytes));
     const isFresh = range.start >= range.file.writtenBytes;
@@ -592,7 +613,7 @@ export class CheckpointManager {
   /** Frees the held extents. Both checkpoints must be of the current epoch. */
   #freeHeldExtents(): void {
     assert(
-      this.#options.checkpointWriter.hasBothOf(this.#store.epoch.number),
+      this.hasEpochStarted,
       "the old journal is freed only when both checkpoints are of the new epoch",
     );
     this.#release(this.#heldExtents.splice(0));
@@ -638,7 +659,7 @@ export class CheckpointManager {
     mark.finishMoving();
     // ⛔ Only the journal after the mark has the extents of moved records. Its loss must not pass
     // for a torn write.
-    active.journal.syncedEnd = mark.writtenEndOf(journal.log);
+    active.journal.syncedEnd = mark.syncedEndOf(journal.log);
     active.isWriting = true;
     this.#writing = this.#write(active);
   }
@@ -646,7 +667,7 @@ export class CheckpointManager {
   /** Never rejects. */
   async #write(active: ActiveCheckpoint): Promise<void> {
     const { checkpointWriter } = this.#options;
-    const { clock, failStop, logger } = this.#store;
+    const { clock, failStop, logger, mark } = this.#store;
     // ⛔ Abort if a new journal epoch has started, because its checkpoints are newer than this one.
     const throwIfSuperseded = () => {
       if (this.#active !== active) throw new Error("checkpoint superseded by a new journal epoch");
@@ -656,8 +677,10 @@ export class CheckpointManager {
       throwIfSuperseded();
     };
     const sync = async () => {
+      if (this.#active === active) mark.startSync();
       await this.commit.syncWritten();
       throwIfSuperseded();
+      assert(active.start.serial === this.serial, "a superseded checkpoint is never written");
     };
     try {
       await checkpointWriter.write(() => this.#image(active.journal), { pause, sync });

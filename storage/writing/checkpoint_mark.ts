@@ -1,24 +1,55 @@
 /**
- * The checkpoint mark: the journal position at which replay of the next checkpoint starts.
+ * The checkpoint *mark*: the journal position at which replay of the next checkpoint starts.
  *
- * A checkpoint requires all records before the mark to be in their logs' extents. They move there
- * incrementally while appends continue to modify the logs. Replay applies every catalog record
- * after the mark, so the checkpoint must describe the logs as of the mark, not as of the time it is
- * written:
+ * ## The problem
  *
- * - Extents allocated after the mark are omitted. Their generations identify them.
- * - Records written to older extents after the mark may be included, because recovery finds them in
- *   either case.
- * - If extents were removed after the mark, the checkpoint uses the log's image from before the
- *   removal.
+ * Recovery reads a checkpoint, and then replays the journal from its mark. All records before the
+ * mark must therefore move to their logs' extents before the checkpoint is written. That takes many
+ * cycles, during which logs are created, gain extents and lose extents. Each of these changes has a
+ * catalog record after the mark. If the checkpoint described the logs as they are when it is
+ * written, replay would apply those changes a second time.
+ *
+ * ## The mechanism
+ *
+ * The checkpoint stores each log's *image* (its extents and ends) as of the mark. A copy of all
+ * images at the mark would block the store, so they are derived when they are encoded:
+ *
+ * | change after the mark | what the checkpoint stores |
+ * | --------------------- | -------------------------- |
+ * | The log is created. | Nothing. Its id is at least the `nextLogId` of the mark. |
+ * | The log gains an extent. | The log without it. Its generation is at least that of the mark. |
+ * | Records are written to an older extent. | They may be included. Recovery finds them in either case. |
+ * | The log loses extents. | The image that {@link CheckpointMark.preserve} copied before. |
+ * | The log is deleted. | Nothing. Replay ignores its records. |
  *
  * ⛔ Such an image may end before records that have moved, and replay skips their copies in the
- * journal. It therefore also has the log's synced end. Otherwise recovery would take the corruption
- * of those records for a torn write.
+ * journal. It therefore also has the log's *synced end*: the end of the frames that the checkpoint's
+ * sync makes durable. Otherwise recovery would take the corruption of those records for a torn write.
+ *
+ * | state | entered by | meaning |
+ * | ----- | ---------- | ------- |
+ * | `unset` | `clear` | There is no mark. A checkpoint describes the logs as they are, without yielding. |
+ * | `moving` | `set` | Records before the mark are moving. No image may be encoded. |
+ * | `encoding` | `finishMoving` | The journal has recorded the extents of those records. Images are encoded, with their synced ends. |
+ * | `syncing` | `startSync` | The sync has started. It may miss later frames, so no more ends may be taken. |
+ *
+ * The states follow in this order. `clear` ends or abandons a checkpoint in any of them.
+ *
+ * ## An example
+ *
+ * 1. Log 7 has records 0 to 7 in extents A and B. Records 8 and 9 are only in the journal. The mark
+ *    is set, and the next extent will have generation 40.
+ * 2. Records 8 and 9 move to the new extent C, of generation 40. The journal records C after the
+ *    mark.
+ * 3. A trim removes A. Before that, `preserve` copies the image with A and B.
+ * 4. The checkpoint stores A and B, and the synced end 10 in generation 40.
+ * 5. After a crash, replay adds C and removes A, once each. If the frame in C is unreadable, the
+ *    synced end shows that records 8 and 9 are lost, and recovery reports corruption.
  *
  * @module
  */
 
+import { assert } from "../../world/mod.ts";
 import { type CommittedEnd, copyLogImage, type LogImage } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
 
@@ -37,6 +68,8 @@ export interface JournalEpoch {
  */
 export class CheckpointMark {
   readonly #epoch: JournalEpoch;
+  /** See the table at the top of this file. */
+  #state: "unset" | "moving" | "encoding" | "syncing" = "unset";
   /** The first extent generation after the mark, or `Infinity` if no mark is set. */
   #generation = Infinity;
   /** The first extent generation that the checkpoint's sync of the journal may not cover. */
@@ -55,6 +88,8 @@ export class CheckpointMark {
    * created after it.
    */
   set(nextLogId: number): void {
+    assert(this.#state === "unset", "only one checkpoint at a time has a mark");
+    this.#state = "moving";
     this.#generation = this.#epoch.nextGeneration;
     this.#nextLogId = nextLogId;
   }
@@ -63,11 +98,20 @@ export class CheckpointMark {
    * Call it when all records before the mark have moved, and the journal has recorded all extents.
    */
   finishMoving(): void {
+    assert(this.#state === "moving", "the move of a checkpoint finishes once, after its mark");
+    this.#state = "encoding";
     this.#unrecordedGeneration = this.#epoch.nextGeneration;
+  }
+
+  /** Call it when all images are encoded, before the files are synced. */
+  startSync(): void {
+    assert(this.#state === "encoding", "a checkpoint is encoded before its sync");
+    this.#state = "syncing";
   }
 
   /** Removes the mark. */
   clear(): void {
+    this.#state = "unset";
     this.#generation = Infinity;
     this.#unrecordedGeneration = Infinity;
     this.#images.clear();
@@ -76,13 +120,18 @@ export class CheckpointMark {
 
   /**
    * ⛔ Saves the log's image as of the mark. Call it before removing or truncating any of the log's
-   * extents.
+   * extents. The store asserts {@link mayLoseExtents} when it releases them.
    */
   preserve(log: LogState): void {
-    if (this.#generation === Infinity || log.id >= this.#nextLogId) return;
+    if (!this.#needsImageOf(log)) return;
     if (!this.#images.has(log.id)) this.#images.set(log.id, copyLogImage(this.#imageOf(log)));
-    const end = this.writtenEndOf(log);
+    const end = this.#writtenEndOf(log);
     if (end !== undefined) this.#preservedEnds.set(log.id, end);
+  }
+
+  /** Returns whether the checkpoint in progress, if any, no longer depends on the log's extents. */
+  mayLoseExtents(log: LogState): boolean {
+    return !this.#needsImageOf(log) || log.isClosed || this.#images.has(log.id);
   }
 
   /**
@@ -95,11 +144,15 @@ export class CheckpointMark {
    */
   *images(logs: Iterable<LogState>): Generator<LogImage> {
     for (const log of logs) {
-      const isLater = this.#generation !== Infinity && log.id >= this.#nextLogId;
-      if (isLater || log.isClosed) continue;
+      const hasMark = this.#state !== "unset";
+      assert(
+        !hasMark || this.#state === "encoding",
+        "a checkpoint's logs are encoded after its move and before its sync",
+      );
+      if ((hasMark && log.id >= this.#nextLogId) || log.isClosed) continue;
       const image = this.#images.get(log.id) ?? this.#imageOf(log);
-      if (this.#generation !== Infinity && !this.isUnchanged(log)) {
-        image.syncedEnd = this.writtenEndOf(log) ?? this.#preservedEnds.get(log.id);
+      if (hasMark && !this.isUnchanged(log)) {
+        image.syncedEnd = this.syncedEndOf(log) ?? this.#preservedEnds.get(log.id);
       }
       yield image;
     }
@@ -112,9 +165,21 @@ export class CheckpointMark {
 
   /**
    * Returns the end of the log's frames in the recorded extents of this epoch, if there are any.
-   * ⛔ It counts as synced, so call it before the checkpoint's sync.
+   *
+   * ⛔ The checkpoint stores this end as synced. That is true only if the checkpoint's sync starts
+   * after this call. Otherwise a power loss could tear a frame before the end, and recovery would
+   * report corruption.
    */
-  writtenEndOf(log: LogState): CommittedEnd | undefined {
+  syncedEndOf(log: LogState): CommittedEnd | undefined {
+    assert(this.#state === "encoding", "a synced end is taken after the move and before the sync");
+    return this.#writtenEndOf(log);
+  }
+
+  #needsImageOf(log: LogState): boolean {
+    return (this.#state === "moving" || this.#state === "encoding") && log.id < this.#nextLogId;
+  }
+
+  #writtenEndOf(log: LogState): CommittedEnd | undefined {
     const index = log.extents.findLastIndex(({ generation, isNew, journalEpoch }) =>
       journalEpoch === this.#epoch.number && generation < this.#unrecordedGeneration && !isNew
     );

@@ -146,10 +146,11 @@ export class CheckpointWriter {
       new ByteWriter(this.#lastBytes + (this.#lastBytes >>> 1) + BUFFER_BYTES_MIN);
     this.#buffer = new WeakRef(out);
     const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
-    let step = steps.next();
+    const encodeStep = () => this.#store.failStop.run(() => steps.next());
+    let step = encodeStep();
     // ⛔ Without `pauses` there is no mark, so even a microtask between steps could add a log beyond
     // `nextLogId`.
-    for (; !step.done; step = steps.next()) if (pauses !== null) await pauses.pause();
+    for (; !step.done; step = encodeStep()) if (pauses !== null) await pauses.pause();
     await pauses?.sync();
     const bytes = step.value;
     this.#lastBytes = bytes.length;

@@ -1,17 +1,68 @@
 /**
- * Writes the commit record (`layout/commit_record.ts`).
+ * Writes the commit record (`layout/commit_record.ts`), and decides when to sync it.
  *
- * ⛔ The record is written after its commit and before the acknowledgement. It therefore never
- * claims a torn write, and after a process crash it covers every acknowledged append.
+ * ## The problem
  *
- * A sync of each record would double the latency of a commit. A busy store syncs it only
- * periodically, and first syncs a record that says so (`mayLag`). After a power loss, recovery then
- * knows whether the record is the last one.
+ * A block that the disk has lost reads as zeroes, exactly like the space after the end of a log.
+ * From the frames alone, recovery cannot tell "the log ends at 8" from "record 9 was acknowledged,
+ * and is gone". So each commit also stores the ends of the logs in a separate file.
+ *
+ * ⛔ The record is written after its commit and before the acknowledgement. If it were written
+ * earlier, it could claim a write that a crash has torn, and recovery would report corruption. If it
+ * were written later, it could miss an acknowledged append. The group commit asserts this order.
+ *
+ * A record in the page cache survives a crash of the process, but not a power loss. A sync of each
+ * record would double the latency of each commit. Without any sync, recovery could never know
+ * whether the record that it finds is the last one.
+ *
+ * ## The mechanism
+ *
+ * A store with few commits syncs each record. A busy store syncs one record per *interval* of
+ * {@link COMMIT_RECORD_SYNC_MS}. Before it skips the first sync, it syncs a record with `mayLag`,
+ * which tells recovery that later commits may have been acknowledged. After an interval without a
+ * skipped sync, it syncs a record without `mayLag`, and the ends are proven again.
+ *
+ * The table shows what happens to the record of a `synced` commit ({@link CommitDurability}):
+ *
+ * | state | meaning | the record | next state | when the interval ends |
+ * | ----- | ------- | ---------- | ---------- | ---------------------- |
+ * | `idle` | No interval is running. | is synced | `active` | |
+ * | `active` | One commit has started an interval. | is synced, with `mayLag` | `busy` | `idle` |
+ * | `busy` | `mayLag` is on disk. No sync was skipped in this interval. | is not synced | `lagging` | `endDue` |
+ * | `lagging` | A sync was skipped in this interval. | is not synced | `lagging` | `renewalDue` |
+ * | `renewalDue` | The store is still busy. | is synced, with `mayLag` | `busy` | |
+ * | `endDue` | The store is no longer busy. | is synced | `active` | |
+ * | `interrupted` | A new journal epoch has cleared `mayLag` while `lagging`. | is synced, with `mayLag` | `lagging` | `idle` |
+ *
+ * In the two due states, the recorder requests a cycle, and syncs its record whatever the cycle
+ * contains. If that is no `synced` commit, `endDue` leads to `idle`. In the other states, `written`
+ * and `proven` commits don't change the state. Only the record of a `proven` commit is synced.
+ *
+ * There are two files. Each record overwrites the same file, until one is synced. Then the files
+ * swap roles, so that a torn write never destroys the last synced record.
+ *
+ * ## An example
+ *
+ * | time | event | record | new state | after a power loss, recovery knows |
+ * | ---- | ----- | ------ | --------- | ---------------------------------- |
+ * | 0 ms | commit 1 | synced | `active` | The logs end at commit 1. |
+ * | 10 ms | commit 2 | synced, `mayLag` | `busy` | They end at commit 2 or later. |
+ * | 20 to 90 ms | commits 3 to 10 | not synced | `lagging` | They end at commit 2 or later. |
+ * | 500 ms | the interval ends | synced, `mayLag` | `busy` | They end at commit 10 or later. |
+ * | 1000 ms | the interval ends | synced | `idle` | They end at commit 10. |
+ *
+ * The burst takes four syncs of the record, whether it has ten commits or ten thousand.
  *
  * @module
  */
 
-import { ByteWriter, DIRECT_BLOCK_BYTES, type DiskFile, type Timer } from "../../world/mod.ts";
+import {
+  assert,
+  ByteWriter,
+  DIRECT_BLOCK_BYTES,
+  type DiskFile,
+  type Timer,
+} from "../../world/mod.ts";
 import {
   COMMIT_RECORD_NAMES,
   type CommitRecord,
@@ -33,9 +84,43 @@ export const COMMIT_RECORD_SYNC_MS = 500;
  */
 export type CommitDurability = "written" | "synced" | "proven";
 
+/** See the table at the top of this file. */
+type State = "idle" | "active" | "busy" | "lagging" | "renewalDue" | "endDue" | "interrupted";
+
+/** How one record is written. */
+interface RecordMode {
+  readonly mustSync: boolean;
+  /** See {@link CommitRecord.mayLag}. */
+  readonly mayLag: boolean;
+}
+
+const CACHE: RecordMode = { mustSync: false, mayLag: false };
+const SYNC: RecordMode = { mustSync: true, mayLag: false };
+const CACHE_MAY_LAG: RecordMode = { mustSync: false, mayLag: true };
+const SYNC_MAY_LAG: RecordMode = { mustSync: true, mayLag: true };
+
+/** How the record of a commit is written in each state. */
+const RECORD_MODES: Readonly<Record<State, Readonly<Record<CommitDurability, RecordMode>>>> = {
+  idle: { written: CACHE, synced: SYNC, proven: SYNC },
+  active: { written: CACHE, synced: SYNC_MAY_LAG, proven: SYNC },
+  busy: { written: CACHE_MAY_LAG, synced: CACHE_MAY_LAG, proven: SYNC_MAY_LAG },
+  lagging: { written: CACHE_MAY_LAG, synced: CACHE_MAY_LAG, proven: SYNC_MAY_LAG },
+  renewalDue: { written: SYNC_MAY_LAG, synced: SYNC_MAY_LAG, proven: SYNC_MAY_LAG },
+  endDue: { written: SYNC, synced: SYNC, proven: SYNC },
+  interrupted: { written: CACHE, synced: SYNC_MAY_LAG, proven: SYNC },
+};
+
+/** The state after the end of an interval. No interval runs in the states that are missing. */
+const AFTER_INTERVAL: Readonly<Partial<Record<State, State>>> = {
+  active: "idle",
+  busy: "endDue",
+  lagging: "renewalDue",
+  interrupted: "idle",
+};
+
 /** Dependencies of a {@link CommitRecorder}. */
 export interface CommitRecorderOptions {
-  journal: LogState;
+  journal: Pick<LogState, "extentsSyncedPosition" | "laidOut">;
   /** The file with the record that recovery used. */
   lastCommitFile: string | null;
   checkpointWriter: Pick<CheckpointWriter, "sequence">;
@@ -43,44 +128,49 @@ export interface CommitRecorderOptions {
   requestCycle: () => void;
 }
 
+type RecorderDeps = Pick<StoreDeps, "clock" | "disk" | "epoch" | "key">;
+
 /** By log id. `serial` is that of the last checkpoint that had started before the write. */
-type Ends = Map<number, CommittedEnd & { serial: number }>;
+type Ends<IsSynced> = Map<number, CommittedEnd & { isSynced: IsSynced; serial: number }>;
 
 /** Owns the files of the commit record. The group commit calls it in each cycle. */
 export class CommitRecorder {
-  readonly #store: StoreDeps;
+  readonly #store: RecorderDeps;
   readonly #options: CommitRecorderOptions;
   /** The first file is overwritten next. The second has the last synced record. */
   readonly #files: DiskFile[] = [];
-  readonly #syncedEnds: Ends = new Map();
+  readonly #syncedEnds: Ends<true> = new Map();
   /** ⛔ An unsynced end proves nothing after a power loss, so it must not replace the synced one. */
-  readonly #unsyncedEnds: Ends = new Map();
+  readonly #unsyncedEnds: Ends<false> = new Map();
   readonly #out = new ByteWriter();
   #blocks = new Uint8Array(0);
   #sequence = 0;
-  /** `mayLag` of the last synced record. */
-  #mayLag = false;
-  /** Whether a synced commit was acknowledged without a synced record since the timer started. */
-  #hasLagged = false;
-  #isSyncDue = false;
-  /** Runs while the store is busy. */
+  #state: State = "idle";
+  /** Ends the current interval. It runs exactly in the states of {@link AFTER_INTERVAL}. */
   #timer: Timer | null = null;
+  /** `mayLag` of the last synced record. Only the assertion that checks the states reads it. */
+  #isLagOnDisk = false;
+  /** Set between {@link prepareEpoch} and {@link startEpoch}, with the newest checkpoint before. */
+  #prepared: { epoch: number; checkpointSequence: number } | null = null;
+  /** The journal epoch whose commits may be recorded. */
+  #startedEpoch: number | null = null;
   /** Bytes written beyond the first block of each record, in total. */
   excessBytes = 0;
 
-  constructor(store: StoreDeps, options: CommitRecorderOptions) {
+  constructor(store: RecorderDeps, options: CommitRecorderOptions) {
     this.#store = store;
     this.#options = options;
   }
 
   /** Whether the next cycle must call {@link write}, even if it writes nothing else. */
   get isSyncDue(): boolean {
-    return this.#isSyncDue;
+    return this.#state === "renewalDue" || this.#state === "endDue";
   }
 
   /**
-   * Writes the first record of a journal epoch. ⛔ Call it before the epoch's first checkpoint. The
-   * other file retains the previous record, so that recovery finds one for either checkpoint.
+   * Writes the first record of a journal epoch. ⛔ Call it before the first checkpoint that lists
+   * the epoch's journal. The other file retains the previous record, so that recovery finds one for
+   * either checkpoint.
    *
    * @throws {DiskError}
    */
@@ -97,9 +187,14 @@ export class CommitRecorder {
     }
     this.#syncedEnds.clear();
     this.#unsyncedEnds.clear();
-    this.#mayLag = false;
+    // The new record has no `mayLag`, so the next `synced` commit must sync its record.
+    this.#isLagOnDisk = false;
+    if (this.#state === "busy") this.#become("active");
+    if (this.#state === "lagging") this.#become("interrupted");
     await this.#writeCached(this.#nextRecord("proven", false));
     await disk.commit([], [this.#files[0]!]);
+    const checkpointSequence = this.#options.checkpointWriter.sequence;
+    this.#prepared = { epoch: this.#store.epoch.number, checkpointSequence };
   }
 
   /**
@@ -107,6 +202,14 @@ export class CommitRecorder {
    * @throws {DiskError}
    */
   async startEpoch(): Promise<void> {
+    const { number } = this.#store.epoch;
+    assert(this.#prepared?.epoch === number, "a journal epoch is prepared before it starts");
+    assert(
+      this.#prepared.checkpointSequence < this.#options.checkpointWriter.sequence,
+      "a journal epoch's first checkpoint is written between its first two commit records",
+    );
+    this.#prepared = null;
+    this.#startedEpoch = number;
     this.#files.reverse();
     await this.write("proven");
   }
@@ -115,9 +218,13 @@ export class CommitRecorder {
   add(log: LogState, { isSynced, serial }: { isSynced: boolean; serial: number }): void {
     const { generation, laidOutBytes: usedBytes } = log.tail!;
     const end = { ...log.laidOut };
-    const ends = isSynced ? this.#syncedEnds : this.#unsyncedEnds;
-    ends.set(log.id, { logId: log.id, generation, usedBytes, end, isSynced, serial });
-    if (isSynced) this.#unsyncedEnds.delete(log.id);
+    const logId = log.id;
+    if (isSynced) {
+      this.#syncedEnds.set(logId, { logId, generation, usedBytes, end, isSynced, serial });
+      this.#unsyncedEnds.delete(logId);
+    } else {
+      this.#unsyncedEnds.set(logId, { logId, generation, usedBytes, end, isSynced, serial });
+    }
   }
 
   /** Call it when the current commit has synced all files, before {@link add}. */
@@ -137,21 +244,21 @@ export class CommitRecorder {
 
   /** Records a commit whose writes and syncs have completed. @throws {DiskError} */
   async write(durability: CommitDurability): Promise<void> {
-    const { disk } = this.#store;
-    const isDue = this.#isSyncDue;
-    const isBusy = durability === "synced" && this.#timer !== null;
-    const mayLag = isDue ? this.#hasLagged : this.#mayLag || isBusy;
-    const mustSync = isDue || durability === "proven" || (durability === "synced" && !this.#mayLag);
+    const { disk, epoch } = this.#store;
+    assert(this.#startedEpoch === epoch.number, "a commit is recorded only in a started epoch");
+    const before = this.#state;
+    const { mayLag, mustSync } = RECORD_MODES[before][durability];
+    assert(
+      mustSync || durability === "written" || (durability === "synced" && this.#isLagOnDisk),
+      "the sync of a commit record is skipped only after a synced record has announced that",
+    );
     await this.#writeCached(this.#nextRecord(durability, mayLag));
-    if (!mustSync) {
-      this.#hasLagged ||= durability === "synced";
-      return;
+    if (mustSync) {
+      await disk.commit([], [this.#files[0]!]);
+      this.#files.reverse();
+      this.#isLagOnDisk = mayLag;
     }
-    await disk.commit([], [this.#files[0]!]);
-    this.#files.reverse();
-    this.#mayLag = mayLag;
-    if (isDue) this.#isSyncDue = false;
-    if (mayLag || durability === "synced") this.#maybeStartTimer();
+    this.#become(this.#stateAfterWrite(before, durability));
   }
 
   /** No cycle may be in flight. */
@@ -202,13 +309,35 @@ export class CommitRecorder {
     return length;
   }
 
-  #maybeStartTimer(): void {
-    if (this.#timer !== null || this.#isSyncDue) return;
-    this.#hasLagged = false;
-    this.#timer = this.#store.clock.after(COMMIT_RECORD_SYNC_MS, () => {
-      this.#timer = null;
-      this.#isSyncDue = this.#mayLag;
-      if (this.#isSyncDue) this.#options.requestCycle();
-    });
+  /** If the interval ended during the write, the current state differs from `before`. */
+  #stateAfterWrite(before: State, durability: CommitDurability): State {
+    if (before === "renewalDue") return "busy";
+    if (before === "endDue") return durability === "synced" ? "active" : "idle";
+    if (durability !== "synced") return this.#state;
+    const hasIntervalEnded = this.#state !== before;
+    switch (before) {
+      case "idle":
+        return "active";
+      case "active":
+        return "busy";
+      case "interrupted":
+        return hasIntervalEnded ? "busy" : "lagging";
+      case "busy":
+      case "lagging":
+        return hasIntervalEnded ? "renewalDue" : "lagging";
+    }
+  }
+
+  /** Starts an interval if the state needs one and none is running. */
+  #become(state: State): void {
+    this.#state = state;
+    if (this.#timer !== null || AFTER_INTERVAL[state] === undefined) return;
+    this.#timer = this.#store.clock.after(COMMIT_RECORD_SYNC_MS, () => this.#endInterval());
+  }
+
+  #endInterval(): void {
+    this.#timer = null;
+    this.#state = AFTER_INTERVAL[this.#state]!;
+    if (this.isSyncDue) this.#options.requestCycle();
   }
 }

@@ -144,6 +144,11 @@ export class Eraser {
     this.recordDeletion();
   }
 
+  /** Returns whether the eraser leaves the log's extents alone, because of a recent truncation. */
+  isTruncating(log: LogState): boolean {
+    return this.#truncatedLogs.has(log);
+  }
+
   /** See `LogStore.erase`. Passes are serialized. */
   erase(onProgress: () => void): Promise<void> {
     const pass = this.#pass.then(() => {
@@ -376,7 +381,7 @@ export class Eraser {
    */
   #isSettled(log: LogState, extent: Extent): boolean {
     if (log === this.#options.journal.log) return log.extents.includes(extent);
-    return !log.isClosed && !extent.isFreed && !this.#truncatedLogs.has(log);
+    return !log.isClosed && !extent.isFreed && !this.isTruncating(log);
   }
 
   /** Writes zeroes to the parts of a range that are in `unused()` at the time of each write. */

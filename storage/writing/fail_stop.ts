@@ -15,6 +15,9 @@
  *
  * The files are then as after a crash, and the next start recovers them.
  *
+ * The task whose assertion failed writes nothing more. Other tasks stop when the error reaches
+ * `check`. That takes a microtask for each `await` in between, but no I/O.
+ *
  * @module
  */
 

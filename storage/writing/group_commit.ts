@@ -6,7 +6,7 @@
  * @module
  */
 
-import { assert, nextTurn, type Timer } from "../../world/mod.ts";
+import { assert, hasSlowAssertions, nextTurn, type Timer } from "../../world/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
 import { CommitDelay } from "./commit_delay.ts";
 import type { CommitRecorder } from "./commit_recorder.ts";
@@ -84,8 +84,8 @@ export class GroupCommit {
    * cycle.
    */
   #busyMoveBytes = 0;
-  /** Whether any data of the in-flight cycle may have reached the disk. */
-  #hasWritten = false;
+  /** How far the in-flight cycle has come. One that needs no I/O stays `unwritten`. */
+  #progress: "unwritten" | "writing" | "written" | "recording" | "recorded" = "unwritten";
   #onFailed!: (error: Error) => void;
   #filling: Cycle;
   readonly #spareCycles: Cycle[] = [];
@@ -149,6 +149,11 @@ export class GroupCommit {
    */
   get isBetweenCycles(): boolean {
     return this.#inFlight?.isDurable === true && !this.#mover.isMoving;
+  }
+
+  /** Whether any data of the in-flight cycle may have reached the disk. */
+  get #hasWritten(): boolean {
+    return this.#progress !== "unwritten";
   }
 
   get isBacklogged(): boolean {
@@ -227,7 +232,11 @@ export class GroupCommit {
     if (this.failure !== null) return Promise.reject(this.failure);
     assert(this.#betweenCyclesTask === null, "at most one task waits for the end of a cycle");
     return new Promise((resolve, reject) => {
-      const run = () => this.#store.failStop.watch(Promise.try(work)).then(resolve, reject);
+      const start = () => {
+        assert(this.#checkpoints.hasEpochStarted, "no task runs before the journal epoch starts");
+        return work();
+      };
+      const run = () => this.#store.failStop.watch(Promise.try(start)).then(resolve, reject);
       this.#betweenCyclesTask = { run, reject };
       this.requestCycle();
     });
@@ -302,6 +311,7 @@ export class GroupCommit {
   }
 
   async #syncWritten(): Promise<void> {
+    assert(this.#syncingWritten === null, "only one background sync is in flight");
     const dirty = [...this.#store.files.all()].filter((file) => file.isDirty);
     const writes = dirty.map((file) => file.writes);
     const logs = [this.#journal].concat(this.#unsyncedLogs);
@@ -393,7 +403,7 @@ export class GroupCommit {
     this.wasOutOfSpace = false;
     cycle.close();
     try {
-      this.#hasWritten = false;
+      this.#progress = "unwritten";
       this.#layout.begin();
       if (this.#needsNewEpoch) await this.#startNewEpoch(cycle);
       assert(!this.#mover.isMoving, "a cycle is laid out only after the last move has finished");
@@ -401,9 +411,15 @@ export class GroupCommit {
       if (laidOut !== undefined) await laidOut;
       const committed = this.#commit(cycle);
       this.#maybeMove(cycle);
-      if (committed !== undefined) await committed;
-      if (this.#hasWritten) this.#measureCommit(cycle);
-      if (this.#needsCommitRecord(cycle)) await this.#writeCommitRecord(cycle);
+      if (committed !== undefined) {
+        await committed;
+        this.#progress = "written";
+        this.#measureCommit(cycle);
+      }
+      if (this.#needsCommitRecord(cycle)) {
+        await this.#writeCommitRecord(cycle);
+        this.#progress = "recorded";
+      }
       this.#finishCommit(cycle);
     } catch (error) {
       // Fail immediately, because the move in progress may take a long time on a failing disk.
@@ -505,7 +521,7 @@ export class GroupCommit {
     this.#listFilesToSync(cycle);
     if (writes.length === 0 && this.#filesToSync.length === 0) return undefined;
     this.#startMs = this.#store.clock.nowMs();
-    this.#hasWritten = true;
+    this.#progress = "writing";
     return this.#store.disk.commit(writes, this.#filesToSync.map((file) => file.disk!));
   }
 
@@ -532,7 +548,8 @@ export class GroupCommit {
 
   #writeCommitRecord({ mustSync, needsProvenEnd }: Cycle): Promise<void> {
     this.#steps++;
-    this.#hasWritten = true;
+    assert(this.#progress !== "writing", "the commit record is written after its commit");
+    this.#progress = "recording";
     const { serial } = this.#checkpoints;
     if (mustSync) this.#recorder.markAllSynced();
     for (const { log } of this.#layout.placements) {
@@ -543,6 +560,10 @@ export class GroupCommit {
   }
 
   #finishCommit(cycle: Cycle): void {
+    assert(
+      this.#progress === "recorded" || this.#progress === "unwritten",
+      "the commit record is written before the acknowledgement",
+    );
     for (const file of this.#layout.list.touched) file.recordWrite();
     for (const file of this.#filesToSync) file.isDirty = false;
     this.#applyCommit(cycle);
@@ -587,6 +608,7 @@ export class GroupCommit {
     for (const { log } of placements) {
       const isSynced = cycle.mustSync || log.durability === "each";
       isAnySynced ||= isSynced;
+      if (hasSlowAssertions() && isSynced && !cycle.mustSync) log.assertFilesSynced();
       log.writesToExtents = !log.hasJournaled;
       log.moveToExtents(isSynced);
       this.journaled.drop(log);

@@ -244,6 +244,7 @@ export class JournaledRecords {
       else this.#free(frame);
       frame = numbers[row + PREVIOUS]!;
     }
+    assert(retainedFrames.length <= 1, "a move leaves only the frame of the last cycle behind");
     this.bytes -= log.journaledOnlyBytes;
     log.journaledOnlyBytes = 0;
     log.lastJournaled = NO_FRAME;

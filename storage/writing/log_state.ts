@@ -259,6 +259,16 @@ export class LogState {
     this.markSynced();
   }
 
+  /** Asserts that each extent with records beyond `extentsSyncedPosition` is in a synced file. */
+  assertFilesSynced(): void {
+    for (const [index, { file }] of this.extents.entries()) {
+      assert(
+        !file.isDirty || this.extentEnd(index).position <= this.extentsSyncedPosition,
+        "a synced append to a log's extents also syncs the records that moved there earlier",
+      );
+    }
+  }
+
   /**
    * Marks all written records as durable after a journal sync. Does not advance
    * `extentsSyncedPosition`.

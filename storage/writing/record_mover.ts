@@ -14,6 +14,7 @@
  * @module
  */
 
+import { assert } from "../../world/mod.ts";
 import type { ByteRange } from "../layout/mod.ts";
 import type { Cycle } from "./cycle.ts";
 import { type ExtentPlacement, type ExtentPlacer, isNoSpace } from "./extent_placer.ts";
@@ -52,6 +53,7 @@ export class RecordMover {
    * cycle `next`.
    */
   start(logs: ReadonlySet<LogState>, { bytesMax, next }: { bytesMax: number; next: Cycle }): void {
+    assert(!this.isMoving, "a move starts only after the last one has finished");
     this.movedBytes = 0;
     this.wasOutOfSpace = false;
     const moving = this.#store.failStop.watch(this.#move(logs, { bytesMax, next }));
@@ -66,6 +68,7 @@ export class RecordMover {
    * new journal epoch.
    */
   async finish(): Promise<readonly ExtentPlacement[]> {
+    assert(this.isMoving, "each move is finished once");
     const failure = await this.#moving;
     this.#moving = null;
     const { list, placements } = this.#placer;

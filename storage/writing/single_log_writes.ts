@@ -83,9 +83,17 @@ export class SingleLogWrites {
     const write = writes.at(-1)!;
     const { buffer, bufferOffset, fileOffset, length } = write;
     const startBytes = fileOffset - extent.start;
+    assert(
+      write.file === extent.file.disk && startBytes + length >= extent.laidOutBytes,
+      "W1: only the write of a log's newest frame is widened",
+    );
+    const isCached = extent === this.#extent && log.changes === this.#changes;
+    assert(
+      !isCached || this.#endBytes <= extent.usedBytes,
+      "W1: the cached block has no frames of an aborted write",
+    );
     const prefix = startBytes % DIRECT_BLOCK_BYTES;
-    const hasPrefix = prefix === 0 ||
-      (extent === this.#extent && startBytes === this.#endBytes && log.changes === this.#changes);
+    const hasPrefix = prefix === 0 || (isCached && startBytes === this.#endBytes);
     const wasRecentlyRead = log.cachedWrites > 0;
     if (wasRecentlyRead) {
       log.cachedWrites--;
