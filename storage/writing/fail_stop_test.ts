@@ -1,5 +1,11 @@
 import assert from "node:assert/strict";
-import { newDrive, openWalrusOn, textsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
+import {
+  newDrive,
+  open as openStore,
+  openWalrusOn,
+  textsOf,
+  withMethods,
+} from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import { BrokenInvariantError, type Disk, DiskError, sleep } from "../../world/mod.ts";
@@ -129,12 +135,10 @@ for (const [name, site] of Object.entries(SITES)) {
 Deno.test("Walrus stops after a failed assertion in a background trim", async () => {
   const walrus = await openWalrusOn(newDrive(), { limits: TINY_LIMITS, trimEveryBytes: 1 });
   await walrus.batchAppendForTopic("topic", ["one", "two"]);
-  const thrown = Promise.withResolvers<void>();
-  using _planted = plant([CheckpointMark, "preserve"], thrown.resolve);
+  using _planted = plant([CheckpointMark, "preserve"]);
   await walrus.readNext("topic");
-  await thrown.promise;
-  await assert.rejects(walrus.appendForTopic("topic", "three"), StoreFailedError);
   assert.equal((await walrus.failed).cause, BUG);
+  await assert.rejects(walrus.appendForTopic("topic", "three"), StoreFailedError);
   await walrus.close().catch(() => {});
 });
 
@@ -151,4 +155,14 @@ Deno.test("FailStop rejects changes after a failed assertion, even one that is c
   }
   assert.deepEqual(changes, ["writeSmall"]);
   assert.deepEqual(await failStop.disk.readSmall("small"), Uint8Array.of(1));
+});
+
+Deno.test("LogStore.failIfBroken() fails an idle store at once, and only for a bug", async () => {
+  const store = await openStore(newDrive());
+  store.failIfBroken(new Error("not a bug"));
+  const { failure: before } = store;
+  store.failIfBroken(BUG);
+  assert.equal(before, null);
+  assert.equal(store.failure?.cause, BUG);
+  await store.close();
 });
