@@ -145,6 +145,7 @@ export class WalStore implements LogStore {
       clock,
       disk,
       epoch,
+      failStop: options.failStop,
       files,
       limits,
       logger,
@@ -244,6 +245,9 @@ export class WalStore implements LogStore {
   set onStalled(listener: LogStore["onStalled"]) {
     this.#commit.onStalled = listener;
   }
+  failIfBroken(error: unknown): void {
+    this.#deps.failStop.check(error);
+  }
   observeCheckpoints(listener: (writing: Promise<void>) => void): void {
     this.#checkpointWriter.onWrite = listener;
   }
@@ -333,8 +337,8 @@ export class WalStore implements LogStore {
     const entry = this.#logs.get(name);
     if (entry !== undefined) this.#logs.delete(name);
     await this.#deletions.finish(name, {
-      begun: entry === undefined ? null : this.#delete(name, entry),
-      sync: () => this.#reserve.watch("critical", this.#commit.sync()),
+      begun: entry === undefined ? null : this.#deps.failStop.watch(this.#delete(name, entry)),
+      sync: () => this.#deps.failStop.watch(this.#reserve.watch("critical", this.#commit.sync())),
     });
   }
 
@@ -399,7 +403,10 @@ export class WalStore implements LogStore {
     const appended = Promise.withResolvers<number>();
     this.#reserve.watch(access, appended.promise).then(
       (position) => waiter.resolve(position),
-      (error) => waiter.reject(error),
+      (error) => {
+        this.failIfBroken(error);
+        waiter.reject(error);
+      },
     );
     return appended;
   }
@@ -435,7 +442,7 @@ export class WalStore implements LogStore {
 
   trimHead(log: LogState, position: number): Promise<void> {
     const trim = this.#withExtents(log, () => this.#findAndTrimHead(log, position));
-    return this.#reserve.watchTrim(trim);
+    return this.#deps.failStop.watch(this.#reserve.watchTrim(trim));
   }
 
   // Internals.
@@ -608,6 +615,7 @@ export class WalStore implements LogStore {
       const length = before.length - tail.range.length;
       if (length > 0) filling.releases.push({ file: tail.file, start, length });
     }
+    assert(this.#eraser.isTruncating(log), "the eraser spares frames that a crash would restore");
     log.truncateAt(point);
     this.#deps.tails.drop(log);
     log.damaged = log.damaged.filter(({ first }) => first.position < point.position);
@@ -645,6 +653,10 @@ export class WalStore implements LogStore {
 
   #release(log: LogState, extents: Extent[]): void {
     assert(log.cold === null, "CL4: a log is warm before it loses extents");
+    assert(
+      this.#deps.mark.mayLoseExtents(log),
+      "a log's image is preserved before it loses extents",
+    );
     this.#eraser.recordDeletion();
     for (const extent of extents) {
       assert(!extent.isFreed, "a freed extent never returns to its log");
@@ -816,7 +828,12 @@ class WalLog extends LogState implements Log {
     return waiter.promise;
   }
   appendFor(waiter: AppendWaiter, batch: RecordBatch): void {
-    this.#store.append(this, batch, waiter);
+    try {
+      this.#store.append(this, batch, waiter);
+    } catch (error) {
+      this.#store.failIfBroken(error);
+      throw error;
+    }
   }
   read(position: number, limits: ReadLimits): Promise<ReadResult> {
     return this.#store.reader.read(this, position, limits);
@@ -825,7 +842,12 @@ class WalLog extends LogState implements Log {
     return this.#store.reader.readFromOffset(this, offset, limits);
   }
   readTail(offset: number, limits: TailLimits): ReadResult | null {
-    return this.#store.reader.readTail(this, offset, limits);
+    try {
+      return this.#store.reader.readTail(this, offset, limits);
+    } catch (error) {
+      this.#store.failIfBroken(error);
+      throw error;
+    }
   }
   locate(from: number, to: number): Promise<LocatedFrames | null> {
     return this.#store.reader.locate(this, from, to);

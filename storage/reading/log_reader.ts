@@ -45,15 +45,17 @@ import { SalvageReader } from "./salvage_reader.ts";
 class StaleRead {}
 
 /** Dependencies of a {@link LogReader}. */
-type ReaderDeps = Pick<StoreDeps, "indexes" | "journaled" | "key" | "limits" | "tails"> & {
-  disk: Pick<Disk, "read">;
-  /** Loads a cold log's extents. Returns a promise only if that needs I/O. */
-  loadExtents: (log: LogState) => Promise<void> | undefined;
-  /** Makes a cold log warm, so that checkpoints contain its image again. */
-  makeWarm: (log: LogState) => void;
-  /** See `LogStore.onDamage`. */
-  onDamage: (log: LogState, kind: "corrupt" | "unreadable") => void;
-};
+type ReaderDeps =
+  & Pick<StoreDeps, "failStop" | "indexes" | "journaled" | "key" | "limits" | "tails">
+  & {
+    disk: Pick<Disk, "read">;
+    /** Loads a cold log's extents. Returns a promise only if that needs I/O. */
+    loadExtents: (log: LogState) => Promise<void> | undefined;
+    /** Makes a cold log warm, so that checkpoints contain its image again. */
+    makeWarm: (log: LogState) => void;
+    /** See `LogStore.onDamage`. */
+    onDamage: (log: LogState, kind: "corrupt" | "unreadable") => void;
+  };
 
 /**
  * Serves all reads of one store, and builds frame indexes on demand. Called by the store's logs.
@@ -286,7 +288,8 @@ export class LogReader {
     try {
       const loading = log.isClosed ? undefined : this.#store.loadExtents(log);
       if (loading !== undefined) await loading;
-      for (let attempts = 0; attempts < STALE_READS_MAX; attempts++) {
+      for (let attempts = 0;; attempts++) {
+        assert(attempts < STALE_READS_MAX, "a log holds the records between its start and its end");
         if (log.isClosed) throw new LogClosedError(`Log ${log.name} is closed.`);
         if (position !== null) checkRange(log, position);
         try {
@@ -296,11 +299,13 @@ export class LogReader {
           if (!(error instanceof StaleRead)) throw error;
         }
       }
+    } catch (error) {
+      this.#store.failStop.check(error);
+      throw error;
     } finally {
       log.users--;
       if (--this.#inFlightCount === 0) this.#onIdle();
     }
-    assert(false, `log ${log.name} holds the records between its start and its end`);
   }
 
   async #readOnce(log: LogState, position: number, limits: ReadLimits): Promise<ReadResult> {

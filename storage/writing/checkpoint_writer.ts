@@ -116,7 +116,7 @@ export class CheckpointWriter {
 
   #enqueue(write: () => Promise<void>): Promise<void> {
     const previousWrite = this.#writing ?? Promise.resolve();
-    const writing = previousWrite.catch(() => {}).then(write);
+    const writing = this.#store.failStop.watch(previousWrite.catch(() => {}).then(write));
     this.#writing = writing;
     const clear = () => {
       if (this.#writing === writing) this.#writing = null;
@@ -146,10 +146,11 @@ export class CheckpointWriter {
       new ByteWriter(this.#lastBytes + (this.#lastBytes >>> 1) + BUFFER_BYTES_MIN);
     this.#buffer = new WeakRef(out);
     const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
-    let step = steps.next();
+    const encodeStep = () => this.#store.failStop.run(() => steps.next());
+    let step = encodeStep();
     // ⛔ Without `pauses` there is no mark, so even a microtask between steps could add a log beyond
     // `nextLogId`.
-    for (; !step.done; step = steps.next()) if (pauses !== null) await pauses.pause();
+    for (; !step.done; step = encodeStep()) if (pauses !== null) await pauses.pause();
     await pauses?.sync();
     const bytes = step.value;
     this.#lastBytes = bytes.length;

@@ -144,6 +144,11 @@ export class Eraser {
     this.recordDeletion();
   }
 
+  /** Returns whether the eraser leaves the log's extents alone, because of a recent truncation. */
+  isTruncating(log: LogState): boolean {
+    return this.#truncatedLogs.has(log);
+  }
+
   /** See `LogStore.erase`. Passes are serialized. */
   erase(onProgress: () => void): Promise<void> {
     const pass = this.#pass.then(() => {
@@ -152,13 +157,15 @@ export class Eraser {
         ? erasing.finally(() => this.#checkpointForColdList())
         : erasing;
     });
-    this.#pass = pass.catch(() => {});
+    this.#pass = pass.catch(this.#store.failStop.check);
     return pass;
   }
 
   /** See `LogStore.freeJournal`. It is the first step of a pass. */
   freeJournal(): Promise<void> {
-    this.#pass = this.#pass.then(() => this.#advanceCheckpoints()).catch(() => {});
+    this.#pass = this.#pass.then(() => this.#advanceCheckpoints()).catch(
+      this.#store.failStop.check,
+    );
     return this.#pass;
   }
 
@@ -183,10 +190,12 @@ export class Eraser {
     try {
       // Erase the other ranges even if the checkpoints fail, because on a full disk that frees
       // space for them.
-      await this.#advanceCheckpoints().finally(() => this.#eraseStale());
+      const advancing = this.#store.failStop.watch(this.#advanceCheckpoints());
+      await advancing.finally(() => this.#eraseStale());
       await checkpoints.finishRemovals();
       this.#cannotReturnSpace = !this.#canPunch;
     } catch (error) {
+      this.#store.failStop.check(error);
       this.#isNeeded = true;
       this.#cannotReturnSpace = true;
       throw error;
@@ -202,7 +211,7 @@ export class Eraser {
   async #checkpointForColdList(): Promise<void> {
     const { checkpoints, cold } = this.#options;
     if (this.#stop.signal.aborted || !cold.needsCheckpoint) return;
-    await checkpoints.writeNow().catch(() => {});
+    await checkpoints.writeNow().catch(this.#store.failStop.check);
   }
 
   /**
@@ -372,7 +381,7 @@ export class Eraser {
    */
   #isSettled(log: LogState, extent: Extent): boolean {
     if (log === this.#options.journal.log) return log.extents.includes(extent);
-    return !log.isClosed && !extent.isFreed && !this.#truncatedLogs.has(log);
+    return !log.isClosed && !extent.isFreed && !this.isTruncating(log);
   }
 
   /** Writes zeroes to the parts of a range that are in `unused()` at the time of each write. */
