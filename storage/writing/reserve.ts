@@ -61,7 +61,8 @@ export interface ReserveOptions {
   urgent?: { bytes: number; logs: ReadonlySet<string> };
 }
 
-interface ReserveDeps extends Pick<StoreDeps, "clock" | "disk" | "files" | "limits" | "logger"> {
+interface ReserveDeps
+  extends Pick<StoreDeps, "clock" | "disk" | "failStop" | "files" | "limits" | "logger"> {
   /** The placer of the commit cycles. */
   readonly placer: Pick<ExtentPlacer, "revocableRanges">;
 }
@@ -279,6 +280,9 @@ export class Reserve {
   /**
    * A store that started small also withholds the space for the next epoch's journal. A check is
    * not enough there, because one append can double an extent, and so take all free space.
+   *
+   * The range moves to the first free place that fits, because it grows with each append. It avoids
+   * the places that the cycle in flight may take back: see `ExtentPlacer.revocableRanges`.
    */
   #tryReserveInFiles(newBytes: number): boolean {
     if (!this.#options!.growsWithStore) return this.#hasSpaceInFiles();
@@ -382,6 +386,7 @@ export class Reserve {
       if (this.#isFullLogged) this.#world.logger.log("info", "disk space is available again");
       this.#isFullLogged = false;
     } catch (error) {
+      this.#world.failStop.check(error);
       if (this.#reservedBytes === 0) await this.#world.disk.remove(RESERVE_FILE).catch(() => {});
       if (isNoSpace(error)) {
         this.#isUndersized = true;

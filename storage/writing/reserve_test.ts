@@ -5,6 +5,7 @@ import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import { type DataFiles, DEFAULT_LIMITS } from "../layout/mod.ts";
 import { openLogStore } from "../open_log_store.ts";
 import { batchOf, RecordBatchBuilder } from "../common/mod.ts";
+import { FailStop } from "./fail_stop.ts";
 import { Reserve } from "./reserve.ts";
 import { simulatedStore } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
@@ -138,7 +139,11 @@ Deno.test("Reserve.rejection() reports a full disk only if the disk is full", as
   const drive = new SimDrive({ clock, random: new SeededRandom("reserve") });
   const files = fake<DataFiles>({ hasCapacityFor: () => false, otherFiles: new Map() });
   const world = { disk: drive.mount(), clock, logger: silentLogger, files, limits: DEFAULT_LIMITS };
-  const reserve = new Reserve({ ...world, placer: { revocableRanges: () => [] } }, RESERVE);
+  const reserve = new Reserve({
+    ...world,
+    failStop: new FailStop(world.disk),
+    placer: { revocableRanges: () => [] },
+  }, RESERVE);
   const rejection = () => reserve.rejection("other", batchOf(record));
   const journaledOnlyBytes = 8 * MIB;
   const cover = async (bytes: number) => {
