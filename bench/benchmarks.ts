@@ -28,6 +28,11 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     program: new URL("peers/storage.ts", import.meta.url),
     hasDir: true,
   },
+  "compare-sqlite": {
+    summary: "the library compared with SQLite, one synced append at a time",
+    program: new URL("peers/sqlite.ts", import.meta.url),
+    hasDir: true,
+  },
   "compare-workers": {
     summary: "failing share consumers, on Walrus and on Kafka",
     program: new URL("peers/workers.ts", import.meta.url),
@@ -35,6 +40,11 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   storage: {
     summary: "the storage engine",
     program: new URL("storage/main.ts", import.meta.url),
+    hasDir: true,
+  },
+  heuristics: {
+    summary: "what each heuristic of the write path gains",
+    program: new URL("storage/heuristics.ts", import.meta.url),
     hasDir: true,
   },
   backup: {

@@ -16,6 +16,18 @@ export function inTurn<T>(items: readonly T[], round: number): readonly T[] {
   return round % 2 === 0 ? items : items.toReversed();
 }
 
+/** Runs each measurement once per round. Returns the values of each measurement, by round. */
+export async function measureInTurns(
+  measurements: readonly (() => Promise<number>)[],
+  rounds: number,
+): Promise<number[][]> {
+  const turns = measurements.map((measure) => ({ measure, values: [] as number[] }));
+  for (let round = 0; round < rounds; round++) {
+    for (const { measure, values } of inTurn(turns, round)) values.push(await measure());
+  }
+  return turns.map(({ values }) => values);
+}
+
 /** Formats a value with three significant digits. */
 export function rounded(value: number): string {
   return value.toLocaleString("en", { maximumSignificantDigits: 3 });

@@ -8,6 +8,7 @@ import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import { openDisk, type RealDisk } from "../../storage/disk/mod.ts";
 import { type FsyncPolicy, type Log, type LogStore, openLogStore } from "../../storage/mod.ts";
 import { type RecordBatch, RecordBatchBuilder } from "../../storage/common/mod.ts";
+import type { StorageLimits } from "../../storage/layout/mod.ts";
 
 /** Options of a measurement. */
 export interface WorkbenchOptions {
@@ -18,6 +19,8 @@ export interface WorkbenchOptions {
   disableUring: boolean;
   /** Data size for the sustained rows and the large reopen row. */
   gigabytes: number;
+  /** Overrides of the default limits. */
+  limits?: Partial<StorageLimits>;
 }
 
 /** The result of a row. */
@@ -69,11 +72,12 @@ export class Workbench {
   /** Returns the elapsed time, in milliseconds. */
   async openStore(): Promise<number> {
     const startMs = performance.now();
-    const { disableUring } = this.options;
+    const { disableUring, limits = {} } = this.options;
     this.#disk = await openDisk({ directory: this.directory, disableUring });
     const world = { disk: this.#disk, clock: new RealClock(), random: new RealRandom() };
     this.store = await openLogStore({ ...world, crc: this.#disk.crc32c }, {
       durability: this.#durability,
+      limits,
     });
     return performance.now() - startMs;
   }
@@ -126,9 +130,11 @@ export class Workbench {
       batches: RecordBatch[];
       bytesMax?: number;
       note?: string;
+      /** Awaited before each append. */
+      untilArrival?: () => Promise<void>;
     },
   ): Promise<Measured> {
-    const { logs, inFlight, batches, bytesMax = Infinity } = work;
+    const { logs, inFlight, batches, bytesMax = Infinity, untilArrival } = work;
     const samples: number[] = [];
     /** The index in `samples` at which each window ends. */
     const windowEnds: number[] = [];
@@ -141,6 +147,7 @@ export class Workbench {
     const startMs = performance.now();
     await Promise.all(Array.from({ length: inFlight }, async (_, client) => {
       for (let turn = client; !isOver; turn += inFlight) {
+        if (untilArrival) await untilArrival();
         const batch = batches[turn % BATCHES]!;
         const isTimed = entries % SAMPLE_EVERY === 0;
         const fromMs = isTimed ? performance.now() : 0;
