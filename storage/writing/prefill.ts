@@ -1,13 +1,21 @@
 /**
- * Spends spare disk bandwidth to save round trips.
+ * Writes zeroes ahead of busy logs, for as long as that makes their commits faster.
  *
- * A busy log writes to new space. The sync must then also commit the file system's journal, which
- * takes two more writes in a row, or a second flush. So a commit that reaches new space also writes
- * zeroes after the ends of its logs, and the next commits only overwrite them.
+ * Data files are preallocated, but the file system marks their blocks as unwritten. A sync after
+ * the first write to a block must also store the change of that mark. That takes two more writes in
+ * a row, or a second flush. A log only appends, so each of its commits would have this cost.
  *
- * That doubles the bytes written, so it must pay for itself. A few commits to new space give the
- * baseline. Later commits earn the time by which they beat it, and a fill risks about as much as
- * has been earned. A loss pauses the fills.
+ * *New space* is the part of an extent beyond the log's frames and any zeroes after them. When a
+ * commit reaches new space, {@link Prefill} adds a *fill*: one more write per log, which puts
+ * zeroes after the log's last frame. The same sync covers the fill. The next commits overwrite the
+ * zeroes, so their syncs have no marks to change. Recovery reads zeroes as the end of the log,
+ * exactly as it reads unwritten blocks.
+ *
+ * Each byte is then written twice, which is slower if bandwidth limits the disk. The store doesn't
+ * know its disk, so {@link PrefillBudget} decides from the durations of commits. By default, it
+ * only considers synced commits that write 8 to 256 KiB to the extents of logs.
+ *
+ * `zero_ahead.ts` avoids the same cost for small writes, and explains why there are two mechanisms.
  *
  * @module
  */
@@ -35,7 +43,27 @@ const ZEROES_PER_BYTE = { min: 4, max: 32 } as const;
 /** The largest fill must cover this many commits. Larger commits need the bandwidth themselves. */
 const COMMITS_PER_FILL_MIN = 8;
 
-/** Decides from the durations of commits whether to fill, and how much. */
+/**
+ * Decides from the durations of commits whether to fill, and how much. It has three phases:
+ *
+ * 1. **Sampling.** Eight commits to new space run without fills. The *baseline* is their mean
+ *    duration without the slowest one, and the *target* is 85% of the baseline. If the fastest one
+ *    took at most `commitMsMin`, the disk needs no fills, and sampling starts again.
+ * 2. **Filling.** The *credit* starts at 0, and sums up the target minus the duration of each
+ *    commit. Only a commit to new space can lower it. A fill has four times the size of its commit,
+ *    plus once that size for each target duration in the credit, up to 32 times. After 1,024
+ *    commits, sampling starts again.
+ * 3. **Paused.** If the credit is negative when a fill is due, the last fill cost more time than it
+ *    saved. Fills stop until commits have taken 32 times the lost time, or 30 s. Sampling follows.
+ *
+ * For example, commits of 80 KiB have a baseline of 10 ms, so the target is 8.5 ms. The first fill
+ * has 320 KiB, and its commit takes 12 ms, which leaves a credit of -3.5 ms. Four commits overwrite
+ * these zeroes:
+ *
+ * - If each takes 5 ms, the credit rises to 10.5 ms. The next fill has 4 + 10.5 / 8.5 = 5.2 times
+ *   the size of its commit.
+ * - If each takes 8 ms, the credit only rises to -1.5 ms. Fills pause for 48 ms of commit time.
+ */
 export class PrefillBudget {
   readonly #commitMsMin: number;
   #samplesMs: number[] = [];
@@ -50,7 +78,7 @@ export class PrefillBudget {
     this.#commitMsMin = commitMsMin;
   }
 
-  /** Called when a commit reaches new space. Returns the number of zeroes per byte, or 0. */
+  /** Called when a commit reaches new space. Returns the fill's size factor, or 0 for none. */
   nextFill(): number {
     if (this.#creditMs < 0) this.pause(-this.#creditMs * PAUSE_PER_LOSS);
     if (this.#commitsLeft === 0) return 0;
@@ -65,6 +93,7 @@ export class PrefillBudget {
     this.#commitsLeft = 0;
   }
 
+  /** Called after each commit that `Prefill` considers, with or without a fill. */
   record(durationMs: number, { isNewSpace }: { isNewSpace: boolean }): void {
     if (this.#commitsLeft > 0) {
       this.#commitsLeft--;

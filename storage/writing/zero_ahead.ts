@@ -1,9 +1,39 @@
 /**
- * Zero-fills the extent space ahead of small writes.
+ * Appends zeroes to small writes, so that the next commits overwrite written blocks.
  *
- * The first write to preallocated space costs twice as much as an overwrite, because each sync must
- * also mark the blocks as written: a 4.5 KB commit was measured at 159 µs versus 83 µs. Small
- * commits amortize the cost of the zeroes. For large commits, zero-filling would double the I/O.
+ * The file system marks preallocated blocks as unwritten. A sync after the first write to a block
+ * must also store the change of that mark, and so takes up to twice as long as a sync after an
+ * overwrite. A producer that awaits each small append would have this cost for every new block of 4
+ * KiB.
+ *
+ * {@link zeroAhead} therefore lengthens a write that ends beyond `Extent.zeroedBytes`, the part of
+ * the extent that has been written before. It adds zeroes of 16 times the write's length. For
+ * example, a write of 4 KiB becomes one of 68 KiB. The commits that fill the next 64 KiB only
+ * overwrite, so one sync changes marks instead of 17. There are two callers, with these default
+ * limits:
+ *
+ * | Caller                 | Largest write that gets zeroes | Most zeroes |
+ * | ---------------------- | ------------------------------ | ----------- |
+ * | `journal.ts`           | 256 KiB                        | 1 MiB       |
+ * | `single_log_writes.ts` | 32 KiB                         | 128 KiB     |
+ *
+ * ## Why `prefill.ts` exists too
+ *
+ * Both files avoid the same cost, for different commits:
+ *
+ * - Here, the zeroes are part of the commit's own write, and there are few. That needs no
+ *   measurement, and a commit with one write still qualifies as an inline commit
+ *   (`disk/native_disk.ts`). But it needs unused buffer space after the write, which only these two
+ *   callers can guarantee.
+ * - Prefilling adds separate writes from a buffer of zeroes, so it can serve several logs in one
+ *   commit. Its fills are large enough to slow a disk down, so it measures whether they help. It
+ *   does not cover the journal.
+ *
+ * `deno task benchmarks heuristics Both` lets each mechanism take over all the commits that it can.
+ * On the modeled disks, both together have 1.3 to 1.6 times the rate of prefilling alone for
+ * journaled appends, and 1.4 to 1.9 times the rate of zeroing ahead alone for one busy log. For
+ * small appends to a single log, prefilling alone is as fast. It could therefore replace this file
+ * only if it also covered the journal, which has not been tried.
  *
  * @module
  */
