@@ -156,11 +156,12 @@ export class InvalidRequestError extends ClientError {
  * - `lost`: the lease was lost, so the result was discarded. Another worker may process the job
  *   again.
  * - `unconfirmed`: no node confirmed the result in time. It may or may not have been recorded.
+ * - `ignored`: the program gave a job a result when it already had another one. The first stands.
  * - `running`: the handler runs unusually long, or `close()` timed out waiting for it.
  */
 export class JobError extends ClientError {
   override readonly name: string = "JobError";
-  readonly outcome: "failed" | "lost" | "unconfirmed" | "running";
+  readonly outcome: "failed" | "lost" | "unconfirmed" | "ignored" | "running";
   readonly jobs: readonly Message[];
 
   constructor(

@@ -25,7 +25,7 @@ import { advance, GroupOffsets, type GroupOffsetsOptions } from "./group_offsets
 import { isRetriedIn, type Phase } from "./loop_errors.ts";
 import { Membership, type MembershipOptions } from "./membership.ts";
 import type { Position } from "./topic_poller.ts";
-import type { LoopMessage } from "./transaction.ts";
+import type { LoopMessages } from "./transaction.ts";
 import type { Message, MessagePosition } from "./message_types.ts";
 
 /** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
@@ -61,7 +61,7 @@ export interface GroupConsumerOptions
   readonly clientId: string;
   /** A partition that the loop consumes without joining the group, as with Kafka's `assign()`. */
   readonly fixedPartition: string | null;
-  /** Whether the loop yields batches. A transaction can't commit those. */
+  /** Whether the loop yields batches. */
   readonly hasBatches: boolean;
   readonly maxProcessingMs: number;
   /** Aborts when the loop is to end. */
@@ -256,6 +256,7 @@ export class GroupConsumer {
   async commitMessages(messages: readonly MessagePosition[]): Promise<boolean> {
     const { group, onError, positionOf, retryCommit, topic } = this.#options;
     this.#offsets.onCallerCommit();
+    this.#offsets.checkCommitOrder(messages);
     await retryCommit(() => this.#offsets.lock.take(() => this.#sendMessages(messages)));
     this.#maybeEndFlush();
     const missed = messages.filter(({ offset, partition }) =>
@@ -288,34 +289,44 @@ export class GroupConsumer {
     });
   }
 
-  /** Lets a transaction commit this message. Returns `null` unless the caller is processing it. */
-  maybeBind(message: Message): LoopMessage | null {
+  /**
+   * Lets a transaction commit the current message or batch. Returns `null` unless `messages` is all
+   * that the caller is processing. With a part of a batch, the commit would pass the other part.
+   */
+  maybeBind(messages: readonly Message[]): LoopMessages | null {
     const { group, hasBatches, positionOf, retryCommit, topic, topicId } = this.#options;
-    const state = this.#state;
-    if (hasBatches || state.name !== "processing" || state.messages[0] !== message) return null;
+    if (this.#state.name !== "processing") return null;
+    const current = this.#state.messages;
+    const given = new Set(messages);
+    if (given.size !== current.length || !current.every((each) => given.has(each))) return null;
     const offsets = this.#offsets;
-    const position = positionOf(message.partition);
+    const positions = [...new Set(current.map(({ partition }) => partition))].map(positionOf);
+    const requireOwned = () => positions.forEach((position) => offsets.requireOwned(position));
     const confirmEarlierCommit = () => {
-      offsets.requireOwned(position);
-      return offsets.send([position]);
+      requireOwned();
+      return offsets.send(positions);
     };
     return {
       group,
-      start: { topic, topicId, partition: position.partition, to: position.offset },
+      isBatch: hasBatches,
+      starts: positions.map(({ offset: to, partition }) => ({ topic, topicId, partition, to })),
       retry: (send) => retryCommit(send, "transaction"),
-      commit: (to, send) =>
+      commit: (ends, send) =>
         offsets.lock.take(async () => {
           try {
             await retryCommit(confirmEarlierCommit);
-            offsets.requireOwned(position);
-            await send({ from: position.committedOffset, member: this.#membership?.member });
-            advance(position, to);
-            position.committedOffset = to;
+            requireOwned();
+            const from = positions.map(({ committedOffset }) => committedOffset);
+            await send({ from, member: this.#membership?.member });
+            for (const [i, position] of positions.entries()) {
+              advance(position, ends[i]!);
+              position.committedOffset = ends[i]!;
+            }
           } catch (error) {
-            // ⛔ If the caller catches the error, the loop must not commit the message without its
-            // output.
+            // ⛔ If the caller catches the error, the loop must not commit the messages without
+            // their output.
             if (error instanceof OffsetMismatchError || isRetriedIn("transaction", error)) {
-              this.#rewindTo(message);
+              for (const message of current) this.#rewindTo(message);
             }
             throw error;
           }

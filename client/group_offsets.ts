@@ -42,6 +42,9 @@ export class GroupOffsets {
   readonly #options: GroupOffsetsOptions;
   /** Who marks messages as processed. */
   #committer: "loop" | "caller" | "both";
+  /** The highest offset that the caller has committed since the partition was adopted. */
+  readonly #highestCommits: Map<number, number> = new Map();
+  #hasWarnedOfOrder = false;
 
   constructor(options: GroupOffsetsOptions) {
     this.#options = options;
@@ -63,6 +66,7 @@ export class GroupOffsets {
     position.processedOffset = position.offset;
     position.committedOffset = committedOffset;
     this.owned.set(position.partition, position);
+    this.#highestCommits.delete(position.partition);
   }
 
   /**
@@ -91,6 +95,32 @@ export class GroupOffsets {
         `The program commits ${topic} for group ${group} by itself. ${result} Set autoCommit: false.`,
       ),
     );
+  }
+
+  /**
+   * Warns once if the caller commits a message after a later one of the same partition. It then
+   * processes messages concurrently. If message 7 finishes first, its commit also covers message 6,
+   * and a crash loses 6.
+   */
+  checkCommitOrder(messages: readonly MessagePosition[]): void {
+    const highest = new Map<number, number>();
+    for (const { offset, partition } of messages) {
+      highest.set(partition, Math.max(offset, highest.get(partition) ?? 0));
+    }
+    const { onError, topic } = this.#options;
+    for (const [partition, offset] of highest) {
+      const earlier = this.#highestCommits.get(partition) ?? 0;
+      this.#highestCommits.set(partition, Math.max(earlier, offset));
+      if (offset >= earlier || this.#hasWarnedOfOrder) continue;
+      this.#hasWarnedOfOrder = true;
+      onError(
+        new ClientError(
+          `The program commits ${topic}/${partition}@${offset} after offset ${earlier}. ` +
+            "A commit includes all earlier messages, so a crash can lose unfinished ones. " +
+            "Commit in order, or use batches() with Promise.all().",
+        ),
+      );
+    }
   }
 
   /** Commits the processed offsets that have changed. The caller holds {@link lock}. */

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { JobError } from "./errors.ts";
 import { JOB } from "./signatures.ts";
 import { type MessageJson, messageOfJson, ReceivedMessage } from "./received_message.ts";
 
@@ -11,9 +12,11 @@ import { type MessageJson, messageOfJson, ReceivedMessage } from "./received_mes
  * A message that this worker has acquired. No other worker receives it while this worker holds the
  * lease.
  *
- * Only the first call to `accept`, `release` or `reject` takes effect. Each resolves to whether a
- * node confirmed the result. They never reject: errors go to `QueueOptions.onError`. An argument of
- * the wrong type throws a `TypeError` synchronously, and sends no result.
+ * A job gets one result: the first `accept`, `release` or `reject`, unless the worker was earlier
+ * with its automatic accept or its time limit. Each call resolves to whether a node confirmed its
+ * own result, so a later, different one resolves to `false`. They never reject: errors go to
+ * `QueueOptions.onError`. An argument of the wrong type throws a `TypeError` synchronously, and
+ * sends no result.
  */
 export interface Job extends ReceivedMessage {
   readonly topic: string;
@@ -58,7 +61,7 @@ export interface JobResult {
 export interface RunningJob {
   readonly taken: AcquiredJob;
   readonly startedMs: number;
-  /** Stops waiting for the handler, if the loop can. */
+  /** Stops waiting for a handler that has exceeded its time limit, if the loop can. */
   abandon?: () => void;
 }
 
@@ -72,9 +75,15 @@ export interface Delivery {
   readonly receivedMs: number;
   /** Sends the result. Resolves to whether it was confirmed. */
   readonly acknowledge: (job: AcquiredJob, result: JobResult) => Promise<boolean>;
+  /** Called when the program gives a job a result although it has one. */
+  readonly onLateResult: (job: AcquiredJob, result: JobResult) => void;
 }
 
-const ACCEPTED: JobResult = { kind: "accepted", action: "accept", fields: {} };
+/** Who gave a job its result. `worker` returns unstarted jobs, and releases failed ones. */
+export type Decider = "program" | "autoAccept" | "timeLimit" | "worker";
+
+/** The result of a processed job. */
+export const ACCEPTED: JobResult = { kind: "accepted", action: "accept", fields: {} };
 /** Nodes truncate a reason to this length. */
 const REASON_CHARS_MAX = 200;
 
@@ -86,7 +95,7 @@ export class AcquiredJob {
   readonly delivery: Delivery;
   /** Time at which the lease was granted or last renewed. */
   leasedMs: number;
-  #result: Promise<boolean> | null = null;
+  #ending: { result: JobResult; decider: Decider; isConfirmed: Promise<boolean> } | null = null;
   /**
    * Created lazily, because an `AbortController` is more expensive to create than the rest of the
    * job.
@@ -121,17 +130,47 @@ export class AcquiredJob {
   }
 
   get hasResult(): boolean {
-    return this.#result !== null;
+    return this.#ending !== null;
+  }
+
+  /** Who gave the job its result, or `null` if it has none. */
+  get decider(): Decider | null {
+    return this.#ending?.decider ?? null;
   }
 
   get lost(): AbortController {
     return this.#lost ??= new AbortController();
   }
 
-  /** Sends the job's result. Only the first call takes effect. */
-  end(result: JobResult): Promise<boolean> {
-    return this.#result ??= this.delivery.acknowledge(this, result);
+  /** Sends a result, unless the job has one. Resolves to whether the job's first was confirmed. */
+  end(result: JobResult, decider: Decider): Promise<boolean> {
+    if (this.#ending !== null) return this.#ending.isConfirmed;
+    const isConfirmed = this.delivery.acknowledge(this, result);
+    this.#ending = { result, decider, isConfirmed };
+    return isConfirmed;
   }
+
+  /** Sends the program's result. ⛔ Resolves to `true` only if that result was recorded. */
+  decide(result: JobResult): Promise<boolean> {
+    const first = this.#ending;
+    if (first === null) return this.end(result, "program");
+    const isRepeat = JSON.stringify(result) === JSON.stringify(first.result);
+    if (!isRepeat || first.decider !== "program") this.delivery.onLateResult(this, result);
+    return isRepeat ? first.isConfirmed : Promise.resolve(false);
+  }
+}
+
+/** Returns the result of `Job.release` with these options. */
+export function releasedResult(
+  { delayMs, reason, started = true }: NonNullable<Parameters<Job["release"]>[0]>,
+): JobResult {
+  // Round up, because a jittered delay can be fractional and nodes accept only integers.
+  const fields = {
+    delayMs: delayMs && Math.ceil(delayMs),
+    reason: reason?.slice(0, REASON_CHARS_MAX),
+    ...!started && { started },
+  };
+  return { kind: started ? "released" : "returned", action: "release", fields };
 }
 
 class HandlerJob extends ReceivedMessage implements Job {
@@ -155,23 +194,16 @@ class HandlerJob extends ReceivedMessage implements Job {
   }
 
   // These are arrow functions, so that a handler can destructure its job.
-  readonly accept: Job["accept"] = () => this.#taken.end(ACCEPTED);
+  readonly accept: Job["accept"] = () => this.#taken.decide(ACCEPTED);
   readonly release: Job["release"] = (...values) => {
     JOB.release.validate(values);
-    const [{ delayMs, reason, started = true } = {}] = values;
-    // Round up, because a jittered delay can be fractional and nodes accept only integers.
-    const fields = {
-      delayMs: delayMs && Math.ceil(delayMs),
-      reason: reason?.slice(0, REASON_CHARS_MAX),
-      ...!started && { started },
-    };
-    return this.#taken.end({ kind: started ? "released" : "returned", action: "release", fields });
+    return this.#taken.decide(releasedResult(values[0] ?? {}));
   };
   readonly reject: Job["reject"] = (...values) => {
     JOB.reject.validate(values);
     const [reason] = values;
     const fields = { reason: reason?.slice(0, REASON_CHARS_MAX) };
-    return this.#taken.end({ kind: "rejected", action: "reject", fields });
+    return this.#taken.decide({ kind: "rejected", action: "reject", fields });
   };
 }
 
@@ -180,4 +212,19 @@ export function describeJobs(jobs: readonly Job[]): string {
   const { offset, partition, topic } = jobs[0]!;
   const location = `${topic}/${partition}@${offset}`;
   return jobs.length === 1 ? `job ${location}` : `${jobs.length} jobs, first ${location}`;
+}
+
+/** Says why a job had a result before the program's, and what to change. */
+const LATE_REASONS: Readonly<Record<Decider, string>> = {
+  autoAccept: "the worker had accepted it when the program went on to the next job. " +
+    "To give the results later, set autoAccept: false, or use queue.batches()",
+  timeLimit: "its attempt had failed by maxProcessingMs. The job may run again: raise that limit",
+  program: "the program had given it another result",
+  worker: "the worker had released it, after an exception or a stop. The job may run again",
+};
+
+/** Describes a result that the program gave to a job that had one. */
+export function lateResultError({ decider, job }: AcquiredJob, { action }: JobResult): JobError {
+  const message = `${action}() of ${describeJobs([job])} had no effect: ${LATE_REASONS[decider!]}.`;
+  return new JobError(message, { jobs: [job], outcome: "ignored" });
 }

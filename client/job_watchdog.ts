@@ -7,7 +7,7 @@
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { JobError } from "./errors.ts";
-import { describeJobs, type RunningJob } from "./job.ts";
+import { describeJobs, releasedResult, type RunningJob } from "./job.ts";
 
 /** A job is unusually long after this time, and after twice the longest job that has finished. */
 const LONG_MS_MIN = 300_000;
@@ -18,6 +18,8 @@ export interface JobWatchdogOptions {
   /** See `QueueOptions.maxProcessingMs`. */
   readonly limitMs: number | undefined;
   readonly report: (error: Error) => void;
+  /** Called when a job has failed because of the time limit. Its handler may still run. */
+  readonly onTimeout: (running: RunningJob) => void;
 }
 
 /** Owns one timer for the oldest running job of a worker. */
@@ -72,13 +74,14 @@ export class JobWatchdog {
     this.#options.report(new JobError(message, { jobs: [job], outcome: "running" }));
   }
 
-  #timeOut({ abandon, taken: { job, lost } }: RunningJob): void {
+  #timeOut(running: RunningJob): void {
+    const { job, lost } = running.taken;
     const reason = `exceeded maxProcessingMs (${this.#allowedMs})`;
     const message = `Attempt ${job.attempt} of ${describeJobs([job])} ${reason}.`;
     const error = new JobError(message, { jobs: [job], outcome: "failed" });
-    job.release({ reason });
-    abandon?.();
+    running.taken.end(releasedResult({ reason }), "timeLimit");
     lost.abort(error);
     this.#options.report(error);
+    this.#options.onTimeout(running);
   }
 }

@@ -10,11 +10,13 @@
  */
 
 import { type Clock, sleep } from "../world/clock.ts";
+import { untilReturned } from "../world/until_returned.ts";
 import { InvalidRequestError, ServerError } from "./errors.ts";
 import type { HttpRequest, HttpTransport } from "./http_transport.ts";
-import type { Job } from "./job.ts";
+import type { Job, RunningJob } from "./job.ts";
 import {
   emptyReport,
+  type JobBatchOptions,
   type QueueOptions,
   type RetrySettings,
   type WorkerReport,
@@ -27,15 +29,19 @@ import type {
   SeekOptions,
   SeekPosition,
 } from "./queue_types.ts";
-import { QueueWorker } from "./queue_worker.ts";
+import { type JobFailure, QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
 import { QUEUE } from "./signatures.ts";
+import { adaptToStreams, type StreamReader, streamWarning } from "./stream_adapters.ts";
 
 const CONCURRENCY_MAX = 10_000;
 /** Maximum timer delay. The runtime fires longer timers immediately. */
 const DRAIN_MS_MAX = 2 ** 31 - 1;
-const LOOP_EXIT_REASON =
-  "the worker's loop ended with an exception or break before the job was accepted";
+/** The same as for `WalrusClient.batches`. */
+const BATCH_JOBS_DEFAULT = 500;
+const LOOP_EXIT: JobFailure = {
+  reason: "the worker's loop ended with an exception or break before the job was accepted",
+};
 
 /** Dependencies of a {@link Queue}. */
 export interface QueueDeps {
@@ -50,6 +56,16 @@ export interface QueueDeps {
   readonly timeoutMs: number;
 }
 
+/** What differs between the loop over jobs and the loop over batches. */
+interface LoopShape<T> {
+  readonly hasBatches: boolean;
+  /** Returns the stream library that reads the loop, if one was noticed. */
+  readonly reader: () => StreamReader | null;
+  /** Waits for the jobs of the next value. Returns none when the worker stops. */
+  readonly next: (worker: QueueWorker) => Promise<RunningJob[]>;
+  readonly valueOf: (running: readonly RunningJob[]) => T;
+}
+
 /**
  * Iterates over the jobs of a queue. A job is accepted when the loop requests the next one, and its
  * lease is renewed until then. If processing is fast, jobs are acquired and acknowledged in
@@ -57,6 +73,9 @@ export interface QueueDeps {
  *
  * An iterator can't distinguish `break` from an exception, so both release the current job as
  * failed. Call `job.accept()` before `break`.
+ *
+ * **Don't buffer the jobs of such a loop**, also not in a stream or with RxJS: they would be
+ * accepted too early. Use {@link Queue.batches}, {@link Queue.each}, or `autoAccept: false`.
  */
 export class Queue implements AsyncIterable<Job> {
   readonly #topic: string;
@@ -64,6 +83,8 @@ export class Queue implements AsyncIterable<Job> {
   readonly #deps: QueueDeps;
   readonly #requests: QueueRequests;
   readonly #total = emptyReport();
+  /** The library that is about to start a loop over this object. */
+  #reader: StreamReader | null = null;
 
   /**
    * Use `client.queue()` instead.
@@ -77,6 +98,7 @@ export class Queue implements AsyncIterable<Job> {
     this.#options = options;
     this.#deps = deps;
     this.#requests = new QueueRequests(deps.transport, options);
+    adaptToStreams(this, { isRestartable: true, onReader: (reader) => this.#reader = reader });
   }
 
   /**
@@ -94,28 +116,85 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} if a node rejects the worker's requests, for example because the topic
    * was deleted.
    */
-  async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
-    const worker = this.#startWorker(1);
+  [Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
+    const reader = this.#reader;
+    this.#reader = null;
+    return untilReturned(({ signal }) =>
+      this.#loop(signal, {
+        hasBatches: false,
+        reader: () => reader,
+        next: (worker) => worker.next().then((running) => running === null ? [] : [running]),
+        valueOf: ([running]) => running!.taken.job,
+      })
+    );
+  }
+
+  /**
+   * Like the loop over single jobs, but yields arrays of them. A batch is never empty.
+   *
+   * When the loop asks for the next batch, it accepts the jobs that have no result yet. After
+   * `break` or an exception, it releases them. To fail only one job, call its `release()` or
+   * `reject()`.
+   *
+   * @throws {InvalidRequestError} if an option is out of range.
+   * @example
+   * ```ts ignore
+   * for await (const jobs of client.queue("mails", "senders").batches({ maxMessages: 50 })) {
+   *   await sendAll(jobs.map((job) => job.json()));
+   * }
+   * ```
+   */
+  batches(options: JobBatchOptions = {}): AsyncGenerator<Job[], void, undefined> {
+    QUEUE.batches.validate(arguments);
+    const { maxMessages = BATCH_JOBS_DEFAULT, maxWaitMs = 0 } = options;
+    validateRange("maxMessages", maxMessages, { min: 1, max: REQUEST_JOBS_MAX });
+    const limits = { maxMessages, maxWaitMs: Math.min(maxWaitMs, DRAIN_MS_MAX) };
+    let reader: StreamReader | null = null;
+    const loop = untilReturned(({ signal }) =>
+      this.#loop(signal, {
+        hasBatches: true,
+        reader: () => reader,
+        next: (worker) => worker.nextBatch(limits),
+        valueOf: (all) => all.map(({ taken }) => taken.job),
+      })
+    );
+    adaptToStreams(loop, { isRestartable: false, onReader: (noticed) => reader = noticed });
+    return loop;
+  }
+
+  /** `returned` aborts when the program leaves the loop, also while the loop waits for a job. */
+  async *#loop<T>(
+    returned: AbortSignal,
+    { hasBatches, next, reader, valueOf }: LoopShape<T>,
+  ): AsyncGenerator<T, void, undefined> {
+    const worker = this.#startWorker({ concurrency: 1, hasBatches });
+    returned.addEventListener("abort", () => worker.exit(LOOP_EXIT));
+    const { autoAccept } = this.#options;
+    const name = `worker of ${this.#topic}`;
+    const warning = streamWarning(reader(), { name, option: "autoAccept", value: autoAccept });
+    if (warning !== null) worker.report(warning);
     try {
       while (true) {
-        const running = await worker.next();
-        if (running === null) break;
-        let hasExited = true;
+        const running = await next(worker);
+        if (running.length === 0) break;
+        // Held jobs get their results, or fail, after the loop.
+        let failure = autoAccept === false ? null : LOOP_EXIT;
         try {
-          yield running.taken.job;
-          hasExited = false;
+          yield valueOf(running);
+          failure = null;
         } finally {
-          await worker.finish(running, hasExited ? { reason: LOOP_EXIT_REASON } : null);
+          await worker.finish(running, failure);
         }
       }
     } finally {
-      await worker.end();
+      await worker.endLoop();
     }
   }
 
   /**
    * Calls `handle` for each job, with up to `concurrency` calls at a time. If it throws, the job is
-   * released with the error as the reason, and processing continues.
+   * released with the error as the reason, and processing continues. A call that has exceeded
+   * `maxProcessingMs` still counts toward `concurrency`.
    *
    * @returns The job outcomes, after a graceful stop by `signal` or `client.close()`.
    * @throws {ServerError} if a node rejects the worker's requests. The worker stops gracefully
@@ -128,7 +207,7 @@ export class Queue implements AsyncIterable<Job> {
     QUEUE.each.validate(arguments);
     const { concurrency = 1 } = options;
     validateRange("concurrency", concurrency, { min: 1, max: CONCURRENCY_MAX });
-    const worker = this.#startWorker(concurrency);
+    const worker = this.#startWorker({ concurrency, hasBatches: false });
     const work = async () => {
       while (true) {
         const running = await worker.next();
@@ -141,7 +220,7 @@ export class Queue implements AsyncIterable<Job> {
         } catch (cause) {
           failure = { reason: reasonOf(cause), cause };
         }
-        await worker.finish(running, failure);
+        await worker.finish([running], failure);
       }
     };
     await Promise.all(Array.from({ length: concurrency }, work));
@@ -257,7 +336,7 @@ export class Queue implements AsyncIterable<Job> {
     }
   }
 
-  #startWorker(concurrency: number): QueueWorker {
+  #startWorker(shape: { concurrency: number; hasBatches: boolean }): QueueWorker {
     const { clock, timeoutMs, workers } = this.#deps;
     const worker = new QueueWorker({
       topic: this.#topic,
@@ -265,7 +344,7 @@ export class Queue implements AsyncIterable<Job> {
       total: this.#total,
       clock,
       timeoutMs,
-      concurrency,
+      ...shape,
     }, this.#options);
     workers.add(worker);
     return worker;

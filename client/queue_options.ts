@@ -33,6 +33,19 @@ export interface QueueOptions {
    */
   readonly signal?: AbortSignal;
   /**
+   * If `false`, only the program gives a job its result, by `job.accept()`, `release()` or
+   * `reject()`. Buffers and streams need that. The worker renews the job's lease until then.
+   *
+   * By default, a job is accepted when the loop asks for the next one, or when its handler returns.
+   */
+  readonly autoAccept?: boolean;
+  /**
+   * If `false`, the worker stops when no job has been available for two seconds. Delayed jobs and
+   * those in their backoff stay in the queue. The worker also fails after the request timeout,
+   * instead of waiting for an outage to end. Default: `true`.
+   */
+  readonly follow?: boolean;
+  /**
    * Time until a crashed worker's jobs are redelivered. Default: the queue's
    * `share.record.lock.duration.ms`.
    */
@@ -45,21 +58,31 @@ export interface QueueOptions {
    */
   readonly maxPrefetch?: number;
   /**
-   * Time limit of a handler, in milliseconds. Then the attempt fails, `job.lost` aborts, and
-   * `each()` starts the next job. Default: none. An unusually long job is only reported.
+   * Time limit of a handler, in milliseconds. Then the attempt fails, and `job.lost` aborts. The
+   * handler counts toward `concurrency` until it returns. Default: none. An unusually long job is
+   * only reported.
    */
   readonly maxProcessingMs?: number;
   /**
    * Maximum time that `client.close()` waits for this worker, in milliseconds. Default: 30,000. A
-   * handler that runs longer keeps its lease, and its result is still sent.
+   * handler that runs longer keeps its lease, and its result is still sent. With `autoAccept:
+   * false`, the jobs that have no result by then return to the queue.
    */
   readonly drainMs?: number;
   /**
-   * Receives non-fatal errors: a `JobError` for failed jobs and for lost or unconfirmed results,
+   * Receives non-fatal errors: a `JobError` for failed jobs and for results that were not recorded,
    * and each outage. If it throws, the worker stops with that error. Default: logs a warning to the
    * console.
    */
   readonly onError?: (error: Error) => void;
+}
+
+/** Options of `Queue.batches`. */
+export interface JobBatchOptions {
+  /** Maximum number of jobs in a batch, from 1 to 1,000. Default: 500. */
+  readonly maxMessages?: number;
+  /** Maximum time that a job waits for its batch to fill, in milliseconds. Default: 0. */
+  readonly maxWaitMs?: number;
 }
 
 /** Outcome counts of acquired jobs. After the worker stops, each job is in exactly one counter. */

@@ -16,6 +16,10 @@
  * - A final retry after an expired lease runs in isolation. It waits for recently started jobs to
  *   finish, and no other retry starts while it runs.
  *
+ * With `autoAccept: false`, a job is *held* after `finish()`: the program has it in a buffer, and
+ * gives it a result later. Isolation ignores held jobs. If it waited for them, a program that
+ * collects 50 jobs would wait for the worker, and the worker for the program.
+ *
  * @module
  */
 
@@ -23,16 +27,33 @@ import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { ClientError, ForbiddenError, JobError, UnknownTopicError } from "./errors.ts";
 import { Acknowledger } from "./acknowledger.ts";
-import { AcquiredJob, type Delivery, describeJobs, type RunningJob } from "./job.ts";
+import {
+  ACCEPTED,
+  AcquiredJob,
+  type Delivery,
+  describeJobs,
+  type JobResult,
+  lateResultError,
+  releasedResult,
+  type RunningJob,
+} from "./job.ts";
+import { JobBatch } from "./job_batch.ts";
 import { JobWatchdog } from "./job_watchdog.ts";
 import { LoopErrors } from "./loop_errors.ts";
 import { LeaseRenewer } from "./lease_renewer.ts";
 import { Prefetch } from "./prefetch.ts";
-import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
+import {
+  emptyReport,
+  type JobBatchOptions,
+  type QueueOptions,
+  type WorkerReport,
+} from "./queue_options.ts";
 import { type AcquireResponse, type QueueRequests, REQUEST_JOBS_MAX } from "./queue_requests.ts";
 
 const PREFETCH_MAX_DEFAULT = 250;
 const DRAIN_MS_DEFAULT = 30_000;
+/** After `break` or an exception, the program has this long to give its held jobs their results. */
+const EXIT_GRACE_MS = 5000;
 /**
  * Unstarted prefetched jobs are returned after this time, or after a third of their lease if that
  * is shorter.
@@ -56,8 +77,16 @@ export interface QueueWorkerDeps {
   /** The client's request timeout. */
   readonly timeoutMs: number;
   readonly concurrency: number;
+  /** Whether the loop yields batches. It then acquires only the jobs that its batch lacks. */
+  readonly hasBatches: boolean;
   /** The queue's cumulative report, which this worker updates. */
   readonly total: WorkerReport;
+}
+
+/** Why a handler or a loop ended without completing its jobs. */
+export interface JobFailure {
+  readonly reason: string;
+  readonly cause?: unknown;
 }
 
 /** Owns the acquired jobs of one `Queue` loop, and assigns them to handlers. */
@@ -80,8 +109,20 @@ export class QueueWorker {
   #prefetched: AcquiredJob[] = [];
   #hold: { timer: Timer; untilMs: number } | null = null;
   readonly #running: Set<RunningJob> = new Set();
+  /** Jobs that have failed by their time limit, but whose handlers have not returned. */
+  readonly #overdue: Set<RunningJob> = new Set();
+  /** With `autoAccept: false`: the jobs that wait for the program's result. */
+  readonly #held: Map<AcquiredJob, RunningJob> = new Map();
   /** Handlers that are waiting for a job. */
   readonly #idle: ((job: RunningJob | null) => void)[] = [];
+  /** The batch that the loop is waiting for. */
+  #batch: JobBatch | null = null;
+  /** After a stop, this timer ends the wait for held jobs and overdue handlers. */
+  #grace: Timer | null = null;
+  #hasNeededGrace = false;
+  /** Why the loop has exited, if it was by `break` or an exception. */
+  #exit: JobFailure | null = null;
+  #hasWarnedOfLateAccept = false;
   #isTaking = false;
   #isInitialized = false;
   /** Suspends `acquire` requests until the timer fires, or until the last of `jobs` finishes. */
@@ -94,7 +135,7 @@ export class QueueWorker {
   constructor(deps: QueueWorkerDeps, options: QueueOptions) {
     this.#deps = deps;
     this.#options = options;
-    const countMax = options.maxPrefetch ?? PREFETCH_MAX_DEFAULT;
+    const countMax = deps.hasBatches ? 0 : options.maxPrefetch ?? PREFETCH_MAX_DEFAULT;
     this.#prefetch = new Prefetch({ concurrency: deps.concurrency, countMax });
     const { clock, topic } = deps;
     this.#errors = new LoopErrors("workerStart", {
@@ -104,8 +145,12 @@ export class QueueWorker {
       onError: options.onError,
       fail: (error) => this.#fail(error),
     });
-    const { report } = this.#errors;
-    this.#watchdog = new JobWatchdog({ clock, limitMs: options.maxProcessingMs, report });
+    this.#watchdog = new JobWatchdog({
+      clock,
+      limitMs: options.maxProcessingMs,
+      report: this.#errors.report,
+      onTimeout: (running) => this.#becomeOverdue(running),
+    });
     this.#leases = new LeaseRenewer(deps);
     this.#acknowledger = new Acknowledger({
       ...deps,
@@ -125,6 +170,7 @@ export class QueueWorker {
         signal?.removeEventListener("abort", stop);
         this.#leases.stop();
         this.#watchdog.stop();
+        this.#grace?.cancel();
         resolve();
       }
     );
@@ -139,42 +185,100 @@ export class QueueWorker {
     return job;
   }
 
+  /** Like {@link next}, but waits for a batch. Returns no jobs when the worker stops. */
+  nextBatch(options: Required<JobBatchOptions>): Promise<RunningJob[]> {
+    return new Promise((resolve) => {
+      const onTimeout = () => this.#advance();
+      this.#batch = new JobBatch({ ...options, clock: this.#deps.clock, onTimeout, resolve });
+      this.#advance();
+    });
+  }
+
   /**
-   * Completes a job after its handler returns. Accepts it, or releases it after a failure, unless
-   * it already has a result. Await the returned promise before the handler starts its next job.
+   * Completes a job or a batch after its handler returns. A job that has no result yet is released
+   * after a failure, and otherwise accepted or held. Await the returned promise before the handler
+   * starts its next job.
    */
-  finish(
-    running: RunningJob,
-    failure: { reason: string; cause?: unknown } | null,
-  ): Promise<unknown> | undefined {
-    const { startedMs, taken } = running;
-    const { job } = taken;
-    const durationMs = this.#deps.clock.nowMs() - startedMs;
+  finish(all: readonly RunningJob[], failure: JobFailure | null): Promise<unknown> | undefined {
+    const durationMs = this.#deps.clock.nowMs() - all[0]!.startedMs;
     this.#prefetch.onHandled(durationMs);
-    this.#watchdog.delete(running, durationMs);
-    const shouldReport = failure !== null && (!taken.hasResult || "cause" in failure);
-    const result = failure === null ? job.accept() : job.release({ reason: failure.reason });
-    if (shouldReport) {
-      const message = `Attempt ${job.attempt} of ${describeJobs([job])} failed: ${failure.reason}`;
-      this.#errors.report(
-        new JobError(message, { jobs: [job], outcome: "failed", cause: failure.cause }),
-      );
+    if (failure !== null) this.#reportFailure(all, failure);
+    const lastResults: Promise<boolean>[] = [];
+    for (const running of all) {
+      const { taken } = running;
+      this.#overdue.delete(running);
+      if (failure === null && this.#options.autoAccept === false && !taken.hasResult) {
+        this.#held.set(taken, running);
+        continue;
+      }
+      this.#watchdog.delete(running, durationMs);
+      const result = failure === null
+        ? taken.end(ACCEPTED, "autoAccept")
+        : taken.end(releasedResult({ reason: failure.reason }), "worker");
+      if (taken.isLastAttempt) lastResults.push(result);
     }
     const remove = () => {
-      this.#running.delete(running);
-      if (this.#pause?.jobs.delete(running) && this.#pause.jobs.size === 0) this.#resume();
-      else this.#advance();
+      for (const running of all) this.#removeRunning(running);
+      this.#advance();
     };
     // Wait for the result. If the next job crashed the process first, this completed job would be
     // dead-lettered.
-    if (taken.isLastAttempt) return result.then(remove);
+    if (lastResults.length > 0) return Promise.all(lastResults).then(remove);
     remove();
   }
 
-  /** Starts a graceful stop. Called for `signal`, `client.close()`, `break` and fatal errors. */
+  /** A `break` after the program's own result is no failure, but an exception still is. */
+  #reportFailure(all: readonly RunningJob[], failure: JobFailure): void {
+    const failed = all.filter(({ taken }) => !taken.hasResult || "cause" in failure);
+    if (failed.length === 0) return;
+    const jobs = failed.map(({ taken }) => taken.job);
+    const message = `Attempt ${jobs[0]!.attempt} of ${
+      describeJobs(jobs)
+    } failed: ${failure.reason}`;
+    this.#errors.report(new JobError(message, { jobs, outcome: "failed", cause: failure.cause }));
+  }
+
+  #removeRunning(running: RunningJob): void {
+    this.#running.delete(running);
+    if (this.#pause?.jobs.delete(running) && this.#pause.jobs.size === 0) this.#endPause();
+  }
+
+  /** The job has failed. Its handler keeps its place, or a slow database would get ever more. */
+  #becomeOverdue(running: RunningJob): void {
+    if (!this.#running.has(running)) return; // It was held.
+    this.#overdue.add(running);
+    this.#removeRunning(running);
+    this.#advance();
+    const { concurrency, hasBatches } = this.#deps;
+    const isBlocked = hasBatches ? this.#running.size === 0 : this.#overdue.size === concurrency;
+    if (!isBlocked) return;
+    this.#reportOverdue(
+      "No other handler is left, so the worker acquires nothing until one returns. " +
+        "Pass job.lost to their calls.",
+    );
+  }
+
+  #reportOverdue(consequence: string): void {
+    const jobs = [...this.#overdue].map(({ taken }) => taken.job);
+    const message = `Still running after maxProcessingMs: ${describeJobs(jobs)}. ${consequence}`;
+    this.#errors.report(new JobError(message, { jobs, outcome: "running" }));
+  }
+
+  /** Passes an error to the program's `onError`. */
+  report(error: Error): void {
+    this.#errors.report(error);
+  }
+
+  /** Starts a graceful stop. Called for `signal`, `client.close()` and fatal errors. */
   stop(): void {
     this.#stopped.abort();
     this.#resume();
+  }
+
+  /** Stops the worker because the program has left the loop. That fails the held jobs too. */
+  exit(failure: JobFailure): void {
+    if (!this.#isStopping) this.#exit = failure;
+    this.stop();
   }
 
   get #isStopping(): boolean {
@@ -193,14 +297,28 @@ export class QueueWorker {
   }
 
   /**
+   * Like {@link end}, but doesn't wait for held jobs. A program empties its buffer only after the
+   * loop, so the loop can't wait for that.
+   */
+  async endLoop(): Promise<void> {
+    if (this.#held.size === 0) await this.end();
+    else this.stop();
+    if (this.#failure !== null) throw this.#failure.error;
+  }
+
+  /**
    * Stops the worker and waits up to `drainMs`. The wait is bounded because the caller may be a
    * handler.
    */
   close(): Promise<void> {
     const { drainMs = DRAIN_MS_DEFAULT } = this.#options;
     this.stop();
+    // A program that closes after it has left its loop gives no more results.
+    if (this.#exit !== null) this.#endGrace();
     return new Promise((resolve) => {
       const timer = this.#deps.clock.after(drainMs, () => {
+        // The grace ends at about the same time. Its results have a deadline of their own.
+        if (this.#hasNeededGrace && this.#running.size === 0) return;
         const jobs = [...this.#running].map(({ taken }) => taken.job);
         const what = jobs.length > 0 ? describeJobs(jobs) : "a response";
         const message = `close() timed out after ${drainMs} ms waiting for ${what}. ` +
@@ -219,34 +337,84 @@ export class QueueWorker {
     // Check the deadline here too, because CPU-bound handlers can keep the timer from firing.
     if (this.#hold !== null && nowMs >= this.#hold.untilMs) this.#releaseStale();
     while (this.#idle.length > 0 && this.#prefetched.length > 0) {
-      const running = { taken: this.#prefetched.pop()!, startedMs: nowMs };
-      this.#begin(running);
-      this.#idle.shift()!(running);
+      this.#idle.shift()!(this.#begin(this.#prefetched.pop()!, nowMs));
     }
+    if (this.#batch !== null) this.#fillBatch(this.#batch, nowMs);
     if (this.#prefetched.length === 0) this.#endHold();
     const isBlocked = this.#isTaking || this.#pause !== null ||
       this.#acknowledger.unsettled >= UNSETTLED_MAX;
     // Acquire only if a handler is idle, because the response may contain a final attempt, which
     // must start at once.
-    if (this.#idle.length > 0 && !isBlocked) this.#acquire();
+    if (this.#wantedCount > 0 && !isBlocked) this.#acquire();
   }
 
-  #begin(running: RunningJob): void {
-    const { taken } = running;
+  /** Number of jobs that could start now. */
+  get #wantedCount(): number {
+    return this.#batch?.freeCount ?? this.#idle.length;
+  }
+
+  #fillBatch(batch: JobBatch, nowMs: number): void {
+    while (batch.freeCount > 0 && this.#prefetched.length > 0) {
+      const taken = this.#prefetched.pop()!;
+      // An isolated job is a batch of its own.
+      if (taken.needsIsolation) batch.stopWaiting();
+      if (taken.needsIsolation && batch.jobs.length > 0) this.#releaseUnstarted([taken]);
+      else {
+        batch.add(taken);
+        this.#leases.add(taken);
+      }
+    }
+    if (!batch.isDue) return;
+    this.#batch = null;
+    batch.end(batch.jobs.map((taken) => this.#begin(taken, nowMs)));
+  }
+
+  #begin(taken: AcquiredJob, startedMs: number): RunningJob {
+    const running = { taken, startedMs };
     this.#running.add(running);
     this.#leases.add(taken);
     this.#watchdog.add(running);
     // Isolate a final retry. Its earlier attempts may have failed because a concurrent job crashed
     // the process.
     if (taken.needsIsolation) this.#pauseFor([running]);
+    return running;
   }
 
   #drain(): void {
     this.#releaseUnstarted(this.#prefetched.splice(0));
     this.#endHold();
     for (const resolve of this.#idle.splice(0)) resolve(null);
+    this.#releaseUnstarted(this.#batch?.jobs ?? []);
+    this.#batch?.end([]);
+    this.#batch = null;
+    if (this.#held.size > 0 || this.#overdue.size > 0) return this.#maybeStartGrace();
     const isBusy = this.#isTaking || this.#running.size > 0 || this.#acknowledger.unsettled > 0;
     if (!isBusy) this.#onDrained();
+  }
+
+  #maybeStartGrace(): void {
+    const { drainMs = DRAIN_MS_DEFAULT } = this.#options;
+    const graceMs = this.#exit === null ? drainMs : Math.min(drainMs, EXIT_GRACE_MS);
+    this.#hasNeededGrace = true;
+    this.#grace ??= this.#deps.clock.after(graceMs, () => this.#endGrace());
+  }
+
+  /** Gives up the held jobs and the overdue handlers. */
+  #endGrace(): void {
+    this.#grace?.cancel();
+    this.#grace = null;
+    const held = [...this.#held.values()];
+    // Only a failure counts as an attempt. Otherwise five deployments could dead-letter a job.
+    const reason = this.#exit?.reason ?? "the worker stopped before the program gave it a result";
+    if (held.length > 0) this.#reportFailure(held, { reason });
+    const result = releasedResult(this.#exit === null ? { started: false } : { reason });
+    for (const { taken } of held) taken.end(result, "worker");
+    if (this.#overdue.size > 0) {
+      this.#reportOverdue("The worker stops without waiting for the handlers any longer.");
+    }
+    for (const { abandon } of this.#overdue) abandon?.();
+    this.#overdue.clear();
+    this.#advance();
   }
 
   async #acquire(): Promise<void> {
@@ -255,7 +423,8 @@ export class QueueWorker {
     try {
       // Let other handlers become idle in this event loop turn.
       await Promise.resolve();
-      await this.#errors.retry(() => this.#acquireOnce(), { signal, timeoutMs: Infinity });
+      const timeoutMs = this.#options.follow === false ? this.#deps.timeoutMs : Infinity;
+      await this.#errors.retry(() => this.#acquireOnce(), { signal, timeoutMs });
     } catch (error) {
       if (error !== signal.reason) this.#fail(error);
     }
@@ -268,14 +437,23 @@ export class QueueWorker {
     try {
       if (isStarting) await this.#initialize();
       const prefetchCount = this.#maxAttempts > 1 ? this.#prefetch.count : 0;
-      const count = Math.min(this.#idle.length + prefetchCount, REQUEST_JOBS_MAX);
-      if (!this.#isStopping) this.#receive(await this.#deps.requests.acquire(count));
+      const count = Math.min(this.#wantedCount + prefetchCount, REQUEST_JOBS_MAX);
+      if (this.#isStopping || count === 0) return;
+      const response = await this.#deps.requests.acquire(count);
+      this.#receive(response);
+      if (response.jobs.length === 0 && this.#options.follow === false) this.#onEmpty();
     } catch (error) {
       if (error instanceof UnknownTopicError && isStarting) {
         error.message = `Waiting until topic ${this.#deps.topic} exists.`;
       }
       throw error;
     }
+  }
+
+  /** With `follow: false`, the worker stops. A batch that is filling is processed first. */
+  #onEmpty(): void {
+    if (this.#batch !== null && this.#batch.jobs.length > 0) this.#batch.stopWaiting();
+    else this.stop();
   }
 
   async #initialize(): Promise<void> {
@@ -304,8 +482,10 @@ export class QueueWorker {
       receivedMs: clock.nowMs(),
       acknowledge: (taken, result) => {
         this.#leases.delete(taken);
+        this.#removeHeld(taken);
         return this.#acknowledger.add(taken, result);
       },
+      onLateResult: (taken, result) => this.#reportLateResult(taken, result),
     };
     this.#errors.phase = "running";
     this.#maxAttempts = maxAttempts;
@@ -313,14 +493,30 @@ export class QueueWorker {
     // There are more final attempts than idle handlers only if `share.delivery.count.limit` was
     // just lowered.
     const isLeftOver = (taken: AcquiredJob, at: number) =>
-      at >= this.#idle.length && taken.isLastAttempt;
+      at >= this.#wantedCount && taken.isLastAttempt;
     this.#releaseUnstarted(all.filter(isLeftOver));
     this.#separateRetries(all.filter(({ hasResult, isRetry }) => isRetry && !hasResult));
     this.#prefetched = all.filter(({ hasResult }) => !hasResult).reverse();
-    if (this.#prefetched.length <= this.#idle.length) return;
+    if (this.#prefetched.length <= this.#wantedCount) return;
     const holdMs = Math.min(HOLD_MS_MAX, leaseMs / 3);
     const timer = clock.after(holdMs, () => this.#releaseStale());
     this.#hold = { timer, untilMs: delivery.receivedMs + holdMs };
+  }
+
+  #removeHeld(taken: AcquiredJob): void {
+    const running = this.#held.get(taken);
+    if (running === undefined) return;
+    this.#held.delete(taken);
+    this.#watchdog.delete(running, this.#deps.clock.nowMs() - running.startedMs);
+  }
+
+  #reportLateResult(taken: AcquiredJob, result: JobResult): void {
+    // Such an accept has changed nothing, so one warning is enough. Any other result is lost.
+    if (result === ACCEPTED && taken.decider === "autoAccept") {
+      if (this.#hasWarnedOfLateAccept) return;
+      this.#hasWarnedOfLateAccept = true;
+    }
+    this.#errors.report(lateResultError(taken, result));
   }
 
   /**
@@ -333,7 +529,8 @@ export class QueueWorker {
     const running = [...this.#running];
     if (running.some(({ taken }) => taken.needsIsolation)) {
       // Add a delay. Otherwise the next `acquire` request would acquire them again.
-      for (const taken of retries) taken.job.release({ started: false, delayMs: POSTPONE_MS });
+      const postponed = releasedResult({ started: false, delayMs: POSTPONE_MS });
+      for (const taken of retries) taken.end(postponed, "worker");
     } else if (retries.some(({ needsIsolation }) => needsIsolation)) {
       const sinceMs = this.#deps.clock.nowMs() - ISOLATION_MS_MAX;
       const suspects = running.filter(({ startedMs }) => startedMs > sinceMs);
@@ -350,7 +547,7 @@ export class QueueWorker {
   }
 
   #releaseUnstarted(jobs: readonly AcquiredJob[]): void {
-    for (const { job } of jobs) job.release({ started: false });
+    for (const taken of jobs) taken.end(releasedResult({ started: false }), "worker");
   }
 
   #endHold(): void {
@@ -366,9 +563,13 @@ export class QueueWorker {
     };
   }
 
-  #resume(): void {
+  #endPause(): void {
     this.#pause?.timer.cancel();
     this.#pause = null;
+  }
+
+  #resume(): void {
+    this.#endPause();
     this.#advance();
   }
 

@@ -19,7 +19,7 @@ import { bytesProblem } from "../world/well_formed.ts";
 import type { ClientOptions, TopicOptions } from "./client_options.ts";
 import type { HttpOptions } from "./http_transport.ts";
 import type { ClientTls } from "./node_network.ts";
-import type { QueueOptions, RetrySettings } from "./queue_options.ts";
+import type { JobBatchOptions, QueueOptions, RetrySettings } from "./queue_options.ts";
 import type { SeekOptions } from "./queue_types.ts";
 
 const topic = is.string;
@@ -174,13 +174,20 @@ export const CLIENT = {
   get: new Signature("get(topic)", { topic }),
   transaction: new Signature("transaction(async (transaction) => { … }, { message })", {
     work: is.function,
-    options: optionsOf({ group: is.string, message: is.object, onError: is.function }),
+    options: optionsOf({
+      group: is.string,
+      message: is.object,
+      messages: rule("an array of messages", Array.isArray),
+      onError: is.function,
+    }),
   }),
   queue: new Signature("queue(topic, name, { leaseMs }).each(handle, { concurrency })", {
     topic,
     name: is.string,
     options: optionsOf<QueueOptions>({
       signal: is.signal,
+      autoAccept: is.boolean,
+      follow: is.boolean,
       retry,
       leaseMs: is.integer,
       worker: is.string,
@@ -217,6 +224,9 @@ export const QUEUE = {
   each: new Signature("each(async (job) => { … }, { concurrency })", {
     handle: is.function,
     options: optionsOf({ concurrency: is.any }),
+  }),
+  batches: new Signature("for await (const jobs of queue.batches({ maxMessages }))", {
+    options: optionsOf<JobBatchOptions>({ maxMessages: is.any, maxWaitMs: atLeast(0) }),
   }),
   alterRetry: new Signature("alterRetry({ attempts, backoffMs, maxBackoffMs })", { retry }),
   purge: new Signature("purge()", {}),

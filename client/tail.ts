@@ -17,6 +17,7 @@ import { GroupConsumer } from "./group_consumer.ts";
 import { LoopErrors, type Phase, trimmedError, unreadableError } from "./loop_errors.ts";
 import type { Loop, RunningWorkers } from "./running_workers.ts";
 import { LOOP } from "./signatures.ts";
+import { adaptToStreams, type StreamReader, streamWarning } from "./stream_adapters.ts";
 import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
 import type { ReceivedMessage } from "./received_message.ts";
 
@@ -58,9 +59,9 @@ export interface TailOptions {
    */
   maxProcessingMs?: number;
   /**
-   * Receives all that the loop outlasts: an outage, a lost partition, and deleted messages
-   * (`OffsetOutOfRangeError`). If it throws, the loop ends with that error. Default: logs a
-   * warning.
+   * Receives the errors after which the loop continues: an outage, a lost partition, and deleted
+   * messages (`OffsetOutOfRangeError`). If it throws, the loop ends with that error. Default: logs
+   * a warning.
    */
   onError?: (error: Error) => void;
   /**
@@ -156,6 +157,8 @@ class Tail implements Loop {
   readonly #positions: Map<number, Position> = new Map();
   #group: GroupConsumer | null = null;
   #poller: TopicPoller | null = null;
+  /** The stream library that reads the loop, if one was noticed. */
+  #reader: StreamReader | null = null;
   #topicId = "";
   #finishing: Promise<void> | null = null;
   #onDrained = (): void => {};
@@ -181,7 +184,9 @@ class Tail implements Loop {
       if (this.#group !== null) return await this.#group.commitMessages(args.flat());
       throw new InvalidRequestError("commit() requires a loop that has a group, and has started.");
     };
-    return Object.assign(untilReturned(() => this.#run(valueOf), this.#ending), { commit });
+    const loop = Object.assign(untilReturned(() => this.#run(valueOf), this.#ending), { commit });
+    adaptToStreams(loop, { isRestartable: false, onReader: (reader) => this.#reader = reader });
+    return loop;
   }
 
   stop(): void {
@@ -205,6 +210,7 @@ class Tail implements Loop {
     this.#deps.workers.add(this);
     const unlinkCaller = links.link(this.#ending, [this.#options.signal]);
     try {
+      this.#maybeWarnOfReader();
       await this.#begin();
       const group = this.#group;
       while (true) {
@@ -254,6 +260,15 @@ class Tail implements Loop {
         });
       }
     }
+  }
+
+  /** Without a group, the loop commits nothing and owns no partitions, so any reader is safe. */
+  #maybeWarnOfReader(): void {
+    const { autoCommit: value, group, name } = this.#options;
+    if (group === undefined) return;
+    const options = { name: `consumer of ${name}`, option: "autoCommit", value } as const;
+    const warning = streamWarning(this.#reader, options);
+    if (warning !== null) this.#errors.report(warning);
   }
 
   /** Polls until a batch is due. Returns `false` if no message is left. */

@@ -25,8 +25,8 @@ export function configuredForm(): Form | undefined {
 }
 
 /**
- * Returns the `--form` of a build task, or else {@link configuredForm}. Exits after a usage error or
- * `--help`.
+ * Returns the `--form` of a build task, or else {@link configuredForm}. Exits after a usage error
+ * or `--help`.
  */
 export function requestedForm(task: string): Form | undefined {
   const option = new Option("--form <form>", "build with deno compile, or with the launcher")

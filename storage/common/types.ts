@@ -340,7 +340,9 @@ export interface LogStore {
   drained(): Promise<void>;
   /** Resolves when `failure` is set. */
   readonly failed: Promise<Error>;
-  /** Fails the store if `error` is a failed `assert`. For callers that assert rules of their own. */
+  /**
+   * Fails the store if `error` is a failed `assert`. For callers that assert rules of their own.
+   */
   failIfBroken(error: unknown): void;
   /**
    * Called when a commit has been in flight for more than `stallMs`. `resumed` resolves when it

@@ -23,8 +23,9 @@
  * | The log is deleted. | Nothing. Replay ignores its records. |
  *
  * ⛔ Such an image may end before records that have moved, and replay skips their copies in the
- * journal. It therefore also has the log's *synced end*: the end of the frames that the checkpoint's
- * sync makes durable. Otherwise recovery would take the corruption of those records for a torn write.
+ * journal. It therefore also has the log's *synced end*: the end of the frames that the
+ * checkpoint's sync makes durable. Otherwise recovery would take the corruption of those records
+ * for a torn write.
  *
  * | state | entered by | meaning |
  * | ----- | ---------- | ------- |

@@ -8,8 +8,8 @@
  * and is gone". So each commit also stores the ends of the logs in a separate file.
  *
  * ⛔ The record is written after its commit and before the acknowledgement. If it were written
- * earlier, it could claim a write that a crash has torn, and recovery would report corruption. If it
- * were written later, it could miss an acknowledged append. The group commit asserts this order.
+ * earlier, it could claim a write that a crash has torn, and recovery would report corruption. If
+ * it were written later, it could miss an acknowledged append. The group commit asserts this order.
  *
  * A record in the page cache survives a crash of the process, but not a power loss. A sync of each
  * record would double the latency of each commit. Without any sync, recovery could never know

@@ -71,7 +71,9 @@ export class FailStop {
     return work;
   }
 
-  /** Calls `work`, and checks what it throws. It takes a closure, so keep it off the append path. */
+  /**
+   * Calls `work`, and checks what it throws. It takes a closure, so keep it off the append path.
+   */
   run<T>(work: () => T): T {
     try {
       return work();

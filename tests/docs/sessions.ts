@@ -77,7 +77,7 @@ export const GUIDE_SESSIONS: readonly Session[] = [
   { pages: ["docs/guides/embedding.md"] },
   { pages: ["docs/guides/migrate-from-kafka.md"] },
   { pages: ["docs/guides/standby-cluster.md"] },
-  { pages: ["docs/guides/workers.md"], needs: ["curl", "python3", "go"] },
+  { pages: ["docs/guides/http-workers.md"], needs: ["curl", "python3", "go"] },
 ];
 
 /** Pages that need Kafka's clients and tools. `quickstart_test.ts` runs them. */

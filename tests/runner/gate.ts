@@ -114,7 +114,7 @@ export const SUITES = {
       filteredStep(CRASH_FILE, /restart of one node|The shared cursor/),
       // Not in `test:cluster`, because it needs the git history and a Kafka client.
       ...clusterFiles("rolling_upgrade").map(fileStep),
-      fileStep("tests/npm/outbox_test.ts"),
+      ...["outbox", "readers"].map((name) => fileStep(`tests/npm/${name}_test.ts`)),
       taskStep("test:kafka clients kcat confluent-kafka"),
       ...clusterFiles("compiled_program").map(fileStep),
       ...EXECUTABLE_STEPS,

@@ -121,7 +121,9 @@ export interface QueueNumbers {
   readonly deadLettersPending: number;
   /** Number of dead letters that have not been redriven. */
   readonly deadLetters: number;
-  /** Offsets that the queue has accepted or skipped, including markers. `emptyReport()` omits it. */
+  /**
+   * Offsets that the queue has accepted or skipped, including markers. `emptyReport()` omits it.
+   */
   readonly finished?: number;
   /** `retried`, `dead` and `lost` are cumulative. See `StoredQueue`. */
   readonly retriedTotal: number;

@@ -416,10 +416,12 @@ for (const hasLimit of [false, true]) {
       ...hasLimit && { maxProcessingMs: 5000 },
       onError: (error) => outcomes.push((error as JobError).outcome),
     });
-    queue.each((job) => jobs.push(job) === 1 && pause(hasLimit ? 1e9 : 400_000));
+    queue.each((job) => jobs.push(job) === 1 && pause(hasLimit ? 1e9 : 400_000), {
+      concurrency: hasLimit ? 2 : 1,
+    });
     await until(() => queue.report.accepted === 1);
     await run(client.close());
-    assert.deepEqual(outcomes, [hasLimit ? "failed" : "running"]);
+    assert.deepEqual(outcomes, hasLimit ? ["failed", "running"] : ["running"]);
     assert.deepEqual(jobs.map(({ lost }) => lost.aborted), hasLimit ? [true, false] : [false]);
     finish();
   });

@@ -53,7 +53,9 @@ class FullDiskFuzzer {
   readonly #drive: SimDrive;
   readonly #diskBytes: number;
   readonly #topics: TopicModel[];
-  /** The share of large entries. With few, the journal fills the disk; with many, the extents do. */
+  /**
+   * The share of large entries. With few, the journal fills the disk; with many, the extents do.
+   */
   readonly #largeShare: number;
   #walrus!: Walrus;
   /** The calls of the running process that have not settled. */

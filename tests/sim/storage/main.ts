@@ -1,7 +1,7 @@
 /**
  * Runs seeds: `main.ts FROM COUNT [--full-disk] [--refused-writes] [--refused-changes]
- * [--reserve] [--failing-disk] [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data] [--until-failure]`. Prints
- * the command that reproduces each failed seed.
+ * [--reserve] [--failing-disk] [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data]
+ * [--until-failure]`. Prints the command that reproduces each failed seed.
  *
  * @module
  */

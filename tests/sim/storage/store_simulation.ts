@@ -812,8 +812,8 @@ export class StoreSimulation {
 }
 
 /**
- * Returns a reserve like the library's. In three of four stores, its file exceeds `PLENTY_BYTES`, so
- * a free range of a data file must stand in for it.
+ * Returns a reserve like the library's. In three of four stores, its file exceeds `PLENTY_BYTES`,
+ * so a free range of a data file must stand in for it.
  */
 function reserveOptions(random: Random): ReserveOptions {
   const min = random.below(4) === 0 ? 32 * 1024 : 16 * PLENTY_BYTES;

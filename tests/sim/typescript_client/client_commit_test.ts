@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { type Message, PartitionLostError, type WalrusClient } from "../../../client/mod.ts";
+import {
+  type Message,
+  PartitionLostError,
+  type ReceivedMessage,
+  type WalrusClient,
+} from "../../../client/mod.ts";
 import type { GroupDetails } from "../../../server/protocols/http/api.ts";
 import { sleep } from "../../../world/mod.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
@@ -35,9 +40,39 @@ Deno.test("batches() commits neither the current batch nor one that is filling",
       const [message] = batch.splice(0);
       await sleep(clock, 3000);
       assert.deepEqual(await committed(client), [message!.offset]);
-      await assert.rejects(client.transaction(() => {}, { message: message! }), /For batches/);
+      await assert.rejects(
+        client.transaction(() => {}, { message: message! }),
+        /whole current batch/,
+      );
     }
     assert.deepEqual(await committed(client), [8]);
+  }));
+
+Deno.test("A transaction commits a batch of several partitions together with its output", () =>
+  clientCluster({ settings: "partitions=2" }, async ({ client }) => {
+    await client.createTopic("out");
+    for (const name of ["t/0", "t/1"]) await client.produce(name, numbers(6));
+    const copy = (messages: ReceivedMessage[]) =>
+      client.transaction((transaction) => {
+        for (const { partition, offset } of messages) {
+          transaction.put("out", `${partition}@${offset}`);
+        }
+      }, { messages });
+    const options = { ...GROUP, maxMessages: 8, maxWaitMs: 1000 };
+    for await (const messages of client.batches("t", options)) {
+      await assert.rejects(copy(messages.slice(1)), /whole current batch/);
+      const reading = client.transaction((transaction) => transaction.read("t"), { messages });
+      await assert.rejects(reading, /raise maxMessages/);
+      await copy(messages);
+      assert.deepEqual((await committed(client)).toSorted(), [2, 6]);
+      break; // Without the transaction, this batch would be delivered again.
+    }
+    for await (const messages of client.batches("t", { ...options, follow: false })) {
+      await copy(messages);
+    }
+    const copied = await Array.fromAsync(client.tail("out", { from: "earliest", follow: false }));
+    const expected = [0, 1].flatMap((partition) => numbers(6).map((at) => `${partition}@${at}`));
+    assert.deepEqual(copied.map((message) => message.text()).toSorted(), expected);
   }));
 
 for (const name of ["t", "t/0"]) {

@@ -1,0 +1,178 @@
+/**
+ * The table of docs/guides/readers.md as a test. It combines each reader with each way to consume
+ * it and each ending, in a real program on Node.js and on Deno (`programs/readers.js`).
+ *
+ * An entry is *lost* if the program has not processed it, and its reader won't deliver it again.
+ */
+
+import assert from "node:assert/strict";
+import { WalrusClient } from "../../client/mod.ts";
+import { Walrus } from "../../mod.ts";
+import { buildLibraryPackage } from "../../packaging/npm/mod.ts";
+import { ROOT } from "../../packaging/tools.ts";
+import { until } from "../cluster/load.ts";
+import { startTestNode } from "../helpers/test_node.ts";
+import { Project } from "./project.ts";
+
+const RXJS = "rxjs@7.8.2";
+const RUNTIMES = { Node: "node", Deno: `${Deno.execPath()} run -q -A` } as const;
+const IDS = Array.from({ length: 40 }, (_, id) => id);
+/** For the ending `trim`: the reader is at the first offset, and the log starts at the second. */
+const TRIMMED = { from: 10, to: 30 } as const;
+
+const GROUP_READERS = ["tail", "batches"] as const;
+const QUEUE_READERS = ["queue", "queue.batches"] as const;
+const LOG_READERS = ["log.entries", "log.batches"] as const;
+const WAYS = ["one at a time", "buffer", "Promise.all", "stream", "RxJS"] as const;
+const ENDINGS = ["exception", "break", "close", "kill", "trim"] as const;
+
+interface Case {
+  readonly reader: string;
+  readonly way: string;
+  readonly ending: typeof ENDINGS[number];
+  /** Whether the program omits `autoCommit: false` or `autoAccept: false`. */
+  readonly isNaive?: boolean;
+}
+
+/** A case, with the name of its topic, and of its group or queue. */
+type NamedCase = Case & { readonly name: string };
+
+interface Outcome {
+  readonly title: string;
+  readonly lost: number[];
+  readonly warnings: string;
+}
+
+const project: Readonly<Project> = new Project(Deno.makeTempDirSync({ prefix: "walrus_readers_" }));
+
+Deno.test.beforeAll(async () => {
+  project.write("package.json", '{ "type": "module" }');
+  project.write("readers.js", Deno.readTextFileSync(`${ROOT}tests/npm/programs/readers.js`));
+  await buildLibraryPackage(project.folder);
+  await project.run(`npm install --ignore-scripts --no-audit --prefer-offline ./*.tgz ${RXJS}`);
+});
+Deno.test.afterAll(() => Deno.remove(project.folder, { recursive: true }));
+
+const isLog = ({ reader }: Case) => reader.startsWith("log.");
+const isQueue = ({ reader }: Case) => reader.startsWith("queue");
+const queuePathOf = ({ name }: NamedCase) => `/v1/topics/${name}/queues/${name}` as const;
+const openLog = ({ name }: NamedCase) => Walrus.open({ dataDir: `${project.folder}/logs/${name}` });
+
+async function prepare(client: WalrusClient, each: NamedCase): Promise<void> {
+  const { ending, name } = each;
+  if (isLog(each)) {
+    await using log = await openLog(each);
+    await log.batchAppendForTopic("t", IDS.map(String));
+    return;
+  }
+  await client.createTopic(name);
+  await client.produce(name, IDS.map(String));
+  if (isQueue(each)) await client.queue(name, name).alterRetry({ backoffMs: 1 });
+  if (ending !== "trim") return;
+  if (isQueue(each)) await client.queue(name, name).seek(TRIMMED.from);
+  else await client.commit(name, TRIMMED.from, { group: name });
+  await client.http(`POST /v1/topics/${name}/trim`, { offset: TRIMMED.to });
+}
+
+/** Returns the entries that the next program would receive. */
+async function remainingIdsOf(client: WalrusClient, each: NamedCase): Promise<number[]> {
+  const { name } = each;
+  if (isLog(each)) {
+    await using log = await openLog(each);
+    return IDS.slice(await log.topicReadOffset("t"));
+  }
+  if (!isQueue(each)) {
+    const [offsets] = await client.offsets(name, { group: name });
+    return IDS.slice(offsets!.committedOffset ?? 0);
+  }
+  const ids: number[] = [];
+  await until(`queue ${name} is empty`, async () => {
+    await client.queue(name, name, { follow: false }).each((job) => ids.push(Number(job.text())));
+    const counts = await client.http<Record<string, number>>(`GET ${queuePathOf(each)}`);
+    return counts.available === 0 && counts.acquired === 0 && counts.delayed === 0;
+  });
+  return ids;
+}
+
+/** Returns the entries whose deletion was reported, as the guide's table says. */
+async function reportedIdsOf(
+  client: WalrusClient,
+  each: NamedCase & { warnings: string },
+): Promise<number[]> {
+  if (each.ending !== "trim") return [];
+  const earlier = IDS.slice(0, TRIMMED.from);
+  if (isQueue(each)) {
+    const { lostTotal } = await client.http<{ lostTotal: number }>(`GET ${queuePathOf(each)}`);
+    return earlier.concat(IDS.slice(TRIMMED.from, TRIMMED.from + lostTotal));
+  }
+  const [, first, last] = /Offsets (\d+) to (\d+) .* were deleted/.exec(each.warnings) ?? [];
+  return earlier.concat(IDS.filter((id) => id >= Number(first) && id <= Number(last)));
+}
+
+/** Runs cases with the same ending in one process. */
+async function run(runtime: string, cases: readonly Case[]): Promise<Outcome[]> {
+  await using node = await startTestNode();
+  await using client = await WalrusClient.connect(node.address);
+  const named = cases.map((each, index) => ({ ...each, name: `case${index}` }));
+  await project.run("rm -rf logs");
+  await Promise.all(named.map((each) => prepare(client, each)));
+  await using program = project.start(
+    `${runtime} readers.js ${node.address} '${JSON.stringify(named)}'`,
+  );
+  if (cases[0]!.ending === "kill") {
+    const endingCount = () => program.output.split('"isEnding"').length - 1;
+    await until("every consumer hangs", () => endingCount() === cases.length);
+    Deno.kill(program.pid, "SIGKILL");
+    await program.ended();
+  } else assert.equal(await program.ended(), 0, program.output.slice(-2000));
+  const lines = program.output.match(/^\{.*\}$/gm)!.map((line) => JSON.parse(line));
+  return await Promise.all(named.map(async (each) => {
+    const own = lines.filter(({ name }) => name === each.name);
+    const title = `${each.reader}, ${each.way}`;
+    const warnings = own.flatMap(({ warning }) => warning ?? []).join("\n");
+    const hasEnded = own.some((line) => each.ending === "trim" ? line.hasEnded : line.isEnding);
+    assert(hasEnded, `${title} has not reached its ending`);
+    const safe = new Set([
+      ...own.map(({ id }) => id),
+      ...await remainingIdsOf(client, each),
+      ...await reportedIdsOf(client, { ...each, warnings }),
+    ]);
+    return { title, warnings, lost: IDS.filter((id) => !safe.has(id)) };
+  }));
+}
+
+/** All combinations in their documented spelling. The library deletes only committed entries. */
+function documentedCases(ending: Case["ending"]): Case[] {
+  const readers = [...GROUP_READERS, ...QUEUE_READERS, ...ending === "trim" ? [] : LOG_READERS];
+  const loops = readers.flatMap((reader) => WAYS.map((way) => ({ reader, way, ending })));
+  // A handler has no `break`.
+  return ending === "break" ? loops : [...loops, { reader: "queue", way: "each", ending }];
+}
+
+for (const [name, runtime] of Object.entries(RUNTIMES)) {
+  for (const ending of ENDINGS) {
+    Deno.test(`No documented consumer loses an entry on ${name}: ${ending}`, async () => {
+      const outcomes = await run(runtime, documentedCases(ending));
+      assert.deepEqual(outcomes.filter(({ lost }) => lost.length > 0), []);
+      assert.deepEqual(outcomes.filter(({ warnings }) => /auto[A-Z]|in order/.test(warnings)), []);
+    });
+  }
+
+  Deno.test(`A naive consumer on ${name} gets a warning, if it can be recognized`, async () => {
+    const readers = [...GROUP_READERS, ...QUEUE_READERS];
+    const naive = (way: string) =>
+      readers.map((reader): Case => ({ reader, way, ending: "kill", isNaive: true }));
+    const recognized: Case[] = [
+      ...["RxJS", "bare pipeline", "buffer"].flatMap(naive),
+      { reader: "tail", way: "RxJS out of order", ending: "kill" },
+    ];
+    const outcomes = await run(runtime, [...recognized, ...naive("stream")]);
+    for (const { title, warnings } of outcomes.slice(0, recognized.length)) {
+      assert.match(warnings, /Set autoCommit: false|et autoAccept: false|Commit in order/, title);
+    }
+    // The guide names this spelling. Its loss also shows that this test can see one.
+    for (const { lost, title } of outcomes.slice(recognized.length)) {
+      assert(lost.length > 0, `${title} lost nothing`);
+    }
+  });
+}
