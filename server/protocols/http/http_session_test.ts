@@ -22,6 +22,7 @@ import type { Access } from "../../auth/mod.ts";
 import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
 import { testAccess, testBudgets, testGuard } from "../../../tests/helpers/protocols/mod.ts";
 import { type HttpSession, PIPELINED_MAX } from "./common/http_session.ts";
+import type { MessagePage } from "./api.ts";
 import { openHttp } from "./mod.ts";
 
 const ENCODER = new TextEncoder();
@@ -767,4 +768,69 @@ Deno.test("A search stops reading when its client disconnects", async () => {
   );
   await client.ended;
   assert.equal(reads, 1);
+});
+
+/** Creates the topic `logs` with offsets 0 to 9, and returns its cursor for an offset. */
+async function fillLogs({ memory }: TestClient): Promise<(offset: number) => string> {
+  const { topicId } = await memory.createTopic("logs", { partitions: 1, settings: {} });
+  const values = Array.from({ length: 10 }, (_, offset) => `m${offset}`);
+  await memory.openAppends().append("logs", producedBatch({ values }));
+  return (offset) => `00:${offset}@${topicId}`;
+}
+
+Deno.test("A page reports deleted messages once, unless it starts at the oldest or reads backward", async () => {
+  const client = new TestClient();
+  const cursorAt = await fillLogs(client);
+  await client.memory.deleteRecords("logs", 6);
+  const read = async (query: string): Promise<MessagePage> => {
+    await client.send(`GET /v1/topics/logs/messages?${query} HTTP/1.1\nHost: localhost\n\n`);
+    return JSON.parse((await client.until(/}\n$/)).split("\r\n\r\n")[1]!);
+  };
+  const from = (firstOffset: number) => [{ partition: 0, firstOffset, logStartOffset: 6 }];
+  const page = await read(`after=${cursorAt(2)}&limit=1`);
+  assert.deepEqual([page.trimmed, page.messages[0]!.offset, page.scanned], [from(2), 6, 1]);
+  for (
+    const [query, expected] of [
+      [`after=${page.after}`, []],
+      [`after=${cursorAt(0)}`, from(0)],
+      ["offset=2", from(2)],
+      ["offset=2&search=nothing", from(2)],
+      [`after=${cursorAt(2)}&since=0`, from(2)],
+      ["offset=6", []],
+      ["offset=99", []],
+      ["offset=0", []],
+      ["offset=0&since=0", []],
+      ["time=0", []],
+      ["limit=50", []],
+      [`before=${cursorAt(2)}`, []],
+    ] as const
+  ) assert.deepEqual((await read(query)).trimmed, expected, query);
+  client.close();
+  await client.ended;
+});
+
+Deno.test("A live stream reports deleted messages in an event whose id is past them", async () => {
+  const node = new TestClient();
+  const cursorAt = await fillLogs(node);
+  await node.memory.deleteRecords("logs", 6);
+  const follow = async (query: string, header = "") => {
+    const client = new TestClient({}, undefined, undefined, node);
+    const line = `GET /v1/topics/logs/messages/live${query} HTTP/1.1`;
+    await client.send(`${line}\nHost: localhost\n${header}\n`);
+    const text = await client.until(/"m9"/);
+    client.close();
+    await client.ended;
+    return text;
+  };
+  const data = '{"partition":0,"firstOffset":2,"logStartOffset":6}';
+  const behind = await follow("", `Last-Event-ID: ${cursorAt(2)}\n`);
+  assert.ok(behind.includes(`event: trimmed\nid: ${cursorAt(6)}\ndata: ${data}\n\n`), behind);
+  // A client that disconnects after the first id must get the event when it reconnects.
+  assert.equal(/^id: (.*)$/m.exec(behind)![1], cursorAt(2));
+  assert.doesNotMatch(await follow("", `Last-Event-ID: ${cursorAt(6)}\n`), /trimmed/);
+  const oldest = await follow("?offset=0");
+  assert.doesNotMatch(oldest, /trimmed/);
+  assert.equal(/^id: (.*)$/m.exec(oldest)![1], cursorAt(6));
+  node.close();
+  await node.ended;
 });

@@ -222,10 +222,12 @@ export class MemoryBroker implements Partial<Broker> {
 
   async offsetForTime(name: string, time: number | "largest"): Promise<TimedOffset | null> {
     await Promise.resolve();
-    const { batches } = this.#partition(name);
+    const { batches: all, first } = this.#partition(name);
+    const batches = all.filter(({ firstOffset, messages }) => firstOffset + messages > first);
     const wantedMs = time === "largest" ? Math.max(...batches.map((it) => it.timestampMs)) : time;
     const found = batches.find((batch) => batch.timestampMs >= wantedMs);
-    return found ? { offset: found.firstOffset, timestampMs: found.timestampMs } : null;
+    if (found === undefined) return null;
+    return { offset: Math.max(first, found.firstOffset), timestampMs: found.timestampMs };
   }
 
   checkLeaderEpoch(partition: string, leaderEpoch: number): Promise<void> | undefined {

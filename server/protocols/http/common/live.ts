@@ -2,6 +2,10 @@
  * Tails a topic as server-sent events. Each event's id is the page cursor after its message. A
  * browser sends the last id when it reconnects, so it neither misses nor repeats messages.
  *
+ * A deleted range is an event named `trimmed`, which `onmessage` doesn't receive. Its id is the
+ * cursor after the range. A client that reconnects therefore gets the event again only if it had
+ * not received it.
+ *
  * @module
  */
 
@@ -70,6 +74,9 @@ async function* eventsOf(
   const addNext = async () => {
     const read = await reader.next();
     if (read?.found) text += `${idLine()}data: ${JSON.stringify(read.found)}\n\n`;
+    if (read?.trimmed) {
+      text += `event: trimmed\n${idLine()}data: ${JSON.stringify(read.trimmed)}\n\n`;
+    }
     messageBytes += read?.sizeBytes ?? 0;
     return read !== null;
   };

@@ -19,7 +19,7 @@ import { WouldBlockError } from "../../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
 import type { FilteredMessage, MessageFilter } from "./message_filter.ts";
 import { type LargeValueSink, type Message, messageJson } from "./message_json.ts";
-import type { UnreadableRange } from "./schemas.ts";
+import type { TrimmedRange, UnreadableRange } from "./schemas.ts";
 import type { MessageDecoder } from "./schema_conversion.ts";
 
 /**
@@ -81,7 +81,7 @@ export interface ReaderOptions {
   readonly largeValues?: LargeValueSink;
 }
 
-/** A scanned message, or a range of unreadable messages. */
+/** A scanned message, or a range of unreadable or deleted messages. */
 export interface ReadMessage {
   readonly offset: number;
   /** The exclusive end offset. */
@@ -92,6 +92,11 @@ export interface ReadMessage {
   /** `null` if the message is filtered out or unreadable. */
   readonly found: Message | null;
   readonly unreadable: UnreadableRange | null;
+  /**
+   * Set if the range was deleted. The reader's offset passes the range only when this entry is
+   * returned, so a cursor never skips a range that its page or stream has not reported.
+   */
+  readonly trimmed?: TrimmedRange;
   /** Whether it has a schema id, but could not be decoded. */
   readonly isUndecoded?: boolean;
 }
@@ -241,7 +246,13 @@ class PartitionSource {
     if (!next.isLarge) return next;
     const { messages } = await this.#read(next.offset, { count: 1, allowsLarge: true });
     // The message may have been deleted in the meantime.
-    return messages[0] ?? { ...next, sizeBytes: 0 };
+    const [read = { ...next, sizeBytes: 0 }] = messages;
+    if (read.trimmed !== undefined) {
+      // The range may include other buffered messages.
+      this.dropReadAhead();
+      this.position = read.endOffset;
+    }
+    return read;
   }
 
   /** Reads more messages. Returns false if there are none. */
@@ -335,16 +346,15 @@ class PartitionSource {
     const fetched = decompression.readInTurn(() =>
       broker.fetch(this.#name, { ...spec, isNonBlocking })
     );
-    const found: FetchedMessages = await fetched.catch(async (error) => {
+    const found: FetchedMessages | null = await fetched.catch((error) => {
       // Prefetch, which takes two bucket requests. The next read receives their result or error.
       if (error instanceof WouldBlockError) {
         broker.fetch(this.#name, spec).then(({ release }) => release?.()).catch(() => {});
       }
       if (errorCodeOf(error) !== "offsetOutOfRange") throw error;
-      const { lastStableOffset: stable, logStartOffset: first } = await this.#offsets();
-      // The messages were deleted in the meantime, or never existed.
-      return { bytes: new Uint8Array(0), count: 0, firstOffset: offset < first ? first : stable };
+      return null;
     });
+    if (found === null) return { bytes: 0, ...await this.#resolveOutOfRange(offset) };
     const { bytes, firstOffset = offset, release } = found;
     if (found.count === 0) return { bytes: 0, end: firstOffset, messages: [] };
     const range = { start: offset, end: Math.min(offset + count, firstOffset + found.count) };
@@ -355,6 +365,31 @@ class PartitionSource {
     } finally {
       release?.();
     }
+  }
+
+  /** Returns where to continue after an offset was out of range, and what was deleted. */
+  async #resolveOutOfRange(offset: number): Promise<{ end: number; messages: ReadyMessage[] }> {
+    const { lastStableOffset, logStartOffset } = await this.#offsets();
+    // The offset is beyond the end of the partition.
+    if (offset >= lastStableOffset) return { end: lastStableOffset, messages: [] };
+    // The leader knows of a trim that this node has not applied yet, or the partition has just
+    // grown past the offset. Continuing at the end would skip retained messages.
+    if (offset >= logStartOffset) {
+      throw new UnavailableError(`failed to read ${this.#name} at offset ${offset}`);
+    }
+    // A backward read always ends at the log start offset, so it has nothing to report.
+    if (this.#options.isBackward) return { end: logStartOffset, messages: [] };
+    const deleted: ReadyMessage = {
+      offset,
+      endOffset: logStartOffset,
+      timestampMs: -Infinity,
+      sizeBytes: 0,
+      found: null,
+      isLarge: false,
+      unreadable: null,
+      trimmed: { partition: this.partition, firstOffset: offset, logStartOffset },
+    };
+    return { end: logStartOffset, messages: [deleted] };
   }
 
   /** Returns the start of the gap that ends at `offset`, as far as these records cover it. */

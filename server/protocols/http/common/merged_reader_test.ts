@@ -3,11 +3,17 @@ import { encodeBatch, TightDecompression } from "../../../../tests/helpers/recor
 import fc from "fast-check";
 import { crc32cByTables, RecordBatchBuilder, RecordReader } from "../../../../storage/mod.ts";
 import { RealClock } from "../../../../world/real/mod.ts";
+import { OffsetOutOfRangeError, UnavailableError } from "../../../common/mod.ts";
 import { DecompressionBudget } from "../../../records/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import { MemoryBroker } from "../../../../tests/helpers/kafka/mod.ts";
 import { testBudgets } from "../../../../tests/helpers/protocols/mod.ts";
-import { MergedReader, type OffsetBounds, type ReadOffsets } from "./merged_reader.ts";
+import {
+  MergedReader,
+  type OffsetBounds,
+  type ReaderOptions,
+  type ReadOffsets,
+} from "./merged_reader.ts";
 import type { MessageFilter } from "./message_filter.ts";
 
 const ENCODER = new TextEncoder();
@@ -276,4 +282,66 @@ Deno.test("MergedReader returns exactly the messages within its bounds, in both 
       },
     ),
   );
+});
+
+/** Returns a forward reader of partition 0 from offset 0. */
+function readerOf(
+  { broker, topicId }: Awaited<ReturnType<typeof topicOf>>,
+  options: Partial<ReaderOptions> = {},
+): MergedReader {
+  const clock = new RealClock();
+  return new MergedReader({
+    broker,
+    topic: { name: "logs", topicId },
+    places: new Map([[0, 0]]),
+    isBackward: false,
+    filter: null,
+    scheduler: testBudgets(clock).scheduler,
+    decompression: new DecompressionBudget(clock),
+    ...options,
+  });
+}
+
+Deno.test("MergedReader returns or reports each offset exactly once, whenever it is trimmed", async () => {
+  const step = fc.record({ trimBy: fc.nat(6), reads: fc.nat(4), drops: fc.boolean() });
+  // With a limit of 1 byte, every message is large, and is read again when it is returned.
+  const aheadBytes = fc.constantFrom(1, 1e6);
+  await fc.assert(
+    fc.asyncProperty(TIMES, fc.array(step), aheadBytes, async (times, steps, bytes) => {
+      const topic = await topicOf(times);
+      const places = new Map(times.map((_, index) => [index, 0]));
+      const reader = readerOf(topic, { places, aheadBytesMax: () => bytes });
+      const ends = times.map((batches) => batches.flat().length);
+      const seen = times.map(() => 0);
+      const readNext = async () => {
+        const read = await reader.next();
+        if (read?.found) assert.equal(read.found.offset, seen[read.found.partition]!++);
+        if (read?.trimmed) {
+          const { firstOffset, logStartOffset, partition } = read.trimmed;
+          assert.equal(firstOffset, seen[partition]);
+          seen[partition] = logStartOffset;
+        }
+        assert.deepEqual([...reader.places.values()], seen, "the cursor is at what was returned");
+        return read !== null;
+      };
+      for (const [at, { drops, reads, trimBy }] of steps.entries()) {
+        const index = at % times.length;
+        const name = partitionName("logs", index);
+        const offset = await topic.broker.logStartOffset(name) + trimBy;
+        await topic.broker.deleteRecords(name, Math.min(offset, ends[index]!));
+        if (drops) reader.dropReadAhead();
+        for (let i = 0; i < reads; i++) await readNext();
+      }
+      while (await readNext());
+      assert.deepEqual(seen, ends);
+    }),
+  );
+});
+
+Deno.test("MergedReader skips nothing if the leader knows of a trim before this node", async () => {
+  const topic = await topicOf([[[1, 2, 3]]]);
+  topic.broker.fetch = () => Promise.reject(new OffsetOutOfRangeError("below the log start"));
+  const reader = readerOf(topic);
+  await assert.rejects(reader.next(), UnavailableError);
+  assert.equal(reader.places.get(0), 0);
 });

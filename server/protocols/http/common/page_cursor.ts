@@ -91,6 +91,9 @@ export interface StartQuery {
 
 /**
  * Returns the starting point of a read. The default is the last stable offset.
+ *
+ * `offset=0` asks for the oldest retained message, so it becomes the log start offset. Otherwise
+ * the reader would report everything that was ever deleted. A 0 in a cursor is an exact position.
  * @throws {HttpError}
  */
 export async function startOf(
@@ -101,11 +104,13 @@ export async function startOf(
   const cursor = after ?? before;
   if (cursor !== undefined) return parsePageCursor(cursor, topic);
   const startOffsetOf = async (name: string) => {
+    if (offset === 0) return await broker.logStartOffset(name);
+    if (offset !== undefined) return offset;
     const found = time === undefined ? null : await broker.offsetForTime(name, parseTime(time));
     return found?.offset ?? (await broker.listOffsets(name, topic.topicId)).lastStableOffset;
   };
   const places = partitionsOf(topic, partition).map(async (index) =>
-    [index, offset ?? await startOffsetOf(partitionName(topic.name, index))] as const
+    [index, await startOffsetOf(partitionName(topic.name, index))] as const
   );
   return { places: new Map(await Promise.all(places)), isAllPartitions: partition === undefined };
 }
@@ -134,10 +139,15 @@ export async function boundsOf(
     const name = partitionName(topic.name, index);
     // Get the last stable offset first. Otherwise a message that arrives between two lookups is on
     // the wrong side.
-    const { lastStableOffset: stable } = await broker.listOffsets(name, topic.topicId);
+    const { lastStableOffset: stable, logStartOffset } = await broker.listOffsets(
+      name,
+      topic.topicId,
+    );
     const start = since === undefined ? 0 : await offsetAt(name, since) ?? stable;
     const end = until === undefined ? Infinity : await offsetAt(name, until) ?? stable;
-    return [index, { start: Math.min(start, stable), end }] as const;
+    // If no retained message precedes the range, deleted messages may have been in it. A cursor
+    // below the log start offset must then stay there, so that the reader reports them.
+    return [index, { start: start <= logStartOffset ? 0 : Math.min(start, stable), end }] as const;
   });
   return new Map(await Promise.all(bounds));
 }

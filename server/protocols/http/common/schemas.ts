@@ -58,6 +58,17 @@ export const UnreadableRange = z.object({
 }).openapi("UnreadableRange");
 export type UnreadableRange = z.infer<typeof UnreadableRange>;
 
+/**
+ * Offsets that were deleted before a reader reached them. A poll's `trimmed` has the same fields
+ * except `firstOffset`, which its caller already knows.
+ */
+export const TrimmedRange = z.object({
+  partition: count,
+  firstOffset: count.describe("The first deleted offset that the reader had not read"),
+  logStartOffset: count.describe("The first offset that was not deleted. Reading continues there"),
+}).openapi("TrimmedRange");
+export type TrimmedRange = z.infer<typeof TrimmedRange>;
+
 /** An integer in a path or query. `Number()` alone would convert an empty string to 0. */
 export function integer(min: number, max: number): z.ZodPreprocess<z.ZodInt> {
   return z.preprocess(

@@ -33,6 +33,7 @@ import {
   MessagePosition,
   PARTITION_MAX,
   TopicPath,
+  TrimmedRange,
   UnreadableRange,
 } from "../common/schemas.ts";
 import { DECODE_QUERY, decoderOf, ENCODE_QUERY, maybeEncode } from "../common/schema_conversion.ts";
@@ -67,6 +68,10 @@ export const MessagePage = z.object({
   unreadable: z.array(UnreadableRange).describe(
     "Ranges in this page whose batch is corrupt or decompresses to more than 16 MiB",
   ),
+  trimmed: z.array(TrimmedRange).describe(
+    "Ranges that this page skipped because retention or a trim had deleted them. " +
+      "Always empty when reading backward",
+  ),
   after: z.string().describe("Cursor for the next page. Pass it as `after`"),
   before: z.string().describe("Cursor for the previous page. Pass it as `before`"),
   isEnd: z.boolean().describe("Whether there are currently no more messages in this direction"),
@@ -100,7 +105,7 @@ const selection = {
   partition: integer(0, PARTITION_MAX).optional()
     .describe("Default: all partitions, merged by timestamp"),
   offset: integer(0, Number.MAX_SAFE_INTEGER).optional()
-    .describe("Start at this offset in each partition"),
+    .describe("Start at this offset in each partition. 0 starts at the oldest retained message"),
   time: optionalTime
     .describe(
       "Start at the first message at or after this time: ISO 8601 (UTC by default) or Unix milliseconds",
@@ -162,7 +167,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     summary: "Stream new messages",
     description:
       "Server-sent events, each with one `Message`. The event id is a cursor, from which browsers " +
-      "resume when they reconnect. By default, the stream starts at the end of the topic.",
+      "resume when they reconnect. By default, the stream starts at the end of the topic. " +
+      "If messages are deleted before they are sent, an event named `trimmed` has their `TrimmedRange`.",
     params: TopicPath,
     query: LiveQuery,
     headers: z.object({ "last-event-id": pageCursor.optional() }),
@@ -310,6 +316,7 @@ async function readPage(
   const deadlineMs = clock.nowMs() + scanMsMax;
   const messages: Message[] = [];
   const unreadable: UnreadableRange[] = [];
+  const trimmed: TrimmedRange[] = [];
   let bytes = 0;
   let isEnd = false;
   let scanned = 0;
@@ -321,6 +328,10 @@ async function readPage(
     const read = await reader.next();
     isEnd = read === null;
     if (read === null) break;
+    if (read.trimmed !== undefined) {
+      trimmed.push(read.trimmed);
+      continue;
+    }
     scanned += read.endOffset - read.offset;
     if (read.unreadable !== null) unreadable.push(read.unreadable);
     if (read.isUndecoded) undecoded++;
@@ -333,6 +344,7 @@ async function readPage(
   return {
     messages: isBackward ? messages.reverse() : messages,
     unreadable: isBackward ? unreadable.reverse() : unreadable,
+    trimmed,
     after: isBackward ? start : end,
     before: isBackward ? end : start,
     isEnd,
