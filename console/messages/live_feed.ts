@@ -6,7 +6,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { Backoff } from "../../world/backoff.ts";
-import { apiPath, type Message } from "../api/mod.ts";
+import { apiPath, type Message, type MessagePage } from "../api/mod.ts";
 import { filterQuery, type MessageWindow, type View } from "./message_window.ts";
 
 /** Messages are batched for this interval, so that the list renders only a few times per second. */
@@ -38,6 +38,7 @@ class LiveFeed {
   readonly #onReconnecting: (isReconnecting: boolean) => void;
   #source: EventSource;
   #buffer: Message[] = [];
+  #trimmed: MessagePage["trimmed"] = [];
   /** Page cursor after the last event. */
   #after: string;
   #flushTimer = 0;
@@ -77,22 +78,33 @@ class LiveFeed {
     };
     source.onmessage = ({ data, lastEventId }) => {
       this.#buffer.push(JSON.parse(data));
-      this.#after = lastEventId;
-      if (this.#flushTimer === 0) {
-        this.#flushTimer = Number(globalThis.setTimeout(() => this.#flush(), BATCH_INTERVAL_MS));
-      }
+      this.#advanceTo(lastEventId);
     };
+    source.addEventListener("trimmed", ({ data, lastEventId }) => {
+      this.#trimmed.push(JSON.parse(data));
+      this.#advanceTo(lastEventId);
+    });
     return source;
+  }
+
+  /** Records the cursor of a buffered event, and schedules a flush. */
+  #advanceTo(after: string): void {
+    this.#after = after;
+    if (this.#flushTimer !== 0) return;
+    this.#flushTimer = Number(globalThis.setTimeout(() => this.#flush(), BATCH_INTERVAL_MS));
   }
 
   #flush(): void {
     this.#flushTimer = 0;
     const messages = this.#buffer;
-    if (messages.length === 0) return;
+    const trimmed = this.#trimmed;
+    if (messages.length === 0 && trimmed.length === 0) return;
     this.#buffer = [];
+    this.#trimmed = [];
     this.#window.add("newer", {
       messages,
       unreadable: [],
+      trimmed,
       before: this.#window.after!,
       after: this.#after,
     });

@@ -57,7 +57,7 @@ export interface View {
 export type Direction = "older" | "newer";
 
 /** The messages between two page cursors. */
-export type Page = Pick<MessagePage, "messages" | "unreadable" | "before" | "after">;
+export type Page = Pick<MessagePage, "messages" | "unreadable" | "trimmed" | "before" | "after">;
 
 /** Requests one page from the API. */
 type ReadPage = (path: string, options: { signal: AbortSignal }) => Promise<MessagePage>;
@@ -71,6 +71,8 @@ export class MessageWindow {
   messages: readonly Message[] = [];
   /** Offset ranges in the window that the node could not decode. */
   unreadable: MessagePage["unreadable"] = [];
+  /** Offset ranges in the window that were deleted before they were loaded. */
+  trimmed: MessagePage["trimmed"] = [];
   /**
    * Virtual index of the first message. Prepending messages decreases it, and evicting old ones
    * increases it.
@@ -187,7 +189,8 @@ export class MessageWindow {
     }).catch(() => null);
     // Ignore the page if the window has advanced meanwhile. `page.before` can't show that, because
     // it may differ from `after` just by listing newly added partitions.
-    if (page === null || page.messages.length === 0 || after !== this.after) return;
+    if (page === null || after !== this.after) return;
+    if (page.messages.length === 0 && !page.trimmed?.length) return;
     this.hasNew = true;
     this.#onChange();
   }
@@ -221,6 +224,8 @@ export class MessageWindow {
     while (this.#pages.length > 1 && this.#isTooLarge()) this.#evictOpposite(direction);
     this.messages = this.#pages.flatMap(({ messages }) => messages);
     this.unreadable = this.#pages.flatMap(({ unreadable }) => unreadable);
+    // During a rolling upgrade, a 0.5.0 node may respond, and its pages lack the field.
+    this.trimmed = this.#pages.flatMap(({ trimmed = [] }) => trimmed);
     this.#onChange();
   }
 

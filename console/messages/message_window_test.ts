@@ -33,6 +33,7 @@ class FakeTopic {
     return Promise.resolve({
       messages: offsets.filter(this.fits).map(messageAt),
       unreadable: [],
+      trimmed: [],
       before: `${from}`,
       after: `${end}`,
       isEnd: start === null ? from === 0 : end === this.count,
@@ -133,4 +134,18 @@ Deno.test("MessageWindow.stop() aborts the request, and scrolling doesn't restar
   assert.deepEqual(signals.map(({ aborted }) => aborted), [true]);
   await window.retry();
   assert.deepEqual(rangeOf(window), [800, 999]);
+});
+
+Deno.test("MessageWindow offers and lists a range that was deleted before it was loaded", async () => {
+  const topic = new FakeTopic(10, (offset) => offset < 10);
+  const trimmed: MessagePage["trimmed"] = [];
+  const read = async (path: string) => ({ ...await topic.read(path), trimmed: [...trimmed] });
+  const window = new MessageWindow(VIEW, () => {}, read);
+  await window.open();
+  topic.count = 100;
+  trimmed.push({ partition: 0, firstOffset: 10, logStartOffset: 100 });
+  await window.checkForNew();
+  assert.ok(window.hasNew);
+  await window.loadNew();
+  assert.deepEqual(window.trimmed, trimmed);
 });

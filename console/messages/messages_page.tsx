@@ -42,8 +42,8 @@ import { displayOf, displayQuery, queryOf, viewOf } from "./view_query.ts";
  */
 const ABSENCE_MS_MAX = 60_000;
 
-/** Maximum number of unreadable offset ranges that are listed. */
-const UNREADABLE_MAX = 5;
+/** Maximum number of unreadable or deleted offset ranges that are listed. */
+const SKIPPED_RANGES_MAX = 5;
 
 /** Shows the toolbar, the message list and the detail pane. */
 export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
@@ -356,16 +356,20 @@ function NoMessages(
   );
 }
 
-/** Lists the offset ranges that could not be decoded. */
-function Unreadable({ ranges }: { ranges: MessageWindow["unreadable"] }): JSX.Element {
+/** Lists offset ranges that are missing from the list, and says why. */
+function Skipped({ ranges, reason, title }: {
+  ranges: MessageWindow["unreadable"];
+  reason: string;
+  title: string;
+}): JSX.Element {
   const all = ranges.reduce((sum, range) => sum + range.lastOffset - range.firstOffset + 1, 0);
-  const names = ranges.slice(0, UNREADABLE_MAX).map(({ firstOffset, lastOffset, partition }) =>
+  const names = ranges.slice(0, SKIPPED_RANGES_MAX).map(({ firstOffset, lastOffset, partition }) =>
     `${partition}/${firstOffset}${lastOffset > firstOffset ? `–${lastOffset}` : ""}`
   );
-  const more = ranges.length > UNREADABLE_MAX ? " …" : "";
+  const more = ranges.length > SKIPPED_RANGES_MAX ? " …" : "";
   return (
-    <span title="Their record batch is corrupt, or too large after decompression. Check for a faulty producer.">
-      {counted(all, "message")} can't be shown (partition/offset {names.join(", ")}
+    <span title={title}>
+      {counted(all, "message")} {reason} (partition/offset {names.join(", ")}
       {more})
     </span>
   );
@@ -379,7 +383,7 @@ function Status(
     isReconnecting: boolean;
   },
 ): JSX.Element {
-  const { error, isFiltered, loading, messages, scanned, unreadable } = window;
+  const { error, isFiltered, loading, messages, scanned, trimmed, unreadable } = window;
   if (error !== null && messages.length > 0) {
     return (
       <Notice isWarning>
@@ -405,7 +409,20 @@ function Status(
       {isFiltered && messages.length > 0 && loading.size === 0 && !window.isStopped &&
         window.ended.size < 2 && <span>Scroll for more</span>}
       {window.undecoded > 0 && <span>{count(window.undecoded)} could not be decoded</span>}
-      {unreadable.length > 0 && <Unreadable ranges={unreadable} />}
+      {unreadable.length > 0 && (
+        <Skipped
+          ranges={unreadable}
+          reason="can't be shown"
+          title="Their record batch is corrupt, or too large after decompression. Check for a faulty producer."
+        />
+      )}
+      {trimmed.length > 0 && (
+        <Skipped
+          ranges={trimmed.map((range) => ({ ...range, lastOffset: range.logStartOffset - 1 }))}
+          reason="deleted before loading"
+          title="Retention or a trim deleted them before this list reached them."
+        />
+      )}
       {isFiltered && (loading.size > 0 || window.isStopped) && (
         <button
           type="button"
