@@ -167,6 +167,9 @@ testCli("walrus cli get --peek doesn't advance the cursor", async (cli) => {
     '{"partition":0,"offset":1,"text":"b"}\n',
   );
   strictEqual((await cli("get", "t")).out, "b\n");
+  await cli("put", "t", "d");
+  await cli("topics", "trim", "t", "3");
+  match((await cli("get", "t", "--peek")).error, /Skipped 1 message \(offset 2\): deleted/);
   match((await cli("get", "nobody", "--peek")).error, /unknown topic nobody/);
 });
 

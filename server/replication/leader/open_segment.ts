@@ -184,7 +184,7 @@ export class OpenSegment {
 
   /** The cursor that all plain `GET`s share. */
   get cursor(): SharedCursor {
-    const { metadata, sourceOf } = this.#context;
+    const { logger, metadata, sourceOf } = this.#context;
     return this.#cursor ??= new SharedCursor({
       writer: this.writer,
       source: sourceOf(this.#partition),
@@ -195,6 +195,12 @@ export class OpenSegment {
         const partition = metadata.state.partitions.get(this.#partition);
         return partition ? logStartOffsetOf(partition) : 0;
       },
+      onTrimmed: (firstOffset, logStartOffset) =>
+        logger.log("warn", "GET skipped messages that were deleted before they were read", {
+          partition: this.#partition,
+          firstOffset,
+          logStartOffset,
+        }),
     });
   }
 

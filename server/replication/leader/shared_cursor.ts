@@ -55,6 +55,7 @@ export class SharedCursor {
   readonly #baseOffset: number;
   readonly #emit: SegmentEmitter;
   readonly #firstOffset: () => number;
+  readonly #onTrimmed: ((firstOffset: number, logStartOffset: number) => void) | undefined;
   /** Offset of the next message to deliver. It is ahead of `#committed` by the update in flight. */
   #next: number;
   #committed: number;
@@ -76,12 +77,15 @@ export class SharedCursor {
     emit?: SegmentEmitter;
     /** Returns the partition's log start offset. */
     firstOffset: () => number;
+    /** Called when the cursor skips deleted messages. The text protocol can't tell its clients. */
+    onTrimmed?: (firstOffset: number, logStartOffset: number) => void;
   }) {
     this.#writer = deps.writer;
     this.#source = deps.source;
     this.#baseOffset = deps.baseOffset;
     this.#emit = deps.emit;
     this.#firstOffset = deps.firstOffset;
+    this.#onTrimmed = deps.onTrimmed;
     this.#recorded = deps.position;
     this.#committed = this.#recorded;
     this.#next = this.#committed;
@@ -153,6 +157,7 @@ export class SharedCursor {
       this.#writer.ensureWritable();
       // Skip messages below the log start offset. The next update makes that durable.
       const from = Math.max(this.#next, this.#firstOffset());
+      if (from > this.#next) this.#onTrimmed?.(this.#next, from);
       this.#next = from;
       const lastStableOffset = this.#lastStableOffset;
       const requested = consumers.reduce((sum, { count }) => sum + count, 0);

@@ -42,13 +42,14 @@ function setUp(committed: number) {
   const writer = new FakeWriter();
   writer.committed.offset = committed;
   const source = new FakeSource();
-  const trimmed = { firstOffset: 0 };
+  const trimmed = { firstOffset: 0, reported: [] as number[][] };
   const cursor = new SharedCursor({
     writer: fake<SegmentWriter>(writer),
     source,
     baseOffset: 0,
     position: 0,
     firstOffset: () => trimmed.firstOffset,
+    onTrimmed: (...range) => trimmed.reported.push(range),
   });
   return { writer, source, cursor, trimmed };
 }
@@ -191,6 +192,7 @@ Deno.test("SharedCursor.consume() skips trimmed messages, and makes that durable
   writer.moves[1]!.commit();
   assert.deepEqual(textsOf(await again), ["7"]);
   assert.equal(cursor.committed, 8);
+  assert.deepEqual(trimmed.reported, [[0, 7], [0, 7]], "the failed update undid the first skip");
 });
 
 Deno.test("SharedCursor resumes at the log start offset if messages are trimmed during a read", async () => {
@@ -206,6 +208,7 @@ Deno.test("SharedCursor resumes at the log start offset if messages are trimmed 
   await settle();
   writer.moves.at(-1)?.commit();
   assert.deepEqual(textsOf(await second), ["5", "6"]);
+  assert.deepEqual(trimmed.reported, [[0, 4]]);
 });
 
 Deno.test("SharedCursor carries over the last move in the log, even if its outcome was unknown", async () => {
