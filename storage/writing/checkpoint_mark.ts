@@ -18,6 +18,7 @@
  * | --------------------- | -------------------------- |
  * | The log is created. | Nothing. Its id is at least the `nextLogId` of the mark. |
  * | The log gains an extent. | The log without it. Its generation is at least that of the mark. |
+ * | Its last extent is cut for one that is not written yet. | The size before: see {@link CheckpointMark.preserveSize}. |
  * | Records are written to an older extent. | They may be included. Recovery finds them in either case. |
  * | The log loses extents. | The image that {@link CheckpointMark.preserve} copied before. |
  * | The log is deleted. | Nothing. Replay ignores its records. |
@@ -50,7 +51,7 @@
  */
 
 import { assert } from "../../world/mod.ts";
-import { type CommittedEnd, copyLogImage, type LogImage } from "../layout/mod.ts";
+import { type CommittedEnd, copyLogImage, type Extent, type LogImage } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
 
 /**
@@ -78,6 +79,8 @@ export class CheckpointMark {
   readonly #images = new Map<number, LogImage>();
   /** The ends of logs before they lost extents. A crash may undo the removal. */
   readonly #preservedEnds = new Map<number, CommittedEnd>();
+  /** See {@link preserveSize}. */
+  readonly #uncutSizes = new Map<Extent, number>();
 
   constructor(epoch: JournalEpoch) {
     this.#epoch = epoch;
@@ -115,6 +118,7 @@ export class CheckpointMark {
     this.#generation = Infinity;
     this.#unrecordedGeneration = Infinity;
     this.#images.clear();
+    this.#uncutSizes.clear();
     this.#preservedEnds.clear();
   }
 
@@ -127,6 +131,23 @@ export class CheckpointMark {
     if (!this.#images.has(log.id)) this.#images.set(log.id, copyLogImage(this.#imageOf(log)));
     const end = this.#writtenEndOf(log);
     if (end !== undefined) this.#preservedEnds.set(log.id, end);
+  }
+
+  /**
+   * ⛔ Saves the size of the log's last extent. Call it before a new extent cuts off its unused end.
+   *
+   * A full disk can undo that cut, and no catalog record says so. A checkpoint with the smaller
+   * size would then lose acknowledged records:
+   *
+   * 1. A cycle gives log A a new extent, and cuts its last one from 64 to 32 KiB.
+   * 2. The cycle waits for a new data file, for log B. Meanwhile, the checkpoint encodes A.
+   * 3. The file doesn't fit on the disk. The undo gives A its 64 KiB back.
+   * 4. A writes records beyond 32 KiB. After a crash, recovery would not look for them there.
+   *
+   * If the cut stays, replay repeats it from the catalog record of the new extent.
+   */
+  preserveSize(log: LogState, tail: Extent): void {
+    if (this.#needsImageOf(log)) this.#uncutSizes.set(tail, tail.sizeBytes);
   }
 
   /** Returns whether the checkpoint in progress, if any, no longer depends on the log's extents. */
@@ -191,7 +212,14 @@ export class CheckpointMark {
 
   #imageOf(log: LogState): LogImage {
     const from = this.#firstNewExtent(log);
-    return log.image(from < 0 ? log.extents.length : from);
+    const image = log.image(from < 0 ? log.extents.length : from);
+    const isCutRevocable = from > 0 && log.extents[from]!.isNew;
+    const uncutBytes = isCutRevocable ? this.#uncutSizes.get(log.extents[from - 1]!) : undefined;
+    if (uncutBytes === undefined) return image;
+    const copy = copyLogImage(image);
+    // The extent no longer knows whether the part that was cut off has deleted data.
+    Object.assign(copy.extents.at(-1)!, { sizeBytes: uncutBytes, hasStaleTail: true });
+    return copy;
   }
 
   #firstNewExtent(log: LogState): number {

@@ -100,6 +100,7 @@ export class FrameAllocator {
       previousLastControl: tail?.laidOutControl ?? -1,
     };
     if (tail !== undefined) {
+      mark.preserveSize(log, tail);
       tail.sizeBytes = keptBytes;
       if (keptBytes === 0) log.extents.pop()!.isFreed = true;
     }
