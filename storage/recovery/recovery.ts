@@ -349,7 +349,10 @@ class Recovery {
         await this.#scanTail(log, ends.get(log.id) ?? []);
       }
     };
-    await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, work));
+    const workers = Array.from({ length: SCAN_CONCURRENCY }, work);
+    // After an error, the caller closes the disk. No worker may still use it then.
+    await Promise.allSettled(workers);
+    await Promise.all(workers);
   }
 
   async #scanTail(log: LogImage, committed: readonly CommittedEnd[]): Promise<void> {

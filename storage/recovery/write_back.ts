@@ -71,7 +71,11 @@ export async function writeBack(
     }
     return true;
   };
-  const results = await Promise.all(Array.from({ length: READ_CONCURRENCY }, runWorker));
+  const workers = Array.from({ length: READ_CONCURRENCY }, runWorker);
+  // ⛔ After an error, the caller closes the disk and unlocks the directory. No worker may still
+  // write then.
+  await Promise.allSettled(workers);
+  const results = await Promise.all(workers);
   if (results.includes(false)) return null;
   await rewriter.finish();
   return rewriter.bytes;

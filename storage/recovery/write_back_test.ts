@@ -252,3 +252,27 @@ Deno.test("openLogStore() fails if the sync after the rewrite fails, and can be 
   drive.crash("lost");
   assert.deepEqual(await entriesOf(await open(drive), "log"), there);
 });
+
+Deno.test("A start that fails on a read has no other read in flight when it rejects", async () => {
+  // The earlier reads belong to the scan of the tails, and the later ones to the write-back.
+  for (let failingRead = 1, isOpen = false; !isOpen; failingRead++) {
+    const drive = newDrive();
+    const first = await open(drive);
+    for (const name of ["a", "b", "c"]) await first.create(name).append(entry(1, 3000));
+    let [readCount, inFlightCount] = [0, 0];
+    const wrap = (disk: Disk) =>
+      withMethods(disk, {
+        read: async (reads) => {
+          if (++readCount === failingRead) throw new DiskError("read", "Io", "", "planted");
+          inFlightCount++;
+          await sleep(new RealClock(), 1);
+          return await disk.read(reads).finally(() => inFlightCount--);
+        },
+      });
+    await open(drive, { wrap }).then((store) => store.close(), (error) => {
+      assert(error instanceof DiskError);
+      assert.equal(inFlightCount, 0, `read ${failingRead}`);
+    });
+    isOpen = readCount < failingRead;
+  }
+});
