@@ -499,6 +499,8 @@ export class StoreSimulation {
       this.#startAppend();
     }
     await this.#settleAll();
+    // A failed store can't create the log that the change may pick.
+    if (this.#store.failure !== null) return;
     // Without a consumer, the reserve would soon reject everything.
     if (this.#store.unusedBytes < RESERVE_LIMITS.extentBytesMax / 2) {
       await this.#change(this.#pick(["trim", "delete"] as const));
@@ -514,6 +516,8 @@ export class StoreSimulation {
   /** Returns false if the log that it picks can't be appended to. */
   #startAppend(size: { isHuge?: boolean } = {}): boolean {
     if (this.#store.failure !== null) return false;
+    // A cycle that needs no I/O to fail rejects its appends between two steps.
+    if (this.#options.withReserve) this.#adoptRejections();
     const model = this.#model();
     if (model.change !== null) return false;
     const log = this.#logOf(model);

@@ -74,6 +74,17 @@ Deno.test("LogStore upholds its guarantees with the regression seeds", async () 
   await runSeeds([50436896], { isPlain: true, withFailingDisk: true });
   // Checkpoints without a journal had the epoch of the next journal. The store didn't open again.
   await runSeeds([93], { withFullDisk: true, withRefusedWrites: true, withRefusedChanges: true });
+  // A checkpoint stored the size of an extent that a rejected cycle had cut, and then restored.
+  await runSeeds([7101019], { withFullDisk: true, withReserve: true });
+  // The simulation noticed a rejection too late, and created a log in a failed store.
+  const withReserve = true;
+  await runSeeds([7101605], {
+    withFullDisk: true,
+    withReserve,
+    withErasure: true,
+    withSeals: true,
+  });
+  await runSeeds([7100513], { withFailingDisk: true, withReserve });
   // A truncation never completed. A trim never completed, and blocked all other operations.
   for (const from of [71000022, 72001096]) {
     await runSeeds([from], { isPlain: true, withFullDisk: true, withRefusedChanges: true });
