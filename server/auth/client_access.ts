@@ -356,7 +356,7 @@ export class ClientAccess {
     check: () => BrokerCaller | null | Promise<BrokerCaller | null>,
   ): Promise<void> {
     const { auditLog, client, control, loginThrottle } = this.#deps;
-    await loginThrottle.delay(client, name);
+    const skippedMs = await loginThrottle.delay(client, name);
     const caller = await Promise.try(check).catch((error) => {
       if (error instanceof ScramError) return null;
       throw error;
@@ -370,6 +370,7 @@ export class ClientAccess {
       const userExists = control.hasUser(name);
       loginThrottle.recordFailure(client, name, { userExists });
       auditLog?.recordFailedLogin(userExists ? name : "", client);
+      await loginThrottle.delayFailure(skippedMs);
       throw new UnauthenticatedError("invalid username or password");
     }
     loginThrottle.recordLoginSuccess(client, name);

@@ -1,6 +1,9 @@
 /**
  * Login throttling: counts and logs failed logins, and delays further attempts, per client host.
  *
+ * Two mechanisms slow a guesser down. The *host delay* holds each login from a host with recent
+ * failures for up to a second. The *rate limit* covers a guesser with many connections.
+ *
  * A host can try about 20 passwords per second for one user, across all of its connections. This
  * limit affects neither the same user on other hosts nor other users on the same host.
  *
@@ -9,6 +12,12 @@
  * the throttle, an attacker could guess at full speed by treating any delay as a failure. So while
  * a host exceeds its rate, attempts are selected at random for checking. The rate is higher for a
  * host from which the user has recently logged in.
+ *
+ * Behind a proxy, a hundred users share one host, and each HTTP request is a login. One service
+ * with an old password would add a second to all their requests. So a user skips the host delay if
+ * it has logged in from that host within a day, and has not failed there within a minute. If that
+ * login fails after all, its response is delayed instead, and the user's next logins wait as usual.
+ * Each wrong guess therefore still takes the full delay.
  *
  * @module
  */
@@ -75,6 +84,8 @@ interface Attempts {
   untilMs: number;
   /** Time of the last successful login. */
   lastLoginMs: number;
+  /** Time of the last failed login. */
+  lastFailureMs: number;
   /** Throttled attempts, oldest first. */
   readonly waiting: { sinceMs: number; resolve: () => void; reject: (error: Error) => void }[];
   timer: Timer | null;
@@ -112,17 +123,31 @@ export class LoginThrottle {
    * Resolves when this connection's password may be checked. Pass `user` to also apply the limit
    * across connections.
    *
+   * @returns The delay that was skipped, in milliseconds. ⛔ If the password is wrong, record the
+   * failure, and then await {@link delayFailure} with it.
    * @throws {UnavailableError} if the limit is exceeded and this attempt was not selected.
    */
-  async delay(connection: Pick<Connection, "remote">, user?: string): Promise<void> {
+  async delay(connection: Pick<Connection, "remote">, user?: string): Promise<number> {
     const host = networkOf(connection);
     const hostMs = this.#delayMsOf(host);
     const attempts = user === undefined ? undefined : this.#attempts.get(keyOf(host, user));
     const mustWait = attempts !== undefined && this.#excessMs(attempts) > 0;
+    if (!mustWait && attempts !== undefined && this.#isInGoodStanding(attempts)) return hostMs;
     await Promise.all([
       hostMs > 0 ? sleep(this.#clock, hostMs) : null,
       mustWait ? this.#enqueue(attempts, host) : null,
     ]);
+    return 0;
+  }
+
+  /** Delays the response to a failed login by the result of {@link delay}. */
+  async delayFailure(skippedMs: number): Promise<void> {
+    if (skippedMs > 0) await sleep(this.#clock, skippedMs);
+  }
+
+  #isInGoodStanding({ lastFailureMs, lastLoginMs }: Attempts): boolean {
+    const nowMs = this.#clock.nowMs();
+    return nowMs - lastLoginMs < RECENT_LOGIN_MS && nowMs - lastFailureMs > HOST_EXPIRY_MS;
   }
 
   #delayMsOf(name: string): number {
@@ -195,6 +220,7 @@ export class LoginThrottle {
     const nowMs = this.#clock.nowMs();
     if (user !== undefined) {
       const attempts = this.#attemptsOf(name, user);
+      attempts.lastFailureMs = nowMs;
       attempts.untilMs = Math.max(attempts.untilMs, nowMs) + this.#failureCostMs(attempts);
     }
     const previous = this.#hosts.get(name);
@@ -210,7 +236,7 @@ export class LoginThrottle {
   #attemptsOf(host: string, user: string): Attempts {
     const key = keyOf(host, user);
     const attempts = this.#attempts.get(key) ??
-      { untilMs: 0, lastLoginMs: -Infinity, waiting: [], timer: null };
+      { untilMs: 0, lastLoginMs: -Infinity, lastFailureMs: -Infinity, waiting: [], timer: null };
     this.#attempts.renew(key, attempts);
     // If this evicts another entry, that entry's timer still serves its waiting attempts.
     return attempts;

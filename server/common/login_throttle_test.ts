@@ -110,3 +110,23 @@ Deno.test("LoginThrottle treats an IPv6 /64 as one host", async () => {
   assert.equal(await delayMs("[2001:db8:1:2:3:4:5:6]:1"), 1000);
   assert.equal(await delayMs("[2001:db8:1:3::1]:1"), 0);
 });
+
+Deno.test("LoginThrottle doesn't delay a known user for the failures of another one", async () => {
+  const { clock, delayMs, wrong } = make();
+  const proxy = { remote: "10.0.0.7:1" };
+  for (const user of ["shop", "stale"]) wrong.recordLoginSuccess(proxy, user);
+  const fail = () => wrong.recordFailure(proxy, "stale");
+  for (let i = 0; i < 12; i++) fail();
+  const delays = async () => [
+    await delayMs(proxy.remote, "shop"),
+    await delayMs(proxy.remote, "stale"),
+    await delayMs(proxy.remote, "newcomer"),
+  ];
+  assert.deepEqual(await delays(), [0, 1000, 1000]);
+  // A wrong guess for the known user owes the delay, and ends the exemption for a minute.
+  assert.equal(await wrong.delay(proxy, "shop"), 1000);
+  wrong.recordFailure(proxy, "shop");
+  assert.deepEqual(await delays(), [1000, 1000, 1000]);
+  for (let i = 0; i < 2; i++) await clock.runFor(30_000).then(fail);
+  assert.deepEqual(await delays(), [0, 1000, 1000]);
+});

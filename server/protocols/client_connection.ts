@@ -96,6 +96,12 @@ export class ClientConnection implements Connection {
    * aren't throttled.
    */
   isThrottledBySession = false;
+  /**
+   * Whether the current bytes are those of {@link user}. Each HTTP request has its own credentials,
+   * and a proxy sends the requests of many users over one connection. Between two requests, this is
+   * therefore false, and the bytes are charged once the next request has logged in.
+   */
+  isSenderKnown = true;
   /** Whether the node has stopped reading a request, because it has no memory for the remainder. */
   isAwaitingMemory = false;
   readonly #connection: Connection;
@@ -428,7 +434,7 @@ export class ClientConnection implements Connection {
 
   #send(bytes: Uint8Array): Promise<void> {
     this.#chargeEarlyBytes();
-    const { user } = this;
+    const user = this.#sender;
     if (user !== null) this.#quota!.quotas.sent(user, bytes.length);
     this.#hasResponded = true;
     this.#writeSinceMs = this.#nowMs();
@@ -453,7 +459,8 @@ export class ClientConnection implements Connection {
   get #isMetered(): boolean {
     if (this.#quota === null) return false;
     const { quotas, user } = this.#quota;
-    const name = user();
+    // A read that starts during one HTTP request may receive the next one.
+    const name = this.isThrottledBySession ? null : user();
     return name === null ? quotas.hasLimitedUsers : quotas.isLimited(name);
   }
 
@@ -463,9 +470,14 @@ export class ClientConnection implements Connection {
    */
   #chargeEarlyBytes(): void {
     if (this.#unchargedBytes === 0) return;
-    const user = this.#quota!.user();
+    const user = this.#sender;
     if (user !== null) this.#quota!.quotas.received(user, this.#unchargedBytes);
     this.#unchargedBytes = 0;
+  }
+
+  /** The user to charge for the current bytes, or `null`. */
+  get #sender(): string | null {
+    return this.isSenderKnown ? this.user : null;
   }
 
   /** Whether the next read must wait for the quota. */
@@ -478,7 +490,7 @@ export class ClientConnection implements Connection {
     if (this.#mustThrottleRead()) await this.#delay(() => !this.#mustThrottleRead());
     const count = await this.#connection.read(into);
     if (count === null) return null;
-    const user = this.#quota!.user();
+    const user = this.#sender;
     if (user === null) this.#unchargedBytes += count;
     else this.#quota!.quotas.received(user, count);
     this.#pendingResponseBytes += count;

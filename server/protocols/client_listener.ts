@@ -285,7 +285,9 @@ export class ClientListener {
     // HTTP authenticates each request. Count connections only when the user changes, because
     // counting is expensive.
     let countedUser: string | null = null;
+    let isSuspended = false;
     const onLogIn = () => {
+      isSuspended = false;
       if (access.user !== countedUser) this.#requireCapacityFor(access.user);
       countedUser = access.user;
       keepOpen();
@@ -315,6 +317,14 @@ export class ClientListener {
       budgets: this.#budgets,
       access,
       openAccess: open,
+      login: {
+        isAwaited: () => stopTimer !== null && access.mustLogIn,
+        suspend: () => {
+          isSuspended = access.remote !== accepted.remote;
+          if (isSuspended) countedUser = null;
+        },
+        resume: onLogIn,
+      },
     };
     const session = new DetectedSession(client, { ...this.#deps, onBroken });
     if (this.#sessions.size >= this.#connectionsMax) {
@@ -350,7 +360,7 @@ export class ClientListener {
         session.end("password required: log in again");
       }
     };
-    const owner = () => access.user ?? countedUser ?? "";
+    const owner = () => isSuspended ? "" : access.user ?? countedUser ?? "";
     this.#sessions.set(session, { progress: 0, connection, ended, endIfLoggedOut, owner });
     this.#armCheck();
   }

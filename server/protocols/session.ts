@@ -125,6 +125,23 @@ export interface AcceptedClient {
    * `forwardedFor` is the original client's address, as reported by a proxy.
    */
   openAccess: (forwardedFor?: string | null) => Access;
+  login: ConnectionLogin;
+}
+
+/** What the listener knows about a connection's login. Only HTTP needs it. */
+export interface ConnectionLogin {
+  /** Whether the listener closes the connection unless it logs in soon. */
+  isAwaited(): boolean;
+  /**
+   * Called after each request. An idle connection of a trusted proxy then counts toward no user's
+   * connection quota. Otherwise a user with one request at a time could own the proxy's whole pool.
+   */
+  suspend(): void;
+  /**
+   * Called when a request reuses the last login.
+   * @throws {UnavailableError} if the user is at its connection quota.
+   */
+  resume(): void;
 }
 
 /**

@@ -61,7 +61,7 @@ export type RpcHandler = (from: Caller, method: number, body: Uint8Array) => Dis
 /** Throttles brute-force attempts (server/common/login_throttle.ts). */
 export interface LoginThrottleGuard {
   /** The server awaits this before it reads from the connection. */
-  delay(connection: Connection): Promise<void>;
+  delay(connection: Connection): Promise<unknown>;
   /** Called after a failed login. */
   recordFailure(connection: Connection): void;
 }

@@ -4,7 +4,10 @@
  * @module
  */
 
+import { makeCertificates } from "./certificates.ts";
 import { until } from "./load.ts";
+
+const CONSOLE_PAGE = new URL("../../docs/operating/console.md", import.meta.url);
 
 /** The proxies that tests use. */
 export type ProxyProgram = "nginx" | "haproxy";
@@ -40,6 +43,28 @@ export async function withProxyProcess(
     process.kill("SIGKILL");
     await process.status;
   }
+}
+
+/**
+ * Returns the configuration that the documentation shows, with only its addresses and its
+ * certificate replaced. It serves the node below `/walrus/`, by HTTPS.
+ */
+export async function documentedSettings(
+  program: ProxyProgram,
+  { change = (text) => text, folder, node, port }: Pick<ProxyOptions, "folder" | "port"> & {
+    node: string;
+    change?: (documented: string) => string;
+  },
+): Promise<string> {
+  const { certificate, key } = await makeCertificates(folder);
+  const both = await Promise.all([certificate, key].map((file) => Deno.readTextFile(file)));
+  await Deno.writeTextFile(`${folder}/console.pem`, both.join(""));
+  const text = await Deno.readTextFile(CONSOLE_PAGE);
+  const documented = new RegExp(`^\`\`\`${program} .*\n([^]*?)^\`\`\`$`, "m").exec(text)![1]!;
+  return change(documented)
+    .replaceAll("/etc/ssl/console.pem", `${folder}/console.pem`)
+    .replaceAll("db1:8080", node)
+    .replaceAll(/\b443\b/g, `${port}`);
 }
 
 /** Wraps a site in a complete nginx configuration, which writes only to `folder`. */

@@ -4,8 +4,8 @@ import { connect } from "node:net";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { inFolder, skippable, whyNotInstalled } from "../helpers/world/mod.ts";
-import { until, withCluster } from "./mod.ts";
-import { type ProxyProgram, withProxyProcess } from "./proxy.ts";
+import { mustRun, until, withCluster } from "./mod.ts";
+import { documentedSettings, type ProxyProgram, withProxyProcess } from "./proxy.ts";
 
 /** Proxy configurations that pass the client's address to the node. */
 const WAYS: readonly {
@@ -91,3 +91,35 @@ Deno.test({
       }, { nodes: 1 });
     }),
 });
+
+for (const program of ["nginx", "haproxy"] as const) {
+  Deno.test({
+    ...skippable(
+      `The documented configuration of ${program} forwards the client's address`,
+      whyNotInstalled(program, "openssl", "curl"),
+    ),
+    fn: () =>
+      inFolder(async (folder) => {
+        const audit = `${folder}/audit`;
+        const environment = { WALRUS_AUDIT_LOG: audit, WALRUS_TRUSTED_PROXY: "127.0.0.1" };
+        await withCluster(environment, async ({ nodes: [node] }) => {
+          const [port] = findFreePorts(1) as [number];
+          const settings = await documentedSettings(program, {
+            folder,
+            node: node!.clientAddress,
+            port,
+          });
+          const user = `:${readOwnerToken(node!.options.dataDir)}`;
+          await withProxyProcess({ folder, port, program, settings }, async () => {
+            await mustRun(
+              "curl",
+              ...["-fsk", "--noproxy", "*", "--interface", "127.0.0.99", "-u", user],
+              ...["-H", "X-Forwarded-For: 10.9.9.9", `https://127.0.0.1:${port}/walrus/v1/topics`],
+            );
+          });
+          const seen = () => Deno.readTextFile(audit).then((text) => text.includes('"127.0.0.99:'));
+          await until("the node sees the client's address, and not the forged one", seen);
+        }, { nodes: 1 });
+      }),
+  });
+}

@@ -7,14 +7,12 @@ import { findFreePorts } from "../../tools/local/mod.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
-import { makeCertificates } from "../cluster/certificates.ts";
 import { withCluster } from "../cluster/mod.ts";
-import { type ProxyProgram, withProxyProcess } from "../cluster/proxy.ts";
+import { documentedSettings, type ProxyProgram, withProxyProcess } from "../cluster/proxy.ts";
 import { whyNotInstalled } from "../helpers/world/mod.ts";
 import { BROWSER_PATH, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
 import { usersBy } from "../helpers/users.ts";
 
-const CONSOLE_PAGE = new URL("../../docs/operating/console.md", import.meta.url);
 const NAME = "console.example.com";
 
 interface Proxy {
@@ -118,15 +116,8 @@ async function withProxy(
 ): Promise<void> {
   const folder = await Deno.makeTempDir({ prefix: "walrus-proxy-" });
   const [port] = findFreePorts(1) as [number];
-  const { certificate, key } = await makeCertificates(folder);
-  const both = await Promise.all([certificate, key].map((file) => Deno.readTextFile(file)));
-  await Deno.writeTextFile(`${folder}/console.pem`, both.join(""));
-  const text = await Deno.readTextFile(CONSOLE_PAGE);
-  const documented = new RegExp(`^\`\`\`${program} .*\n([^]*?)^\`\`\`$`, "m").exec(text)![1]!;
-  const settings = settingsOf(documented)
-    .replaceAll("/etc/ssl/console.pem", `${folder}/console.pem`)
-    .replaceAll("db1:8080", `127.0.0.1:${nodePort}`)
-    .replaceAll(/\b443\b/g, `${port}`);
+  const node = `127.0.0.1:${nodePort}`;
+  const settings = await documentedSettings(program, { change: settingsOf, folder, node, port });
   try {
     await withProxyProcess(
       { folder, port, program, settings },

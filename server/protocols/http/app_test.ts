@@ -7,6 +7,7 @@ import {
   testAccess,
   testBudgets,
   testGuard,
+  UNLIMITED_LOGIN,
 } from "../../../tests/helpers/protocols/mod.ts";
 import { MemoryGate } from "../mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
@@ -50,6 +51,7 @@ Deno.test("makeApp() allows login behind a proxy when anonymous access is enable
     budgets: testBudgets(new SimClock()),
     guard: testGuard(new SimClock()),
     openAccess: () => access,
+    login: UNLIMITED_LOGIN,
     connection: idleConnection(),
   };
   const memoryGate = { broker: <T>(inner: T) => inner };

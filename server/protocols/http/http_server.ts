@@ -26,6 +26,7 @@ import {
 import type { ConnectionStream } from "./common/connection_stream.ts";
 import type { HttpSession, SessionServer } from "./common/http_session.ts";
 import { LargeValues } from "./large_values.ts";
+import { urlOf } from "./request_target.ts";
 import type { HttpDeps } from "./common/http_deps.ts";
 import type { App } from "./common/routes.ts";
 import { BufferedResponse, HeaderFields, LazyRequest } from "./common/exchange.ts";
@@ -111,15 +112,16 @@ export class HttpServer implements SessionServer {
   ): Promise<void> {
     const { guard } = session.client;
     const body = new RequestBody(incoming, session, bodyBytesMaxOf(incoming, this.#bodyBytesMax));
-    const request = requestOf(incoming, body);
+    const url = urlOf(incoming);
+    const request = requestOf(incoming, body, typeof url === "string" ? url : "");
     // The connection may have closed while the request was queued.
     guard.detach(closed.then(() => request.end()));
     const largeValues = new LargeValues(session.client.budgets.scheduler, request);
     let handled: Response;
     try {
-      handled = request.url === ""
-        ? problemResponse(invalidRequest("the request path and Host header form no valid URL"))
-        : await this.#app.fetch(request.asRequest(), { session, largeValues });
+      handled = typeof url === "string"
+        ? await this.#app.fetch(request.asRequest(), { session, largeValues })
+        : problemResponse(url);
     } finally {
       // Y5: release the body only after the handler returns. The handler holds it even if the
       // client disconnects.
@@ -132,7 +134,12 @@ export class HttpServer implements SessionServer {
     const origin = isHandled ? null : handled.headers.get("access-control-allow-origin");
     if (origin !== null) shareWith(origin, response);
     if (!incoming.complete) session.stream.mustLinger = true;
-    if (!incoming.complete || session.finishing.aborted) outgoing.shouldKeepAlive = false;
+    // The listener closes a connection without a login after a while. A client that had kept it,
+    // such as a health check, would find it closed at its next request.
+    const isTemporary = session.client.login.isAwaited();
+    if (!incoming.complete || session.finishing.aborted || isTemporary) {
+      outgoing.shouldKeepAlive = false;
+    }
     const { status } = response;
     const fields = fieldsOf(response);
     // `node:http` would read the real clock, so a simulation could not be replayed.
@@ -221,14 +228,8 @@ function bodyBytesMaxOf({ headers, url = "/" }: IncomingMessage, frameBytesMax: 
   return hasMessages && isJson ? Math.ceil(frameBytesMax * 4 / 3) : frameBytesMax;
 }
 
-/** Converts the request. Its URL is empty if it is invalid. */
-function requestOf(incoming: IncomingMessage, body: RequestBody): LazyRequest {
-  const { headers, method = "GET", url = "/" } = incoming;
-  // ⛔ Don't resolve the path against a base URL. A page of any origin could spoof the host with the
-  // path `//localhost/`.
-  const address = URL.parse(
-    url.startsWith("/") ? `http://${headers.host ?? "localhost"}${url}` : url,
-  );
+function requestOf(incoming: IncomingMessage, body: RequestBody, url: string): LazyRequest {
+  const { headers, method = "GET" } = incoming;
   const fields = new HeaderFields(Object.assign(headers, bodyTypeOf(incoming)));
-  return new LazyRequest(body, { method, url: address?.href ?? "", headers: fields });
+  return new LazyRequest(body, { method, url, headers: fields });
 }

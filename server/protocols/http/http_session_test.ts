@@ -20,7 +20,12 @@ import { type DataWait, WatermarkWait } from "../../partitions/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../auth/mod.ts";
 import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
-import { testAccess, testBudgets, testGuard } from "../../../tests/helpers/protocols/mod.ts";
+import {
+  testAccess,
+  testBudgets,
+  testGuard,
+  UNLIMITED_LOGIN,
+} from "../../../tests/helpers/protocols/mod.ts";
 import { type HttpSession, PIPELINED_MAX } from "./common/http_session.ts";
 import type { MessagePage } from "./api.ts";
 import { openHttp } from "./mod.ts";
@@ -95,6 +100,7 @@ class TestClient {
       }),
       access,
       openAccess: () => access,
+      login: UNLIMITED_LOGIN,
     });
     this.ended = this.session.run();
   }
@@ -142,11 +148,13 @@ Deno.test("HttpSession serves consecutive requests and has no idle timeout", asy
 
 Deno.test("HttpSession takes the host from the Host header, regardless of the path", async () => {
   const client = new TestClient();
-  for (const path of ["//localhost/v1/topics", "/\\localhost/v1/topics"]) {
-    await client.send(`GET ${path} HTTP/1.1\nHost: evil.example\n\n`);
-    // DNS rebinding: evil.example may resolve to this node.
-    assert.match(await client.until(/}\n$/), /"code":"unknownHost"/, path);
-  }
+  await client.send("GET //localhost/v1/topics HTTP/1.1\nHost: evil.example\n\n");
+  // DNS rebinding: evil.example may resolve to this node.
+  assert.match(await client.until(/}\n$/), /"code":"unknownHost"/);
+  await client.send("GET /\\localhost/v1/topics HTTP/1.1\nHost: evil.example\n\n");
+  assert.match(await client.until(/}\n$/), /^HTTP\/1\.1 400 .*invalid path/s);
+  await client.send("GET /live HTTP/1.1\nHost: localhost/v1/topics#\n\n");
+  assert.match(await client.until(/}\n$/), /^HTTP\/1\.1 400 .*invalid Host/s);
   // A load balancer sends its own host name.
   await client.send("GET /live HTTP/1.1\nHost: logs.example\n\n");
   assert.match(await client.until(/live\n$/), /^HTTP\/1\.1 200 OK/);

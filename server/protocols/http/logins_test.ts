@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { idleConnection } from "../../../tests/helpers/protocols/mod.ts";
+import { idleConnection, UNLIMITED_LOGIN } from "../../../tests/helpers/protocols/mod.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { UnauthenticatedError } from "../../common/mod.ts";
@@ -14,6 +14,7 @@ Deno.test("accessOf() verifies credentials once per connection, until the passwo
   const client = {
     access: open(),
     openAccess: open,
+    login: UNLIMITED_LOGIN,
     connection: idleConnection(),
     clock: new RealClock(),
   };

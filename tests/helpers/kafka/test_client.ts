@@ -11,7 +11,7 @@ import { connectedEnds } from "../world/mod.ts";
 import { MemoryPool } from "../../../server/common/mod.ts";
 import type { Access } from "../../../server/auth/mod.ts";
 import { ClientConnection, type SessionBudgets } from "../../../server/protocols/mod.ts";
-import { testAccess, testBudgets, testGuard } from "../protocols/mod.ts";
+import { testAccess, testBudgets, testGuard, UNLIMITED_LOGIN } from "../protocols/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { KafkaConnection } from "../../../server/protocols/kafka/client/mod.ts";
 import { KafkaSession } from "../../../server/protocols/kafka/kafka_session.ts";
@@ -53,6 +53,7 @@ export class TestClient extends KafkaConnection {
       budgets: testBudgets(clock, { responses: new MemoryPool(1e8, clock), ...budgets }),
       access,
       openAccess: () => access,
+      login: UNLIMITED_LOGIN,
     }, {
       crc32c: crc32cByTables,
       maxFrameBytes,

@@ -14,6 +14,7 @@ import {
   BufferBudget,
   ClientConnection,
   ConnectionGuard,
+  type ConnectionLogin,
   type SessionBudgets,
   StartGate,
 } from "../../../server/protocols/mod.ts";
@@ -87,3 +88,10 @@ export function testGuard(clock: Clock): ConnectionGuard {
     close: () => {},
   });
 }
+
+/** A connection's login without a timeout or a quota. */
+export const UNLIMITED_LOGIN: ConnectionLogin = {
+  isAwaited: () => false,
+  suspend: () => {},
+  resume: () => {},
+};

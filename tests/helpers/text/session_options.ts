@@ -8,7 +8,7 @@ import { TopicNames } from "../../../client/wire/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import type { AcceptedClient, SessionBudgets } from "../../../server/protocols/mod.ts";
-import { testAccess, testBudgets, testGuard } from "../protocols/mod.ts";
+import { testAccess, testBudgets, testGuard, UNLIMITED_LOGIN } from "../protocols/mod.ts";
 import type { ClientSession } from "../../../server/protocols/text/client_session.ts";
 import { PutParser } from "../../../server/protocols/text/put_parser.ts";
 
@@ -21,11 +21,12 @@ export function sessionOptions(
   } = {},
 ):
   & ConstructorParameters<typeof ClientSession>[1]
-  & Pick<AcceptedClient, "guard" | "listener" | "openAccess"> {
+  & Pick<AcceptedClient, "guard" | "listener" | "login" | "openAccess"> {
   const topics = new TopicNames();
   return {
     access: testAccess(broker),
     openAccess: () => testAccess(broker),
+    login: UNLIMITED_LOGIN,
     maxFrameBytes,
     number: 0,
     budgets: testBudgets(clock, budgets),

@@ -5,6 +5,8 @@
  * @module
  */
 
+import type { RequestHead } from "./exchange.ts";
+
 const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, POST, PUT, PATCH, DELETE",
   "access-control-allow-headers":
@@ -17,7 +19,7 @@ const PREFLIGHT_HEADERS = {
  * `null`.
  */
 export function allowedOriginOf(
-  { headers, url }: Request,
+  { headers, url }: RequestHead,
   allowed: readonly string[] = [],
 ): string | null {
   const origin = headers.get("origin");

@@ -6,26 +6,44 @@
  * @module
  */
 
+import type { HonoRequest } from "hono";
 import type { RequestBody } from "./request_body.ts";
 
 /** The shared abort reason. Without it, each abort would create an error with a stack trace. */
 const REQUEST_ENDED = Object.freeze(new DOMException("The request has ended.", "AbortError"));
 const DECODER = new TextDecoder();
 
-/** Header fields. Only `get` takes a name that is not in lower case. */
+/** A request's method, URL and headers. Both a `Request` and a {@link LazyRequest} have them. */
+export interface RequestHead {
+  readonly method: string;
+  readonly url: string;
+  readonly headers: Pick<Headers, "get" | "has">;
+}
+
+/**
+ * The request that a route receives. Hono declares `raw` as a complete `Request`, but it is a
+ * {@link LazyRequest}, so this type lists only the members that work.
+ */
+export type RouteRequest =
+  & Pick<HonoRequest, "arrayBuffer" | "header" | "method" | "path" | "text" | "url">
+  & { readonly raw: RequestHead & Pick<Request, "body" | "signal"> };
+
+/** Header fields. `fields` has their names in lower case. */
 export class HeaderFields {
   constructor(readonly fields: Record<string, string | string[] | undefined>) {}
 
   get(name: string): string | null {
-    return this.fields[name.toLowerCase()]?.toString() ?? null;
+    const value = this.fields[name.toLowerCase()];
+    // The object inherits members such as `constructor`.
+    return typeof value === "string" || Array.isArray(value) ? value.toString() : null;
   }
 
   has(name: string): boolean {
-    return this.fields[name] !== undefined;
+    return this.get(name) !== null;
   }
 
   set(name: string, value: string): void {
-    this.fields[name] = value;
+    this.fields[name.toLowerCase()] = value;
   }
 
   append(name: string, value: string): void {
@@ -33,7 +51,7 @@ export class HeaderFields {
   }
 
   delete(name: string): void {
-    delete this.fields[name];
+    delete this.fields[name.toLowerCase()];
   }
 
   forEach(visit: (value: string, name: string) => void): void {
@@ -88,7 +106,7 @@ export class LazyRequest {
   }
 
   asRequest(): Request {
-    // Unchecked cast: Hono uses only these members.
+    // Unchecked cast: Hono uses only these members, and routes see a `RouteRequest`.
     return this as unknown as Request;
   }
 }

@@ -78,6 +78,7 @@ export class HttpSession implements Session {
   ) {
     this.client = client;
     client.connection.isThrottledBySession = true; // see `accessOf()`
+    client.connection.isSenderKnown = false;
     this.number = number;
     this.#load = load;
     this.memoryGate = new MemoryGate(client, { decompresses: true });
@@ -204,6 +205,9 @@ export class HttpSession implements Session {
     try {
       if (!this.stream.destroyed) await respond().then(() => closed);
     } finally {
+      // Behind a proxy, the next request may be another user's.
+      this.client.connection.isSenderKnown = false;
+      this.client.login.suspend();
       this.memoryGate.end();
       this.bodyBytes = 0;
       resolve();

@@ -14,6 +14,7 @@
 import { UnauthenticatedError } from "../../../common/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
 import type { HttpSession } from "./http_session.ts";
+import type { RequestHead } from "./exchange.ts";
 
 const ACKNOWLEDGEMENT_URL =
   /^\w+:\/\/[^/]*\/v1\/topics\/[^/?]+\/queues\/[^/?]+\/(accept|release|reject|renew)$/;
@@ -33,7 +34,7 @@ const ORIGIN_SEPARATOR = "~";
  * Authenticates a request and returns its `Access`.
  * @throws {UnauthenticatedError | UnavailableError}
  */
-export async function accessOf(request: Request, session: HttpSession): Promise<Access> {
+export async function accessOf(request: RequestHead, session: HttpSession): Promise<Access> {
   const { client } = session;
   const header = request.headers.get("authorization");
   const { token } = cookieIn(request);
@@ -47,22 +48,24 @@ export async function accessOf(request: Request, session: HttpSession): Promise<
   const isCached = last !== null && last.header === header && last.from === from &&
     last.access.user !== null;
   const access = isCached ? last.access : await newAccess(request, { header, session, token });
+  if (isCached) client.login.resume();
+  client.connection.isSenderKnown = true;
   // Throttle here. Otherwise a client could evade its quota by opening a connection per request.
   if (!isExemptFromQuota(request)) await client.connection.awaitQuota();
   return access;
 }
 
 /** Otherwise a throttled worker would lose its leases, and a member its partitions. */
-function isExemptFromQuota({ method, url }: Request): boolean {
+function isExemptFromQuota({ method, url }: RequestHead): boolean {
   return method === "POST" && (ACKNOWLEDGEMENT_URL.test(url) || MEMBER_URL.test(url));
 }
 
 /**
- * Verifies the credentials and caches the result on the connection. Without the cache, failed
- * logins by another client on the same host would delay each request by up to a second.
+ * Verifies the credentials and caches the result on the connection. Without the cache, another
+ * client with this user's old password, on the same host, would delay each request by a second.
  */
 async function newAccess(
-  request: Request,
+  request: RequestHead,
   { header, session, token }: { header: string | null; session: HttpSession; token: string },
 ): Promise<Access> {
   const access = openAccess(request, session);
@@ -84,7 +87,7 @@ async function newAccess(
  * ⛔ A browser also presents its certificate for the pages of other sites, and a proxy for all of
  * its clients.
  */
-function isFromCertificateHolder({ headers, url }: Request): boolean {
+function isFromCertificateHolder({ headers, url }: RequestHead): boolean {
   return !PROXY_HEADERS.some((name) => headers.has(name)) &&
     ["same-origin", "none"].includes(headers.get("sec-fetch-site") ?? "none") &&
     URL.parse(headers.get("origin") ?? url)?.host === new URL(url).host;
@@ -93,13 +96,13 @@ function isFromCertificateHolder({ headers, url }: Request): boolean {
 /**
  * Clears the cached login, because the connection is charged to the most recently opened `Access`.
  */
-function openAccess(request: Request, session: HttpSession): Access {
+function openAccess(request: RequestHead, session: HttpSession): Access {
   session.lastLogin = null;
   return session.client.openAccess(forwardedFor(request));
 }
 
 /** Returns the unverified `X-Forwarded-For` header. */
-function forwardedFor(request: Request): string | null {
+function forwardedFor(request: RequestHead): string | null {
   return request.headers.get("x-forwarded-for");
 }
 
@@ -108,7 +111,7 @@ function forwardedFor(request: Request): string | null {
  * @throws {UnauthenticatedError | UnavailableError}
  */
 export async function logIn(
-  request: Request,
+  request: RequestHead,
   { isSecure, name, password: text, session }: {
     isSecure: boolean;
     name: string;
@@ -128,14 +131,14 @@ export async function logIn(
 
 /** Returns the `Set-Cookie` value for a session token. `origin` is that of the login page. */
 export function sessionCookie(
-  request: Request,
+  request: RequestHead,
   { isSecure, origin, token }: { isSecure: boolean; origin: string; token: string },
 ): string {
   return cookieText(request, { isSecure, value: token + ORIGIN_SEPARATOR + origin });
 }
 
 /** Returns a `Set-Cookie` value that deletes the session cookie. */
-export function deletedCookie(request: Request): string {
+export function deletedCookie(request: RequestHead): string {
   return `${cookieText(request, { isSecure: false, value: "" })}; Max-Age=0`;
 }
 
@@ -155,7 +158,7 @@ function parseBasic(header: string): { name: string; password: Uint8Array } {
   };
 }
 
-function cookieName(request: Request): string {
+function cookieName(request: RequestHead): string {
   return `walrus-${new URL(request.url).port || "0"}`;
 }
 
@@ -163,11 +166,11 @@ function cookieName(request: Request): string {
  * Returns the origin of the page that the browser logged in from, or `null` if it has no session
  * cookie.
  */
-export function loginOriginOf(request: Request): string | null {
+export function loginOriginOf(request: RequestHead): string | null {
   return cookieIn(request).origin || null;
 }
 
-function cookieIn(request: Request): { token: string; origin: string } {
+function cookieIn(request: RequestHead): { token: string; origin: string } {
   const cookies = request.headers.get("cookie")?.split(/; */);
   if (cookies === undefined) return { token: "", origin: "" };
   const start = `${cookieName(request)}=`;
@@ -177,13 +180,13 @@ function cookieIn(request: Request): { token: string; origin: string } {
 }
 
 /** Returns the `Origin` header. ⛔ Validate it, because it is copied into a response header. */
-function originOf(request: Request): string | null {
+function originOf(request: RequestHead): string | null {
   const origin = request.headers.get("origin");
   return origin !== null && URL.parse(origin)?.origin === origin ? origin : null;
 }
 
 function cookieText(
-  request: Request,
+  request: RequestHead,
   { isSecure, value }: { isSecure: boolean; value: string },
 ): string {
   const safe = `${cookieName(request)}=${value}; HttpOnly; SameSite=Strict`;

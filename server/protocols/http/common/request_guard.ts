@@ -18,6 +18,7 @@
  * @module
  */
 
+import type { RequestHead } from "./exchange.ts";
 import { HttpError } from "./problems.ts";
 
 /** Read-only methods. */
@@ -66,7 +67,7 @@ export interface GuardOptions extends NodeNames {
 
 /** Returns the error to reject the request with, or `null`. */
 export function rejectionOf(
-  request: Pick<Request, "headers" | "method" | "url">,
+  request: RequestHead,
   { isAllowedOrigin, isOpen, loginOrigin, ...names }: GuardOptions,
 ): HttpError | null {
   const url = new URL(request.url);
@@ -101,7 +102,7 @@ export function rejectionOf(
 }
 
 /** Whether a cross-origin page could have sent this request without a preflight. */
-function canBeForm({ headers, method }: Pick<Request, "headers" | "method">): boolean {
+function canBeForm({ headers, method }: RequestHead): boolean {
   const [type] = (headers.get("content-type") ?? "").split(";") as [string];
   return method === "POST" && FORM_TYPES.includes(type.trim().toLowerCase());
 }

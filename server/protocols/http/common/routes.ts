@@ -10,7 +10,7 @@ import type { Context, HonoRequest } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
 import type { Access } from "../../../auth/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
-import { BufferedResponse } from "./exchange.ts";
+import { BufferedResponse, type RouteRequest } from "./exchange.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
 import type { HttpDeps } from "./http_deps.ts";
@@ -28,9 +28,12 @@ export interface AppEnv {
 /** The application or a sub-application. */
 export type App = OpenAPIHono<AppEnv>;
 
+/** Hono's context, with only the members of the request that work. */
+export type RouteContext = Omit<Context<AppEnv>, "req"> & { readonly req: RouteRequest };
+
 /** The context of one request, which a handler receives along with the validated input. */
 export interface RouteCall {
-  readonly context: Context<AppEnv>;
+  readonly context: RouteContext;
   readonly deps: HttpDeps;
   readonly session: HttpSession;
   readonly largeValues: LargeValueSink;
@@ -119,7 +122,7 @@ export function route<Spec extends RouteSpec>(
 
 /** A class, because V8 makes an object literal with getters a slow dictionary. */
 class ValidatedCall implements RouteCall {
-  readonly context: Context<AppEnv>;
+  readonly context: RouteContext;
   readonly deps: HttpDeps;
   readonly session: HttpSession;
   readonly largeValues: LargeValueSink;

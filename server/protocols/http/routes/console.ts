@@ -8,6 +8,7 @@ import { createHash } from "node:crypto";
 import type { ConsoleFiles } from "../../../common/mod.ts";
 import { HttpError } from "../common/problems.ts";
 import { type App, newApp } from "../common/routes.ts";
+import type { RequestHead } from "../common/exchange.ts";
 
 const TYPES: Readonly<Record<string, string>> = {
   css: "text/css; charset=utf-8",
@@ -71,7 +72,7 @@ export function consoleRoutes(load: () => Promise<ConsoleFiles>): App {
       loading = null;
       throw error;
     });
-  const respond = async (request: Request, name: string) => {
+  const respond = async (request: RequestHead, name: string) => {
     const file = (await files()).get(name);
     if (file === undefined) throw new HttpError(404, "notFound", `console file ${name} not found`);
     return responseWith(file, request, name);
@@ -92,7 +93,7 @@ async function servedFiles(files: ConsoleFiles): Promise<ReadonlyMap<string, Ser
 
 function responseWith(
   { etag, gzipped, plain }: ServedFile,
-  request: Request,
+  request: RequestHead,
   name: string,
 ): Response {
   const headers = new Headers({

@@ -243,7 +243,6 @@ export const QUEUE_ROUTES: readonly Route[] = [
         "acquire accepts no body: use query parameters, as in acquire?limit=10&waitMs=5000";
       throw invalidRequest(detail);
     }
-    const { client } = session;
     const { limit: count, leaseMs = null, waitMs, worker } = query;
     const holder = queues.newLeaseHolder();
     const acquired = await queues.take({
@@ -254,7 +253,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
       isPortable: true,
       leaseMs,
       waitMs,
-      worker: worker ?? client.connection.remote,
+      worker: worker ?? call.access.remote,
       // Reserve nothing during the wait, because thousands of workers may be waiting.
       bytesMax: () => session.memoryGate.responses.limitOf(PAGE_BYTES_MAX),
       signals: call.stopSignals,
