@@ -5,6 +5,7 @@
  * @module
  */
 
+import { brandErrors } from "../world/error_brands.ts";
 import type { Message, MessagePosition } from "./message_types.ts";
 
 /** Base class of all client errors. */
@@ -178,3 +179,25 @@ export class JobError extends ClientError {
 export class ProtocolError extends ClientError {
   override readonly name: string = "ProtocolError";
 }
+
+brandErrors("walrus.client", {
+  BufferFullError,
+  ClientClosedError,
+  ClientError,
+  ConnectError,
+  ForbiddenError,
+  InvalidRequestError,
+  JobError,
+  OffsetMismatchError,
+  OffsetOutOfRangeError,
+  OutcomeUnknownError,
+  PartialProduceError,
+  PartitionLostError,
+  PartitionRequiredError,
+  ProtocolError,
+  RequestTimeoutError,
+  ServerError,
+  TopicRecreatedError,
+  UnavailableError,
+  UnknownTopicError,
+});

@@ -82,32 +82,43 @@ const seekPosition = rule(
   (value) => isPosition(value) || value instanceof Date,
 );
 
+const clientParameters = {
+  addresses,
+  options: optionsOf<ClientOptions>({
+    timeoutMs: atLeast(0),
+    connectTimeoutMs: atLeast(0),
+    maxInFlight: atLeast(1),
+    maxWaiting: atLeast(0),
+    maxFrameBytes: atLeast(1),
+    clientId: rule(
+      "1 to 100 letters, digits, dots, underscores and hyphens",
+      (value) => typeof value === "string" && /^[\w.-]{1,100}$/.test(value),
+    ),
+    user: is.string,
+    password: is.string,
+    token: rule(
+      "a string or a function",
+      (value) => typeof value === "string" || typeof value === "function",
+    ),
+    tokenFile: is.string,
+    tls,
+    network: is.object,
+    clock: is.object,
+  }),
+};
+
 /** The signatures of `WalrusClient`, by method name. */
 export const CLIENT = {
-  connect: new Signature('await WalrusClient.connect("host:8080,other:8080", { timeoutMs })', {
-    addresses,
-    options: optionsOf<ClientOptions>({
-      timeoutMs: atLeast(0),
-      connectTimeoutMs: atLeast(0),
-      maxInFlight: atLeast(1),
-      maxWaiting: atLeast(0),
-      maxFrameBytes: atLeast(1),
-      clientId: rule(
-        "1 to 100 letters, digits, dots, underscores and hyphens",
-        (value) => typeof value === "string" && /^[\w.-]{1,100}$/.test(value),
-      ),
-      user: is.string,
-      password: is.string,
-      token: rule(
-        "a string or a function",
-        (value) => typeof value === "string" || typeof value === "function",
-      ),
-      tokenFile: is.string,
-      tls,
-      network: is.object,
-      clock: is.object,
-    }),
-  }, { hasSecrets: true }),
+  create: new Signature(
+    'new WalrusClient("host:8080,other:8080", { timeoutMs })',
+    clientParameters,
+    { hasSecrets: true },
+  ),
+  connect: new Signature(
+    'await WalrusClient.connect("host:8080,other:8080", { timeoutMs })',
+    clientParameters,
+    { hasSecrets: true },
+  ),
   register: new Signature(
     'register(topic, { partitions: 3, settings: { "retention.ms": 60000 } })',
     { topic, options: topicOptions },

@@ -13,7 +13,7 @@ Deno.test("WalrusClient.connect() rejects wrong arguments, and shows no credenti
     ["connect", "a:1", { tls: { ca: "" } }],
     ["connect", "a:1", { timeoutMs: NaN }],
   ]);
-  assert.throws(() => Reflect.construct(WalrusClient, ["a:1", {}]), /Usage: await WalrusClient/);
+  assert.throws(() => Reflect.construct(WalrusClient, [{ host: "a" }]), /Usage: new WalrusClient/);
   // @ts-expect-error: a password instead of the options
   await assert.rejects(WalrusClient.connect("a:1", "sesame"), /^TypeError(?!.*sesame)/);
 });

@@ -5,6 +5,7 @@
  */
 
 import { AssertionError, DiskError } from "../../world/mod.ts";
+import { brandErrors } from "../../world/error_brands.ts";
 
 /** The log was deleted, the store is closed, or an append targeted a sealed log. */
 export class LogClosedError extends Error {
@@ -230,3 +231,17 @@ function markUnusable(
   error.message = cause.message;
   error.cause = cause;
 }
+
+// The classes that the library exports.
+brandErrors("walrus.storage", {
+  CorruptionError,
+  DiskError,
+  DiskFullError,
+  ForeignDirectoryError,
+  IllFormedTextError,
+  LogClosedError,
+  OutOfRangeError,
+  StoreFailedError,
+  TooLargeError,
+  UnstableDiskError,
+});

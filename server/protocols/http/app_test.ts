@@ -93,6 +93,13 @@ Deno.test("makeApp() serves unauthenticated metrics only if configured, and only
   assert.equal(await statusOf("evil.example", true), 421);
 });
 
+Deno.test("Each operation of the OpenAPI document has its own short id", () => {
+  const { paths } = openApiOf(makeApp(fake<Parameters<typeof makeApp>[0]>({ loadConsole: null })));
+  const ids = Object.values(paths!).flatMap(Object.values).map(({ operationId }) => operationId);
+  for (const id of ids) assert.match(id, /^[a-z][A-Za-z]{3,23}$/);
+  assert.equal(new Set(ids).size, ids.length);
+});
+
 Deno.test("The OpenAPI document marks exactly the unstable routes and fields", () => {
   const { components, paths } = openApiOf(
     makeApp(fake<Parameters<typeof makeApp>[0]>({ loadConsole: null })),

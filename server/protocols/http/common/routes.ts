@@ -50,6 +50,8 @@ export interface RouteCall {
 
 /** The documentation and the schemas of a route. */
 interface RouteSpec {
+  /** The `operationId`, after which code generators name their function, such as `acquireJobs`. */
+  readonly id: string;
   readonly summary: string;
   readonly description?: string;
   /** See {@link UNSTABLE}. */
@@ -85,12 +87,20 @@ export function route<Spec extends RouteSpec>(
   ) => ResultOf<Spec["response"]> | Promise<ResultOf<Spec["response"]>>,
 ): Route {
   const [method, path] = endpoint.split(" ") as [string, string];
-  const { summary, description, isUnstable, json, response: { status, ...response }, ...request } =
-    spec;
+  const {
+    id,
+    summary,
+    description,
+    isUnstable,
+    json,
+    response: { status, ...response },
+    ...request
+  } = spec;
   const body = json ? { required: true, ...contentOf(json) } : spec.body;
   const config = {
     method: method.toLowerCase() as RouteConfig["method"],
     path,
+    operationId: id,
     summary,
     ...description && { description },
     ...isUnstable && UNSTABLE,

@@ -17,6 +17,7 @@ async function detailOf(query: string, body: unknown, type = "application/json")
     return next();
   });
   const register = route("POST /", {
+    id: "test",
     summary: "Validate",
     query: AppendQuery,
     json: z.union([NewMessage, z.array(NewMessage)]),

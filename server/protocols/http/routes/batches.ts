@@ -48,6 +48,7 @@ const EMPTY_READS_MAX = 64;
 /** The record batch routes. */
 export const BATCH_ROUTES: readonly Route[] = [
   route("POST /v1/topics/{topic}/producers", {
+    id: "initProducer",
     summary: "Get a producer id",
     isUnstable: true,
     description: "Creates the topic if auto-creation is enabled.",
@@ -69,6 +70,7 @@ export const BATCH_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/batches", {
+    id: "produceBatch",
     summary: "Produce a record batch",
     isUnstable: true,
     description:
@@ -87,6 +89,7 @@ export const BATCH_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/produce", {
+    id: "produceBatches",
     summary: "Produce to many partitions",
     isUnstable: true,
     description: "The body has one record batch for each of `partitions`, in that order. " +
@@ -133,6 +136,7 @@ export const BATCH_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/topics/{topic}/batches", {
+    id: "fetchBatches",
     summary: "Fetch record batches",
     isUnstable: true,
     description: "Returns committed messages as decompressed Kafka record batches (format v2). " +

@@ -29,7 +29,8 @@ export const Client = z.object({
   perSecond: ClientRates,
   topics: z.array(z.string()).describe("Its three busiest topics"),
   lastError: z.object({ text: z.string(), time }).nullable(),
-}).openapi("Client");
+  // Code generators use the name `Client` themselves.
+}).openapi("ClientActivity");
 export type Client = z.infer<typeof Client>;
 
 /** The busiest clients, and the totals of all. */
@@ -44,6 +45,7 @@ export type ClientList = z.infer<typeof ClientList>;
 
 /** Lists the clients of all nodes. */
 export const CLIENTS_ROUTE: Route = route("GET /v1/clients", {
+  id: "listClients",
   summary: "List the busiest clients",
   description:
     "Requires `alter` on the cluster. A disconnected client stays listed for five minutes.",

@@ -63,11 +63,13 @@ function segmentOf({ isUnreadable, ...damage }: ReportedDamage): Damage["segment
 /** The damage routes. */
 export const DAMAGE_ROUTES: readonly Route[] = [
   route("GET /v1/damage", {
+    id: "listDamage",
     summary: "List segments without a complete copy",
     response: jsonOf(Damage, "The segments, and what each has lost"),
   }, async ({ broker }) => ({ segments: damageOf(await broker.allStatuses()).map(segmentOf) })),
 
   route("POST /v1/damage/accept", {
+    id: "acceptLoss",
     summary: "Accept the loss of a damaged range",
     description: "The lost offsets become a gap, which consumers skip. This can't be undone.",
     json: only({ id: z.string().min(1).max(64) }).openapi("LossAcceptance"),

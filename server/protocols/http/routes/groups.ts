@@ -163,6 +163,7 @@ export const GroupPath = z.object({ group: GroupName });
 /** The group routes. */
 export const GROUP_ROUTES: readonly Route[] = [
   route("GET /v1/groups", {
+    id: "listGroups",
     summary: "List groups by name",
     query: PageQuery.extend({
       topic: TopicName.optional().describe("Only the groups of this topic, with their lag in it"),
@@ -202,6 +203,7 @@ export const GROUP_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/groups/{group}", {
+    id: "describeGroup",
     summary: "Describe a group",
     params: GroupPath,
     response: jsonOf(GroupDetails, "The group"),
@@ -212,6 +214,7 @@ export const GROUP_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/groups/{group}/history", {
+    id: "getGroupHistory",
     isUnstable: true,
     summary: "Get a group's lag in the last hour",
     description: "Nodes keep the samples in memory, so a restart leaves a gap.",
@@ -223,6 +226,7 @@ export const GROUP_ROUTES: readonly Route[] = [
   }),
 
   route("DELETE /v1/groups/{group}", {
+    id: "deleteGroup",
     summary: "Delete an empty group",
     params: GroupPath,
     response: noContent("The group and its offsets were deleted"),
@@ -232,6 +236,7 @@ export const GROUP_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/groups/{group}/reset", {
+    id: "resetOffsets",
     summary: "Reset the offsets of an empty group",
     params: GroupPath,
     json: GroupReset,

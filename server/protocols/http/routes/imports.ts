@@ -50,6 +50,7 @@ export const IMPORT_ROUTES: readonly Route[] = [
   route(
     "POST /v1/imports",
     {
+      id: "beginImport",
       summary: "Start an import that preserves offsets",
       isUnstable: true,
       json: NewTopic,
@@ -59,6 +60,7 @@ export const IMPORT_ROUTES: readonly Route[] = [
   ),
 
   route("POST /v1/imports/{id}/records", {
+    id: "importRecords",
     summary: "Append records from a backup to an import",
     isUnstable: true,
     params: ImportPath,
@@ -71,6 +73,7 @@ export const IMPORT_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/imports/{id}/consumers", {
+    id: "importConsumers",
     summary: "Add a partition's committed offsets and queues to an import",
     isUnstable: true,
     description: "Send them after the partition's records. They take effect with the topic.",
@@ -80,6 +83,7 @@ export const IMPORT_ROUTES: readonly Route[] = [
   }, ({ broker, json, params }) => broker.imports.addConsumers(params.id, json)),
 
   route("POST /v1/imports/{id}/finish", {
+    id: "finishImport",
     summary: "Finish an import and create its topic",
     isUnstable: true,
     params: ImportPath,

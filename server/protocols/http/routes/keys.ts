@@ -58,6 +58,7 @@ const base64 = z.string().max(2 * KEY_CHARS_MAX);
 /** The key lookup routes. */
 export const KEY_ROUTES: readonly Route[] = [
   route("GET /v1/topics/{topic}/keys", {
+    id: "listKeys",
     summary: "List the keys of a compacted topic",
     params: TopicPath,
     query: z.object({
@@ -97,6 +98,7 @@ export const KEY_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/topics/{topic}/keys/{key}", {
+    id: "lookUpKey",
     summary: "Get the latest value of a key",
     description:
       "Requires a compacted topic. If the key is in several partitions, the latest timestamp wins. " +

@@ -55,6 +55,7 @@ const Assignment = z.object({
 
 /** Joins, stays in or leaves a group. */
 export const HEARTBEAT_ROUTE: Route = route("POST /v1/groups/{group}/heartbeat", {
+  id: "sendHeartbeat",
   summary: "Join, stay in or leave a group",
   description:
     "After 409 `unknownMember` or `fencedEpoch`, stop consuming, and join with a new id.",

@@ -148,6 +148,7 @@ export type LiveQuery = z.infer<typeof LiveQuery>;
 /** The message routes. */
 export const MESSAGE_ROUTES: readonly Route[] = [
   route("GET /v1/topics/{topic}/messages", {
+    id: "readMessages",
     summary: "Read messages",
     description: "Without `offset`, `time`, `after` or `before`, returns the latest messages. " +
       "A filtered request scans for a limited time: repeat it with `after` or `before` until `isEnd`.",
@@ -164,6 +165,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/topics/{topic}/messages/live", {
+    id: "streamMessages",
     summary: "Stream new messages",
     description:
       "Server-sent events, each with one `Message`. The event id is a cursor, from which browsers " +
@@ -195,6 +197,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/messages", {
+    id: "produce",
     summary: "Append messages",
     description: "Responds when a majority of the replicas has the messages on disk. " +
       `A JSON body is one message or an array of messages. With \`${LINES_TYPE}\`, each line is ` +

@@ -54,6 +54,7 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpDeps): App {
     tags: ["Cluster"],
     method: "get",
     path: "/v1/metrics",
+    operationId: "getMetrics",
     summary: "Get this node's metrics",
     ...UNSTABLE,
     responses: {

@@ -91,11 +91,13 @@ const MirrorPath = z.object({
 /** The mirror routes. */
 export const MIRROR_ROUTES: readonly Route[] = [
   route("GET /v1/mirrors", {
+    id: "listMirrors",
     summary: "List mirrors",
     response: jsonOf(MirrorList, "The mirrors, with their lag and problems"),
   }, async ({ broker }) => ({ mirrors: await broker.mirrors.list() })),
 
   route("PUT /v1/mirrors/{name}", {
+    id: "putMirror",
     summary: "Start or change a mirror",
     description: "Omitted fields keep their values. A new mirror requires `bootstrap`, and " +
       "copies all topics by default. The response can take 30 seconds.",
@@ -125,18 +127,21 @@ export const MIRROR_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/mirrors/{name}/pause", {
+    id: "pauseMirror",
     summary: "Pause a mirror",
     params: MirrorPath,
     response: noContent("The mirror is paused. Its topics stay read-only"),
   }, ({ broker, params }) => broker.mirrors.pause(params.name)),
 
   route("POST /v1/mirrors/{name}/resume", {
+    id: "resumeMirror",
     summary: "Resume a paused mirror",
     params: MirrorPath,
     response: noContent("The mirror is running"),
   }, ({ broker, params }) => broker.mirrors.resume(params.name)),
 
   route("POST /v1/mirrors/{name}/skip", {
+    id: "skipMirrorRecords",
     summary: "Skip records that can't be copied",
     description: "Stopped partitions continue. The skipped offsets become a gap.",
     params: MirrorPath,
@@ -146,6 +151,7 @@ export const MIRROR_ROUTES: readonly Route[] = [
   }, ({ broker, json, params }) => broker.mirrors.skip(params.name, json.topics)),
 
   route("POST /v1/mirrors/{name}/recopy", {
+    id: "recopyMirror",
     summary: "Copy topics again",
     params: MirrorPath,
     json: only({ topics: listOf(TopicName) }).openapi("MirrorRecopy"),
@@ -155,6 +161,7 @@ export const MIRROR_ROUTES: readonly Route[] = [
   route(
     "POST /v1/mirrors/{name}/promote",
     {
+      id: "promoteMirror",
       summary: "Make mirrored topics writable",
       description:
         "The source must stand still, and be fully copied. All topics are promoted or none, so the request can be repeated.",
@@ -178,6 +185,7 @@ export const MIRROR_ROUTES: readonly Route[] = [
   ),
 
   route("DELETE /v1/mirrors/{name}", {
+    id: "deleteMirror",
     summary: "Remove a mirror",
     params: MirrorPath,
     query: z.object({

@@ -205,11 +205,13 @@ export type BackupPrefix = z.infer<typeof BackupPrefix>;
 /** The node and cluster routes. */
 export const NODE_ROUTES: readonly Route[] = [
   route("GET /v1/cluster", {
+    id: "describeCluster",
     summary: "Get an overview of the cluster",
     response: jsonOf(Cluster, "Nodes, latest segments and problems"),
   }, describeCluster),
 
   route("PUT /v1/cluster/expected-nodes", {
+    id: "setExpectedNodes",
     summary: "Set the expected number of nodes",
     description: "With fewer nodes, segments count as under-replicated. " +
       "The number increases when nodes join. Lower it after permanently removing nodes.",
@@ -218,11 +220,13 @@ export const NODE_ROUTES: readonly Route[] = [
   }, ({ broker, json }) => broker.expectNodes(json.count)),
 
   route("GET /v1/node", {
+    id: "describeThisNode",
     summary: "Describe this node",
     response: jsonOf(LocalNode, "The node's local view"),
   }, async ({ broker }) => LocalNode.parse(await broker.status())),
 
   route("GET /v1/nodes", {
+    id: "listNodes",
     summary: "List nodes",
     query: PageQuery,
     response: jsonOf(NodePage, "A page"),
@@ -237,12 +241,14 @@ export const NODE_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/nodes/{id}", {
+    id: "describeNode",
     summary: "Describe a node",
     params: NodePath,
     response: jsonOf(Node, "The node"),
   }, (call) => findNode(call, call.params.id)),
 
   route("GET /v1/nodes/{id}/diagnostics", {
+    id: "getDiagnostics",
     summary: "Get a node's settings, metrics and recent log",
     description: "For `walrus cli bug-report`. Requires the `alter` ACL on the cluster.",
     isUnstable: true,
@@ -251,6 +257,7 @@ export const NODE_ROUTES: readonly Route[] = [
   }, async (call) => await call.broker.diagnostics((await findNode(call, call.params.id)).id)),
 
   route("DELETE /v1/nodes/{id}", {
+    id: "removeNode",
     summary: "Remove a node from the cluster",
     description: "Moves the node's replicas to other nodes, then removes it. " +
       "`acceptLoss` declares a failed node lost, along with any data that has no other replica.",
@@ -265,6 +272,7 @@ export const NODE_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/cluster/secret-rotations", {
+    id: "rotateSecret",
     summary: "Rotate the cluster secret",
     description: "Invalidates earlier join tokens and the secret on the disks of removed nodes. " +
       "No connection is interrupted. Removing a node rotates the secret automatically.",
@@ -272,6 +280,7 @@ export const NODE_ROUTES: readonly Route[] = [
   }, ({ broker }) => broker.rotateSecret()),
 
   route("POST /v1/cluster/finalize-upgrade", {
+    id: "finalizeUpgrade",
     summary: "Finalize an upgrade",
     description: "Enables the formats of the new release. A rollback is no longer possible. " +
       "Rejected unless all nodes are upgraded and running.",
@@ -279,6 +288,7 @@ export const NODE_ROUTES: readonly Route[] = [
   }, ({ broker }) => broker.finalizeUpgrade()),
 
   route("POST /v1/backup/prefixes", {
+    id: "moveBackup",
     summary: "Move the backup to a new prefix",
     description: "Use it if a clone of this cluster writes to the same backup. " +
       "This cluster stops writing to the old prefix, and copies its segments to the new one.",

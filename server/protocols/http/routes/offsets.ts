@@ -59,6 +59,7 @@ const OffsetCommit = only({
 
 /** Lists a topic's offsets. */
 export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets", {
+  id: "listOffsets",
   summary: "List start, end and committed offsets",
   params: TopicPath,
   query: z.object({
@@ -97,6 +98,7 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
 
 /** Commits a group's offsets. */
 export const COMMIT_OFFSETS_ROUTE: Route = route("POST /v1/groups/{group}/offsets", {
+  id: "commitOffsets",
   summary: "Commit offsets",
   description: "These offsets never expire.",
   params: GroupPath,

@@ -70,6 +70,7 @@ type PollOptions = z.infer<typeof PollRequest> & {
 
 /** Waits for record batches in many partitions. */
 export const POLL_ROUTE: Route = route("POST /v1/topics/{topic}/poll", {
+  id: "poll",
   summary: "Poll many partitions",
   isUnstable: true,
   description: "Waits until any of the partitions has committed messages, and returns them as " +

@@ -88,6 +88,7 @@ const offset = integer(0, Number.MAX_SAFE_INTEGER);
 /** The administrative queue routes. */
 export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   route("GET /v1/topics/{topic}/queues/{queue}/history", {
+    id: "getQueueHistory",
     isUnstable: true,
     summary: "Get a queue's counts in the last hour",
     description: "Nodes keep the samples of 1,000 queues in memory, so a restart leaves a gap.",
@@ -96,6 +97,7 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   }, ({ broker, params }) => broker.queueHistory(params)),
 
   route("POST /v1/topics/{topic}/queues/{queue}/purge", {
+    id: "purgeQueue",
     summary: "Purge all available and delayed jobs",
     description: "Acquired jobs, dead letters and the topic are not affected.",
     params: QueueParams,
@@ -103,6 +105,7 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   }, async ({ broker, params }) => ({ purged: await broker.queues.purge(params) })),
 
   route("POST /v1/topics/{topic}/queues/{queue}/seek", {
+    id: "seekQueue",
     summary: "Seek a queue to an offset or a time",
     description:
       "Earlier messages count as acknowledged, and later ones become new jobs. All leases are revoked.",
@@ -116,6 +119,7 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/topics/{topic}/queues/{queue}/dead-letters", {
+    id: "listDeadLetters",
     summary: "List dead letters",
     description:
       "Lists the dead letters in the queue's current `errors.deadletterqueue.topic.name` that have not been redriven.",
@@ -134,6 +138,7 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/dead-letters/{offset}/redrive", {
+    id: "redriveDeadLetter",
     summary: "Redrive one dead letter",
     params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
     response: noContent("The job is available again"),
@@ -149,6 +154,7 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/dead-letters/{offset}/discard", {
+    id: "discardDeadLetter",
     summary: "Discard one dead letter",
     params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
     response: jsonOf(QueueDiscard, "The queue no longer lists it"),
@@ -160,6 +166,7 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/discard", {
+    id: "discardDeadLetters",
     summary: "Discard all dead letters",
     description: "They stay in the dead-letter topic, but can't be redriven.",
     params: QueueParams,

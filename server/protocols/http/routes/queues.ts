@@ -173,6 +173,7 @@ const JOB_RESULTS = jsonOf(JobResults, "The durable result for each receipt");
 /** The queue routes. */
 export const QUEUE_ROUTES: readonly Route[] = [
   route("GET /v1/queues", {
+    id: "listQueues",
     summary: "List queues by topic and name",
     query: PageQuery.extend({
       topic: TopicName.optional().describe("Only the queues of this topic"),
@@ -188,12 +189,14 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/topics/{topic}/queues/{queue}", {
+    id: "describeQueue",
     summary: "Describe a queue",
     params: QueueParams,
     response: jsonOf(QueueDetails, "The queue"),
   }, ({ broker, params }) => detailsOf(broker, params)),
 
   route("PUT /v1/topics/{topic}/queues/{queue}", {
+    id: "putQueue",
     summary: "Create a queue or change its settings",
     description: "Settings are shared by all queues with the same name, across topics.",
     params: QueueParams,
@@ -212,6 +215,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }),
 
   route("DELETE /v1/topics/{topic}/queues/{queue}", {
+    id: "deleteQueue",
     summary: "Delete a queue",
     description:
       "The topic keeps its messages. Workers get `unknownQueue` until PUT creates the queue again.",
@@ -220,6 +224,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }, ({ broker, params }) => broker.queues.delete(params, { withSettings: true })),
 
   route("POST /v1/topics/{topic}/queues/{queue}/acquire", {
+    id: "acquireJobs",
     summary: "Acquire jobs with a lease",
     description:
       "Creates the queue, unless it was deleted or the topic has `auto.create.queues.enable=false`.",
@@ -266,6 +271,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/accept", {
+    id: "acceptJobs",
     summary: "Acknowledge completed jobs",
     params: QueueParams,
     json: only({ receipts }),
@@ -275,6 +281,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   route(
     "POST /v1/topics/{topic}/queues/{queue}/release",
     {
+      id: "releaseJobs",
       summary: "Release jobs for another delivery attempt",
       params: QueueParams,
       json: only({
@@ -292,6 +299,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   ),
 
   route("POST /v1/topics/{topic}/queues/{queue}/reject", {
+    id: "rejectJobs",
     summary: "Reject and dead-letter jobs",
     params: QueueParams,
     json: only({ receipts, reason }),
@@ -301,6 +309,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   route(
     "POST /v1/topics/{topic}/queues/{queue}/renew",
     {
+      id: "renewLeases",
       summary: "Renew the leases of jobs",
       params: QueueParams,
       json: only({
@@ -314,6 +323,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   ),
 
   route("POST /v1/topics/{topic}/queues/{queue}/redrive", {
+    id: "redriveDeadLetters",
     summary: "Redrive dead letters",
     description:
       "Makes their messages available again, in this queue only. A deleted message is appended again.",
@@ -322,6 +332,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }, ({ broker, params }) => broker.queues.redriveMessages(params)),
 
   route("GET /v1/topics/{topic}/queues/{queue}/jobs", {
+    id: "listJobs",
     summary: "List pending jobs",
     description:
       "Returns the first ten jobs in each state. If hundreds are delayed, most are only counted.",
@@ -339,6 +350,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/jobs/{partition}/{offset}/{action}", {
+    id: "actOnJob",
     summary: "Release or reject a pending job",
     description:
       "Requires no receipt. `release` makes the job available immediately. `reject` dead-letters it.",

@@ -27,6 +27,7 @@ export type SchemaText = z.infer<typeof SchemaText>;
 /** The routes. `walrus cli` uses the last two, because it reads and writes record batches. */
 export const REGISTRY_ROUTES: readonly Route[] = [
   route("GET /v1/topics/{topic}/schemas/{id}", {
+    id: "getSchema",
     summary: "Get a message's schema",
     isUnstable: true,
     params: TopicPath.extend({
@@ -42,6 +43,7 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/topics/{topic}/decode", {
+    id: "decodeMessages",
     summary: "Decode messages",
     isUnstable: true,
     params: TopicPath,
@@ -58,6 +60,7 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   route(
     "POST /v1/topics/{topic}/encode",
     {
+      id: "encodeMessages",
       summary: "Encode messages without appending them",
       isUnstable: true,
       params: TopicPath,

@@ -25,6 +25,7 @@ const ReplicationChange = only({
 /** The replication routes. */
 export const REPLICATION_ROUTES: readonly Route[] = [
   route("GET /v1/topics/{topic}/replication", {
+    id: "getReplication",
     summary: "Get the replication factor",
     params: TopicPath,
     response: jsonOf(Replication, "The replication factor and progress"),
@@ -41,6 +42,7 @@ export const REPLICATION_ROUTES: readonly Route[] = [
   }),
 
   route("PUT /v1/topics/{topic}/replication", {
+    id: "setReplication",
     summary: "Change the replication factor",
     params: TopicPath,
     json: ReplicationChange,

@@ -21,6 +21,7 @@ export type RestorePoints = z.infer<typeof RestorePoints>;
 
 /** Lists restore points. */
 export const RESTORE_POINTS_ROUTE: Route = route("GET /v1/backup/restore-points", {
+  id: "listRestorePoints",
   summary: "List restore points",
   description: "The list can be up to a minute old.",
   isUnstable: true,

@@ -84,12 +84,14 @@ export type Session = z.infer<typeof Session>;
 /** The session routes. */
 export const SESSION_ROUTES: readonly Route[] = [
   route("GET /v1/session", {
+    id: "getSession",
     summary: "Get the current user",
     isUnstable: true,
     response: jsonOf(Session, "The current user and its ACLs"),
   }, ({ access, deps }) => sessionOf(access, deps)),
 
   route("POST /v1/session", {
+    id: "logIn",
     summary: "Log in and set a session cookie",
     isUnstable: true,
     description: "For browsers. Other clients send `Authorization: Basic` with each request.",
@@ -104,6 +106,7 @@ export const SESSION_ROUTES: readonly Route[] = [
   }),
 
   route("DELETE /v1/session", {
+    id: "logOut",
     summary: "Log out",
     isUnstable: true,
     response: noContent("The session cookie is cleared"),

@@ -185,6 +185,7 @@ const DeletionQuery = z.object({
 /** The topic routes. */
 export const TOPIC_ROUTES: readonly Route[] = [
   route("GET /v1/topics", {
+    id: "listTopics",
     summary: "List topics by name",
     query: PageQuery,
     response: jsonOf(TopicPage, "A page"),
@@ -195,12 +196,14 @@ export const TOPIC_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/topics/{topic}", {
+    id: "describeTopic",
     summary: "Describe a topic",
     params: TopicPath,
     response: jsonOf(TopicDetails, "The topic"),
   }, ({ broker, params }) => detailsOf(broker, params.topic)),
 
   route("POST /v1/topics", {
+    id: "createTopic",
     summary: "Create a topic",
     json: NewTopic,
     response: jsonOf(
@@ -217,6 +220,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
   }),
 
   route("PATCH /v1/topics/{topic}", {
+    id: "alterTopic",
     summary: "Update a topic",
     params: TopicPath,
     query: ChangeQuery,
@@ -248,6 +252,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
   }),
 
   route("DELETE /v1/topics/{topic}", {
+    id: "deleteTopic",
     summary: "Delete a topic",
     params: TopicPath,
     query: TopicIdQuery,
@@ -260,6 +265,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
   }),
 
   route("DELETE /v1/topics/{topic}/messages", {
+    id: "deleteMessages",
     summary: "Delete messages before an offset",
     params: TopicPath,
     query: DeletionQuery,

@@ -98,6 +98,7 @@ export type TransactionList = z.infer<typeof TransactionList>;
 /** The transaction routes. */
 export const TRANSACTION_ROUTES: readonly Route[] = [
   route("POST /v1/transactions", {
+    id: "commitTransaction",
     summary: "Commit a one-shot transaction",
     description: "Atomically appends messages to any topics and commits a group's offsets. " +
       "If a committed offset differs from `from`, returns 409 `offsetMismatch` and writes nothing.",
@@ -121,12 +122,14 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/transactions", {
+    id: "listTransactions",
     summary: "List open transactions",
     description: "Returns the oldest 1,000, oldest first, with the groups that they block.",
     response: jsonOf(TransactionList, "The transactions"),
   }, async ({ broker }) => ({ transactions: await broker.openTransactions() as Transaction[] })),
 
   route("DELETE /v1/transactions/{producerId}", {
+    id: "abortTransaction",
     summary: "Abort an open transaction",
     description: "Aborts the transaction and fences its producer.",
     params: z.object({

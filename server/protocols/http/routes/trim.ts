@@ -54,6 +54,7 @@ export type TrimChanges = z.infer<typeof TrimChanges>;
 
 /** Deletes the oldest messages of a topic. */
 export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
+  id: "trimTopic",
   summary: "Trim or empty a topic",
   description: "Offsets, settings, groups and queues remain. If the request fails, some " +
     "partitions may already be trimmed.",

@@ -74,6 +74,7 @@ const UserPath = z.object({
 /** The user routes. */
 export const USER_ROUTES: readonly Route[] = [
   route("GET /v1/users", {
+    id: "listUsers",
     summary: "List users by name",
     description:
       "The ACLs of `*` apply to all authenticated clients, and those of `anonymous` only to unauthenticated ones.",
@@ -85,12 +86,14 @@ export const USER_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/users/{name}", {
+    id: "describeUser",
     summary: "Describe a user",
     params: UserPath,
     response: jsonOf(User, "The user"),
   }, ({ broker, params }) => findUser(broker, params.name)),
 
   route("PUT /v1/users/{name}", {
+    id: "putUser",
     summary: "Create or update a user",
     description: "Omitted fields are unchanged. A new password logs the user out. " +
       "With `If-None-Match: *`, the request fails if the user exists.",
@@ -107,6 +110,7 @@ export const USER_ROUTES: readonly Route[] = [
   route(
     "PUT /v1/users/{name}/password-rotation",
     {
+      id: "rotatePassword",
       summary: "Set a new password, and keep the old one valid",
       params: UserPath,
       json: only({ password }),
@@ -117,6 +121,7 @@ export const USER_ROUTES: readonly Route[] = [
   ),
 
   route("DELETE /v1/users/{name}/password-rotation", {
+    id: "revokeOldPassword",
     summary: "Revoke the old password",
     description: "Logs out only the clients that authenticated with the old password.",
     params: UserPath,
@@ -126,6 +131,7 @@ export const USER_ROUTES: readonly Route[] = [
   }),
 
   route("DELETE /v1/users/{name}", {
+    id: "deleteUser",
     summary: "Delete a user and its ACLs",
     params: UserPath,
     response: noContent("The user was deleted and logged out"),
@@ -135,6 +141,7 @@ export const USER_ROUTES: readonly Route[] = [
   }),
 
   route("POST /v1/users/{name}/acls", {
+    id: "alterAcls",
     summary: "Grant and revoke ACLs",
     params: UserPath,
     json: AclChange,
