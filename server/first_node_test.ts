@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type Address, silentLogger } from "../world/mod.ts";
+import { type Address, type Logger, type Network, silentLogger } from "../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "../tests/sim/world/mod.ts";
 import {
   BOOTSTRAP_WAIT_MS,
@@ -171,3 +171,118 @@ for (
 Deno.test("No node bootstraps while one that it lists waits for a missing node", async () => {
   assert.deepEqual(await clusterSizes(["23", "13", "129"]), [0, 0, 0]);
 });
+
+/** Returns the id of the node that gets a connection of node `from`, out of the running `ids`. */
+type Route = (call: { from: number; host: string; ids: number[]; random: SeededRandom }) => number;
+
+interface Routing {
+  /** The hosts in `--join` of nodes 2, 3 and so on. */
+  lists: string[][];
+  /** Applies to all hosts but the advertised ones, which are `n1`, `n2` and so on. */
+  route: Route;
+  /** Returns the hosts that a name resolves to for node `from`. By default, the name itself. */
+  resolve?: (host: string, from: number) => string[];
+}
+
+/**
+ * Starts new nodes while node 1, which has a cluster, is down. Returns their log after a minute,
+ * and the size of each node's cluster after node 1 has returned.
+ */
+async function joinDuringOutage({ lists, resolve = (host) => [host], route }: Routing) {
+  const clock = new SimClock();
+  const random = new SeededRandom(1);
+  const network = new SimNetwork(clock, random);
+  const lines: string[] = [];
+  const logger: Logger = {
+    ...silentLogger,
+    log: (_, text, fields) => lines.push(`${text} ${fields?.advice ?? ""}`),
+    child: () => logger,
+  };
+  const ids = lists.map((_, at) => at + 2);
+  const end = new AbortController();
+  const start = (from: number, hosts: string[], drive = new SimDrive({ clock, random })) => {
+    const direct = network.host(`n${from}`);
+    const connect: Network["connect"] = ({ host, port }, options) => {
+      const target = /^n\d$/.test(host) ? host : `n${route({ from, host, ids, random })}`;
+      return direct.connect({ host: target, port }, options);
+    };
+    const [join = null, ...otherMembers] = hosts.map((host) => ({ host, port: 6000 }));
+    return startNode(configOf(from, `n${from}`, { join, otherMembers }), {
+      clock,
+      random,
+      logger,
+      disk: drive.mount(),
+      network: { ...direct, connect },
+      resolveHost: (host) => Promise.resolve(/^n\d$/.test(host) ? [host] : resolve(host, from)),
+    }, end).catch(() => null);
+  };
+  const drive = new SimDrive({ clock, random });
+  await clock.settle((await clock.settle(start(1, [], drive)))!.stop());
+  drive.kill();
+  lines.length = 0;
+  const starts = lists.map((hosts, at) => start(at + 2, hosts));
+  await clock.runFor(60_000);
+  const log = lines.join("\n");
+  // From now on, every name leads to the member.
+  route = () => 1;
+  starts.unshift(start(1, [], drive));
+  await clock.runFor(30_000);
+  end.abort();
+  const nodes = await clock.settle(Promise.all(starts));
+  const sizes = nodes.map((node) => node?.inspect().metadata.nodes.size ?? 0);
+  await clock.settle(Promise.all(nodes.map((node) => node?.stop())));
+  return { log, sizes };
+}
+
+const atRandom: Route = ({ ids, random }) => ids[random.nextU32() % ids.length]!;
+/** The worst source hash: no node reaches itself, and each address leads to another node. */
+const bySource: Route = ({ from, host, ids }) => {
+  const others = ids.filter((id) => id !== from);
+  return others[host === "b" ? others.length - 1 : 0]!;
+};
+function roundRobin(): Route {
+  let next = 1;
+  return ({ ids }) => ids[next++ % ids.length]!;
+}
+
+const BALANCERS: Record<string, Routing> = {
+  "a random balancer": { lists: [["a"], ["a"]], route: atRandom },
+  "a round-robin balancer": { lists: [["a"], ["a"], ["a"]], route: roundRobin() },
+  "a source hash": { lists: [["a"], ["a"]], route: bySource },
+  "one balancer each": { lists: [["a"], ["b"]], route: bySource },
+  "two balancers": { lists: [["a", "b"], ["a", "b"], ["a", "b"]], route: bySource },
+  "a node that lists a balancer": {
+    lists: [["n3"], ["n2", "a"], ["a"]],
+    route: ({ from }) => from === 3 ? 4 : 3,
+  },
+  "DNS names of several nodes": {
+    lists: [["a"], ["b"]],
+    route: bySource,
+    resolve: () => ["n2", "n3"],
+  },
+  "a DNS name that depends on the caller": {
+    lists: [["a"], ["a"]],
+    route: bySource,
+    resolve: (_, from) => [`n${5 - from}`],
+  },
+};
+
+for (const [name, routing] of Object.entries(BALANCERS)) {
+  Deno.test(`Nodes that join through ${name} wait for the cluster, and say why`, async () => {
+    const { log, sizes } = await joinDuringOutage(routing);
+    assert.doesNotMatch(log, /bootstrapped/);
+    assert.match(log, /leads to .* behind a load balancer. Start a member/);
+    assert.deepEqual(sizes, sizes.map(() => routing.lists.length + 1));
+  });
+}
+
+for (const lists of [[["n3"], ["n2"]], [["alias3"], ["alias2"]], [["n3"], ["n2", "n4"], ["n2"]]]) {
+  Deno.test(`Nodes that list only others (${lists.join(" ")}) form one cluster`, async () => {
+    const { sizes } = await joinDuringOutage({
+      lists,
+      route: ({ host }) => Number(host.at(-1)),
+      resolve: (host) => [`n${host.at(-1)}`],
+    });
+    assert.deepEqual(sizes, [1, ...lists.map(() => lists.length)]);
+  });
+}

@@ -173,8 +173,15 @@ export class RunningNode implements Node {
     this.#decompression = new DecompressionBudget(world.clock);
     this.#memory = new MemoryBudget(world.clock, config.memoryBytes);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
-    const self = { nodeId: config.nodeId, isCandidate: config.join === null };
-    this.#election = new FounderElection(self, membersOf(config));
+    const self = {
+      nodeId: config.nodeId,
+      isCandidate: config.join === null,
+      address: () => this.raftAddress,
+    };
+    this.#election = new FounderElection(self, {
+      addresses: membersOf(config),
+      resolveHost: world.resolveHost,
+    });
     this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
     this.#dispatcher = new RpcDispatcher(config.nodeId, this.#bugs);
     const { segmentEvents: events } = world;
@@ -554,7 +561,7 @@ export class RunningNode implements Node {
     // not recorded.
     if (isEarly && acceptance.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
     if (isEarly && acceptance.code === RejectionCode.noCluster) {
-      return { ...acceptance, reject: acceptance.reject + this.#election.ballotText };
+      return { ...acceptance, reject: acceptance.reject + this.#election.onCaller(hello) };
     }
     const isForeign = "reject" in acceptance && acceptance.code === RejectionCode.otherCluster;
     if (isForeign && hello.clusterId !== NO_CLUSTER) {

@@ -6,6 +6,7 @@
 
 import type { ProcessReport } from "../reports/mod.ts";
 import type { HttpClient, Listener, Logger, Scratch, World } from "../../world/mod.ts";
+import type { ResolveHost } from "../cluster/membership/mod.ts";
 import type { BucketWorld } from "../features/backup/feature.ts";
 import type { CleanerThread } from "../features/compaction/mod.ts";
 import type { SegmentEvents } from "../replication/mod.ts";
@@ -35,6 +36,8 @@ export interface NodeWorld extends World, BucketWorld {
    * `hasCluster` asks the nodes again.
    */
   beforeBootstrap?: (hasCluster: () => Promise<boolean>) => Promise<void>;
+  /** Recognizes other names of a node in `--join`. By default, only its advertised name counts. */
+  resolveHost?: ResolveHost;
   /** Temporary files for idle groups and transactional ids. By default they are in memory. */
   scratch?: Scratch;
   /**

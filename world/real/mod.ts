@@ -16,6 +16,7 @@ export * from "./logger.ts";
 export * from "./network.ts";
 export { TrustedProxies } from "./proxies.ts";
 export * from "./random.ts";
+export { resolveHost } from "./resolve_host.ts";
 export * from "./server_clock.ts";
 export { KEEP_ALIVE_MS } from "./socket_connection.ts";
 export { readTextOrNull } from "./system_files.ts";

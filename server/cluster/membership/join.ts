@@ -72,6 +72,8 @@ const LOGGED_ATTEMPTS = 20;
  * lag.
  */
 const VERSION_PROBES = 4;
+const BALANCER_ADVICE = "Start a member of that cluster. For a new cluster, list the advertised " +
+  "address of each node in --join, or start one node without --join";
 
 /** The response to a join request. */
 export interface JoinResponse {
@@ -159,7 +161,7 @@ async function isMemberAt({ election, peers }: JoinDeps, address: Address): Prom
     });
     return true;
   } catch (error) {
-    election.record(address, error);
+    await election.record(address, error);
     if (error instanceof RemoteError) return true;
     const rejection = error instanceof HandshakeRejectedError ? error.peerRejection : null;
     if (rejection?.code === RejectionCode.noCluster) return false;
@@ -211,7 +213,7 @@ export async function requestJoin(
       });
     } catch (error) {
       if (errorCodeOf(error) === "conflict") throw new RejectedError((error as Error).message);
-      deps.election.record(address, error);
+      await deps.election.record(address, error);
       if (deps.election.isWon && deps.mayBootstrap) return null;
       // Log one attempt per address, because any of the errors may be the one that the operator
       // needs.
@@ -219,10 +221,14 @@ export async function requestJoin(
         // Early failures are normal when all nodes start together. Persistent failures need the
         // operator's attention.
         const level = attempt < addresses.length ? "info" : "warn";
+        const doubt = deps.election.doubtAbout(address);
+        const advice = doubt === null
+          ? "for a new cluster, give all nodes the same --join"
+          : `${doubt}, so a cluster may exist behind a load balancer. ${BALANCER_ADVICE}`;
         deps.logger.log(level, "waiting to join the cluster", {
           member: formatAddress(address),
           reason: (error as Error).message,
-          ...level === "warn" && { advice: "for a new cluster, give all nodes the same --join" },
+          ...level === "warn" && { advice },
         });
       }
       await sleep(deps.clock, JOIN_RETRY_MS, deps.signal);

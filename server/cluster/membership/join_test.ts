@@ -16,6 +16,8 @@ import { FounderElection } from "./founder_election.ts";
 import { admitNewNode, isClusterAt, requestJoin, serveJoin } from "./join.ts";
 import { publicKeyOf } from "./sealed_secret.ts";
 
+const address = () => ({ host: "self", port: 6000 });
+
 function nodeOf(incarnation: string): NodeInfo {
   return {
     id: 3,
@@ -130,7 +132,7 @@ Deno.test("requestJoin() warns after a few seconds of rejections, and keeps retr
   const parts = {
     clock,
     signal: end.signal,
-    election: new FounderElection({ nodeId: 2, isCandidate: false }, []),
+    election: new FounderElection({ nodeId: 2, isCandidate: false, address }, { addresses: [] }),
     peers: { callAddress: () => Promise.reject(refusal("needsToken")) },
     logger: { ...silentLogger, log },
   };
@@ -152,7 +154,7 @@ Deno.test("requestJoin() logs the error from each address", async () => {
     clock,
     peers: { callAddress },
     signal: end.signal,
-    election: new FounderElection({ nodeId: 2, isCandidate: false }, []),
+    election: new FounderElection({ nodeId: 2, isCandidate: false, address }, { addresses: [] }),
     logger: { ...silentLogger, log },
   };
   const addresses = ["n1", "n2"].map((host) => ({ host, port: 6000 }));
@@ -171,7 +173,7 @@ Deno.test("isClusterAt() returns false only when all nodes report no cluster", a
     const parts = { clock, logger: silentLogger, peers: { callAddress }, signal: end.signal };
     clock.after(60_000, () => end.abort("waits"));
     const addresses = results.map((_, port) => ({ host: "n", port }));
-    const election = new FounderElection({ nodeId: 1, isCandidate: true }, addresses);
+    const election = new FounderElection({ nodeId: 1, isCandidate: true, address }, { addresses });
     return await clock.settle(
       isClusterAt({ ...parts, election }, addresses).catch((reason) => reason),
     );

@@ -8,6 +8,7 @@
 
 export * from "./peer_acceptance.ts";
 export * from "./unavailable_nodes.ts";
+export type { ResolveHost } from "./address_alias.ts";
 export * from "./bootstrap_guard.ts";
 export * from "./cluster_keys.ts";
 export * from "./identity_saver.ts";

@@ -20,7 +20,8 @@ import { isRolledBackCopy, rolledBackText } from "../../rpc/node_epochs.ts";
  * ⛔ A node that reaches itself through `--join` does not bootstrap a cluster. The host name in
  * `--join` may resolve to each node in turn, and every node would then create its own cluster.
  */
-const SELF_TEXT = "the address belongs to this node: to create a cluster, omit --join, or set " +
+export const SELF_TEXT =
+  "the address belongs to this node: to create a cluster, omit --join, or set " +
   "--raft-advertise-host to the same name";
 const TOKEN_TEXT =
   "run walrus join-token on the host of a member, and start the new node with --join-token";
