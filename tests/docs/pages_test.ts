@@ -57,8 +57,10 @@ Deno.test("The gate runs the commands that documents mark with `run-by:`", () =>
 Deno.test("Documents name only files and folders that exist", async () => {
   const gone: string[] = [];
   for (const [path, text] of PAGES) {
+    const saved = blocksOf(text).filter(({ kind }) => kind === "file").map(({ detail }) => detail);
     for (const [, name] of text.matchAll(/`([a-z_.]+\/[\w./-]*?(?:\/|\.[a-z]{2,4}))`/g)) {
       if (/^(data|dist)\//.test(name!)) continue; // created by the document's commands
+      if (saved.some((file) => file.endsWith(name!))) continue; // the reader creates it
       const isThere = await Deno.stat(`${ROOT}${name}`).then(() => true, () => false);
       if (!isThere) gone.push(`${path}: ${name}`);
     }

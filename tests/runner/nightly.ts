@@ -279,6 +279,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
     "tests/npm/newcomer_test.ts",
     "tests/npm/packages_test.ts",
   ]),
+  frameworks: filePart("the guides on frameworks, tracing and generated clients", [
+    "tests/npm/frameworks_test.ts",
+    "tests/npm/generated_clients_test.ts",
+  ]),
   workflows: {
     summary: "actionlint on the GitHub workflows",
     phases: () => [oneByOne(taskStep("lint:workflows", "exit code"))],

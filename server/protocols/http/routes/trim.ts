@@ -27,6 +27,9 @@ const scope = {
   dryRun: z.boolean().default(false).describe("Return the changes without applying them"),
 };
 
+// Without a name of its own, openapi-python-client skips the whole operation.
+const TrimOffset = only({ partition: count.max(PARTITION_MAX), offset: count })
+  .openapi("TrimOffset");
 const TopicTrim = z.union([
   only({ ...scope, offset: count }).describe("Delete the messages before this offset"),
   only({
@@ -37,7 +40,7 @@ const TopicTrim = z.union([
   only({
     topicId: scope.topicId,
     dryRun: scope.dryRun,
-    offsets: listOf(only({ partition: count.max(PARTITION_MAX), offset: count })),
+    offsets: listOf(TrimOffset),
   }).describe("Delete the messages before these offsets, such as those of a dry run"),
 ]).openapi("TopicTrim");
 type TopicTrim = z.infer<typeof TopicTrim>;
