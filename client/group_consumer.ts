@@ -1,5 +1,22 @@
 /**
- * The group of a loop: its membership, and when it commits. `GroupOffsets` decides what it commits.
+ * Runs a `tail()` or `batches()` loop as a member of a consumer group: it joins, follows the
+ * assignment, and decides when to commit. The *caller* is the program that iterates over the loop,
+ * and the *handler* is the body of its `for await`. `group_offsets.ts` explains which offsets a
+ * commit sends, and the modes of `autoCommit`.
+ *
+ * The loop commits at these times:
+ *
+ * - Once per second, so that a crash repeats only the last second's messages.
+ * - Before it gives up a partition, so that the next owner repeats nothing.
+ * - After it receives a partition, which records the start offset of a new group.
+ * - When the caller commits, directly or in a transaction.
+ * - Before it leaves the group.
+ *
+ * The state `flushing` exists for a caller with `autoCommit: false`, which stores and commits its
+ * last buffer only after the loop has ended. If the member left at once, other members would
+ * receive those messages again. For example, the loop ends after message 129, and the caller has
+ * committed up to message 99. The member then stays until the caller commits message 129, but at
+ * most for `FLUSH_MS`.
  *
  * | State        | The loop                                       | Next                             |
  * | ------------ | ---------------------------------------------- | -------------------------------- |
@@ -31,8 +48,8 @@ import type { Message, MessagePosition } from "./message_types.ts";
 /** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
 const COMMIT_INTERVAL_MS = 1000;
 /**
- * A loop yields after this time, because timers can't fire between two messages that are already
- * fetched.
+ * After this time, a busy loop pauses for one turn of the event loop. Messages that are already
+ * fetched are yielded without any I/O, so the timers for heartbeats and commits would not fire.
  */
 const BUSY_MS_MAX = 100;
 /** A member that has blocked the event loop this long needs a long session. */
@@ -42,7 +59,10 @@ const PENDING_CHECK_MS = 250;
 const REVOKE_MS = 30_000;
 /** After this many sessions, the partitions of a crashed member have been reassigned. */
 const SETTLED_SESSIONS = 1.5;
-/** Maximum time for which a member outlasts its loop, so that the caller can commit its buffer. */
+/**
+ * Maximum time for which a member stays in its group after the loop has ended, so that the caller
+ * can still commit the messages in its buffer.
+ */
 const FLUSH_MS = 5000;
 
 type State =
@@ -78,7 +98,10 @@ export class GroupConsumer {
   readonly #options: GroupConsumerOptions;
   readonly #offsets: GroupOffsets;
   readonly #blocks: BlockDetector;
-  /** Ends the ticks. They outlast the signal, because the last handler may hang. */
+  /**
+   * Ends `#runTicks()`. The loop's `signal` must not end it: the last handler may hang, and the
+   * ticks must then still commit, and enforce `maxProcessingMs`.
+   */
   readonly #closed = new AbortController();
   readonly #ticks: Promise<void>;
   /** Without automatic commits: the offset of the last yielded message, by partition. */
@@ -111,7 +134,8 @@ export class GroupConsumer {
     const isAdded = (partition: number) =>
       !owned.has(partition) && (assigned?.has(partition) ?? true);
     let listed = await this.#listOffsets();
-    // ⛔ The previous owner's transaction may still commit (KIP-447).
+    // ⛔ Wait while the previous owner has an open transaction with offsets (KIP-447). If it commits
+    // later, this member would have started too early, and would repeat its messages.
     while (listed.some((each) => each.hasPendingCommit && isAdded(each.partition))) {
       await sleep(clock, PENDING_CHECK_MS, signal);
       listed = await this.#listOffsets();
@@ -122,8 +146,8 @@ export class GroupConsumer {
     for (const partition of [...assigned ?? committed.keys()].filter(isAdded)) {
       this.#offsets.adopt(positionOf(partition), committed.get(partition) ?? null);
     }
-    // ⛔ Commit the start now. Otherwise a new group that starts at the end would miss messages if
-    // it restarts early.
+    // ⛔ Commit the start offsets now. If a new group that starts at `"latest"` crashed before its
+    // first commit, it would start at the new end next time, and miss the messages in between.
     await this.#retry(() => this.#commit());
     return { positions: [...owned.values()], changed };
   }
@@ -146,7 +170,10 @@ export class GroupConsumer {
     return nowMs - this.#pausedMs > BUSY_MS_MAX || nowMs > this.#validUntilMs;
   }
 
-  /** Records that the caller receives these messages. It must not get this array. */
+  /**
+   * Records that the caller receives these messages. Give the caller a copy of the array: if it
+   * emptied this one, the next commit would count the messages as processed.
+   */
   becomeProcessing(messages: readonly Message[], nowMs: number): void {
     this.#state = { name: "processing", messages, sinceMs: nowMs };
     this.#hasHandled = true;
@@ -170,8 +197,12 @@ export class GroupConsumer {
   }
 
   /**
-   * The next handler may block too, so it must begin with a whole session. Blocks by other code
-   * don't count. They could outdate every heartbeat, and the loop would never continue.
+   * Called after the event loop was blocked, so that no heartbeats were sent. If a handler has run
+   * since the previous block, the loop yields nothing more until a new heartbeat has succeeded. The
+   * next handler may block too, and then needs the whole session timeout to stay in the group.
+   *
+   * If no handler has run, other code has blocked, and the loop doesn't wait. Such code could block
+   * again during each heartbeat, and the loop would never continue.
    */
   #onBlock(): void {
     if (this.#hasHandled) this.#membership?.refresh();
@@ -183,7 +214,9 @@ export class GroupConsumer {
   }
 
   /**
-   * Resolves when the other partitions have reached their end offsets, or belong to live members.
+   * Delays the end of a loop with `follow: false` until the group has also read the partitions of
+   * the other members. One of those members may have crashed, and this loop then receives its
+   * partitions. After `SETTLED_SESSIONS`, the others must be alive, so it warns and resolves.
    */
   async awaitOthers(signal: AbortSignal): Promise<void> {
     const { clock, group, onError, positionOf } = this.#options;
@@ -274,14 +307,17 @@ export class GroupConsumer {
   }
 
   /**
-   * After the loop has left, the coordinator accepts its commit only if the group has no members.
+   * Marks the messages as processed, and commits. If the loop has left its group, it commits as a
+   * non-member, which the coordinator accepts only if the group has no members.
    */
   async #sendMessages(messages: readonly MessagePosition[]): Promise<void> {
     const membership = this.#membership;
     const owned = this.#state.name === "left" ? this.#state.lastOwned : this.#offsets.owned;
     for (const { offset, partition } of messages) {
       const position = owned.get(partition);
-      // ⛔ A message beyond the position is from an earlier assignment. It could undo a reset.
+      // ⛔ Ignore a message at or after `position.offset`. It was yielded before the loop lost and
+      // regained the partition. If the group was reset to an earlier offset meanwhile, committing
+      // the message would undo that reset.
       if (position !== undefined && offset < position.offset) advance(position, offset + 1);
     }
     await this.#offsets.send(owned.values()).catch(rethrowFenced).catch((error) => {
@@ -290,8 +326,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Lets a transaction commit the current message or batch. Returns `null` unless `messages` is all
-   * that the caller is processing. With a part of a batch, the commit would pass the other part.
+   * Returns the functions with which a transaction commits the loop's current message or batch.
+   * Returns `null` unless `messages` is exactly what the loop has last yielded. The transaction
+   * commits the end of the whole batch, so with only a part of it, the rest would be committed
+   * without any output.
    */
   maybeBind(messages: readonly Message[]): LoopMessages | null {
     const { group, hasBatches, positionOf, retryCommit, topic, topicId } = this.#options;
@@ -342,7 +380,11 @@ export class GroupConsumer {
     this.#changed.abort();
   }
 
-  /** Waits for the commit of the caller's buffer, after the loop's end. `null` if there is none. */
+  /**
+   * Called when the loop ends. If the caller has yet to commit some yielded messages, returns a
+   * promise that resolves when it has done so, or after `FLUSH_MS`. Returns `null` if nothing is
+   * left to commit, or the caller has left the loop by `break` or an exception.
+   */
   maybeAwaitFlush(): Promise<void> | null {
     if (this.#state.name !== "fetching" || this.#isFlushed) return null;
     const ended = new AbortController();

@@ -1,13 +1,52 @@
 /**
- * The partitions that a group's loop owns, and their commits. A position has three offsets:
+ * Decides which offsets a `tail()` or `batches()` loop commits for its consumer group. The *caller*
+ * is the program that iterates over the loop. `GroupConsumer` decides when to commit.
  *
- * ```text
- * committedOffset   ≤   processedOffset   ≤   offset
- * a node confirmed it   a commit may send it  the caller has received all before it
- * ```
+ * ## The problem
  *
- * ⛔ A commit sends only `processedOffset`, which never passes a message that the caller may still
- * hold.
+ * After a crash, the group resumes at its committed offset. If the loop has committed a message
+ * that the caller was still working on, that message is lost. But the loop can't see when the
+ * caller is done. It only sees that the caller asks for the next message, or calls `commit()`.
+ *
+ * ## The three offsets
+ *
+ * The loop keeps a `Position` for each partition, with `committedOffset` ≤ `processedOffset` ≤
+ * `offset`:
+ *
+ * | field | the messages before it | it advances when |
+ * | ----- | ---------------------- | ---------------- |
+ * | `offset` | were yielded to the caller | the loop yields a message |
+ * | `processedOffset` | are finished, and may be committed | see the modes below |
+ * | `committedOffset` | are not delivered again after a crash | a node confirms a commit |
+ *
+ * ⛔ A commit sends only `processedOffset`, which never moves past a message that the caller may
+ * still be working on.
+ *
+ * For example, the group has committed offset 100. The loop has since yielded the messages 100 to
+ * 104, and the caller is working on 104. The three offsets are 100, 100 and 105. The next periodic
+ * commit calls `markProcessed()`, which raises `processedOffset` to 104. `send()` commits 104, and
+ * raises `committedOffset` when the node responds. After a crash, the group resumes with message
+ * 104.
+ *
+ * ## The three modes
+ *
+ * The field `#committer` says who advances `processedOffset`:
+ *
+ * - `"loop"`: a message is finished when the caller asks for the next one. That is wrong for a
+ *   caller that collects messages in a buffer, because it asks for more before it has stored them.
+ * - `"caller"`: a message is finished only when the caller commits it, or a later one of its
+ *   partition. In the example, `processedOffset` would stay at 100 until the caller commits message
+ *   102, and then become 103.
+ * - `"both"`: either event finishes a message. It differs from `"loop"` only in that the warning
+ *   below has been given.
+ *
+ * | `autoCommit` | at the start | after the caller's first `commit()` |
+ * | ------------ | ------------ | ----------------------------------- |
+ * | not set | `"loop"` | `"caller"`, with a warning to `onError` |
+ * | `true` | `"loop"` | `"both"`, with a warning to `onError` |
+ * | `false` | `"caller"` | `"caller"` |
+ *
+ * In all modes, a transaction that commits the current messages also advances the offsets.
  *
  * @module
  */
@@ -34,13 +73,14 @@ export interface GroupOffsetsOptions {
 /** Owns the processed and committed offsets of one loop. `GroupConsumer` calls it. */
 export class GroupOffsets {
   /**
-   * Serializes commits, transactions and revocations. A transaction names the offset it replaces.
+   * Serializes commits, transactions and revocations. A transaction is rejected unless it states
+   * the group's current committed offset, so no other commit may be in flight at the same time.
    */
   readonly lock: Semaphore = new Semaphore(1);
   /** By partition. */
   readonly owned: Map<number, Position> = new Map();
   readonly #options: GroupOffsetsOptions;
-  /** Who marks messages as processed. */
+  /** Who marks messages as processed. See "The three modes" above. */
   #committer: "loop" | "caller" | "both";
   /** The highest offset that the caller has committed since the partition was adopted. */
   readonly #highestCommits: Map<number, number> = new Map();
@@ -55,12 +95,17 @@ export class GroupOffsets {
     return this.#committer !== "caller";
   }
 
-  /** Takes over a partition. It keeps the loop's own progress if nobody has committed meanwhile. */
+  /**
+   * Takes over a partition that was assigned to the loop, and chooses the offset at which to read
+   * on. If the group's `committedOffset` differs from the one that the loop last saw, somebody else
+   * has committed, and the loop continues there. Otherwise it continues from its own progress.
+   */
   adopt(position: Position, committedOffset: number | null): void {
     if (committedOffset !== null && committedOffset !== position.committedOffset) {
       position.offset = committedOffset;
     } else if (!this.isAutomatic) {
-      // ⛔ The caller may have dropped its buffer when it lost the partition.
+      // ⛔ Yield the uncommitted messages again. The caller may have dropped its buffer when it lost
+      // the partition, and its next commit would then skip them.
       position.offset = position.processedOffset;
     }
     position.processedOffset = position.offset;
@@ -70,7 +115,8 @@ export class GroupOffsets {
   }
 
   /**
-   * With automatic commits, marks all that the caller has received, except its current messages.
+   * Marks all yielded messages as processed, except `current`, which the caller is still working
+   * on. Does nothing without automatic commits.
    */
   markProcessed(current: readonly MessagePosition[]): void {
     if (!this.isAutomatic) return;
@@ -81,7 +127,9 @@ export class GroupOffsets {
   }
 
   /**
-   * ⛔ A caller that commits by itself probably buffers. An automatic commit would pass its buffer.
+   * Called when the caller commits by itself. The first time, it warns, and stops the automatic
+   * commits unless `autoCommit` is `true`. ⛔ Such a caller probably collects messages in a buffer.
+   * An automatic commit would include the buffered messages, and a crash would then lose them.
    */
   onCallerCommit(): void {
     if (this.#committer !== "loop") return;

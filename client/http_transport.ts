@@ -33,13 +33,14 @@ const IDLE_CONNECTIONS_MAX = 64;
  */
 const BULK_REQUESTS_MAX = 1024;
 /**
- * Maximum number of bulk requests that are not stalled. With a healthy cluster, this limits the
- * connection count.
+ * Maximum number of concurrent bulk requests (`isBulk`), not counting those that have waited for
+ * `STALL_THRESHOLD_MS`. Each needs a connection, so in a healthy cluster this limits their number.
  */
 const ACTIVE_BULK_REQUESTS_MAX = 128;
 /**
- * A bulk request counts as stalled after this time. A request for an offline partition waits for
- * seconds. If it stayed active, such requests would starve those for healthy partitions.
+ * After this time, a bulk request no longer counts toward `ACTIVE_BULK_REQUESTS_MAX`. A request for
+ * an offline partition waits for seconds. If such requests kept counting, they would take all
+ * places, and starve the requests for healthy partitions.
  */
 const STALL_THRESHOLD_MS = 250;
 /**
@@ -91,8 +92,10 @@ export interface SendOptions<T> extends HttpOptions {
    */
   isBulk?: boolean;
   /**
-   * Changes the preferred node only if another node serves the request. Otherwise the retries for
-   * an offline partition would direct all requests to each node in turn, including the dead one.
+   * Marks a request that tests an unavailable partition. Normally, a failure makes the client send
+   * all further requests to the next node. A probe does that only if another node serves it. An
+   * offline partition fails on every node, so its retries would otherwise move the client from node
+   * to node, including the dead one.
    */
   isProbe?: boolean;
   /**
@@ -247,8 +250,9 @@ export class HttpTransport {
     const failures: string[] = [];
     let rejection: UnavailableError | null = null;
     for (const node of candidates) {
-      // Skip the probe for the last node if no other node responded. The network may just be slow,
-      // so this node gets the full request timeout.
+      // A new connection is normally probed with a short timeout, to skip a hung node quickly.
+      // Don't do that for the last node if no other has responded. The network may just be slow, so
+      // this node gets the full request timeout.
       const shouldProbe: boolean = node !== candidates.at(-1) || rejection !== null;
       const limited = node.url === null ? request : limitWait(request, PROXY_WAIT_MS_MAX);
       const outcome: Outcome = await this.#sendTo(node, encodeRequest(limited, node, content), {
@@ -467,8 +471,8 @@ function encodeRequest(
   const content = isBytes ? body : Buffer.from(JSON.stringify(body) ?? "");
   const fields = Object.entries({
     // A cluster without authentication accepts only known `Host` values. `localhost` is always
-    // accepted. A proxy routes by its own name. A node accepts that from a client that is no web
-    // page.
+    // accepted. A proxy needs its own name in `Host` to route the request. The node accepts that
+    // name because of `sec-walrus-client`, a header that a web page can't set.
     ...url === null ? { host: "localhost" } : { host: url.host, "sec-walrus-client": "1" },
     "content-type": isBytes ? "application/octet-stream" : "application/json",
     "content-length": `${content.length}`,

@@ -12,11 +12,14 @@ import { type MessageJson, messageOfJson, ReceivedMessage } from "./received_mes
  * A message that this worker has acquired. No other worker receives it while this worker holds the
  * lease.
  *
- * A job gets one result: the first `accept`, `release` or `reject`, unless the worker was earlier
- * with its automatic accept or its time limit. Each call resolves to whether a node confirmed its
- * own result, so a later, different one resolves to `false`. They never reject: errors go to
- * `QueueOptions.onError`. An argument of the wrong type throws a `TypeError` synchronously, and
- * sends no result.
+ * A job gets only one result, and the first one counts. That is your call of `accept`, `release` or
+ * `reject`, unless the worker has already accepted the job automatically, or failed it for
+ * exceeding `maxProcessingMs`.
+ *
+ * Each of the three methods resolves to `true` if a node has confirmed the result that it asked
+ * for. For example, `release()` after `accept()` resolves to `false`. Their promises never reject:
+ * errors go to `QueueOptions.onError`. An argument of the wrong type throws a `TypeError`
+ * synchronously, and sends no result.
  */
 export interface Job extends ReceivedMessage {
   readonly topic: string;
@@ -34,8 +37,8 @@ export interface Job extends ReceivedMessage {
   /**
    * Marks this attempt as failed. `delayMs` overrides the queue's backoff before the next attempt.
    *
-   * With `started: false`, returns an unstarted job instead. No delivery attempt is counted, and no
-   * backoff applies.
+   * With `started: false`, it instead gives back a job that you haven't begun to process. No
+   * delivery attempt is counted, and no backoff applies.
    */
   release(options?: { delayMs?: number; reason?: string; started?: boolean }): Promise<boolean>;
   /** Dead-letters the job. */

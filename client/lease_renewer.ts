@@ -11,8 +11,9 @@ import { type AcquiredJob, describeJobs } from "./job.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
 
 /**
- * A lease is renewed after this fraction of its duration. The same request also renews all other
- * leases that have reached half of this fraction.
+ * A lease is renewed after this fraction of its duration. To save requests, all other leases that
+ * have reached half of this fraction are renewed with it. With leases of 30 s, one is due after 10
+ * s, and those that are at least 5 s old join it.
  */
 const RENEWAL_RATIO = 1 / 3;
 /**

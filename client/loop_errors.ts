@@ -21,7 +21,9 @@ import { retry, type RetryOptions } from "./retry.ts";
 /** Interval between two reports of a lasting failure. */
 const REPORT_INTERVAL_MS = 60_000;
 
-/** What a loop is doing. It starts until a node has served its first poll or acquire. */
+/**
+ * What a loop is doing. It is in a start phase until a node has served its first poll or acquire.
+ */
 export type Phase = "consumerStart" | "workerStart" | "running" | "transaction";
 
 const ALWAYS: readonly Phase[] = ["consumerStart", "workerStart", "running", "transaction"];
@@ -41,7 +43,8 @@ const RETRIED: readonly { matches: (error: unknown) => boolean; phases: readonly
     phases: ["running", "transaction"],
   },
   { matches: (error) => error instanceof ProtocolError, phases: ["running", "transaction"] },
-  // A transaction may name a topic for the first time.
+  // A running loop once had its ACLs, so it waits for them to return. A transaction may write to a
+  // topic for the first time, so a missing ACL can be a mistake in the configuration.
   { matches: (error) => error instanceof ForbiddenError, phases: ["running"] },
   { matches: (error) => error instanceof UnknownTopicError, phases: ["workerStart"] },
 ];
@@ -75,7 +78,8 @@ export class LoopErrors {
   }
 
   /**
-   * Reports an event that the loop outlasts. If `onError` throws, the loop ends with that error.
+   * Passes a non-fatal error to `onError`, and lets the loop continue. If `onError` throws, the
+   * loop ends with that error.
    */
   readonly report = (error: Error): void => {
     const { fail, onError = warn } = this.#options;

@@ -3,19 +3,20 @@ import { SimClock } from "../tests/sim/world/mod.ts";
 import { errorOfProblem } from "./http_transport.ts";
 import { isRetriedIn, LoopErrors } from "./loop_errors.ts";
 
-Deno.test("isRetriedIn() fails mistakes at the start, and outlasts them later", () => {
+Deno.test("isRetriedIn() fails on setup errors at the start, and retries them later", () => {
   const phases = ["consumerStart", "workerStart", "running", "transaction"] as const;
+  // The last column lists the phases in which the error is retried.
   const rows = [
-    [503, "unavailable", "unavailable", "rrrr"],
-    [507, "diskFull", "disk full", "rrrr"],
-    [401, "unauthenticated", "the token has expired", "--rr"],
-    [403, "forbidden", "forbidden", "--r-"],
-    [404, "unknownTopic", "unknown topic", "-r--"],
-    [413, "tooLarge", "too large", "----"],
+    [503, "unavailable", "unavailable", phases],
+    [507, "diskFull", "disk full", phases],
+    [401, "unauthenticated", "the token has expired", ["running", "transaction"]],
+    [403, "forbidden", "forbidden", ["running"]],
+    [404, "unknownTopic", "unknown topic", ["workerStart"]],
+    [413, "tooLarge", "too large", []],
   ] as const;
-  for (const [status, code, detail, expected] of rows) {
+  for (const [status, code, detail, retriedIn] of rows) {
     const error = errorOfProblem({ status, code, detail });
-    assert.equal(phases.map((each) => isRetriedIn(each, error) ? "r" : "-").join(""), expected);
+    assert.deepEqual(phases.filter((each) => isRetriedIn(each, error)), retriedIn, code);
   }
 });
 

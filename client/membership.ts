@@ -10,12 +10,14 @@ import type { Consumer, Heartbeat, Member } from "./consumer.ts";
 import type { Retry } from "./topic_poller.ts";
 
 /**
- * Timeout of a heartbeat on each node, so that a hung one can't use up the session. Afterwards,
- * retries get longer.
+ * Timeout of a heartbeat on each node. It is short, so that a hung node leaves time to try another
+ * before the session expires. After `validUntilMs`, retries use the normal request timeout.
  */
 const SHORT_TIMEOUT_MS = 2500;
 /**
- * The part of the session in which the member consumes. The rest allows for the current message.
+ * The loop yields messages only during this fraction of the session timeout, counted from the last
+ * successful heartbeat: for 8 s of 10 s. The rest is time to finish the current message before the
+ * coordinator may give the partition to another member.
  */
 const USABLE_SESSION = 0.8;
 const LEAVE_EPOCH = -1;

@@ -61,8 +61,8 @@ export interface MessageInput extends Omit<NewMessage, "headers" | "value"> {
   value: Bytes | null | object | number | boolean;
   headers?: Required<NewMessage>["headers"] | Readonly<Record<string, Bytes | null>>;
   /**
-   * Queues deliver the message this much later, by this host's clock, in milliseconds. Other
-   * consumers don't wait.
+   * Delays the delivery by queues, in milliseconds. The delivery time is computed from this host's
+   * clock. Consumers other than queues receive the message immediately.
    */
   delayMs?: number | undefined;
 }

@@ -23,12 +23,14 @@ export interface ClientIdentity {
 export interface ClientTls {
   /**
    * PEM certificate of the CA that signed the nodes' certificates. Default: the runtime's trusted
-   * CAs. Deno trusts those in any case, unless `DENO_TLS_CA_STORE` is empty.
+   * CAs. On Deno, the runtime's CAs stay trusted in addition to this one, unless
+   * `DENO_TLS_CA_STORE` is empty.
    */
   authority?: string;
   /**
-   * The client certificate. It is the login, unless a password or a token is set. A function is
-   * called for each new connection, so it can return a renewed certificate.
+   * The client certificate. The node logs the client in as the certificate's principal, unless a
+   * password or a token is set. A function is called for each new connection, so it can return a
+   * renewed certificate.
    */
   identity?: ClientIdentity | (() => ClientIdentity);
 }

@@ -8,8 +8,9 @@
 /** Target processing time of one batch. */
 const BATCH_WORK_MS = 100;
 /**
- * Maximum ratio of the prefetch count to the number of measured jobs. The prefetch therefore grows
- * with each batch, as in TCP slow start.
+ * A worker prefetches at most this many jobs for each job whose processing time it has measured: 4
+ * after the first job, 20 after five. One fast job thus can't cause a large prefetch, and the count
+ * grows with each batch, as in TCP slow start.
  */
 const GROWTH = 4;
 /** Weight of the latest job in the moving average of the processing time. */

@@ -34,7 +34,8 @@ const SEQUENCE_MODULUS = 2 ** 31;
 /** Highest epoch that a client may use. The next one is reserved for the server. */
 const EPOCH_MAX = 32_766;
 /**
- * Errors that a single call or the total batch size can cause. The batch is then split and retried.
+ * A batch combines several `produce()` calls. These errors may be due to only one of them, or to
+ * their total size. The batch is then split and retried, so that the other calls succeed.
  */
 const SPLITTABLE_ERROR_CODES: readonly (string | null)[] = [
   "invalidRequest",

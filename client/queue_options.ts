@@ -22,9 +22,10 @@ export interface RetrySettings {
 /** Options of a queue worker. */
 export interface QueueOptions {
   /**
-   * A starting worker stores those of these settings that nobody has set yet, which needs
-   * `alterConfigs` on the queue's group. It reports a different stored value to `onError`, and
-   * keeps it. `Queue.alterRetry` replaces it.
+   * The queue's retry settings, which all its workers share. At its start, a worker stores each
+   * setting that has no stored value yet. That needs the ACL `alterConfigs` on the queue's group.
+   * If a stored value differs, it stays in effect, and the worker reports the difference to
+   * `onError`. Use `Queue.alterRetry` to replace it.
    */
   readonly retry?: RetrySettings;
   /**
@@ -33,8 +34,9 @@ export interface QueueOptions {
    */
   readonly signal?: AbortSignal;
   /**
-   * If `false`, only the program gives a job its result, by `job.accept()`, `release()` or
-   * `reject()`. Buffers and streams need that. The worker renews the job's lease until then.
+   * If `false`, the worker never accepts a job by itself. It renews the job's lease until you call
+   * `job.accept()`, `release()` or `reject()`. Use that if you collect jobs in a buffer or a
+   * stream.
    *
    * By default, a job is accepted when the loop asks for the next one, or when its handler returns.
    */
@@ -59,8 +61,8 @@ export interface QueueOptions {
   readonly maxPrefetch?: number;
   /**
    * Time limit of a handler, in milliseconds. Then the attempt fails, and `job.lost` aborts. The
-   * handler counts toward `concurrency` until it returns. Default: none. An unusually long job is
-   * only reported.
+   * handler counts toward `concurrency` until it returns. Default: no limit, and an unusually long
+   * job is only reported to `onError`.
    */
   readonly maxProcessingMs?: number;
   /**

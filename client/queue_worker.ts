@@ -221,8 +221,8 @@ export class QueueWorker {
       for (const running of all) this.#removeRunning(running);
       this.#advance();
     };
-    // Wait for the result. If the next job crashed the process first, this completed job would be
-    // dead-lettered.
+    // After a job's final attempt, wait until a node has confirmed its result. If the next job
+    // crashed the process before that, the completed job would be dead-lettered.
     if (lastResults.length > 0) return Promise.all(lastResults).then(remove);
     remove();
   }
@@ -297,8 +297,9 @@ export class QueueWorker {
   }
 
   /**
-   * Like {@link end}, but doesn't wait for held jobs. A program empties its buffer only after the
-   * loop, so the loop can't wait for that.
+   * Like {@link end}, but doesn't wait for the results of jobs in the program's own buffer
+   * (`autoAccept: false`). The program gives those results only after its loop has ended, so each
+   * would wait for the other.
    */
   async endLoop(): Promise<void> {
     if (this.#held.size === 0) await this.end();
@@ -343,8 +344,8 @@ export class QueueWorker {
     if (this.#prefetched.length === 0) this.#endHold();
     const isBlocked = this.#isTaking || this.#pause !== null ||
       this.#acknowledger.unsettled >= UNSETTLED_MAX;
-    // Acquire only if a handler is idle, because the response may contain a final attempt, which
-    // must start at once.
+    // Acquire only if a handler is idle. The response may contain a job on its final attempt, which
+    // must start at once: if it waited, a crash by another job would dead-letter it.
     if (this.#wantedCount > 0 && !isBlocked) this.#acquire();
   }
 
@@ -520,9 +521,13 @@ export class QueueWorker {
   }
 
   /**
-   * Keeps final retries isolated, because any job can crash the process. New retries go back to the
-   * queue if a final retry is running, or if they include a final retry and another job has started
-   * recently.
+   * Gives newly acquired retries back to the queue if they can't run now. A job that
+   * `needsIsolation` is on its final attempt, and must run alone: if another job crashed the
+   * process, it would be dead-lettered. So the retries go back in two cases:
+   *
+   * - Such a job is running.
+   * - The retries include such a job, and a running job has started within `ISOLATION_MS_MAX`. The
+   *   worker then also stops acquiring until those running jobs have finished.
    */
   #separateRetries(retries: readonly AcquiredJob[]): void {
     if (retries.length === 0) return;

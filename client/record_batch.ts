@@ -145,8 +145,8 @@ class BatchDecoder {
     const value = this.#field();
     const headers = this.#headers();
     if (this.#at !== end || attributes & CODEC_BITS) throw new RangeError("corrupt record");
-    // Use offset deltas only in compacted batches, which have gaps. In other batches the deltas may
-    // be unvalidated.
+    // Use the record's offset delta only if compaction has removed records from the batch.
+    // Otherwise use its index, because nodes don't validate every delta that a producer wrote.
     const offset = this.baseOffset +
       (this.baseOffset + this.#count < this.endOffset ? delta : index);
     const ms = attributes & APPEND_TIME_BIT ? getInt64(bytes, 35) : createTimeMs;

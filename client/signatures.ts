@@ -1,6 +1,6 @@
 /**
- * The signatures of the client's public calls. A range is validated here only if neither the call
- * nor the node does it.
+ * The argument types and option names of the client's public methods, which are checked at run
+ * time. The range of a number is checked here only if neither the method nor the node checks it.
  *
  * @module
  */

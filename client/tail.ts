@@ -49,13 +49,14 @@ export interface TailOptions {
    */
   group?: string | undefined;
   /**
-   * If `false`, only {@link ConsumerLoop.commit} marks messages as processed. Streams and buffers
-   * need that. Default: `true`, until the program commits by itself.
+   * If `false`, only {@link ConsumerLoop.commit} marks messages as processed. Use that if you
+   * collect messages in a buffer or a stream. If `true`, a message also counts as processed when
+   * you ask for the next one. Default: like `true`, but your first own commit switches to `false`.
    */
   autoCommit?: boolean;
   /**
-   * A member that takes longer for one message or batch gives up its partitions, in milliseconds.
-   * Default: 300,000.
+   * Time limit for processing one message or batch, in milliseconds. A group member that exceeds it
+   * gives up its partitions. Default: 300,000.
    */
   maxProcessingMs?: number;
   /**
@@ -65,8 +66,8 @@ export interface TailOptions {
    */
   onError?: (error: Error) => void;
   /**
-   * If `false`, stops at the current end of the topic, and fails after the request timeout.
-   * Default: `true`.
+   * If `false`, the loop stops at the current end of the topic. During an outage, it then fails
+   * after the request timeout instead of retrying forever. Default: `true`.
    */
   follow?: boolean;
   /** The offset before which to stop, or one for each partition. It implies `follow: false`. */
@@ -136,7 +137,8 @@ export function batches(
   name: string,
   options: BatchOptions,
 ): ConsumerLoop<ReceivedMessage[]> {
-  // ⛔ Yield a copy. The caller may empty its array, but the original holds back the commits.
+  // ⛔ Yield a copy, because the caller may empty its array. `GroupConsumer` needs the original to
+  // know which messages are still being processed, and must not be committed.
   return new Tail(deps, { ...options, name, hasBatches: true }).loop((messages) => [...messages]);
 }
 
@@ -342,8 +344,8 @@ class Tail implements Loop {
     const positions = await this.#retry(async () => {
       const all = await this.#deps.consumer.offsets(name, group);
       this.#topicId = topicId ?? all[0]!.topicId;
-      // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added
-      // between two runs.
+      // ⛔ Apply `from` only to a new group. A partition that was added since the group's last run
+      // has no committed offset either, and `"latest"` would skip its messages.
       const start = all.some((each) => each.committedOffset !== null) ? "earliest" : from;
       return all.map((listed) => {
         const { committedOffset, partition } = listed;
@@ -468,7 +470,10 @@ class Tail implements Loop {
     return this.#errors.retry(send, { onRetry, signal, timeoutMs });
   };
 
-  /** A commit outlasts the end of the loop, for a limited time. */
+  /**
+   * Retries a commit. Unlike `#retry`, it continues for a limited time after the loop has ended, so
+   * that the last processed messages are still committed.
+   */
   readonly #retryCommit = <T>(send: () => Promise<T>, phase?: Phase): Promise<T> => {
     const { follow = true } = this.#options;
     const graceMs = phase === "transaction" ? DRAIN_MS : this.#deps.timeoutMs;

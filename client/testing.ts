@@ -14,8 +14,8 @@ import { fileURLToPath } from "node:url";
 import { ownUrl } from "../world/own_url.ts";
 
 /**
- * Runs a node until stdin closes, and then deletes its files. The kernel also closes it if the test
- * is killed.
+ * A shell script that runs a node until the script's stdin closes, and then deletes the node's
+ * files. If the test process is killed, the kernel closes that pipe, so no node is left behind.
  */
 const SUPERVISOR = `PATH=$PATH:/usr/bin:/bin
 TMPDIR=$(mktemp -d) || exit; export TMPDIR

@@ -14,8 +14,8 @@ import { tokenFileReader } from "./token_file.ts";
 /** Minimum interval between scheduled renewals, and between renewals after a refusal. */
 const RENEWAL_INTERVAL_MS_MIN = 1000;
 /**
- * If the token expires sooner than this, requests wait for a due renewal. Otherwise it runs in the
- * background.
+ * A token is normally renewed in the background, while requests use the old one. If the old one
+ * expires within this time, requests wait for the renewal instead.
  */
 const EXPIRY_MARGIN_MS = 2000;
 /** The syntax of a bearer token (RFC 6750, §2.1). It excludes the separators of all protocols. */
@@ -154,8 +154,8 @@ function parseToken(value: unknown): string {
 }
 
 /**
- * Reads the unverified expiry of a JWT. A token without one counts as expired, since nodes refuse
- * it.
+ * Reads the expiry time of a JWT, without verifying its signature. A token without an expiry counts
+ * as expired, since nodes refuse it.
  */
 function expiryMsOf(token: string, nowMs: number): number {
   try {

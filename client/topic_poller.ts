@@ -11,8 +11,9 @@ import { isRetriable } from "./http_transport.ts";
 import type { PolledBatches, PollResponse } from "./wire/poll_response.ts";
 
 /**
- * Duration of a long poll. The client can detect a dead host only after this time. It differs from
- * the 5 s after which a node stops watching a partition that no request is waiting for.
+ * Duration of a long poll. The client can detect a dead host only after this time. It is not 5 s on
+ * purpose: that is the time after which a node stops watching a partition that no request is
+ * waiting for.
  */
 const WAIT_MS = 4_700;
 /**
@@ -38,8 +39,8 @@ export interface Position {
   processedOffset: number;
   committedOffset: number | null;
   /**
-   * A start that is out of range. It is never committed, because it would override a corrected
-   * `from`.
+   * The start offset, if it is out of range. It is never committed. A committed offset takes
+   * precedence over `from`, so the user could not fix the mistake by changing `from`.
    */
   readonly invalidOffset?: number;
 }
@@ -225,9 +226,9 @@ export class TopicPoller {
   }
 
   /**
-   * Fetches one unavailable partition until a node serves it. This reports the outage, and fails
-   * over if only the current node is affected. The result is discarded, because the partition stays
-   * in its poll.
+   * Fetches one partition that a poll has listed as unavailable, until a node serves it. The poll
+   * itself has succeeded, so without this request nothing would report the outage, or try another
+   * node. The fetched messages are discarded, because the regular poll still reads the partition.
    */
   async #maybeProbe(position: Position): Promise<void> {
     if (this.#isProbing) return;

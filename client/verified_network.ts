@@ -27,15 +27,17 @@ import {
 /** Maximum size of the response, which is `OK` or an error. */
 const RESPONSE_BYTES_MAX = 4096;
 /**
- * The first request is padded with newlines to this size. A node ignores them, but other servers
- * reject the request immediately instead of waiting for more data. Its length prefix starts with a
- * newline, which ends a line in HTTP and Redis. Kafka reads an invalid length, and TLS reads a
- * complete record header of an unknown type.
+ * The first request is padded with newlines to this size, so that connecting to the wrong kind of
+ * server fails at once instead of timing out. A node ignores the padding. The request's length
+ * prefix starts with the byte 10, a newline, so HTTP and Redis servers see a complete, invalid
+ * line. A Kafka broker reads an invalid length, and a TLS server a complete record header of an
+ * unknown type.
  */
 const FIRST_REQUEST_BYTES = 10;
 /**
- * A newer connection is never replaced. Otherwise no request would be sent if tokens change faster
- * than a login.
+ * A connection is replaced when there is a new token, but not within this time of its login. If
+ * tokens change faster than a login completes, the client would otherwise only reconnect, and never
+ * send a request.
  */
 const LOGIN_AGE_MS_MIN = 100;
 
@@ -138,8 +140,9 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
 
   #commandsOf({ password, user }: Login): string[] {
     const { hasOtherAddresses } = this.#options;
-    // `PING` also tells the node that this client can fail over. An empty request just returns an
-    // error.
+    // Send `PING` only if there are other addresses, because the node concludes from it that this
+    // client can fail over. Otherwise send an empty request: its error response also shows that the
+    // node is alive.
     const check = (hasOtherAddresses ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
     if (password === undefined) return [check];
     const login = ["AUTH", user, password].filter((word) => word !== undefined).join(" ");

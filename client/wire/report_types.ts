@@ -47,8 +47,8 @@ export interface SegmentState {
    */
   sealed_ms: number | null;
   /**
-   * Whether acknowledged messages may have been lost. Set if too many replicas may have lost data
-   * before the seal.
+   * Whether acknowledged messages may have been lost. Set if the segment was sealed although too
+   * few of its replicas were known to have every acknowledged message.
    */
   may_have_lost: boolean;
   /**
