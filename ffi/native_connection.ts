@@ -119,8 +119,9 @@ export class NativeConnection implements Connection, DirectConnection {
     let last: ArrayBuffer | null = null;
     let address = 0n;
     for (let index = 0; index < count; index++) {
-      // Take the address from `buffer`. Until it is accessed, V8 keeps a small array on the heap,
-      // where it can move.
+      // Take the address of `buffer`, and not of the array. V8 keeps a small array's bytes on its
+      // heap, where the garbage collector can move them. Accessing `buffer` copies them to a fixed
+      // address.
       const { buffer, byteOffset, length } = parts[index] as Uint8Array<ArrayBuffer>;
       if (buffer !== last) {
         last = buffer;
@@ -142,8 +143,9 @@ export class NativeConnection implements Connection, DirectConnection {
     if (this.#fd < 0) return Promise.reject(this.#closedError());
     const sent = this.#send(bytes as Uint8Array<ArrayBuffer>, 0);
     if (sent < 0) return Promise.reject(this.#errorFrom(sent));
-    // Only the first write of a turn resolves immediately. This lets later writes be coalesced, and
-    // keeps a write loop to a fast client from starving other clients.
+    // Only a connection's first write in an event loop turn resolves immediately. Later ones
+    // resolve in the next turn, so the caller can combine its pending data into one write. It also
+    // keeps a loop that writes to a fast client from starving other clients.
     const { turns } = this.#reactor;
     const isFirst = this.#writeTurn !== turns;
     this.#writeTurn = turns;
@@ -209,8 +211,9 @@ export class NativeConnection implements Connection, DirectConnection {
       this.#isReadable = false;
       return null;
     }
-    // More data can remain only if the buffer was filled. epoll reports end of stream only once,
-    // hence `#hasEnded`.
+    // If the buffer was not filled, the socket has no more data, so wait for epoll's next event.
+    // Don't wait if the peer has closed its side (`#hasEnded`), because epoll reports that only
+    // once.
     this.#isReadable = this.#hasEnded || count === into.length;
     return count;
   }

@@ -42,9 +42,10 @@ const EVENTS_MAX = 256;
 const RUNTIME = 0xffffffff;
 const RUNTIME_THREADS = 0xfffffffe;
 /**
- * Must be 1. After filling the buffer, the runtime reads again, gets EAGAIN, and must then poll its
- * epoll set to receive the next wakeup. With a larger buffer, it would read the next byte without
- * polling.
+ * Size of the buffer into which the runtime reads from the doorbell socket. It must be 1. After
+ * filling the buffer, the runtime reads again and gets EAGAIN. It must then poll its epoll set to
+ * receive the next byte, and forcing that poll is the doorbell's purpose. With a larger buffer, it
+ * would read the next byte without polling.
  */
 const WAKEUP_BYTES = 1;
 
@@ -299,8 +300,9 @@ export class Reactor {
 }
 
 /**
- * Finds the runtime's epoll set, which is the one that contains the doorbell (workers have their
- * own). `threads` is its eventfd, or -1. Returns `null` if the set is not found.
+ * Finds the runtime's epoll set, which is the one that watches the socket `bell`. Workers have sets
+ * of their own. `threads` is the eventfd through which the runtime's threads wake it, or -1.
+ * Returns `null` if the set is not found.
  */
 function epollWith(bell: number): { set: number; threads: number } | null {
   try {

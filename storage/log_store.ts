@@ -477,9 +477,9 @@ export class WalStore implements LogStore {
       const lastControl = lastExtent === undefined || lastExtent.lastControl < 0
         ? -1
         : await this.reader.lastControlFrame(log, lastExtent, truncation.point.position);
-      // Retry if appends arrived in the meantime, because they must be written first. ⛔ Also retry
-      // after a concurrent truncation or trim. It may have freed the extents found here, and this
-      // truncation would restore them to the log.
+      // Start over if the log has changed during the reads above. New appends must be written
+      // before the truncation. ⛔ A concurrent truncation or trim may have freed the extents found
+      // here, and this truncation would give them back to the log.
       const isUnchanged = !this.#isClosed && log.changes === changes && !log.isDirty &&
         log.endPosition === log.extentsWritten.position &&
         log.extents[truncation.extentIndex] === lastExtent && !log.isClosed;
@@ -504,9 +504,9 @@ export class WalStore implements LogStore {
       this.#assertWritable(log);
       if (log.changes !== changes) continue;
       if (point.position <= log.start.position) return; // A concurrent trim finished first.
-      // The extents may have changed during the read. Extents that are allocated but not yet
-      // written may follow the written ones, so a position at the written end may no longer map to
-      // the extent that was found.
+      // Check that the position is still in the extent that the read found, because a cycle may
+      // have changed the extents meanwhile. A position at the log's written end needs no check. It
+      // may map to a later extent that is allocated but not written yet.
       const isUnchanged = log.extentAt(position) === extentIndex ||
         position === log.extentsWritten.position || position === log.writtenPosition;
       if (isUnchanged) return await this.#trimHead(log, point);

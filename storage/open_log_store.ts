@@ -72,14 +72,16 @@ export interface LogStoreOptions {
   /** The host's boot id; see `Log.certain`. Default: unknown. */
   bootId?: string;
   /**
-   * Returns the names of empty marker logs to create. Only one recovery reports a power loss or
-   * unproven ends, so the markers carry that across restarts. The caller deletes them once it has
+   * Returns the names of empty logs to create after recovery, as durable flags. Only the first
+   * recovery after a power loss reports that data may be missing. If the process restarts before it
+   * has dealt with that, these logs tell the next one. The caller deletes them once it has
    * determined which data may be missing.
    */
   markers?: (report: RecoveryReport) => string[];
   /**
-   * Selects the logs whose end must be proven even after a power loss in a busy store. Their synced
-   * appends also wait for a sync of the commit record. Default: none.
+   * Selects the logs for which recovery must always notice a loss of the last records, such as
+   * Raft's. Their synced appends also wait for a sync of the commit record, which stores where each
+   * log ends. For other logs, a busy store syncs that record only periodically. Default: none.
    */
   needsProvenEnd?: (name: string) => boolean;
   /**
@@ -201,8 +203,9 @@ async function recoverAndWriteBack(
       return { checkpoint, recovered };
     }
     if (attempt === RECOVERIES_MAX) throw new UnstableDiskError(attempt);
-    // The kernel evicted pages that a failed sync had left in the cache. Treat this as a power
-    // loss, even though the host has not rebooted.
+    // Frames that recovery had read are gone: a failed sync had left them only in the page cache,
+    // which was evicted. Recover again, and treat this as a power loss, although the host has not
+    // rebooted.
     bootId = "";
   }
 }
@@ -226,9 +229,10 @@ interface DroppableCache {
 }
 
 /**
- * ⛔ Clears the boot id before the page cache can be dropped. The cache may hold the only copy of
- * acknowledged but unsynced records. If this process then crashes, the next one must assume that
- * they are lost.
+ * ⛔ Clears the boot id in the checkpoint, and returns the means to drop the page cache. An
+ * unchanged boot id tells recovery that the cache still has all unsynced writes. Dropping the cache
+ * may lose acknowledged records that were never synced. If this process then crashes, the next one
+ * must assume that they are lost.
  */
 async function prepareCacheDrop(
   checkpoint: FoundCheckpoint,
@@ -256,8 +260,9 @@ async function clearBootId(
 }
 
 /**
- * Returns the newest checkpoint for rewriting, with its clean flag cleared. If this start fails,
- * the next one must not trust the page cache.
+ * Returns the newest checkpoint file, changed to say that the shutdown was not clean. It is
+ * rewritten before this process writes any data. If the process then crashes or a sync fails, the
+ * next one runs a full recovery.
  */
 function withoutCleanFlag(
   { file }: FoundCheckpoint,

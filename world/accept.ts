@@ -28,11 +28,12 @@ const FAILURE_LOG_MS = 60_000;
 export const CONNECTION_STEP_MS = 0.25;
 
 /**
- * Waits for a turn before accepting a connection, handling its first request, or closing it. See
- * `Scheduler.admit()`.
+ * Waits until the scheduler has time for one step of a connection: accepting it, handling its first
+ * request, or closing it. See `Scheduler.admit()`.
  *
- * Accepts share a scheduler lane with first requests, so they cannot outpace them. Connections that
- * wait for their first request are unauthenticated, and the number of those is limited.
+ * These steps share one queue, so the node can't accept connections faster than it handles their
+ * first requests. Otherwise a burst of clients would reach the limit on unauthenticated
+ * connections, merely by waiting for the node.
  */
 export function admitConnection(scheduler: Scheduler): Promise<void> | undefined {
   return scheduler.admit("connection", CONNECTION_STEP_MS);

@@ -93,9 +93,9 @@ export function putU64(view: DataView, at: number, value: number): void {
 }
 
 /**
- * Combines two 32-bit halves. A product with 2^32 is a double even if it is 0, and V8 boxes a
- * double in 16 bytes. Small values are therefore returned unchanged, because thousands of logs and
- * segments each store several.
+ * Combines two 32-bit halves into one number. If `high` is 0, it returns `low` without any
+ * arithmetic. V8 would treat the computed sum as a double, which takes 16 bytes on the heap, and
+ * thousands of logs and segments each store several such numbers.
  */
 export function joinHalves(low: number, high: number): number {
   return high === 0 ? low : low + high * TWO_32;

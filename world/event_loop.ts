@@ -23,8 +23,9 @@ export interface EventLoop {
   /** Runs `task` once, after the I/O events that are already pending. Cheaper than a timer. */
   soon(task: () => void): void;
   /**
-   * Called from a task. Returns whether its turn had no I/O event and no other task. Absent if the
-   * runtime polls for I/O, because that reports neither.
+   * Returns whether the current event loop turn has had no I/O event, and no task except the
+   * calling one. Only a clock that polls the sockets itself (`ffi/reactor.ts`) knows that, so other
+   * clocks lack this method.
    */
   isQuiet?(): boolean;
   /** The time at which the previous turn ended, before this turn's I/O handlers ran. */

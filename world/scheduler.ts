@@ -250,8 +250,9 @@ export class Scheduler {
   }
 
   /**
-   * Admits a step whose work follows an `await`. {@link isTimeUp} cannot bound such steps, because
-   * a thousand of them could check the clock before the first one runs.
+   * Asks for time in this event loop turn for a step that runs after an `await`, and reserves
+   * `estimateMs` for it. {@link isTimeUp} cannot bound such steps: a thousand of them could each
+   * see that time is left, before the first one runs.
    *
    * @returns `undefined` if the step may start now, or a promise that resolves when it may start.
    */
@@ -406,8 +407,9 @@ export class Scheduler {
     const turnEndMs = this.#clock.lastTurnEndMs?.() ?? nowMs;
     const lastSliceMs = (turnEndMs >= startMs ? turnEndMs : nowMs) - startMs;
     this.#sliceStartMs = null;
-    // Short slices gain nothing if the runtime polls for I/O, because it does so only every few
-    // milliseconds.
+    // Without `isQuiet`, the runtime polls for I/O, and does so only every few milliseconds.
+    // Shorter slices of bulk work would not let requests in any sooner, so use the whole turn's
+    // budget.
     if (this.#clock.isQuiet === undefined) return TURN_MS;
     if (this.#yielding === null && lastSliceMs < SHORT_STEP_MS) return SLICE_MS.min;
     this.#yielding ??= { sinceMs: nowMs, untilMs: nowMs + Math.min(lastSliceMs, SLICE_MS.max) };

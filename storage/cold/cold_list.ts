@@ -126,7 +126,8 @@ export class ColdList {
   }
 
   /**
-   * Appends a batch to both copies. ⛔ The records are valid only once both copies are durable.
+   * Appends a batch of records to both files of the cold list. ⛔ A checkpoint may rely on the
+   * records only once both copies are durable.
    *
    * @throws {DiskError} The valid part of the list is unchanged after an error.
    */

@@ -120,8 +120,9 @@ export class ColdLogs implements ColdStorage {
   }
 
   /**
-   * The list's state for a checkpoint. ⛔ `live` is a view, so it reflects logs that become warm
-   * during encoding.
+   * The state of the cold list, as a checkpoint stores it. ⛔ Its `live` bits are a view, and not a
+   * copy. If a log leaves the list while the checkpoint is being encoded, its bit is therefore
+   * cleared there too.
    */
   get image(): ColdListImage | undefined {
     if (this.#list === null) return undefined;
@@ -159,8 +160,9 @@ export class ColdLogs implements ColdStorage {
         file,
       });
     }
-    // ⛔ Drop the cached pages, as for data files. After a lost write, the kernel may also lose the
-    // next write to the same location.
+    // ⛔ After an unclean shutdown, evict the list's files from the page cache, as recovery does for
+    // data files. If a write of the previous process failed, the kernel could otherwise also lose
+    // our next write to the same location.
     if (!found.isClean) await disk.reload(list.files);
     this.#hasBegun = true;
   }
@@ -382,8 +384,9 @@ export class ColdLogs implements ColdStorage {
   }
 
   /**
-   * Releases the unused end of the last extent, and merges small gaps into the preceding extents.
-   * Otherwise each extent would leave a free range in memory that is too small for almost any log.
+   * Adjusts the extent sizes of a sealed log before it enters the cold list. The unused end of the
+   * last extent is freed. Each extent also absorbs a small free range that follows it. Such a range
+   * is too small for almost any log, and would only take memory in the free list.
    */
   #fitExtents(log: LogState): void {
     const { files } = this.#store;

@@ -69,8 +69,9 @@ export class FoundColdLogs {
   }
 
   /**
-   * ⛔ CL3. Recovery drops a log whose cold record is unreadable, and reuses its space. This check
-   * therefore throws unless the loss is certain to be permanent.
+   * ⛔ CL3. Throws unless recovery may drop the sealed logs whose records in the cold list are
+   * unreadable. Their space would be reused, so the loss must be certain: both copies of the list
+   * were read completely. At most {@link DROPPED_LOGS_MAX} logs may be dropped.
    *
    * @throws {MissingFileError | CorruptColdListError}
    */

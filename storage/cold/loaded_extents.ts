@@ -30,8 +30,8 @@ export class LoadedExtents {
 
   /**
    * Ensures that a cold log's extents are loaded. Returns a promise only if they must be read from
-   * disk. ⛔ Increment `log.users` first, and decrement it only when the extents are no longer
-   * needed.
+   * disk. ⛔ Increment `log.users` first, which keeps the cache from evicting the extents. Decrement
+   * it only when they are no longer needed.
    */
   load(log: LogState): Promise<void> | undefined {
     assert(log.users > 0, "a log is pinned before its extents are loaded");

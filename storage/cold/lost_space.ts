@@ -1,7 +1,8 @@
 /**
- * Finds the space of deleted cold logs whose records in the cold list are unreadable
- * (docs/internals/cold-logs.md). That space is the part of all cold logs' space that no readable
- * record references.
+ * Finds the space of deleted logs whose records in the cold list are unreadable
+ * (docs/internals/cold-logs.md). Only that record says where a cold log's extents are. But the
+ * store knows which space belongs to cold logs as a whole. Subtracting the extents of all readable
+ * records leaves the lost space.
  *
  * @module
  */
@@ -15,8 +16,8 @@ import {
 } from "../layout/mod.ts";
 
 /**
- * The state of one search, which `ColdLogs` runs during a rewrite. No log may become cold during
- * the search.
+ * One search for space that no readable record of the cold list references. `ColdLogs` runs it
+ * while it rewrites the list. No log may enter the list during the search.
  */
 export class LostSpace {
   readonly #files: DataFiles;
@@ -35,8 +36,8 @@ export class LostSpace {
   }
 
   /**
-   * ⛔ Must be called with the record of every log that is still cold. Otherwise its extents would
-   * be overwritten.
+   * Excludes the extents in a cold log's record from the lost space. ⛔ Call it for every log that
+   * is still in the cold list. Otherwise that log's extents would be freed and overwritten.
    */
   keep(body: Uint8Array): void {
     decodeLogWithoutExtents(body, (fileNumber, start, sizeBytes) => {

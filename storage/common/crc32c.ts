@@ -87,9 +87,9 @@ export function joinCrc32c(first: number, second: number, secondBytes: number): 
 }
 
 /**
- * Returns the index of the one bit whose flip explains `difference`, the XOR of the actual and the
- * expected CRC, or `null` if there is none. ⚠ Other damage yields an index with a probability of
- * `8 * lengthBytes / 2 ** 32`.
+ * Finds a single flipped bit in `lengthBytes` of data. `difference` is the XOR of the actual and
+ * the expected CRC. Returns the bit's index, or `null` if no single bit explains the difference. ⚠
+ * Larger damage is mistaken for one bit with a probability of `8 * lengthBytes / 2 ** 32`.
  */
 export function findFlippedBit(difference: number, lengthBytes: number): number | null {
   let effect = 1;

@@ -49,8 +49,9 @@ export const RECORD_HEADER_BYTES = 4;
 /** Maximum number of messages in a record. */
 export const BATCH_MESSAGES_MAX: number = 2 ** 19;
 /**
- * Maximum number of positions in a frame or journal record. ⛔ Their count fields have 32 bits, and
- * no size limit implies this one: 128 KiB of gap records can span 2^32 positions.
+ * Maximum number of positions (messages and control records) in a frame or journal record. ⛔ Their
+ * count fields have 32 bits, and the size limits don't prevent an overflow. A gap record takes a
+ * few bytes and stands for many removed messages, so 128 KiB of them can span 2^32 positions.
  */
 export const FRAME_POSITIONS_MAX: number = 2 ** 31;
 const LENGTH_MASK = 0x3fffffff;

@@ -77,8 +77,8 @@ export interface LocatedFrames {
   /** File offset of the extent. */
   readonly start: number;
   /**
-   * A frame that starts at or before `from`, and its location in the extent. No frame ends after
-   * `endLocation`.
+   * Where a reader starts: the first record of a frame that begins at or before `from`. `location`
+   * is that frame's byte offset in the extent. No frame ends after the byte offset `endLocation`.
    */
   readonly at: { position: number; offset: number; payload: number };
   readonly location: number;
@@ -133,9 +133,13 @@ export interface Log {
   /** Ranges that are unreadable because of corrupt frames. Empty in a healthy log. */
   readonly damage: readonly CorruptRange[];
   /**
-   * False if acknowledged records may be missing: after corruption was detected, or after an
-   * unclean shutdown in a mode other than `each` (unless the boot id shows that only the process
-   * crashed). See "uncertain replica" in docs/internals/failover.md.
+   * Whether the log is known to have all records that it acknowledged. It is false in two cases:
+   *
+   * - Corruption was detected.
+   * - The shutdown was unclean, in a mode other than `each`. This doesn't apply if the boot id
+   *   shows that only the process crashed, because the page cache then still has all writes.
+   *
+   * See "uncertain replica" in docs/internals/failover.md.
    */
   readonly certain: boolean;
   /** See {@link seal}. */
@@ -220,10 +224,10 @@ export interface Log {
    */
   syncToExtents(): Promise<void>;
   /**
-   * Marks the log as complete. Appends then fail with `LogClosedError` until `truncateTail` removes
-   * records. During later calls of `LogStore.erase`, the store frees the log's unused space and
-   * moves the log to the cold list. ⚠ The seal is persistent only after that move. After a restart,
-   * call this again if `isSealed` is false.
+   * Marks the log as complete. Appends then fail with `LogClosedError`, until `truncateTail`
+   * removes records. A later call of `LogStore.erase` frees the log's unused space, and moves its
+   * metadata to the cold list, the on-disk index of sealed logs. ⚠ Only then does the seal survive
+   * a restart. After a restart, call this again if `isSealed` is false.
    */
   seal(): void;
 }
@@ -266,8 +270,9 @@ export interface RecoveryReport {
    */
   powerMayHaveFailed: boolean;
   /**
-   * Whether recovery knows where the synced records ended, so that it has reported every loss of
-   * them. False after a power loss in a busy store, and after a crash without a valid commit
+   * Whether recovery knows where each log's synced records ended. If so, it has reported every loss
+   * of such records. If not, the last ones may be missing unnoticed. It is false after a power loss
+   * in a busy store, whose commit record may lag, and after a crash that left no valid commit
    * record.
    */
   areEndsProven: boolean;
@@ -368,9 +373,9 @@ export interface LogStore {
   /** The file reader for `readFrames()` on the store's own thread. */
   readonly readFile: ReadFile;
   /**
-   * Whether the disk fails to read in general, and not only in some sectors. Reads the checkpoints
-   * past the page cache. Data files don't qualify, because their unwritten ranges read without any
-   * I/O.
+   * Returns whether the whole disk fails to read, and not only some sectors. It tests that by
+   * reading the checkpoint files from the device. Data files would be a poor test, because reading
+   * their unwritten ranges succeeds without any I/O.
    */
   isDiskUnreadable(): Promise<boolean>;
   get(name: string): Log | undefined;
@@ -403,8 +408,9 @@ export interface LogStore {
    */
   erase(onProgress?: () => void): Promise<void>;
   /**
-   * Frees the journal's copies of deleted records. Otherwise only further appends do that, which a
-   * full disk rejects. It does nothing unless there was a deletion, and never rejects.
+   * Frees the journal space that still holds records of deleted logs. Usually further appends cause
+   * the checkpoints that free it, but a full disk rejects appends. It does nothing unless there was
+   * a deletion, and never rejects.
    */
   freeJournal(): Promise<void>;
   /** Syncs, writes a checkpoint, marks the shutdown as clean, and unlocks the directory. */

@@ -232,8 +232,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       const syncFd = this.#isReadOnly ? null : directFd ?? await openOne(O_RDWR);
       const { blocks, size: sizeBytes } = fs.fstatSync(handle);
       const isSparse = blocks * STAT_BLOCK_BYTES < sizeBytes;
-      // Direct writes of a killed process may still be in flight to space that is now free. An
-      // fallocate of existing space changes nothing, but waits for those writes (ext4, XFS).
+      // A killed process may still have direct writes in flight, to space that we are about to
+      // reuse. Wait for them by calling fallocate on a byte that is already allocated. That changes
+      // nothing, but ext4 and XFS first drain the file's direct I/O.
       if (sizeBytes > 0 && !this.#isReadOnly) await this.#tryReserve(handle, 0, 1);
       const id = await fileIdOf(handle, path);
       return { handle, directFd, syncFd, id, sizeBytes, isSparse };
@@ -323,9 +324,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /**
-   * ⛔ Must not use the descriptor that commits sync. The kernel reports a writeback error once per
-   * descriptor, so with a shared descriptor, this call or a commit could consume the error and let
-   * the other succeed.
+   * Syncs files concurrently with commits. ⛔ It uses each file's second descriptor, and not the one
+   * that commits sync. The kernel reports a writeback error once per descriptor. With a shared one,
+   * only one of the two syncs would get the error, and the other would report lost data as durable.
    */
   async sync(requested: readonly DiskFile[]): Promise<void> {
     this.assertWritable();
@@ -497,9 +498,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 }
 
 /**
- * Frees the space that a failed `allocate` added, and sets `sizeBytes` to the actual length. A
- * truncation is not undone. Without this, a retry with a smaller size would leave the file longer
- * than expected, with its footer in the middle.
+ * Cleans up after a failed `allocate`: cuts the file back to its former length if it has grown, and
+ * sets `sizeBytes` to the actual length. A file that has shrunk stays so. Without this, a retry
+ * with a smaller size would leave the file longer than expected, with its footer in the middle.
  */
 function rollBack(file: OpenFile, formerBytes: number): void {
   for (let attempt = 0; attempt < ROLLBACK_ATTEMPTS; attempt++) {

@@ -52,8 +52,9 @@ export const READ_RING_ENTRIES = 64;
 /** Maximum number of read batches in flight. Each occupies a runtime thread. */
 const READ_RINGS_MAX = 4;
 /**
- * While the disk has commits, large reads start only below this many bytes in flight. A commit
- * waits behind them at the device. Two reads of a replay fit, which keeps the device busy.
+ * While commits are running, a large read starts only if the reads in flight have fewer bytes than
+ * this. Otherwise a commit would queue behind many of them at the device. The limit admits two
+ * reads of a consumer with a backlog, which is enough to keep the device busy.
  */
 const READ_IN_FLIGHT_BYTES_MAX = 1536 * 1024;
 /** Reads up to this size are not held back, in bytes. */
@@ -67,8 +68,9 @@ const COMMITS_EXPECTED_MS = 1000;
  */
 const CACHED_READ_BYTES_MAX = 64 * 1024;
 /**
- * The size limit when no other read is in flight, so that a thread would add no parallelism. Takes
- * at most 0.2 ms.
+ * Replaces {@link CACHED_READ_BYTES_MAX} while no other read is in flight, because a thread would
+ * then add no parallelism. Copying this much from the page cache blocks the main thread for at most
+ * 0.2 ms.
  */
 const SINGLE_READ_BYTES_MAX = 2 * 1024 * 1024;
 /** Maximum number of reads in a batch that is attempted from the page cache. */
@@ -440,8 +442,9 @@ export type InlineOutcome = "done" | "repeat" | { op: "write" | "sync"; errno: n
 export class InlineCommits {
   readonly #writer: Pick<DurableWriter, "fd" | "start" | "result" | "finished" | "close">;
   /**
-   * Set only if there is no watcher. An inline commit is then faster only if the main thread can
-   * block on it.
+   * Decides whether the main thread blocks until a commit completes. It is `null` if a watcher
+   * reports completions to the event loop. Without a watcher, an inline commit is faster than a
+   * threaded one only if the main thread may block.
    */
   readonly #wait: AdaptiveWait | null;
   readonly #unwatch: (() => void) | undefined;
@@ -507,7 +510,8 @@ export class InlineCommits {
   }
 
   /**
-   * ⛔ A failed sync is never retried. A write is retried only if its error does not indicate a disk
+   * Decides whether an inline commit is done, has failed, or must be repeated on a thread. ⛔ A
+   * failed sync is never repeated. A write is repeated only if its error does not indicate a disk
    * fault.
    */
   #outcomeOf(result: Exclude<DurableResult, "running">): InlineOutcome {

@@ -128,8 +128,8 @@ export async function makeDirectory(directory: string, { mode = 0o700 } = {}): P
   const parent = dirname(directory);
   if (parent === directory || await exists(directory)) return;
   await makeDirectory(parent, { mode: 0o777 });
-  // Also sync before mkdir: if syncs fail here, the next start must not find the directory and
-  // assume it is durable.
+  // Test that the parent can be synced before creating the directory. If only the sync after mkdir
+  // failed, the next start would find the directory, and wrongly assume that it is durable.
   await syncDirectory(parent);
   await fs.promises.mkdir(directory, { recursive: true, mode });
   await syncDirectory(parent);

@@ -74,9 +74,9 @@ export type CatalogRecord =
     generation: number;
     first: LogPoint;
     /**
-     * The previous extent shrinks to `previousBytes`, of which frames use `previousUsedBytes`. The
-     * size is −1 if the log had no extent. If the replayed log nevertheless has a previous extent,
-     * a later trim record removes it.
+     * The new size of the log's previous extent, which is cut when this one is added. Frames use
+     * `previousUsedBytes` of it. The size is −1 if the log had no extent. During replay, the log
+     * may still have one, which a later trim record removes.
      */
     previousBytes: number;
     previousUsedBytes: number;
@@ -328,8 +328,9 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
   const last = log.extents.at(-1);
   if (last !== undefined && record.previousBytes >= 0) {
     last.sizeBytes = record.previousBytes;
-    // Store the extent's final state separately, because recovery must scan from the end that the
-    // checkpoint recorded. Only a later truncation record applies this state.
+    // Don't overwrite the extent's `usedBytes` yet, because recovery must scan it from the end that
+    // the checkpoint recorded. Keep its final values in `closed`. Replay applies them only if a
+    // later record truncates the log.
     last.closed = { usedBytes: record.previousUsedBytes, lastControl: record.previousLastControl };
   }
   // An extent that was never written is dropped.
@@ -340,8 +341,9 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
 }
 
 function truncateLogTail(log: LogImage, record: RecordOf<"tailTruncated">): void {
-  // The checkpoint already reflects this truncation and a later trim: it was taken before they
-  // reached the journal.
+  // Skip a truncation that retains more extents than the log has. The checkpoint then already
+  // includes this truncation and a later trim, because it was taken before their records reached
+  // the journal.
   if (record.extents > log.extents.length) return;
   log.extents.length = record.extents;
   for (const extent of log.extents) Object.assign(extent, extent.closed);

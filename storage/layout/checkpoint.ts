@@ -249,8 +249,9 @@ export function* encodeInSteps(
     if (log.syncedEnd !== undefined) encodeCommittedEnd(syncedEnds, log.syncedEnd);
     if (++count % logsPerStep === 0) yield;
   }
-  // ⛔ Don't yield between the last log and the cold list's live bits. A log that becomes warm in
-  // between would be missing from both.
+  // ⛔ Don't yield between encoding the last log and the bits that say which logs are in the cold
+  // list. A log that left the list in between would be neither among the logs above nor in the
+  // list, and so be lost.
   COLD_LIST.write(out, image.coldList ?? null);
   out.raw(syncedEnds.view);
   const bytes = out.view;

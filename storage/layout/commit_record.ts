@@ -55,8 +55,8 @@ export interface CommitRecord {
   journalWrittenPosition: number;
   journalSyncedPosition: number;
   /**
-   * For each log that has bypassed the journal since the older checkpoint: its synced end, and a
-   * later written one.
+   * The ends of the logs that have written directly to their extents since the older checkpoint. A
+   * log can have two entries: the end of its synced frames, and a later end that is only written.
    */
   logs: CommittedEnd[];
 }

@@ -334,8 +334,9 @@ export class DataFiles {
   }
 
   /**
-   * Records the owner of a range that it has just allocated or cut from an extent. The owner passes
-   * the same object to {@link release} or {@link releaseAsHole}.
+   * Marks a range as *withheld*: it is neither free nor part of a log, but belongs to the reserve
+   * or a background task. `owner` must have just allocated the range, or cut it from an extent. It
+   * later passes the same object to {@link release} or {@link releaseAsHole}.
    */
   withhold(range: ByteRange, owner: Withholder): ByteRange {
     assert(!isListed(range), "withheld space is neither free nor part of a cold log");
@@ -422,8 +423,9 @@ export class DataFiles {
   }
 
   /**
-   * Removes and returns the first complete hole units in `[from, to)` of `source` (the file's
-   * `free` or `holes`). They are withheld until they are released.
+   * Takes the first range in `[from, to)` that consists of whole hole units
+   * ({@link #holeUnitBytes}) out of `source`, which is the file's `free` or `holes`. The caller can
+   * then punch or fill it, because no log gets the range until the caller releases it.
    */
   removeUnits(
     file: DataFile,
@@ -463,8 +465,8 @@ export class DataFiles {
   }
 
   /**
-   * Alignment of holes. It keeps small gaps between extents from becoming holes, and lets a restart
-   * identify every range that may be a hole.
+   * Holes are punched only in aligned units of this size. Small gaps between extents therefore
+   * never become holes, and a restart can tell which free ranges may be holes.
    */
   get #holeUnitBytes(): number {
     return alignExtent(this.#limits.extentBytesMax / EXTENT_SHRINK_MAX);
@@ -478,9 +480,9 @@ export class DataFiles {
   }
 
   /**
-   * Like {@link #fillHoles}, but leaves `fileSpareBytes` free on the disk by allocating that much
-   * first and punching it afterwards. Otherwise small holes could consume all released reserved
-   * space, and no checkpoint could be written.
+   * Like {@link #fillHoles}, but leaves `fileSpareBytes` free on the disk for checkpoints. To
+   * ensure that, it first fills holes of that size, and punches them again at the end. Otherwise,
+   * on a full disk, small holes could use up the space that the deleted reserve file has freed.
    */
   async #fillHolesWithSpare(length: number): Promise<boolean> {
     const disk = this.#writableDisk;

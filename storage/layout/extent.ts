@@ -60,8 +60,8 @@ export class FrameIndex {
    */
   readonly #values: number[] = [];
   /**
-   * While sequential reads build the index, the start of the first frame that none has passed.
-   * `null` if complete.
+   * While sequential reads build the index: the start of the first frame that no read has reached
+   * yet. The index covers only the frames before it. `null` once the index is complete.
    */
   frontier: LogPoint | null = null;
 
@@ -168,8 +168,9 @@ export class Extent implements ExtentFields {
    */
   zeroedBytes: number;
   /**
-   * End of the zeroes written ahead of the frames. Unlike `zeroedBytes`, it assumes nothing about
-   * reused space, which may have been a hole.
+   * Offset in the extent up to which this process has written zeroes ahead of the frames.
+   * `zeroedBytes` also counts reused space as written. This field doesn't, because reused space may
+   * have been a punched hole, whose blocks are unwritten again.
    */
   prefilledBytes = 0;
 

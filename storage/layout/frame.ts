@@ -184,8 +184,9 @@ export function isChecksumValid(
 }
 
 /**
- * Returns the body size and checksum that an unverified header claims, and the header's own CRC as
- * the body's seed.
+ * Reads the body size and the checksum from a frame header, without verifying them. Also returns
+ * `seed`, the CRC of the header. The frame is intact if the body's CRC, continued from `seed`,
+ * equals the checksum.
  */
 export function claimsOfHeader(
   bytes: Uint8Array,

@@ -51,8 +51,9 @@ export class FrameIndexes {
   }
 
   /**
-   * Retains an extent that its cold log unloads while the extent has an index, so that the next
-   * read needs no scan.
+   * Call when a cold log's extents are evicted from memory. If this extent has a frame index, it is
+   * retained. When the log is loaded again, a read can then use that index instead of scanning the
+   * extent.
    */
   trackUnloaded(extent: Extent): void {
     if (this.#extents.has(extent)) this.#unloaded.set(keyOf(extent), extent);

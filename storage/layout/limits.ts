@@ -42,8 +42,8 @@ export interface StorageLimits {
    */
   frameBytesTarget: number;
   /**
-   * A log with at least this much data in a cycle writes to its extents instead of the journal. 0:
-   * always.
+   * A log writes to its own extents instead of the journal once its data in the cycle, plus its
+   * records that are only in the journal, reach this size. With 0, it always does.
    */
   extentWriteBytesMin: number;
   /**
@@ -64,14 +64,15 @@ export interface StorageLimits {
    */
   singleLogBytesMin: number;
   /**
-   * Number of single-log writes that use the page cache after a read. A caught-up consumer reads
-   * again within that many writes, so its reads stay cached.
+   * After a log was read, this many of its writes on the single-log path use the page cache instead
+   * of direct I/O. A consumer that keeps up reads again within that many writes, so its reads never
+   * need the disk.
    */
   cachedWritesAfterRead: number;
   /**
-   * A log with at least this much journaled data is busy: its records move to its extents
-   * concurrently with commits. If they accumulated to `extentWriteBytesMin`, a commit would have to
-   * write them.
+   * Once a log has this many bytes that are only in the journal, they are copied to its extents in
+   * the background. If they grew to `extentWriteBytesMin` instead, a commit would have to copy
+   * them, and its appends would wait for that.
    */
   busyLogBytesMin: number;
   /**
@@ -90,8 +91,9 @@ export interface StorageLimits {
   /** `backlogged` is true while the uncommitted bytes exceed this. */
   pendingBytesMax: number;
   /**
-   * A cycle with at least this many bytes starts immediately. The threshold is higher for cycles
-   * that sync, because a sync costs as much as writing several MiB.
+   * The next commit cycle usually waits one event loop turn for more appends. It starts at once if
+   * it already has this many bytes. The threshold is higher for cycles that sync, because a sync
+   * costs as much as writing several MiB.
    */
   cycleBytesMin: number;
   syncedCycleBytesMin: number;
@@ -119,9 +121,10 @@ export interface StorageLimits {
   /** Bytes appended between checkpoints. This bounds how much recovery scans. */
   checkpointEveryBytes: number;
   /**
-   * Range of journal bytes between checkpoints, which also roughly bounds the records in memory.
-   * The effective value grows with the checkpoint size, so that each log's records are moved in
-   * large chunks.
+   * Minimum and maximum of the bytes that are written to the journal between two checkpoints. This
+   * also roughly bounds the journaled records in memory. Within these bounds, the interval grows
+   * with the size of a checkpoint, so that even with many logs, each has much data to copy to its
+   * extents at once.
    */
   checkpointEveryJournalBytesMin: number;
   checkpointEveryJournalBytes: number;

@@ -97,8 +97,9 @@ export interface LogImage {
    */
   knownEnd: LogPoint;
   /**
-   * The end of the writes that the checkpoint synced after its mark. Replay may have to add its
-   * extent.
+   * How far the log's frames were synced when the checkpoint was written. That can be beyond
+   * `knownEnd`, which is as of the checkpoint's start. It may lie in an extent that only the
+   * journal's replay adds.
    */
   syncedEnd?: CommittedEnd | undefined;
   extents: ExtentImage[];

@@ -317,10 +317,12 @@ export class Topic {
   }
 
   /**
-   * ⛔ Rolls back to the first entry whose position update was rejected, because that entry was
-   * never returned. Other reads and appends may run before the rejection is delivered, so this
-   * detects it from the log's end: a rejected record's position is at or after the end. That holds
-   * only if this is called before every append.
+   * ⛔ Moves the read position back if the log has rejected a record that stores it, for example on
+   * a full disk. The read that appended this record fails, so its entries must be returned again.
+   *
+   * The rejection arrives asynchronously, and other reads and appends may run before it. But the
+   * log rolls back its end at once, so a pending record at or after that end was rejected. A new
+   * append would move the end forward and hide this, so call this method before every append.
    */
   #undoRejected(): void {
     const { endPosition } = this.log;

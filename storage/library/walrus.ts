@@ -50,9 +50,9 @@ export interface WalrusOptions {
    */
   namespace?: string;
   /**
-   * Persist the read position after this many entries. With 1, the default, it is durable before an
-   * entry is returned, so no entry is returned twice. With a larger value, up to that many entries
-   * are redelivered after a crash.
+   * How often reads store a topic's read position on disk, in entries. With 1, the default, the
+   * position is stored before an entry is returned, so no entry is returned twice. With 100, reads
+   * are faster, but up to 100 entries are returned again after a crash.
    */
   persistEvery?: number;
   /**

@@ -207,8 +207,9 @@ export class LogReader {
       if (all.length <= FRAME_HEADER_BYTES) return { ...NO_CONTENT, first, next, isUnreadable };
       const frame = claimsOfHeader(all, key);
       const bytes = all.subarray(FRAME_HEADER_BYTES);
-      // ⛔ A rejected frame with a valid checksum is stale: the disk has lost the write that
-      // replaced it.
+      // ⛔ If this frame's checksum is valid although the frame was rejected, it is left over from
+      // an earlier use of the space: the disk has lost the write that replaced it. Its bytes are
+      // not the log's records, so don't return them.
       const isStale = frame.bodyBytes <= bytes.length &&
         key.crc(bytes, 0, frame.bodyBytes, frame.seed) === frame.checksum;
       return { ...isStale ? NO_CONTENT : { bytes, frame }, first, next, isUnreadable };
@@ -256,8 +257,9 @@ export class LogReader {
 
   /** Returns a frame index that covers the target, and builds it by a scan if necessary. */
   async #ensureIndex(log: LogState, extent: Extent, target: LogTarget): Promise<FrameIndex> {
-    // A replay enters an extent at its start, and builds the index as it reads. The last extent may
-    // still grow.
+    // A consumer with a backlog enters each extent at its start. It needs no scan, because its
+    // reads build the index as they go. That doesn't apply to the last extent, which may still
+    // grow.
     const isAtStart = target.at === extent.first[target.measure];
     if (extent.index === null && isAtStart && extent !== log.extents.at(-1)) {
       extent.index = new FrameIndex();
@@ -438,8 +440,8 @@ export class LogReader {
     const start = point?.location ?? 0;
     const end = start + indexStrideBytes + moreBytes;
     if (moreBytes >= TRIMMED_READ_BYTES_MIN && index.frontier === null && end < extent.usedBytes) {
-      // A partly loaded frame is useless, and the next read loads it again. With large batches,
-      // that is a third more.
+      // End the read at a frame boundary. A partly loaded frame is useless, and the next read would
+      // load it again. With large batches, that would read a third more bytes.
       const lastFrame = index.floorLocation(end);
       if (lastFrame > start && end - lastFrame > 2 * indexStrideBytes) moreBytes -= end - lastFrame;
     }

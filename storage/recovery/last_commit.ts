@@ -23,8 +23,8 @@ export interface LastCommit {
   /** The file that has `record`. */
   fileName: string | null;
   /**
-   * Whether both files have a valid record of that epoch. Any other file may have had a newer
-   * record.
+   * Whether both files have a valid commit record of the checkpoint's journal epoch. If not, the
+   * invalid file may have held a newer record than `record`, so the logs may have been longer.
    */
   isIntact: boolean;
   /** A checkpoint with this sequence was durable. 0 if unknown. */
@@ -56,8 +56,9 @@ export async function readLastCommit(
 }
 
 /**
- * Returns the ends that the logs must reach according to the commit record and the checkpoint, by
- * log id and highest first. Call it after the journal's replay, and before the scans.
+ * Returns, by log id, the ends that the commit record and the checkpoint have stored beyond each
+ * log's known end, highest first. The scan of a log must find frames up to them, or records were
+ * lost. Call it after the journal's replay, and before those scans.
  */
 export function committedEndsOf(
   logs: readonly LogImage[],

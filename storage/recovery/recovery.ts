@@ -87,9 +87,9 @@ export interface Recovered {
    */
   unsyncedFrames: UnsyncedFrameRange[];
   /**
-   * Extents that belong to no log but stay allocated until both checkpoints are of a new journal
-   * epoch. These are the extents after truncated tails, and the journal extents that the older
-   * checkpoint needs.
+   * Extents that belong to no log, but must not be overwritten until this process has replaced both
+   * checkpoints. A crash before that would repeat this recovery, which needs them. They are the
+   * extents after a torn write, and the journal since the older checkpoint.
    */
   heldExtents: ExtentImage[];
   /** With `isReadOnly`: the corrupt journal frame at which replay stopped. */
@@ -215,8 +215,9 @@ export async function recover(
     { ...world, cold, files, key, lastCommit },
     report,
   );
-  // ⛔ After a fallback, the older checkpoint's earlier journal extents were already freed and may
-  // have been reused.
+  // ⛔ Retain the journal extents that only the previous checkpoint needs. Don't if recovery has
+  // fallen back to the older checkpoint: the extents before that one were already freed, and may
+  // belong to a log by now.
   if (!isFallback) recovery.heldExtents.push(...olderExtents);
   if (report.clean) recovery.requireFilesOf(checkpoint.image.logs);
   const image = report.clean ? checkpoint.image : await recovery.run();
@@ -372,10 +373,10 @@ class Recovery {
   }
 
   /**
-   * ⛔ Only a log whose last extent is of the current journal epoch can have grown. An epoch never
-   * writes to extents of earlier epochs, and its checkpoint covers all valid frames in them. Any
-   * later frame there belongs to a rejected append. Accepting it would shadow acknowledged records
-   * at the same positions in the journal.
+   * Returns whether recovery must scan the log for frames after its known end. ⛔ It must not if the
+   * log's last extent is of an earlier journal epoch. The current epoch never writes to such an
+   * extent, so any later frame there belongs to a rejected append. Accepting it would hide the
+   * acknowledged records that have the same positions in the journal.
    */
   #mayHaveGrown({ extents }: LogImage): boolean {
     return extents.at(-1)?.journalEpoch === this.#image.journalEpoch;
@@ -415,8 +416,9 @@ class Recovery {
   }
 
   /**
-   * Returns whether the journal contains all of a log's records from `start` on, up to at least
-   * `endMin`. If so, a bad frame there was only a copy.
+   * Returns whether the journal has all of a log's records from position `start` to at least
+   * `endMin`. If so, a bad frame in that part of the log's extents is harmless, because it was only
+   * a copy of them.
    */
   #journalHasAll({ id }: LogImage, { start, endMin }: { start: number; endMin: number }): boolean {
     let end = start;
@@ -434,10 +436,14 @@ class Recovery {
   }
 
   /**
-   * Retains the journaled records that are not in the log's extents. If they start after the log's
-   * end, the records in the gap were written to the extents and lost. If those had been synced, the
-   * gap is corruption. Otherwise neither they nor any later records were acknowledged as durable,
-   * and the log ends before the gap.
+   * Keeps those of the log's records in the journal that come after the end of its extents.
+   *
+   * There may be a gap: the extents end at 10, for example, and the journal continues at 15.
+   * Records 10 to 14 were then written directly to the extents, and lost.
+   *
+   * - If the journal shows that they had been synced, the gap is corruption.
+   * - Otherwise neither they nor any later records were acknowledged as durable, and the log ends
+   *   at 10.
    */
   #applyJournaled(log: LogImage): void {
     const data = this.journaled.get(log.id);

@@ -136,8 +136,9 @@ export class StoreRemains {
   async searchCopiesOf(name: string): Promise<void> {
     const log = this.#found.values().find(({ image }) => image.name === name);
     if (log === undefined) return;
-    // ⛔ An earlier epoch counts only up to the end of its extents. Later positions may have been
-    // torn and reused.
+    // ⛔ Use the journal of an earlier epoch only up to the position where that epoch's extents end.
+    // A crash may have cut off its later records, and the next epoch has then given their positions
+    // to other records.
     const ends = new Map<number, number>();
     for (const run of frameRunsOf(log.image)) {
       const cursor = cursorOfRun(run, this.#deps);

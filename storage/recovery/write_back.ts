@@ -61,9 +61,9 @@ export async function writeBack(
   { reloaded: disk, ...world }: Omit<WriteBackWorld, "disk"> & ReloadedDisk,
 ): Promise<number | null> {
   const rewriter = new WriteBack({ ...world, disk });
-  // ⛔ Process each log's ranges in order. If a frame is evicted, the preceding range appears to end
-  // in zeroes, and writes them over that frame. In log order, the frame's own read follows and
-  // detects the loss.
+  // ⛔ Process each log's ranges in order. If the kernel has evicted an unsynced frame, it reads as
+  // zeroes. The range before it takes those for the log's end marker, and rewrites them. In log
+  // order, the frame itself is read after that, so its loss is detected.
   const remainingLogs = Map.groupBy(ranges, ({ logId }) => logId).values();
   const runWorker = async () => {
     for (const logRanges of remainingLogs) {

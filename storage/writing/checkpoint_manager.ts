@@ -1,6 +1,32 @@
 /**
- * Manages journal epochs and checkpoints, which make a store recoverable from two small files and
- * the journal.
+ * Decides when to write checkpoints, and starts journal epochs.
+ *
+ * ## Checkpoints
+ *
+ * Without checkpoints, the journal would grow for ever, and so would the time to replay it after a
+ * crash. A checkpoint is a file that lists all logs and their extents. Recovery replays only the
+ * journal after the checkpoint's *mark* (`checkpoint_mark.ts`). By default, one is due:
+ *
+ * - After 256 MiB of frames, or 16 times the size of the last checkpoint if that is more.
+ * - After 64 times that size in the journal, but at least 8 MiB and at most 32 MiB.
+ * - On request: see {@link CheckpointManager.writeNow}.
+ *
+ * Records that are only in the journal before the mark are *old*. Replay will skip them, so they
+ * must first *move*, that is, be copied to their logs' extents. Moving them all at once would stall
+ * the appends. So each commit cycle moves four times as many bytes as the previous one added to the
+ * journal. When no old record is left, the checkpoint is written in the background.
+ *
+ * For example, the last checkpoint had 256 KiB, so the next is due after 16 MiB of journal. If each
+ * cycle adds 1 MiB, each moves 4 MiB, and the write starts about four cycles later. The new
+ * checkpoint replaces the older of two files. The journal is then freed up to the mark of the other
+ * one, to which recovery falls back if the new one is corrupt.
+ *
+ * ## Journal epochs
+ *
+ * A crash or a full disk can leave frames on disk that were never acknowledged. They have valid
+ * checksums, and later appends get the same positions. To tell them apart, each frame carries a
+ * random number, the *journal epoch*. Each start of the store begins a new epoch, and so does a
+ * write that ran out of space: see {@link CheckpointManager.begin}.
  *
  * @module
  */
@@ -28,11 +54,15 @@ import { bodyBytesOf } from "./staging.ts";
 import type { StoreDeps } from "./store_parts.ts";
 
 /**
- * Minimum store size, in minimum-size files, for creating files in advance. A smaller store may
- * never need them.
+ * The store creates its next data file in advance only once it is this many times `fileBytesMin` in
+ * size. A smaller store may never need another file.
  */
 const GROW_AHEAD_FILES_MIN = 4;
-/** Busy logs move to a new file one by one. With this many extents, they mostly share a file. */
+/**
+ * A data file that is created in advance should fit this many maximum-size extents, if several logs
+ * bypass the journal. Those logs reach the new file one by one. In a large file they stay together
+ * for most of the time, so a commit syncs only one file.
+ */
 const SHARED_FILE_EXTENTS_MIN = 16;
 /**
  * Backoff after a failure to create a file in advance, in milliseconds. On a full disk, every
@@ -41,8 +71,9 @@ const SHARED_FILE_EXTENTS_MIN = 16;
 const GROW_AHEAD_RETRY_MS = 1000;
 
 /**
- * Bytes moved to extents per new journal byte: for busy logs, and for old records that delay a
- * checkpoint.
+ * Bytes that a cycle copies from the journal to the logs' extents, per byte that the previous cycle
+ * added to the journal. `old` applies to the records that a checkpoint waits for. `busy` applies
+ * otherwise, to logs with much data in the journal.
  */
 const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 4 } as const;
 
@@ -69,8 +100,8 @@ export interface CheckpointManagerOptions {
   /** Extents that stay allocated until a new journal epoch has started. */
   heldExtents: readonly ExtentImage[];
   /**
-   * Returns the store's image without the journal's log. The logs are described as of the
-   * checkpoint mark.
+   * Returns the content of a checkpoint, except for the journal's own extents. If a checkpoint is
+   * in progress, it describes the logs as they were when that checkpoint started.
    */
   describe(): Omit<
     CheckpointContent,
@@ -109,18 +140,20 @@ export class CheckpointManager {
    */
   #checkpointTail: Extent | null = null;
   /**
-   * Journal extents of earlier epochs, and extents that recovery truncated. They are freed once
-   * both checkpoints are of the current epoch.
+   * Extents that no log owns, but that must not be overwritten until both checkpoints are of the
+   * current journal epoch. ⛔ There are two kinds:
    *
-   * ⛔ Frames after a torn write may be the only evidence of it, so they must survive until a
-   * checkpoint marks their log as uncertain. Also, if the newer checkpoint becomes corrupt,
-   * recovery needs the journal since the older one.
+   * - Extents that recovery cut off after a torn write. Their frames may be the only evidence of
+   *   that write. After another crash, recovery needs them again to mark the log as uncertain.
+   * - The journal of earlier epochs. If the newer checkpoint becomes corrupt, recovery replays it
+   *   from the older one.
    */
   readonly #heldExtents: Extent[] = [];
   #active: ActiveCheckpoint | null = null;
   /**
-   * The commit counters at the start of the last checkpoint. `#journalBytes` is also updated when
-   * one is skipped.
+   * The total bytes written, and those written to the journal, when the last checkpoint started.
+   * The next one is due when either has grown enough. {@link #checkOverdue} also resets
+   * `#journalBytes`.
    */
   #writtenBytes = 0;
   #journalBytes = 0;
@@ -133,8 +166,9 @@ export class CheckpointManager {
   /** Earliest time to create a file in advance. `Infinity` while a creation is in progress. */
   #growAheadAtMs = -Infinity;
   /**
-   * Whether the journaled records of busy logs are moved to their extents. After a move runs out of
-   * space, it is false until the next checkpoint starts, because further attempts would also fail.
+   * Whether logs with much data in the journal get it copied to their extents between checkpoints.
+   * After such a copy runs out of disk space, this is false until the next checkpoint starts,
+   * because further attempts would fail too.
    */
   #isMovingBusy = true;
   #isFullLogged = false;
@@ -237,9 +271,9 @@ export class CheckpointManager {
     this.#seenJournalBytes += newBytes;
     if (this.commit.wasOutOfSpace) this.#isMovingBusy = false;
     if (this.#active === null && this.#isDue()) {
-      // ⛔ Don't start a checkpoint while the records of new extents are unwritten, because replay
-      // would add those extents twice. Return without starting another move, so that the checkpoint
-      // can start after the next cycle.
+      // ⛔ The record mover has allocated extents that only the next cycle records in the journal.
+      // Don't start a checkpoint now, because replay would add those extents twice. Don't start
+      // another move either, so that the checkpoint can start after that cycle.
       if (this.commit.filling.hasNewExtents) return;
       this.#beginCheckpoint();
     }
@@ -261,9 +295,12 @@ export class CheckpointManager {
   }
 
   /**
-   * Bounds memory while a slow checkpoint write delays the next checkpoint. The delayed checkpoint
-   * is skipped, but the journaled records move as if it had started. All of them must move, because
-   * each buffer holds records of all logs.
+   * Bounds the memory of journaled records while a checkpoint takes very long to write.
+   *
+   * Records stay in memory until they move from the journal to their logs' extents. Usually the
+   * next checkpoint moves them, but it can't start before this one ends. So once the journal has
+   * grown by `checkpointEveryJournalBytes`, all its records start to move anyway. Moving only some
+   * logs would free no memory, because each buffer holds records of many logs.
    */
   #checkOverdue(): void {
     const { journalBytes, journaled } = this.commit;
@@ -293,8 +330,8 @@ export class CheckpointManager {
   }
 
   /**
-   * Returns how many bytes to move. It exceeds the incoming bytes, or the journal would grow
-   * without bound.
+   * Returns how many bytes the next cycle should copy from the journal to the logs' extents. It is
+   * more than the `newBytes` that the last cycle added, or the copying would never catch up.
    */
   #moveBytes(which: "busy" | "old", newBytes: number): number {
     const { cycleMoveBytesMin: min, cycleMoveBytesMax: max } = this.#store.limits;
@@ -485,9 +522,10 @@ export class CheckpointManager {
         await checkpointWriter.writeBoth(() => this.#image(null));
         this.#freeHeldExtents();
         this.freeReleased(cycle);
-        // ⛔ Those checkpoints have no journal, so the new one needs another epoch. Otherwise, after
-        // a crash before its first checkpoint, recovery would pair them with its commit record,
-        // miss the journal that the record describes, and refuse to open the store.
+        // ⛔ The two checkpoints above list no journal, so the new journal needs another epoch. With
+        // the same epoch, a crash before its first checkpoint would be fatal: recovery would match
+        // them with the new commit record, find no trace of the journal that this record describes,
+        // and refuse to open the store.
         epoch.number = 1 + epoch.number % 0xffffffff;
         await this.#startJournal();
       }
@@ -587,8 +625,9 @@ export class CheckpointManager {
   }
 
   /**
-   * Commits `data` to the journal, and adds its new frames to `copies`. A commit needs contiguous
-   * space, so a full disk takes several.
+   * Writes and syncs `data` to the new journal, and adds the numbers of its in-memory frames to
+   * `copies`. One commit needs contiguous space. If a nearly full disk has only small gaps, this
+   * splits `data` in halves and commits each.
    */
   async #copy(data: JournalData[], copies: number[]): Promise<void> {
     const { layout, journal } = this.#options;
@@ -609,7 +648,10 @@ export class CheckpointManager {
     journal.log.moveToExtents(true);
   }
 
-  /** Each rejected append tries the copy again, so a hopeless one must write nothing. */
+  /**
+   * Returns whether splitting `data` could help. On a full disk, each rejected append retries the
+   * copy, so a copy that can't succeed must not write anything.
+   */
   #mayFitInGaps(data: readonly JournalData[]): boolean {
     const bytes = data.reduce((sum, { parts }) => sum + bodyBytesOf(parts), 0);
     return data.length > 1 && bytes <= this.#store.files.freeBytes;
@@ -666,8 +708,9 @@ export class CheckpointManager {
     const { mark } = this.#store;
     this.#assertExtentsRecorded();
     mark.finishMoving();
-    // ⛔ Only the journal after the mark has the extents of moved records. Its loss must not pass
-    // for a torn write.
+    // ⛔ Store how far the journal is synced. Only its part after the mark says to which extents the
+    // records have moved. If the disk loses that part, recovery must report corruption, and not
+    // assume a torn write.
     active.journal.syncedEnd = mark.syncedEndOf(journal.log);
     active.isWriting = true;
     this.#writing = this.#write(active);
@@ -737,8 +780,8 @@ export class CheckpointManager {
   }
 
   /**
-   * Returns the journal's image. Replay starts in the last extent; the others are listed to prevent
-   * their reuse.
+   * Returns the journal's extents and ends, for a checkpoint. Replay starts in the last extent. The
+   * earlier ones are listed so that they are not reused while the previous checkpoint needs them.
    */
   #journalImage(): LogImage {
     const image = copyLogImage(this.#options.journal.log.image());

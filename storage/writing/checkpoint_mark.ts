@@ -65,8 +65,9 @@ export interface JournalEpoch {
 }
 
 /**
- * Tracks the mark, and retains the images of logs that lose extents after it. Set by the checkpoint
- * manager.
+ * Tracks the *mark*: the point in the journal at which the checkpoint in progress started. The
+ * checkpoint must describe the logs as of then, so this class saves the state of logs that lose
+ * extents later. The checkpoint manager sets the mark.
  */
 export class CheckpointMark {
   readonly #epoch: JournalEpoch;
@@ -124,8 +125,9 @@ export class CheckpointMark {
   }
 
   /**
-   * ⛔ Saves the log's image as of the mark. Call it before removing or truncating any of the log's
-   * extents. The store asserts {@link mayLoseExtents} when it releases them.
+   * ⛔ Saves the log's extents and ends as they were when the checkpoint in progress started,
+   * because the checkpoint must store that state. Call it before removing or truncating any of the
+   * log's extents. The store asserts {@link mayLoseExtents} when it releases them.
    */
   preserve(log: LogState): void {
     if (!this.#needsImageOf(log)) return;
@@ -186,7 +188,8 @@ export class CheckpointMark {
   }
 
   /**
-   * Returns the end of the log's frames in the recorded extents of this epoch, if there are any.
+   * Returns where the log's written frames end. Only extents of the current journal epoch count,
+   * and only if the journal has already recorded them. Returns `undefined` if there is none.
    *
    * ⛔ The checkpoint stores this end as synced. That is true only if the checkpoint's sync starts
    * after this call. Otherwise a power loss could tear a frame before the end, and recovery would

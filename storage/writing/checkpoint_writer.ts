@@ -136,8 +136,10 @@ export class CheckpointWriter {
   }
 
   /**
-   * ⛔ A failed write must not consume a sequence number. Otherwise the next write would replace the
-   * newest checkpoint instead of the older one, whose journal extents are then freed.
+   * Encodes a checkpoint, and writes it over the older of the two files. The sequence number
+   * selects the file. ⛔ A failed write must therefore not consume a number. Otherwise the next
+   * write would replace the newest checkpoint, and the journal extents that the remaining one needs
+   * would be freed.
    */
   async #replaceOlder(image: CheckpointContent, pauses: CheckpointPauses | null): Promise<void> {
     const sequence = this.#sequence + 1;
@@ -148,8 +150,9 @@ export class CheckpointWriter {
     const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
     const encodeStep = () => this.#store.failStop.run(() => steps.next());
     let step = encodeStep();
-    // ⛔ Without `pauses` there is no mark, so even a microtask between steps could add a log beyond
-    // `nextLogId`.
+    // ⛔ Yield only if there are `pauses`. Other checkpoints describe the logs as they are now, and
+    // not as of a mark. Even a microtask between steps could then create a log, which the
+    // checkpoint would list with an outdated `nextLogId`.
     for (; !step.done; step = encodeStep()) if (pauses !== null) await pauses.pause();
     await pauses?.sync();
     const bytes = step.value;

@@ -1,11 +1,23 @@
 /**
  * Briefly delays a large commit so that it includes the next appends of just-acknowledged
- * producers.
+ * producers. This is an adaptive version of PostgreSQL's `commit_delay`.
  *
- * A producer with five requests in flight sends five more as soon as it receives the responses. If
- * the first of them started a commit, the others would need a second commit of the same duration.
- * Waiting is cheaper if they arrive within one commit's latency. If they do not, the next commits
- * are not delayed. This is an adaptive version of PostgreSQL's `commit_delay`.
+ * A producer with five requests in flight sends five more as soon as it receives the responses.
+ * They arrive one by one. If the first of them started a commit, the other four would wait for it,
+ * and then need a second commit. Waiting for all five is faster, if they arrive within the duration
+ * of one commit.
+ *
+ * After each synced commit, {@link CommitDelay} therefore *expects* as many bytes as that commit
+ * had, plus those that are already waiting. If that is at least 192 KiB (`delayedCycleBytesMin`),
+ * the next commit waits until it has 7/8 of the expected bytes. It waits at most as long as the
+ * last commit took, and at most 10 ms.
+ *
+ * If the bytes don't arrive in time, the delay was wasted, and the next commits skip it: 1 commit
+ * after the first timeout, then 3, 7 and so on. Each successful delay shrinks that number a little.
+ *
+ * For example, a commit of five requests of 64 KiB takes 3 ms. The next commit waits up to 3 ms for
+ * 280 KiB. If the fifth request arrives after 1 ms, all five are acknowledged after 4 ms. Two
+ * commits would have taken about 6 ms.
  *
  * @module
  */
@@ -18,20 +30,31 @@ const DELAY_MS_MAX = 10;
 /** Fraction of the expected bytes that ends the delay. It is below 1 because batch sizes vary. */
 const TARGET_FRACTION = 7 / 8;
 /**
- * Maximum number of commits that skip the delay. The number doubles after each delay that times
- * out.
+ * Maximum number of commits that start without a delay, after a delay has timed out. The number
+ * doubles with each timeout, up to this limit.
  */
 const SKIP_COUNT_MAX = 512;
 /**
- * Decay of the skip count per successful delay. A delay that times out is costly, because timers
- * fire milliseconds late. Delaying therefore pays off only if nine in ten delays succeed.
+ * Factor by which each successful delay shrinks the number of commits that skip the delay after a
+ * timeout. A timeout doubles that number, so it takes about ten successes to offset one. That
+ * matches their costs: a timeout loses far more time than a success saves, because timers fire
+ * milliseconds late.
  */
 const SKIP_COUNT_DECAY = 15 / 16;
-/** A disk is slow if its commits take this long, in milliseconds, plus this much for each byte. */
+/**
+ * A commit counts as slow if it takes at least `min` milliseconds, plus `perByte` for each of its
+ * bytes. That is 1 ms, plus 1 ms per 500 kB.
+ */
 const SLOW_COMMIT_MS = { min: 1, perByte: 1 / 500_000 } as const;
-/** There, busy logs are delayed from this fraction of the usual size: five batches of 16 KiB. */
+/**
+ * After a slow commit that wrote only to the logs' own extents, the minimum size for a delay
+ * shrinks to this fraction. That is 48 KiB by default, so five batches of 16 KiB qualify.
+ */
 const SLOW_COMMIT_FRACTION = 1 / 4;
-/** The backoff is milder, because a late timer costs little compared with a slow commit. */
+/**
+ * These replace the two `SKIP_COUNT_` constants after a slow commit. Fewer commits skip the delay
+ * then, because a late timer costs little compared with a slow commit.
+ */
 const SLOW_SKIP_COUNT_MAX = 32;
 const SLOW_SKIP_COUNT_DECAY = 3 / 4;
 

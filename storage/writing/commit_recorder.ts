@@ -168,9 +168,9 @@ export class CommitRecorder {
   }
 
   /**
-   * Writes the first record of a journal epoch. ⛔ Call it before the first checkpoint that lists
-   * the epoch's journal. The other file retains the previous record, so that recovery finds one for
-   * either checkpoint.
+   * Writes the first commit record of a new journal epoch, into one of the two files. ⛔ Call it
+   * before the first checkpoint that lists the epoch's journal. The other file retains the previous
+   * record, so that recovery finds one for either checkpoint.
    *
    * @throws {DiskError}
    */
@@ -297,8 +297,8 @@ export class CommitRecorder {
   }
 
   /**
-   * Fills `#blocks`, and returns the length to write. For a partial block, the kernel might have to
-   * read the disk.
+   * Encodes the record into `#blocks`, and returns its length rounded up to whole blocks. To write
+   * only part of a block, the kernel might first have to read it from the disk.
    */
   #encode(record: CommitRecord): number {
     const bytes = encodeCommitRecord(record, { key: this.#store.key, out: this.#out });

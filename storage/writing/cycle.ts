@@ -1,7 +1,25 @@
 /**
- * Prepares a commit cycle. {@link Cycle} collects appends and their waiters. {@link CycleLayout}
- * allocates each frame in its log's extents or in the journal, and produces a {@link WriteList} for
- * the disk.
+ * Prepares a commit cycle (`group_commit.ts`). {@link Cycle} collects appends and their waiters.
+ * {@link CycleLayout} decides where each frame goes, and produces a {@link WriteList} for the disk.
+ *
+ * A log's frames belong in its own extents. But with thousands of logs, one small write per log
+ * would exhaust the disk's IOPS. The shared journal takes them all in one write, at the cost of
+ * copying them to the extents later. So a log's new frames go to the journal, unless one of these
+ * cases applies. The sizes are the defaults in `layout/limits.ts`.
+ *
+ * | the log writes to its extents if | decided by |
+ * | -------------------------------- | ---------- |
+ * | It has been the only writer for the last 64 KiB. | `single_log_writes.ts` |
+ * | It is *busy*, and bypassing the journal is faster on this disk. | `journal_bypass.ts` |
+ * | Its new data and its records in the journal add up to 512 KiB. | `extentWriteBytesMin` |
+ * | A caller needs its records there, for example to truncate it. | `Cycle.movingToExtents` |
+ *
+ * Here, a log is *busy* if it has at least 12 KiB in a cycle that syncs, and all such logs together
+ * have at least 128 KiB. A log that writes to its extents first copies its records from the journal
+ * there, so that its extents have no gap. If there is no space for an extent, it uses the journal.
+ *
+ * For example, a cycle has 80 KiB for each of two logs, and 200 bytes for each of 1,000 others.
+ * While the bypass is active, that makes three writes: one per busy log, and one to the journal.
  *
  * @module
  */
@@ -35,9 +53,10 @@ import type { StoreDeps } from "./store_parts.ts";
 import type { WriteList } from "./write_list.ts";
 
 /**
- * Number of smaller cycles that count as busy after one of `bypassCycleBytesMin`. A producer's
- * requests in flight split into small and large cycles. If they took turns between journal and
- * extents, each large cycle would write both.
+ * Number of cycles for which logs may still bypass the journal, after a cycle whose busy logs
+ * reached `bypassCycleBytesMin`. A producer's requests in flight often arrive as one large cycle
+ * and one small one. If the small one used the journal, the large one would have to copy those
+ * records to the extents before its own, which writes them twice.
  */
 const BUSY_GRACE_CYCLES = 8;
 
@@ -62,9 +81,10 @@ export class Cycle {
   /** Whether to sync all data written so far, regardless of the logs' durability. */
   mustSync = false;
   /**
-   * Whether `records` contains the extents that the last move allocated. ⛔ No checkpoint may start
-   * or be written before this cycle commits. Otherwise replay would add the extents twice or miss
-   * them.
+   * Whether `records` has catalog records for extents that the record mover has just allocated. The
+   * logs already have these extents in memory, but the journal doesn't until this cycle commits. ⛔
+   * No checkpoint may start or be written before that. Otherwise recovery would add the extents
+   * twice, or miss them.
    */
   hasNewExtents = false;
   /**
@@ -266,8 +286,9 @@ export function resolveLater(waiter: AppendWaiter, position: number): void {
 export class CycleLayout {
   /** The logs of this cycle that write to the journal. */
   data: JournalData[] = [];
-  /** The in-memory frame number of each item in `data`. */
+  /** For each item in `data`, the number of its in-memory copy (`journaled_records.ts`). */
   journaled: number[] = [];
+  /** Whether this cycle writes to the journal. */
   journalMoved = false;
   readonly prefill: Prefill;
   readonly #store: StoreDeps;
@@ -410,8 +431,8 @@ export class CycleLayout {
   }
 
   /**
-   * Lays out the logs in `movingToExtents`. Their new appends are already allocated in extents or
-   * in the journal.
+   * Allocates extent frames for the journaled records of the logs in `movingToExtents`, and then
+   * lays out the journal. The cycle's new appends are already allocated.
    */
   async #layOutMoving(cycle: Cycle): Promise<void> {
     for (const log of cycle.movingToExtents) {
@@ -450,9 +471,10 @@ export class CycleLayout {
   }
 
   /**
-   * Rolls back the layout. If the rollback is complete, returns the cycle's original catalog
-   * records for the next cycle to write. Otherwise returns `null`, and the caller must start a new
-   * journal epoch.
+   * Undoes the cycle's allocations after it ran out of disk space. If nothing was written and the
+   * logs are exactly as before, returns the cycle's original catalog records, for the next cycle to
+   * write. Otherwise returns `null`. The caller must then start a new journal epoch, which
+   * invalidates any rejected frames on disk.
    */
   undo(cycle: Cycle, { hasWritten }: { hasWritten: boolean }): CatalogRecord[] | null {
     const isUntouched = !hasWritten && cycle.releases.length === 0 &&
@@ -486,9 +508,10 @@ function fitsJournalRecord(parts: readonly BufferedRecords[]): boolean {
 }
 
 /**
- * ⛔ Returns an empty data record that stores the log's end in the journal. It is needed when a log
- * switches from the journal to its extents. Without it, if the disk lost the new frames, recovery
- * would end the log at its journaled data.
+ * ⛔ Returns a journal record without data, which says how far the log's extents are written. It is
+ * needed when a log switches from the journal to its extents. If the disk later loses the new
+ * frames, this record shows that they existed. Without it, recovery would silently end the log at
+ * its last record in the journal.
  */
 function writtenRecord({ id, laidOut, extentsSyncedPosition }: LogState): CatalogRecord {
   const { offset, position } = laidOut;

@@ -60,8 +60,8 @@ const PUNCH_BYTES_MAX = 32 * 1024 * 1024;
 /** Number of extents to check before yielding. */
 const EXTENTS_PER_YIELD = 8192;
 /**
- * Maximum iterations per pass. An iteration misses only ranges that change owner during it, so each
- * one is shorter.
+ * Maximum number of times that one erasure pass goes over the ranges to erase. Each round misses
+ * only the ranges that change owner while it runs, so each is shorter than the one before.
  */
 const ROUNDS_MAX = 8;
 
@@ -225,16 +225,17 @@ export class Eraser {
       this.#stop.signal.throwIfAborted();
       await checkpoints.writeNow();
     }
-    // ⛔ A new journal epoch can write both checkpoints before the deletion's cycle has marked its
-    // space as stale.
+    // ⛔ Wait until pending deletions have released their space, or this pass would miss it. The
+    // loop above doesn't ensure that: a new journal epoch can write both checkpoints before the
+    // deletion's cycle has ended.
     if (commit.pendingReleases.length === 0) return;
     await commit.sync();
     await commit.inFlightDone();
   }
 
   /**
-   * Erases the currently stale ranges. Ranges freed later wait for the next pass, so a pass
-   * finishes under load.
+   * Erases the *stale* ranges: those that were freed, and may still hold deleted data. Ranges that
+   * are freed during this call wait for the next pass, so that a pass finishes even under load.
    */
   async #eraseStale(): Promise<void> {
     const { checkpoints, commit, journal } = this.#options;

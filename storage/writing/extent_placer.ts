@@ -141,8 +141,9 @@ export class ExtentPlacer {
   }
 
   /**
-   * Undoes all placements. `isUntouched` means that none was written and that no log has changed
-   * since. Only then do the logs get their {@link revocableRanges} back.
+   * Undoes the frame allocations of all logs in this cycle. `isUntouched` means that no frame was
+   * written, and that no log has changed since. Only then does each log get back the unused end of
+   * its previous extent ({@link revocableRanges}).
    */
   undo({ isUntouched }: { isUntouched: boolean }): void {
     // Undo in reverse order, because a placement may use space that the previous one freed.
@@ -175,8 +176,8 @@ export class ExtentPlacer {
       } catch (error) {
         if (!(error instanceof ExtentSpaceNeeded)) throw error;
         const { bytes, bytesMin } = error;
-        // Do not retry a failed creation. On a full disk, ten thousand logs would each try it and
-        // block all appends.
+        // Don't try again to create a data file if that has just failed. On a full disk, each of
+        // ten thousand logs would try it, which would block all appends.
         if (this.#rejection !== null && bytes >= this.#rejection.bytes) {
           return this.#layOutSmallest(layOut, this.#rejection.error);
         }

@@ -156,9 +156,10 @@ export class FrameAllocator {
   }
 
   /**
-   * Small writes to never-written space must zero-fill it first (zero_ahead.ts). The journal
-   * therefore prefers written space, and maximum-size extents prefer unwritten space. Smaller
-   * extents use any space, to avoid wasting it.
+   * Allocates the kind of space that suits the log, or returns `null` to accept any. Small synced
+   * writes are faster in space that was written before (zero_ahead.ts). The journal has many of
+   * them, so it prefers such space, and maximum-size extents leave it to the journal. Smaller
+   * extents have no preference, so that no space is wasted.
    */
   #tryPreferred(log: LogState, target: number): ByteRange | null {
     if (log.id === CATALOG_LOG_ID) return this.#store.files.allocateOnly("written", target);

@@ -1,7 +1,27 @@
 /**
- * Group commit. One cycle is in flight at a time. It writes the frames of all logs in one disk
- * call, syncs, writes the commit record, and then acknowledges the appends. Appends that arrive in
- * the meantime go to the next cycle.
+ * Group commit: the appends of all logs share their writes and syncs.
+ *
+ * A sync can take milliseconds. With one sync per append, a store would manage only a few hundred
+ * appends per second. So appends collect in a *cycle* (`cycle.ts`) while the disk works on the
+ * previous one. Only one cycle is in flight at a time, and {@link GroupCommit} takes it through
+ * these steps:
+ *
+ * 1. **Close.** Later appends go to the next cycle, which is called the *filling* cycle.
+ * 2. **Lay out.** Each frame gets a place in its log's extents or in the journal (`CycleLayout`).
+ * 3. **Commit.** One disk call writes all frames, and syncs their files if a log requires that.
+ *    Meanwhile, `record_mover.ts` may *move* older records: it copies them from the journal to
+ *    their logs' extents.
+ * 4. **Record.** The commit record stores the new ends of the logs (`commit_recorder.ts`).
+ * 5. **Acknowledge.** The appends resolve, in order.
+ * 6. **Clean up.** When the move has finished too, the checkpoint manager frees deleted space and
+ *    advances a checkpoint.
+ *
+ * For example, a commit takes 2 ms. An append reaches an idle store, and starts cycle 1 alone.
+ * During that cycle, 500 more appends arrive for 100 logs. They form cycle 2, which writes them to
+ * the journal with one write and one sync. The busier the store is, the more appends share a sync.
+ *
+ * If steps 2 to 4 run out of disk space, the cycle's appends are rejected, and the store continues.
+ * Any other error fails the store until it is reopened (docs/internals/storage.md).
  *
  * @module
  */
@@ -47,11 +67,9 @@ export class GroupCommit {
   frameBytes = 0;
   /** Bytes of records written to the journal since the store was opened. */
   journalBytes = 0;
-  /**
-   * Bytes of journaled records moved to extents during the last cycle, and whether the move ran out
-   * of space.
-   */
+  /** Bytes that the last cycle's move copied from the journal to the logs' extents. */
   movedBytes = 0;
+  /** Whether that move ran out of disk space. */
   wasOutOfSpace = false;
   /** The records that are in the journal but not yet in their logs' extents. */
   readonly journaled: JournaledRecords;
@@ -71,8 +89,8 @@ export class GroupCommit {
   /** The journal's own log. */
   readonly #journal: LogState;
   /**
-   * The logs with `isUnsynced`. Not a `Set`, which would allocate megabytes to grow again after
-   * each checkpoint.
+   * The logs whose `isUnsynced` is set. Not a `Set`, which would allocate megabytes to grow again
+   * after each checkpoint.
    */
   #unsyncedLogs: LogState[] = [];
   readonly #dirtyJournalFiles: DataFile[] = [];
@@ -100,7 +118,10 @@ export class GroupCommit {
   onStalled: ((resumed: Promise<void>) => void) | null = null;
   /** Detects a cycle that the disk does not complete. `null` while the store is idle. */
   #stallTimer: Timer | null = null;
-  /** Number of cycles and commit records that have started. It stands still during a stall. */
+  /**
+   * Counts the cycles and commit records that have started. If it is unchanged for `stallMs` while
+   * a cycle is in flight, the disk has stalled.
+   */
   #steps = 0;
   #drainWaiters: (() => void)[] = [];
   #idleWaiters: (() => void)[] = [];
@@ -144,8 +165,8 @@ export class GroupCommit {
     return this.#filling.pendingBytes + (this.#inFlight?.pendingBytes ?? 0);
   }
   /**
-   * Whether the last cycle is complete and blocks the next one, so that no frame is allocated or in
-   * flight.
+   * Whether the store is between two cycles: one has finished its writes and its move, and the next
+   * has not started. No frame is allocated or being written then.
    */
   get isBetweenCycles(): boolean {
     return this.#inFlight?.isDurable === true && !this.#mover.isMoving;
@@ -295,8 +316,9 @@ export class GroupCommit {
   }
 
   /**
-   * Syncs all data written so far, concurrently with cycles. ⛔ Calls are serialized, because they
-   * share a file descriptor and the kernel would report a lost write to only one of them.
+   * Syncs all data written so far, concurrently with cycles. ⛔ Calls run one after another, because
+   * they share a file descriptor. The kernel reports a lost write only once per descriptor, so one
+   * of two concurrent calls would succeed despite the loss.
    *
    * @throws {DiskError} The error also fails the store.
    */
@@ -448,9 +470,9 @@ export class GroupCommit {
   }
 
   /**
-   * Resolves a cycle's appends, and gives their callers time to append to the next cycle. With many
-   * waiters, it waits one event loop turn, because some callers need I/O first, unless the next
-   * cycle is already large enough.
+   * Resolves a cycle's appends, and gives their callers time to append again before the next cycle
+   * closes. Some callers need I/O first, so this waits for one event loop turn. It skips the wait
+   * if the cycle had only a few appends, or if the next cycle is already large enough.
    */
   async #acknowledge(cycle: Cycle): Promise<void> {
     if (cycle.isRejected) return;
@@ -464,7 +486,9 @@ export class GroupCommit {
     const { bypassLogBytesMin, cycleBytesMin, syncedCycleBytesMin, cycleLogsMin } =
       this.#store.limits;
     if (dirty.length >= cycleLogsMin) return true;
-    // The responses for busy logs take long to send, so the disk should work meanwhile.
+    // `busyCount` logs had large appends in this cycle, and sending their responses takes long.
+    // Start the next cycle as soon as it has enough data for them, so that the disk works
+    // meanwhile.
     const { busyCount } = this.#layout;
     if (busyCount > 1 && pendingBytes >= 2 * busyCount * bypassLogBytesMin) return true;
     return pendingBytes >= (isAnySynced ? syncedCycleBytesMin : cycleBytesMin);
@@ -483,8 +507,8 @@ export class GroupCommit {
   }
 
   /**
-   * Waits for the concurrent move. Afterwards, its records are in their logs' extents but not yet
-   * synced there.
+   * Waits until the record mover has copied its records from the journal to their logs' extents.
+   * The copies are not synced yet, so the journal still holds the only durable ones.
    */
   async #finishMoving(): Promise<void> {
     try {
@@ -539,8 +563,9 @@ export class GroupCommit {
   }
 
   /**
-   * A sync finds no dirty file if a checkpoint has just synced them. It still makes the unsynced
-   * logs durable.
+   * Returns whether the cycle must write a commit record. A requested sync needs one even if it had
+   * no file to sync, because a checkpoint had just synced them all. That sync still declares the
+   * logs durable, so the commit record must show their ends as synced.
    */
   #needsCommitRecord({ mustSync }: Cycle): boolean {
     if (this.#hasWritten || this.#recorder.isSyncDue) return true;
@@ -695,8 +720,9 @@ export class GroupCommit {
     for (const each of [cycle, this.#filling]) each.dropNewExtents();
     await this.#checkpoints.restart(cycle);
     this.#needsNewEpoch = false;
-    // The new journal omits the records of deleted logs, so their appends would not get the
-    // assigned positions.
+    // Reject this cycle's appends to logs that were deleted meanwhile. The new journal omits the
+    // earlier records of those logs, so the appends would not get the positions that they were
+    // assigned.
     for (const log of cycle.dirty) {
       if (log.isClosed) cycle.rejectLog(log, new LogClosedError(`Log ${log.name} was deleted.`));
     }

@@ -139,11 +139,12 @@ export class Journal {
   }
 
   /**
-   * Lays out a cycle's catalog records and then its data. Returns the in-memory frame numbers
-   * (journaled_records.ts).
+   * Allocates journal frames for a cycle's catalog records, and then for its data. Returns the
+   * number of each data item's copy in memory (journaled_records.ts).
    *
-   * @param options `hasAppends` includes appends to log extents. The catalog records of appends
-   * must not use the {@link RECORDS_RESERVE_BYTES} at the end of the extent.
+   * @param options `hasAppends`: whether the cycle has any appends, even to the logs' own extents.
+   * Such a cycle must leave {@link RECORDS_RESERVE_BYTES} free at the end of the journal's extent,
+   * so that a deletion still fits on a full disk.
    * @throws {ExtentSpaceNeeded} Nothing is changed in that case.
    */
   layOut(

@@ -1,23 +1,41 @@
 /**
- * Decides whether busy logs bypass the journal. That halves the bytes written, but takes one write
- * per log instead of one per commit. Which is faster depends on the disk's limits on bandwidth and
- * IOPS, so both ways are measured.
+ * Decides whether *busy* logs, those with much data in a cycle (`cycle.ts`), bypass the journal and
+ * write directly to their own extents.
  *
- * A few commits use the journal, and their mean duration is the baseline. Then commits bypass the
- * journal until their excess over the baseline adds up (a CUSUM test: Page, "Continuous inspection
- * schemes", 1954). Each such failure doubles the number of commits that use the journal next.
+ * Data in the journal is later copied to the extents, so the bypass halves the bytes written. But
+ * it takes one write per log instead of one per commit. It is faster if bandwidth limits the disk,
+ * and slower if IOPS do. The store doesn't know its disk, so it alternates between two phases.
+ * Their lengths are counted in *samples* of 32 commits (`bypassSampleCommits`).
+ *
+ * 1. **Journal phase.** Commits use the journal, at first for one sample. Their mean duration is
+ *    the *baseline*.
+ * 2. **Bypass phase.** Each commit adds its duration minus 115% of the baseline to the *excess*,
+ *    which never falls below 0. The phase ends when the excess is above the *limit*, which is 32
+ *    times the baseline, or after 128 samples. This is a CUSUM test (Page, "Continuous inspection
+ *    schemes", 1954).
+ *
+ * If the bypass phase lasted less than 8 samples, the next journal phase is twice as long, up to
+ * 128 samples. A longer bypass phase shortens it again.
+ *
+ * For example, the baseline is 4 ms, so commits may take 4.6 ms, and the limit is 128 ms:
+ *
+ * - If bypassing commits take 3 ms, the excess stays 0. After 4,096 of them, 32 commits measure the
+ *   baseline again.
+ * - If they take 8.6 ms, each adds 4 ms, and the 33rd ends the phase. The next 64 commits use the
+ *   journal, and 128 after the next failure.
  *
  * @module
  */
 
 /**
- * Factor by which a bypassing commit may exceed the baseline. It leaves no work for later, unlike a
- * journal commit.
+ * Factor by which a commit that bypasses the journal may be slower than the baseline, and still
+ * count as better. A commit to the journal has an extra cost later, when its records are copied to
+ * the extents.
  */
 const TOLERANCE = 1.15;
 /**
- * Maximum that one commit adds to the excess, as a fraction of the limit. One stall of the disk
- * proves nothing.
+ * Maximum that one slow commit adds to the excess, as a fraction of the limit that ends the bypass.
+ * A single stall of the disk therefore can't end it.
  */
 const STEP_FRACTION_MAX = 1 / 4;
 /** Maximum length of a phase, in samples. The load and the disk may have changed by then. */

@@ -182,8 +182,9 @@ export class JournaledRecords {
     this.#marks++;
   }
   /**
-   * Whether any old records remain. ⛔ Only the first log is checked, so logs must be ordered by
-   * oldest record.
+   * Whether any record from before the last {@link markOld} is still only in the journal. A
+   * checkpoint waits until there is none. ⛔ Only the first log is checked, so the logs must stay
+   * ordered by their oldest record.
    */
   get hasOld(): boolean {
     if (hasSlowAssertions()) {
@@ -229,8 +230,9 @@ export class JournaledRecords {
   }
 
   /**
-   * Drops a log's frames before `position`. ⛔ The remaining frames must be from the last cycle
-   * ({@link hasOld}).
+   * Drops the in-memory copies of a log's frames before `position`, which are now in its extents. ⛔
+   * Any remaining frame must be from the last cycle. The log goes to the end of the list of logs,
+   * which {@link hasOld} needs to be ordered by their oldest record.
    */
   dropBefore(log: LogState, position: number): void {
     let frame = log.lastJournaled;
@@ -254,8 +256,9 @@ export class JournaledRecords {
   }
 
   /**
-   * Appends a frame and returns its size. ⛔ A log's first frame must be from the last cycle
-   * ({@link hasOld}).
+   * Appends a frame to the log's list, and returns its size. ⛔ If it is the log's first frame, it
+   * must be from the last cycle, because {@link hasOld} needs the logs to be ordered by their
+   * oldest record.
    */
   #link(log: LogState, frame: number): number {
     const { numbers } = this.#blocks[frame >>> ROW_BITS]!;

@@ -237,8 +237,9 @@ export class LogState {
   }
 
   /**
-   * Marks all allocated frames as written to the extents. The caller drops their journaled copies.
-   * Records that were appended during the move remain journaled.
+   * Marks all allocated frames as written to the log's extents. The caller then drops the in-memory
+   * copies of those that came from the journal. Records that were appended in the meantime are
+   * still only in the journal.
    */
   moveToExtents(isSynced: boolean): void {
     for (let index = this.extents.length - 1; index >= 0; index--) {

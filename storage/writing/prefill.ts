@@ -136,9 +136,10 @@ export class Prefill {
   }
 
   /**
-   * Fills for all logs of a synced commit at once, so that they share the file system's commit.
-   * ⛔ Call it synchronously after the placements, when their writes are final. After a wait, a log
-   * may no longer own the rest of its extent.
+   * Adds writes of zeroes after the last frames of a synced commit's logs, if one of them has
+   * reached unwritten space. All logs get their zeroes in the same commit, so that the file system
+   * updates its metadata only once. ⛔ Call it synchronously after the frames were placed, when
+   * their writes are final. After a wait, a log may no longer own the rest of its extent.
    */
   maybeAdd(placements: readonly ExtentPlacement[], list: WriteList): void {
     const { prefillBytesMax, prefillCycleBytesMin } = this.#limits;

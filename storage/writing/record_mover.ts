@@ -49,8 +49,8 @@ export class RecordMover {
   }
 
   /**
-   * Starts moving the records of `logs` in order, up to about `bytesMax`. Extent records go to the
-   * cycle `next`.
+   * Starts copying the journaled records of `logs` to their extents, log by log, up to about
+   * `bytesMax`. If that needs new extents, the cycle `next` writes their catalog records.
    */
   start(logs: ReadonlySet<LogState>, { bytesMax, next }: { bytesMax: number; next: Cycle }): void {
     assert(!this.isMoving, "a move starts only after the last one has finished");
@@ -87,8 +87,9 @@ export class RecordMover {
     { bytesMax, next }: { bytesMax: number; next: Cycle },
   ): Promise<void> {
     this.#placer.begin();
-    // Reserve journal space for the records of the new extents. On a full disk, they would
-    // otherwise block the deletion records behind them, which are the only way to free space.
+    // Reserve journal space for the catalog records of the extents that this move adds. The journal
+    // is written in order. If these records didn't fit on a full disk, they would block all later
+    // deletions, which are the only way to free space.
     const logsMax = logs.size;
     const length = this.#journal.bytesToReserveFor(logsMax);
     let reservedRange: ByteRange | null = null;

@@ -1,23 +1,43 @@
 /**
- * Reserves disk space in a placeholder file. When the disk is full, the file is deleted, so that
- * the node can still delete and trim logs and write its internal state.
+ * Reserves disk space in a placeholder file, the *reserve*, so that a store can recover from a full
+ * disk.
  *
- * The file also covers the journaled records, because a new journal epoch copies all of them
- * (journal.ts).
+ * ## The problem
  *
- * Startup writes a third checkpoint file, and Raft may write a snapshot before it accepts a
- * deletion. Both grow with the cluster. The file therefore grows with the checkpoint and the
- * critical logs, before the disk is full.
+ * Freeing space needs space. A node must append a deletion to its Raft log before it deletes a
+ * segment. A restart must write a new checkpoint, and copy the *journaled* records, which are only
+ * in the journal, to a new journal. With no free byte, the node could do neither.
  *
- * *Critical* logs, such as the Raft log, may use all of the reserved space. Part of the file is for
- * *urgent* logs, which have temporary priority, for example during a segment recovery. When an
- * urgent log runs out of space, the file shrinks once by that part. The remainder is always
- * retained for critical logs.
+ * ## The mechanism
  *
- * While the file is missing or undersized, appends to all other logs are rejected, unless the data
- * files have the same amount of free space. This also applies if only the urgent part is missing,
- * because a later segment recovery might need it. A rejected append triggers another attempt to
- * reserve the space.
+ * The store allocates the file while there is space, and gives the space back when an important
+ * write fails. That write's retry then succeeds. There are three kinds of logs:
+ *
+ * | kind | example | when its write finds the disk full |
+ * | ---- | ------- | ---------------------------------- |
+ * | *critical* | the Raft log | The file is deleted. |
+ * | *urgent* | a replica, during a segment recovery | The file shrinks by its urgent part. |
+ * | other | any other replica | The file stays. |
+ *
+ * While the file is missing or too small, the messages of other logs are rejected, because they
+ * would use up the released space. They are accepted only if the data files have enough free space
+ * to stand in for the file. A rejected append triggers another attempt to restore the file, at most
+ * every 500 ms.
+ *
+ * The file can't grow once the disk is full, so it grows in advance. Its size is the sum of:
+ *
+ * - The base size, `ReserveOptions.bytes`.
+ * - Space for the journaled records: 4 MiB, doubled until it is twice their size, up to 256 MiB.
+ * - Space for a new checkpoint and a Raft snapshot: 1.25 times the size of the last checkpoint and
+ *   the critical logs. Half of the base size counts toward it, and the rest is rounded up to a
+ *   multiple of 4 MiB.
+ * - The urgent part.
+ *
+ * ## An example
+ *
+ * A node has a base size of 4 MiB and an urgent part of 6 MiB, so its file starts with 4 + 4 + 0 +
+ * 6 = 14 MiB. Later it has 5 MiB of journaled records, and its checkpoint and Raft log have 4 MiB
+ * together. The file then has 4 + 16 + 4 + 6 = 30 MiB.
  *
  * @module
  */
@@ -44,13 +64,16 @@ const STARTUP_BYTES_FACTOR = 1.25;
 /** The amount of reserved space, and the logs that may use it. */
 export interface ReserveOptions {
   /**
-   * Base size of the file, in bytes. Must be a multiple of 4 KiB. Half of it is for a checkpoint
-   * and a snapshot.
+   * Base size of the reserve file, in bytes. Must be a multiple of 4 KiB. Half of it counts as
+   * space for writing a checkpoint and a Raft snapshot on a full disk.
    */
   bytes: number;
   /** Bounds of the space for journaled records. Default: {@link AHEAD_BYTES}. */
   aheadBytes?: { min: number; max: number };
-  /** Scales `bytes` and `aheadBytes.min` down while their sum exceeds half of the data files. */
+  /**
+   * For the library, whose store starts small. Halves `bytes` and `aheadBytes.min`, down to an
+   * eighth, while their sum exceeds half of the data files' size.
+   */
   growsWithStore?: boolean;
   /**
    * Returns whether a log, or only its control records, is critical and may use all of the reserved
@@ -83,8 +106,9 @@ export class Reserve {
   #journaledOnlyBytes = 0;
   #checkpointBytes = 0;
   /**
-   * The critical logs. The size of Raft's log (the last snapshot plus later changes) bounds the
-   * next snapshot.
+   * The logs that may use all of the reserve, such as Raft's. The reserve grows with their size,
+   * because Raft's next snapshot is at most as large as its log: the last snapshot plus the later
+   * changes.
    */
   readonly criticalLogs: Set<{ readonly payloadBytes: number }> = new Set();
   /** Whether the file is below its target size for lack of disk space. */
@@ -113,8 +137,9 @@ export class Reserve {
   }
 
   /**
-   * Grows the file before a checkpoint of the given size is written. If that fails, later appends
-   * are rejected. Returns a promise only if there is work, and never rejects.
+   * Grows the reserve file before a checkpoint of the given size is written, so that a restart on a
+   * full disk can write one as large. If the file can't grow, later appends are rejected. Returns a
+   * promise only if there is work, and never rejects.
    */
   growForCheckpoint(lengthBytes: number): Promise<void> | undefined {
     this.#checkpointBytes = lengthBytes;
@@ -125,8 +150,9 @@ export class Reserve {
   }
 
   /**
-   * Call before deferrable work that uses disk space, which could otherwise consume the space
-   * needed for checkpoints.
+   * Ensures that the reserve file has its full size. Call it before work that uses disk space and
+   * can be postponed. That work could otherwise consume the released reserve, which checkpoints
+   * need.
    *
    * @throws {DiskFullError} if the file is missing or undersized, and cannot be restored now.
    */
@@ -154,8 +180,10 @@ export class Reserve {
   }
 
   /**
-   * Grows a small file before a burst of messages enters the journal. Afterwards, the disk may be
-   * too full, and the next epoch could not copy them. Returns a promise only if there is work.
+   * Grows the reserve file before `data` is written to the journal, if the store has
+   * `growsWithStore`. A restart must copy all journaled records, so the reserve must cover them.
+   * After a large write, the disk might be too full to grow it. Returns a promise only if there is
+   * work.
    *
    * @throws {DiskError} `NoSpace` if neither the disk nor the data files have the space.
    */
@@ -201,8 +229,8 @@ export class Reserve {
   }
 
   /**
-   * Returns the size of the critical part. It grows in advance, because it cannot grow once the
-   * disk is full.
+   * Returns the size that the reserve file should have without its urgent part. It includes twice
+   * the size of the journaled records, because the file cannot grow once the disk is full.
    */
   #criticalBytes(): number {
     if (this.#options === null) return 0;
@@ -224,8 +252,8 @@ export class Reserve {
   }
 
   /**
-   * Returns the space for a checkpoint and a snapshot beyond the base size, rounded up to a whole
-   * step.
+   * Returns the extra bytes that the reserve needs for writing a checkpoint and a Raft snapshot. It
+   * is 0 while they fit into half of the base size, and otherwise a multiple of `aheadBytes.min`.
    */
   #startupBytes(): number {
     const { aheadBytes: { min: stepBytes } = AHEAD_BYTES, bytes } = this.#options!;
@@ -247,8 +275,10 @@ export class Reserve {
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
     const batchBytes = Math.min(batch.bytes.length, this.#world.limits.extentWriteBytesMin);
     const fits = this.#tryReserveInFiles(pendingBytes + batchBytes);
-    // A small store has little free space in its files. If it waited for a rejection to restore the
-    // reserve, that rejection could come long after the disk had space again.
+    // Try to restore the reserve file. A store with `growsWithStore` tries even if this append
+    // fits, because its data files have little free space. If it tried only when an append no
+    // longer fits, it would reject that append although the disk may have had space for a long
+    // time.
     if (!fits || this.#options.growsWithStore) this.#maybeReserve();
     if (fits) return null;
     if (this.#lastError !== null) {
@@ -272,17 +302,22 @@ export class Reserve {
     if (growsWithStore) neededBytes += this.#journaledOnlyBytes;
     // All gaps of a small store are small.
     if (scale < 1) return files.freeBytes >= neededBytes;
-    // Ignore small gaps. A large store always has many, but large appends cannot use them and would
-    // use the reserve.
+    // Count only large free ranges. A large store always has many small ones, but large appends
+    // don't fit into them, and would take the released reserve instead.
     return files.hasCapacityFor(neededBytes);
   }
 
   /**
-   * A store that started small also withholds the space for the next epoch's journal. A check is
-   * not enough there, because one append can double an extent, and so take all free space.
+   * Returns whether free space in the data files can replace the reserve file, if `newBytes` more
+   * enter the journal.
    *
-   * The range moves to the first free place that fits, because it grows with each append. It avoids
-   * the places that the cycle in flight may take back: see `ExtentPlacer.revocableRanges`.
+   * A store with `growsWithStore` also allocates a range (`#heldRange`), into which a restart can
+   * copy the journal. Merely checking for free space is not enough in a small store: one append can
+   * double a log's extents, and so take all of it.
+   *
+   * The range must grow with each append, so each call releases it and allocates a new one. It
+   * avoids free space that an undo of the cycle in flight would return to a log: see
+   * `ExtentPlacer.revocableRanges`.
    */
   #tryReserveInFiles(newBytes: number): boolean {
     if (!this.#options!.growsWithStore) return this.#hasSpaceInFiles();
@@ -321,8 +356,9 @@ export class Reserve {
   }
 
   /**
-   * Awaits a trim, which needs space for the log's journaled records. A file that grows with its
-   * store can take most of a small disk, so a rejected trim releases it.
+   * Awaits a trim. A trim may need space, because it first copies the log's records from the
+   * journal to its extents. With `growsWithStore`, the reserve can take most of a small disk. If
+   * the trim finds the disk full, this therefore releases the reserve, so that a retry can succeed.
    */
   watchTrim(trim: Promise<void>): Promise<void> {
     return this.#options?.growsWithStore ? this.watch("critical", trim) : trim;

@@ -18,13 +18,14 @@ import { alignBlock } from "./staging.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
 /**
- * Hysteresis: a log returns to the journal below this fraction of the threshold. Each switch costs
- * an extra write.
+ * A log on the fast path returns to the journal only when its byte count falls below this fraction
+ * of `singleLogBytesMin`. This hysteresis avoids frequent switches, each of which costs an extra
+ * write.
  */
 const EXIT_FRACTION = 1 / 2;
 /**
- * Cap on the counted bytes, as a multiple of the threshold. With this cap, the fast path ends after
- * at most five cycles that include other logs.
+ * Cap on the bytes that count as written by a single log, as a multiple of `singleLogBytesMin`.
+ * Each cycle with other logs halves the count, so the fast path ends after about five such cycles.
  */
 const CAP_FACTOR = 16;
 /**
@@ -37,8 +38,8 @@ const ZERO_FILL_FRACTION = 1 / 8;
 export class SingleLogWrites {
   readonly #limits: StorageLimits;
   /**
-   * The log of the recent single-log cycles, and their total bytes. A cycle with another log halves
-   * the total.
+   * The log that has recently been the only writer, and the bytes that it wrote alone. Each cycle
+   * that has another log halves that count.
    */
   #log: LogState | null = null;
   #singleLogBytes = 0;
@@ -75,8 +76,9 @@ export class SingleLogWrites {
   }
 
   /**
-   * Extends a cycle's only write to whole blocks, if possible. The writes must end with the log's
-   * newest frame and its terminating zeroes. ⛔ Their buffers must contain no other live data.
+   * Extends a cycle's only write to whole blocks if possible, so that it can use direct I/O. The
+   * writes must end with the log's newest frame, and the zeroes that mark the log's end. ⛔ Their
+   * buffers must hold no other live data, because this overwrites the bytes around the frames.
    */
   widen(log: LogState, writes: readonly DiskWrite[]): void {
     const extent = log.tail!;

@@ -397,8 +397,8 @@ export class Staging {
   }
 
   /**
-   * Makes the next frame start at offset `lead` of a block, after space for the previous
-   * terminating zeroes.
+   * Skips buffer space, so that the next frame starts `lead` bytes into a block, as it will in its
+   * file. It leaves room for the zeroes that follow the previous frame.
    */
   #skipTo(lead: number): void {
     this.#lead = lead;

@@ -1,15 +1,28 @@
 /**
- * Holds the newest frames of busy logs in their on-disk form. Commits write whole blocks from here
- * with direct I/O, and readers that keep up copy from here. docs/internals/storage.md defines rules
- * W1 to W4.
+ * Holds the newest frames of the logs that bypass the journal (`journal_bypass.ts`), in their
+ * on-disk form.
  *
- * All logs share a ring of buffers. Each commit adds one *run* of frames per log:
+ * These logs are written with direct I/O, which causes two problems. Direct I/O writes whole blocks
+ * of 4 KiB, but a log usually ends inside a block, so the next write must repeat that block's
+ * earlier bytes. And it leaves nothing in the page cache, so a consumer would have to read each new
+ * message from the device. This cache solves both: commits write from it, and consumers that keep
+ * up read from it.
+ *
+ * All logs share a ring of buffers, by default 48 of 1 MiB. When the ring is full, the oldest
+ * buffer is reused. Each commit adds one *run* of consecutive frames per log:
  *
  * | bytes | content |
  * | ----- | ------- |
  * | from a block boundary | the earlier bytes of this block, copied from the log's previous run |
  * | `[start, end)` | the new frames |
  * | to a block boundary | zeroes, which mark the end of the log |
+ *
+ * For example, a log ends at byte 10,000 of its extent, and a commit adds 20,000 bytes of frames.
+ * The run has the last 1,808 bytes of the previous run, the new frames and 2,768 zeroes. It is
+ * written to bytes 8,192 to 32,768. If the previous run was evicted, the write starts at byte
+ * 10,000 instead.
+ *
+ * docs/internals/storage.md defines rules W1 to W4.
  *
  * @module
  */
@@ -44,8 +57,8 @@ export interface PlacedFrame {
 export interface CachedRun {
   readonly chunk: Chunk;
   /**
-   * Start of the bytes that equal those on disk. It precedes `start` if the previous run was still
-   * cached.
+   * Index in the buffer from which the run has the log's bytes. It precedes `start` if the earlier
+   * bytes of the first block could be copied from the previous run.
    */
   readonly knownStart: number;
   readonly start: number;
@@ -108,8 +121,8 @@ export class TailCache {
   }
 
   /**
-   * Whether this cycle can add `bytes` more. It may fill half of the cache, so that readers find
-   * the previous cycle.
+   * Whether the current commit cycle can add `bytes` more. One cycle may fill only half of the
+   * cache, so that it doesn't evict the previous cycle's frames before consumers have read them.
    */
   hasCapacityFor(bytes: number): boolean {
     return this.#cycleBytes + bytes <= this.#deps.limits.tailCacheBytes / 2;
@@ -144,8 +157,9 @@ export class TailCache {
   }
 
   /**
-   * Returns a log's runs, from the last one that starts at or before the target. They may end with
-   * unwritten frames.
+   * Returns the cached runs of frames that a read from the target needs: the last run that starts
+   * at or before it, and all later ones. Returns `null` if there is no such run. The newest frames
+   * may not be on disk yet, so the caller must stop at the log's written end.
    */
   runsFrom(log: LogState, { at, measure }: LogTarget): readonly CachedRun[] | null {
     const runs = this.#runs.get(log);
@@ -194,8 +208,9 @@ export class TailCache {
   }
 
   /**
-   * Lists the write of a complete run. If it `isContinued` in another buffer, the next run writes
-   * their shared block.
+   * Pads a finished run with zeroes, and adds its write to the list. `isContinued` means that the
+   * extent's next frames follow in another buffer. The write then omits the last, partial block,
+   * because the next run writes it.
    */
   #write(run: CachedRun, { isContinued, list }: { isContinued: boolean; list: WriteList }): void {
     const { chunk, end, extent, knownStart, origin } = run;

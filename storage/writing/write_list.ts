@@ -14,9 +14,9 @@ import type { DataFile } from "../layout/mod.ts";
 export class WriteList {
   readonly writes: DiskWrite[] = [];
   /**
-   * The written files, without duplicates. This is an array because V8 links a cleared set's old
-   * table to its new one. Once one table reaches the old generation, it keeps all later tables
-   * alive.
+   * The written files, without duplicates. This is an array, because a `Set` that is cleared in
+   * each cycle would burden the garbage collector: V8 links a cleared set's old hash table to its
+   * new one, so one table in the old generation keeps all later ones alive.
    */
   readonly touched: DataFile[] = [];
   /**

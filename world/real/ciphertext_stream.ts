@@ -103,8 +103,9 @@ export class CiphertextStream extends Duplex {
   }
 
   /**
-   * ⛔ TLS copies the bytes during the event, even while it is paused. `push()` could queue them
-   * instead, and the next read would overwrite them.
+   * Passes received bytes to the TLS socket. ⛔ It emits `data` directly, because TLS then copies
+   * the bytes at once, even while it is paused. `push()` could queue them instead, and the next
+   * read into the same buffer would overwrite them.
    */
   #decrypt(bytes: Uint8Array): void {
     if (!this.destroyed) this.emit("data", bytes);
@@ -122,8 +123,9 @@ export class CiphertextStream extends Duplex {
   }
 
   /**
-   * Returns the number of bytes sent, which is 0 outside a burst. A large chunk starts a burst,
-   * because `Connection.write` would spread a large response over many turns of the event loop.
+   * Sends a chunk directly to the socket during a *burst*, and returns the number of bytes sent, or
+   * 0 outside one. A burst is the {@link BURST_WRITES_MAX} chunks after a large chunk. Without it,
+   * `Connection.write` would spread a large response over many turns of the event loop.
    */
   #sendInBurst(bytes: Uint8Array): number {
     if (this.#burstWritesLeft > 0) {

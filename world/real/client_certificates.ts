@@ -47,8 +47,9 @@ export class ClientAuthorities {
   }
 
   /**
-   * Whether the node may answer the ClientHello. A refused resumption must fail this early.
-   * Otherwise the client would get a new ticket, and never attempt a full handshake.
+   * Returns whether the node may answer the ClientHello. It may not if the client resumes a TLS
+   * session whose certificate is unacceptable. That must fail before the answer. Otherwise the
+   * client would get a new session ticket, resume again, and never attempt a full handshake.
    */
   mayAnswer(socket: TLSSocket): boolean {
     try {

@@ -27,8 +27,8 @@ export async function readConfigFile(path: string): Promise<string> {
 }
 
 /**
- * It reads nothing from the files in `/proc`, whose size is 0. It doesn't block if a FIFO has
- * replaced the file.
+ * Reads up to `lengthBytes`, the size that `stat` has reported. So it reads nothing from the files
+ * in `/proc`, whose size is 0. It doesn't block if a FIFO has replaced the file since.
  */
 async function readPrefix(path: string, lengthBytes: number): Promise<Uint8Array> {
   // Node.js 20 lacks `await using`.

@@ -82,8 +82,9 @@ async function openSocket(
 }
 
 /**
- * A parsed certificate holds native memory until a full collection, and a node redials a lost peer
- * constantly. Nodes may share this cache, because it only remembers a pure function.
+ * Caches the well-formed certificates of each list of CAs. Parsing one holds native memory until a
+ * full garbage collection, and a node redials a lost peer constantly. The nodes of one process may
+ * share this cache, because its values depend only on its keys.
  */
 const usableAuthorities: Readonly<WeakMap<readonly string[], string[]>> = new WeakMap();
 

@@ -162,8 +162,9 @@ export class DirectoryStore implements ObjectStore {
         yield memory.subarray(0, count);
       }
     }
-    // ⛔ A hard link may point to a private file of this node. The link's creator must not be able
-    // to read the copy.
+    // ⛔ Only the owner may read the copy of a hard-linked file. Someone with access to this
+    // directory could have linked one of the node's private files into it, in order to read the
+    // copy.
     const mode = (nlink ?? 1) > 1 ? OWNER_MODE : FILE_MODE;
     await this.#write(to, chunks(), { isCreateOnly: false, mode });
   }
@@ -338,8 +339,9 @@ export class DirectoryStore implements ObjectStore {
   }
 
   /**
-   * Stops tracking `top` if it was deleted. An unmount would have removed the other top-level
-   * directories too.
+   * Forgets the top-level directory `top` if someone has deleted it, so that it may be created
+   * again. It counts as deleted if it is missing while another one still exists. An unmounted disk
+   * would have taken all of them away.
    */
   async #untrackIfDeleted(top: string): Promise<void> {
     const exists = (directory: string) => isDirectory(resolve(this.#root, directory));

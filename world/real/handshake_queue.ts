@@ -23,9 +23,10 @@ const PAUSE_MS_MAX = 20;
  */
 const EXCLUSIVE_MS_MAX = 50;
 /**
- * A round gets another handshake for each of these periods by which it starts late. On a busy node,
- * a round takes whole turns of the event loop. With one handshake each, the clients of a stopped
- * peer would time out.
+ * Handshakes start in rounds. A round starts one handshake, plus one for each this many
+ * milliseconds by which it is late. On a busy node, rounds are late because event loop turns are
+ * long. With only one handshake per round, the many clients that reconnect after another node has
+ * stopped would time out.
  */
 const LATE_MS_PER_HANDSHAKE = 2;
 /** Maximum number of handshakes in a round. */

@@ -23,8 +23,9 @@ const NO_TLS = /does not use TLS|during the TLS handshake|ECONNRESET/;
 /** Opens all TLS connections of a network. */
 export class TlsDialer {
   /**
-   * Addresses whose last attempt has timed out. Deno's own socket stays open until the peer answers
-   * its handshake, so each attempt at a paused server would leak one.
+   * Addresses whose last connection attempt has timed out. The next attempt first probes them with
+   * a socket that can be closed. Deno's own TLS socket stays open until the peer answers its
+   * handshake, so each attempt at a paused server would leak one.
    */
   readonly #silentAddresses = new Set<string>();
 
@@ -77,9 +78,10 @@ export class TlsDialer {
 }
 
 /**
- * With a client certificate, Deno's socket can't disable Nagle's algorithm, which delays a large
- * request by 40 ms. This replaces it by a `node:tls` socket, if that gets the very certificate that
- * the library has just validated.
+ * Replaces a verified connection by one without Nagle's algorithm, which can delay a large request
+ * by 40 ms. Deno's own TLS socket can't disable it if there is a client certificate. A `node:tls`
+ * socket can, but doesn't validate servers reliably. So the new connection accepts only the exact
+ * server certificate that `verified` has validated. If it fails, `verified` is returned.
  */
 async function withoutNagle(
   verified: DenoTlsConnection,

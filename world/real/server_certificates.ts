@@ -49,8 +49,9 @@ export function withCertificateAdvice(reason: string): string {
 }
 
 /**
- * Whether the library has refused a server only for `CA:TRUE`, which `openssl req -x509` sets by
- * default. The caller may then use `node:tls`, with {@link pinErrorOf}.
+ * Returns whether the TLS library has refused a server's certificate because it is marked as a CA
+ * (`CA:TRUE`), as `openssl req -x509` does by default. The caller may then connect with `node:tls`
+ * instead, and accept only that exact certificate if it is configured: see {@link pinErrorOf}.
  */
 export function mayBePinned(reason: string): boolean {
   return reason.includes("CaUsedAsEndEntity");
@@ -71,8 +72,9 @@ export function pinErrorOf(
 }
 
 /**
- * Whether `node:tls` has refused the certificate itself, and not its name. The library's first
- * error explains that better.
+ * Returns whether `node:tls` has refused the server's certificate itself, and not its host name.
+ * The caller then reports the error of its first attempt, with Deno's own TLS library, which
+ * explains the refusal better.
  */
 export function isUnpinned(error: unknown): boolean {
   return /^(?!ERR_).*CERT|^UNABLE_TO_VERIFY/.test((error as { code?: string })?.code ?? "");
@@ -90,8 +92,8 @@ export function certificatesIn(texts: readonly string[]): X509Certificate[] {
 }
 
 /**
- * Deno's `node:tls` parses the peer's chain in an event handler, so a malformed certificate would
- * end the process.
+ * Makes `getPeerCertificate` return an empty result instead of throwing. Deno's `node:tls` calls it
+ * in an event handler, where a malformed certificate from the peer would end the process.
  */
 export function tolerateMalformedChains(socket: Pick<TLSSocket, "getPeerCertificate">): void {
   const original: (isDetailed?: boolean) => object = socket.getPeerCertificate;

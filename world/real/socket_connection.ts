@@ -65,7 +65,9 @@ export interface SocketOptions {
 }
 
 /**
- * ⛔ On Deno, it accepts only a certificate that is among the pins. See `TlsDialer`.
+ * Opens a TCP connection through `node:net`, with `node:tls` on top if `options.tls` is set. ⛔ On
+ * Deno, `node:tls` doesn't validate certificate chains reliably. The server's certificate must
+ * therefore be identical to one in `tls.pins`. `TlsDialer` handles all other servers.
  *
  * @throws {NetworkError} on any failure, including an untrusted certificate or a host name
  * mismatch.

@@ -50,8 +50,9 @@ export class Deleter {
     if (keys.length > 1 && this.#clock.nowMs() - this.#rejectedMs >= REJECTION_BACKOFF_MS) {
       try {
         const deleted = await this.#sendBatch(keys);
-        // ⛔ Status 200 does not confirm any key. Garbage collection may delete a segment only after
-        // the restore points that refer to it.
+        // ⛔ Status 200 doesn't mean that all keys were deleted, so retry each one that the response
+        // doesn't confirm. Callers rely on the result: the backup deletes a segment only after the
+        // restore points that refer to it are gone.
         remainingKeys = keys.filter((key) => !deleted.has(key));
       } catch (error) {
         // Do not fall back to a thousand requests if the object store is overloaded.

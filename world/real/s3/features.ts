@@ -157,9 +157,10 @@ export class StoreFeatures {
   }
 
   /**
-   * ⛔ A header overrides the bucket's default, so guessing could replace a KMS key with weaker
-   * encryption. Returns `null` without permission to read the default, and the operator must then
-   * configure the encryption.
+   * Reads the bucket's default encryption, for a bucket that requires an encryption header on
+   * writes. ⛔ That header overrides the default, so a guess could replace a KMS key with weaker
+   * encryption. Returns `null` if the default can't be read, for example without permission. The
+   * operator must then configure the encryption.
    */
   async #defaultEncryption(): Promise<Encryption | null> {
     let xml = "";
