@@ -468,8 +468,8 @@ export class WalStore implements LogStore {
         this.#requireInExtents(log, { position: end, changes });
         continue;
       }
-      // Records that moved during or after the synced cycle are durable only in the journal, so
-      // sync again.
+      // Records that were copied to the extents during or after the sync above are not durable
+      // there yet, so sync again.
       if (log.extentsSyncedPosition < position) continue;
       const truncation = await this.reader.pointAt(log, position);
       if (log.changes !== changes) continue;
@@ -740,8 +740,8 @@ export class WalStore implements LogStore {
   }
 
   /**
-   * Throws if a full disk kept records out of the log's extents. Truncation, trimming and
-   * verification need them.
+   * Throws if a full disk has prevented copying the log's records from the journal to its extents.
+   * Truncation, trimming and verification work only on records in extents.
    */
   #requireInExtents(log: LogState, expected: { position: number; changes: number }): void {
     if (

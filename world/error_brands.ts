@@ -14,10 +14,11 @@
 type ErrorClass = abstract new (...args: never[]) => Error;
 
 /**
- * Brands each class with its key in `classes`. Its own name won't do, because a minifier changes
- * it.
+ * Makes `instanceof` work across two copies of each class, by marking its prototype with a global
+ * symbol. The symbol is named after the class's key in `classes`, because a minifier may change the
+ * class's own name.
  *
- * @param scope Tells the classes from others of the same name.
+ * @param scope Distinguishes these classes from others of the same name.
  */
 export function brandErrors(scope: string, classes: Readonly<Record<string, ErrorClass>>): void {
   for (const [name, type] of Object.entries(classes)) {

@@ -7,10 +7,10 @@
  * waiters, so a backlog in one lane does not delay the others. Urgent lanes hold only small steps,
  * and are served in every turn.
  *
- * All other lanes hold *bulk work*, which runs in *slices*. A live request needs several turns, and
- * must not meet a slice in each. After a slice, bulk work therefore yields until the event loop is
- * quiet, but for no longer than the slice took. The next slice is as long as that wait, so bulk
- * work also progresses on a saturated node.
+ * All other lanes hold *bulk work*, which runs in *slices*. A client's request needs several turns,
+ * and would be slow if a slice ran in each of them. After a slice, bulk work therefore yields until
+ * the event loop is quiet, but for no longer than the slice took. The next slice is as long as that
+ * wait, so bulk work also progresses on a saturated node.
  *
  * The clock cannot measure work that has not run yet, and a simulated clock does not advance within
  * a turn. Each lane therefore also has a budget for estimated and reported work. These budgets make

@@ -33,8 +33,9 @@ export function withItem<Item>(list: readonly Item[], item: Item): readonly Item
 const DELETIONS_MIN = 16;
 
 /**
- * A map with high churn. V8 replaces the hash table of such a `Map` every few changes, and the old
- * table retains its values and points to the new one. This class breaks that chain by periodically
+ * A map for entries that are added and removed at a high rate. V8 replaces the hash table of such a
+ * `Map` every few changes. The old table retains its values and points to the new one, so one table
+ * in the old generation keeps all later values alive. This class breaks that chain by periodically
  * switching to a new `Map`.
  */
 export class ShortLivedMap<Key, Value> {

@@ -3,11 +3,11 @@
  * index on disk (docs/internals/cold-logs.md). A log is *cold* if its image is in that list, and
  * *warm* otherwise.
  *
- * A cold record is just another encoding of a log's image. A checkpoint has one live bit per
- * record, and recovery treats a live record like an image in the checkpoint, so the journal's rules
- * also apply to cold logs. A deletion is a journal record plus a cleared bit, and needs no space in
- * the list. A truncation, a trim or corruption makes a log warm again: checkpoints then contain its
- * image.
+ * The list has one *cold record* per log. A checkpoint has one bit per record, which says whether
+ * that record is still *live*. Recovery treats a live record like an image in the checkpoint, so it
+ * replays the journal for cold logs as for any other. A deletion is a journal record plus a cleared
+ * bit, and needs no space in the list. A truncation, a trim or corruption makes a log warm again:
+ * checkpoints then contain its image.
  *
  * If a record is corrupt in both copies, its log reports corruption, and the owner deletes and
  * replaces the log. The next rewrite of the list reclaims the log's space (`lost_space.ts`).

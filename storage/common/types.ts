@@ -48,8 +48,9 @@ export interface ReadLimits {
    */
   window?: Uint8Array;
   /**
-   * Treat unreadable sectors as corrupt, and add them to the log's `damage`. For callers that
-   * repair the log and have confirmed that the I/O error is persistent.
+   * Treat unreadable sectors as corrupt, and add them to the log's `damage`. Without this, the read
+   * fails with an I/O error. Set it only to repair the log, after confirming that the I/O error is
+   * persistent.
    */
   treatsLostAsCorrupt?: boolean;
 }
@@ -135,7 +136,7 @@ export interface Log {
   /**
    * Whether the log is known to have all records that it acknowledged. It is false in two cases:
    *
-   * - Corruption was detected.
+   * - Corruption or a torn write was detected.
    * - The shutdown was unclean, in a mode other than `each`. This doesn't apply if the boot id
    *   shows that only the process crashed, because the page cache then still has all writes.
    *
@@ -216,9 +217,9 @@ export interface Log {
   /** Resolves when all records accepted so far are synced, regardless of the durability mode. */
   sync(): Promise<void>;
   /**
-   * Like `sync`, but also waits until the records are in the log's extents. Until then, reads may
-   * be served from the in-memory copy of journaled records. ⛔ Call it before verifying a log that
-   * replaces other data.
+   * Like `sync`, but also waits until the records are in the log's extents. Records that are only
+   * in the journal are read from a copy in memory. ⛔ So call this before verifying a log that
+   * replaces other data, or the verification would not see the frames that are finally written.
    *
    * @throws {DiskFullError | LogClosedError | StoreFailedError}
    */

@@ -1,6 +1,7 @@
 /**
- * Decides whether the main thread may block on an inline commit instead of returning to the event
- * loop.
+ * Decides whether the main thread blocks until an inline commit completes, instead of returning to
+ * the event loop. An inline commit is one small write and its sync, which the main thread submits
+ * itself.
  *
  * Blocking makes a single writer 25% faster, but is harmful if the disk is slow or the event loop
  * has other work. Both conditions are detected from earlier waits.

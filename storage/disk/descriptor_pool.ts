@@ -35,8 +35,9 @@ export class DescriptorPool {
   }
 
   /**
-   * Pins each file for an operation, and reopens idle ones. Returns a promise only if a file must
-   * be reopened. The caller must call `release` afterwards, unless this throws or rejects.
+   * Keeps each file's descriptors open for an operation, and reopens files whose descriptors were
+   * evicted. Returns a promise only if a file must be reopened. The caller must call `release`
+   * afterwards, unless this throws or rejects.
    */
   acquire(
     transfers: readonly (DiskWrite | DiskRead)[],

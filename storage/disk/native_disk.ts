@@ -69,8 +69,8 @@ const COMMITS_EXPECTED_MS = 1000;
 const CACHED_READ_BYTES_MAX = 64 * 1024;
 /**
  * Replaces {@link CACHED_READ_BYTES_MAX} while no other read is in flight, because a thread would
- * then add no parallelism. Copying this much from the page cache blocks the main thread for at most
- * 0.2 ms.
+ * then add no parallelism. It also applies to a read that would have to wait for others. Copying
+ * this much from the page cache blocks the main thread for at most 0.2 ms.
  */
 const SINGLE_READ_BYTES_MAX = 2 * 1024 * 1024;
 /** Maximum number of reads in a batch that is attempted from the page cache. */

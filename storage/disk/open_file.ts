@@ -27,9 +27,9 @@ export class OpenFile implements DiskFile {
   /** The O_DIRECT descriptor, or `null` if direct writes are unsupported. */
   directFd: number | null = null;
   /**
-   * The descriptor for syncs outside commits: `directFd` or another one, or `null` on a read-only
-   * disk. ⛔ It is opened together with `handle`, because the kernel reports a writeback error only
-   * to descriptors that were already open.
+   * A second descriptor of the file, for syncs that run concurrently with commits. It is `directFd`
+   * if there is one, and `null` on a read-only disk. ⛔ It is opened together with `handle`, because
+   * the kernel reports a writeback error only to descriptors that were already open.
    */
   syncFd: number | null = null;
   /**

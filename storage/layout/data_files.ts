@@ -385,8 +385,9 @@ export class DataFiles {
   }
 
   /**
-   * Like {@link allocate}, but adds a file if necessary. That file may fill the disk, because a new
-   * journal epoch needs the space, and nothing can be deleted without a journal.
+   * Like {@link allocate}, but adds a file if necessary. That file may take the disk's last free
+   * space. This is for the journal, because nothing can be deleted unless the journal can record
+   * it.
    *
    * @throws {DiskError} For example `NoSpace`.
    */
@@ -672,9 +673,9 @@ export class DataFiles {
   }
 
   /**
-   * Returns whether `bytes` of free space are usable by any log. Small gaps, such as the one at the
-   * end of each file, are excluded because large logs cannot use them. The two newest files are
-   * checked first, and usually have enough.
+   * Returns whether the files have `bytes` of free space in ranges that any log can use. Small
+   * gaps, such as the one at the end of each file, are excluded because large logs cannot use them.
+   * The two newest files are checked first, and usually have enough.
    */
   hasCapacityFor(bytes: number): boolean {
     const capacityIn = (back: number) =>

@@ -9,9 +9,9 @@ import type { Extent } from "./extent.ts";
 import type { ExtentImage } from "./store_image.ts";
 
 /**
- * Fixed memory cost of an extent, measured in index points. It must be counted, because the cache
- * also retains the extents of deleted logs until they are evicted, and small logs have only one
- * point per extent.
+ * Memory that an extent takes apart from its frame index, as a number of index entries (*points*).
+ * It must be counted, because the cache also retains the extents of deleted logs until they are
+ * evicted, and small logs have only one point per extent.
  */
 export const EXTENT_POINTS = 12;
 

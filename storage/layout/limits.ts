@@ -13,8 +13,9 @@ export interface StorageLimits {
   fileBytesMin: number;
   fileBytesMax: number;
   /**
-   * If not 0, the store starts small. Its first data file has this size, and the store doubles
-   * until its files reach `fileBytesMin`. Meanwhile, `fileSpareBytes` is scaled down too.
+   * If not 0, the store starts small. Its first data file has this size, and each new file doubles
+   * the store's size, until files reach `fileBytesMin`. Meanwhile, `fileSpareBytes` is scaled down
+   * too.
    */
   smallStartBytes: number;
   /**
@@ -211,9 +212,9 @@ export const DEFAULT_LIMITS: StorageLimits = {
 };
 
 /**
- * Logs with a higher id reject appends as if the disk were full, unless they are critical. Log ids
- * have 32 bits and are never reused. The remaining ids are reserved for internal logs, so that the
- * node can still start, serve reads and be drained.
+ * Logs with a higher id reject appends as if the disk were full, unless they may use the reserved
+ * disk space, like Raft's. Log ids have 32 bits and are never reused. The remaining ids are
+ * reserved for internal logs, so that the node can still start, serve reads and be drained.
  */
 export const WRITABLE_LOG_ID_MAX = 4_000_000_000;
 

@@ -1,10 +1,10 @@
 /**
- * Settles the promises of appends, and pipelines a large load.
+ * Settles the promises of appends, in a way that keeps both the disk and the processor busy.
  *
  * Callers usually append again when their append resolves. If all of them resume at once, they
  * share one commit: the disk is idle while they run, and the processor is idle during the write. So
- * a large load resumes in two halves, one event loop turn apart. One half then fills the next
- * commit while the disk writes the other.
+ * under a large load, half of the promises resolve one event loop turn after the others. One half
+ * then fills the next commit while the disk writes the other.
  *
  * @module
  */

@@ -344,8 +344,9 @@ export class Topic {
       const { firstOffset, firstPosition } = await log.readFromOffset(offset, { maxBytes: 0 });
       position = firstPosition + offset - firstOffset;
     }
-    // On a full disk, the newest records may exist only in the journal, and trimming them is
-    // rejected. Trim older records first to free space.
+    // On a full disk, trimming the newest records can fail, because they must first be copied from
+    // the journal to the log's extents. Then trim fewer records first, which frees space, and try
+    // again.
     for (let kept = 0;; kept = 2 * kept + 1) {
       try {
         if (kept > 0) await log.trimHead(Math.max(log.startPosition, position - kept));

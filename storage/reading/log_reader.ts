@@ -236,8 +236,8 @@ export class LogReader {
 
   /**
    * Returns the position of the extent's last frame with a control record before `position`.
-   * Returns -1 if there is none or the read became stale, so the caller must check whether the log
-   * has changed.
+   * Returns -1 if there is none or if a truncation or trim has interfered. The caller must
+   * therefore check whether the log has changed.
    */
   async lastControlFrame(log: LogState, extent: Extent, position: number): Promise<number> {
     let last = -1;
@@ -588,9 +588,9 @@ const SCANS_MAX = 16;
 const STALE_READS_MAX = 1000;
 
 /**
- * Returns the error for a record that precedes all extents. The record is lost if it is in a
- * corrupt range whose extent was freed. If it is in no such range, the log has changed, and the
- * read is stale.
+ * Returns the error for a read of a record that lies before the log's first extent. If the record
+ * is in a known corrupt range, whose extent was freed, that is corruption. Otherwise the log has
+ * changed during the read, and the read must restart.
  */
 function errorBeforeFirstExtent(log: LogState, { at, measure }: LogTarget): Error | StaleRead {
   const damage = log.damaged.find(({ first, next }) => first[measure] <= at && at < next[measure]);

@@ -1,9 +1,11 @@
 /**
- * Rewrites the footers that were zeroed or cut off. A file's frames prove its identity as well as
- * its footer does.
+ * Rewrites the footers of data files if they were zeroed or cut off. A footer only says which store
+ * the file belongs to and which number it has, and valid frames at the expected places prove the
+ * same.
  *
  * ⛔ Nothing is written unless footers are the only damage of these files, and no other file is
- * missing. A file whose copy is still in progress has no footer either.
+ * missing. This protects a directory that is still being copied, whose unfinished files have no
+ * footer either.
  *
  * @module
  */

@@ -253,7 +253,9 @@ export class TailScan {
     extent.usedBytes = next.location;
     copyPoint(this.#at, next.first);
     if (next.first.position <= this.#log.start.position) return; // The range was trimmed.
-    // ⛔ If the range had a control record, an earlier one must not pass for the log's last.
+    // ⛔ A corrupt range with more positions than offsets had a control record. Point `lastControl`
+    // at the range, so that reading the log's last control record fails instead of returning an
+    // outdated one.
     const hasControl = next.first.position - first.position > next.first.offset - first.offset;
     if (hasControl) extent.lastControl = first.position;
     this.#log.damage.push({

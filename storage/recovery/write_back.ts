@@ -72,8 +72,8 @@ export async function writeBack(
     return true;
   };
   const workers = Array.from({ length: READ_CONCURRENCY }, runWorker);
-  // ⛔ After an error, the caller closes the disk and unlocks the directory. No worker may still
-  // write then.
+  // ⛔ Wait for all workers even if one fails. The caller then closes the disk and unlocks the
+  // directory, and no write may still be in flight.
   await Promise.allSettled(workers);
   const results = await Promise.all(workers);
   if (results.includes(false)) return null;

@@ -135,8 +135,8 @@ export class CheckpointManager {
   readonly #store: StoreDeps;
   readonly #options: CheckpointManagerOptions;
   /**
-   * The journal's last extent at the newest checkpoint. Only the older checkpoint needs the extents
-   * before it.
+   * The journal extent in which replay of the newest checkpoint starts. Only the older checkpoint
+   * needs the extents before it.
    */
   #checkpointTail: Extent | null = null;
   /**
@@ -251,8 +251,8 @@ export class CheckpointManager {
    * Runs after each cycle. Frees released space, and advances a checkpoint if one is due:
    *
    * 1. The checkpoint starts. Its replay will start at the journal's current end.
-   * 2. During each following cycle, some of the earlier journaled records move to their logs'
-   *    extents.
+   * 2. During each following cycle, some of the records before that point are copied from the
+   *    journal to their logs' extents.
    * 3. All files are synced, and then the checkpoint is written. Cycles continue concurrently.
    */
   afterCycle(cycle: Cycle): void {
@@ -556,9 +556,10 @@ export class CheckpointManager {
   }
 
   /**
-   * ⛔ Makes the recovered checkpoint durable. If the previous process was killed between the rename
-   * and the directory sync, the new name is only in the page cache. A power loss would then restore
-   * the older checkpoint, which needs journal extents that this process considers free.
+   * ⛔ Writes the checkpoint that recovery used again, to make it durable. If the previous process
+   * was killed after renaming that file and before syncing the directory, the new name is only in
+   * the page cache. A power loss would then restore the older checkpoint, which needs journal
+   * extents that this process considers free.
    */
   async #syncRecoveredCheckpoint(): Promise<void> {
     const { checkpoint } = this.#options;

@@ -95,8 +95,8 @@ export class CheckpointWriter {
   }
 
   /**
-   * Replaces the older checkpoint. Without `pauses`, all data that the checkpoint references must
-   * already be synced.
+   * Replaces the older checkpoint. With `pauses`, commits continue meanwhile, and a hook syncs the
+   * data. Without, all data that the checkpoint references must already be synced.
    *
    * ⛔ `describe` is called only after earlier writes finish, because logs may be created during
    * those writes. If a checkpoint contained such a log but a stale `nextLogId`, the next process

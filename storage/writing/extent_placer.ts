@@ -92,7 +92,8 @@ export class ExtentPlacer {
   }
 
   /**
-   * Returns the ranges that the placements have freed, and that {@link undo} would take back.
+   * Returns the free ranges that {@link undo} would give back to logs. A *placement* allocates one
+   * log's frames of a cycle. If it adds an extent, it frees the unused end of the previous one.
    *
    * ⛔ Only later placements may allocate them, because the same undo frees those first. Any other
    * owner would share its bytes with a log:
@@ -116,9 +117,9 @@ export class ExtentPlacer {
   }
 
   /**
-   * Allocates frames for a log's journaled records and then for its new data. Adds the catalog
-   * records of new extents to `records`. Returns false if there is no space; the log's old and new
-   * records then use the journal.
+   * Allocates frames in a log's extents: first for its records that are only in the journal, then
+   * for its new data. Adds the catalog records of new extents to `records`. Returns false if there
+   * is no space; the log's old and new records then use the journal.
    *
    * Returns a promise only in the rare case that it must wait for a new file.
    */

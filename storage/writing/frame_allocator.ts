@@ -110,7 +110,8 @@ export class FrameAllocator {
 
   /**
    * Undoes {@link add} for a log whose frames will not be written. `tail` and `sizeBytes` describe
-   * the log's last extent before that call. The part that `add` cut off must still be free.
+   * the log's last extent before that call. `add` has freed the unused end of that extent, and that
+   * space must still be free.
    */
   undo(log: LogState, { tail, sizeBytes }: { tail: Extent | undefined; sizeBytes: number }): void {
     for (const extent of log.rollBack()) this.#store.files.release(extent.range);

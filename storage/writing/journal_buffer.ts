@@ -81,9 +81,10 @@ export class JournalBuffer {
   }
 
   /**
-   * Zeroes the part of the extent range `[from, to)` that is in the last block, which the next
-   * cycle rewrites. Must be called between cycles. It modifies a copy, because journaled records
-   * may still reference the buffer.
+   * Erases deleted data from the buffered copy of the journal's last block, where it overlaps the
+   * extent range `[from, to)`. The next cycle rewrites that block, and would otherwise put the data
+   * back on disk. Must be called between cycles. It modifies a copy, because journaled records may
+   * still reference the buffer.
    */
   erase(from: number, to: number): void {
     const lead = this.#end % DIRECT_BLOCK_BYTES;

@@ -44,8 +44,8 @@ export class PendingDeletions {
 
   /**
    * Resolves when the deletion of the named log is durable. `begun` is the deletion that the caller
-   * has just started, or `null` if it started none. `sync` runs another cycle, which retries a
-   * record that failed to be written.
+   * has just started, or `null` if it started none. `sync` runs another commit cycle, which retries
+   * the deletion's journal record if an earlier cycle failed to write it.
    */
   async finish(
     name: string,

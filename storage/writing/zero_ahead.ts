@@ -51,8 +51,9 @@ const ZEROES_PER_BYTE = 16;
 const SMALL_WRITE_FRACTION = 1 / 4;
 
 /**
- * Extends the extent's last write by up to `bytesMax` zeroes if it reaches never-written space. A
- * single larger write is cheaper than two. ⛔ Neither the buffer nor the extent may contain live
+ * Extends the extent's last write by up to `bytesMax` zeroes if it reaches never-written space. The
+ * next small commits then only overwrite blocks, which makes their syncs faster. One larger write
+ * is cheaper than a second one for the zeroes. ⛔ Neither the buffer nor the extent may contain live
  * data after the write.
  */
 export function zeroAhead(extent: Extent, write: DiskWrite, bytesMax: number): void {

@@ -144,8 +144,9 @@ function hasUriConstraints({ raw }: X509Certificate): boolean {
 }
 
 /**
- * Returns the problem if a handshake has failed because of the client's certificate. The library
- * doesn't reveal it.
+ * Returns a problem description if a handshake has failed because of the client's certificate, and
+ * otherwise `null`. The TLS library doesn't reveal the exact cause, so the text lists the known
+ * ones.
  */
 export function refusalIn({ message }: Error): PeerCertificate | null {
   if (!message.startsWith("unable to verify")) return null;

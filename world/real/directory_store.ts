@@ -67,8 +67,8 @@ export class DirectoryStore implements ObjectStore {
   readonly #root: string;
   /**
    * The top-level directories that are known to have had an object. ⛔ If such a directory
-   * disappears, it is neither treated as empty nor re-created. Its disk may be unmounted, and the
-   * next mount would hide anything written now.
+   * disappears, it is neither treated as empty nor re-created. Its disk may be unmounted. Objects
+   * written now would land in the mount point's own directory, and the next mount would hide them.
    */
   readonly #topDirs = new Set<string>();
   #cleanedUpMs = -Infinity;

@@ -12,9 +12,9 @@ import type { Connection } from "../network.ts";
 import { RealClock } from "./clock.ts";
 
 /**
- * Maximum delay between rounds, in milliseconds. The delay equals the duration of the last
- * handshake, to leave time for established connections. The cap matters if the process was paused
- * during the handshake.
+ * Maximum pause between two rounds of handshakes, in milliseconds. The pause is as long as the last
+ * handshake took, to leave time for established connections. Without a cap, a process that was
+ * suspended during a handshake would then pause for as long again.
  */
 const PAUSE_MS_MAX = 20;
 /**

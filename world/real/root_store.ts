@@ -1,6 +1,7 @@
 /**
- * Deno adds its root store to the CAs of every connection, so a public CA could vouch for a node of
- * a private one. The `walrus` program therefore empties that store, and passes the default CAs
+ * Deno trusts its built-in public CAs (the *root store*) on every connection, in addition to the
+ * configured ones. So even in a cluster with a private CA, a certificate from a public CA could
+ * pass for a node's. The `walrus` program therefore empties that store, and passes the default CAs
  * explicitly where it wants them.
  *
  * @module
