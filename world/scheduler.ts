@@ -7,10 +7,10 @@
  * waiters, so a backlog in one lane does not delay the others. Urgent lanes hold only small steps,
  * and are served in every turn.
  *
- * All other lanes hold *bulk work*, which runs in *slices*. A live request needs several turns, and
- * must not meet a slice in each. After a slice, bulk work therefore yields until the event loop is
- * quiet, but for no longer than the slice took. The next slice is as long as that wait, so bulk
- * work also progresses on a saturated node.
+ * All other lanes hold *bulk work*, which runs in *slices*. A client's request needs several turns,
+ * and would be slow if a slice ran in each of them. After a slice, bulk work therefore yields until
+ * the event loop is quiet, but for no longer than the slice took. The next slice is as long as that
+ * wait, so bulk work also progresses on a saturated node.
  *
  * The clock cannot measure work that has not run yet, and a simulated clock does not advance within
  * a turn. Each lane therefore also has a budget for estimated and reported work. These budgets make
@@ -250,8 +250,9 @@ export class Scheduler {
   }
 
   /**
-   * Admits a step whose work follows an `await`. {@link isTimeUp} cannot bound such steps, because
-   * a thousand of them could check the clock before the first one runs.
+   * Asks for time in this event loop turn for a step that runs after an `await`, and reserves
+   * `estimateMs` for it. {@link isTimeUp} cannot bound such steps: a thousand of them could each
+   * see that time is left, before the first one runs.
    *
    * @returns `undefined` if the step may start now, or a promise that resolves when it may start.
    */
@@ -406,8 +407,9 @@ export class Scheduler {
     const turnEndMs = this.#clock.lastTurnEndMs?.() ?? nowMs;
     const lastSliceMs = (turnEndMs >= startMs ? turnEndMs : nowMs) - startMs;
     this.#sliceStartMs = null;
-    // Short slices gain nothing if the runtime polls for I/O, because it does so only every few
-    // milliseconds.
+    // Without `isQuiet`, the runtime polls for I/O, and does so only every few milliseconds.
+    // Shorter slices of bulk work would not let requests in any sooner, so use the whole turn's
+    // budget.
     if (this.#clock.isQuiet === undefined) return TURN_MS;
     if (this.#yielding === null && lastSliceMs < SHORT_STEP_MS) return SLICE_MS.min;
     this.#yielding ??= { sinceMs: nowMs, untilMs: nowMs + Math.min(lastSliceMs, SLICE_MS.max) };

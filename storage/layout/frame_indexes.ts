@@ -9,9 +9,9 @@ import type { Extent } from "./extent.ts";
 import type { ExtentImage } from "./store_image.ts";
 
 /**
- * Fixed memory cost of an extent, measured in index points. It must be counted, because the cache
- * also retains the extents of deleted logs until they are evicted, and small logs have only one
- * point per extent.
+ * Memory that an extent takes apart from its frame index, as a number of index entries (*points*).
+ * It must be counted, because the cache also retains the extents of deleted logs until they are
+ * evicted, and small logs have only one point per extent.
  */
 export const EXTENT_POINTS = 12;
 
@@ -51,8 +51,9 @@ export class FrameIndexes {
   }
 
   /**
-   * Retains an extent that its cold log unloads while the extent has an index, so that the next
-   * read needs no scan.
+   * Call when a cold log's extents are evicted from memory. If this extent has a frame index, it is
+   * retained. When the log is loaded again, a read can then use that index instead of scanning the
+   * extent.
    */
   trackUnloaded(extent: Extent): void {
     if (this.#extents.has(extent)) this.#unloaded.set(keyOf(extent), extent);

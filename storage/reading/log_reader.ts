@@ -207,8 +207,9 @@ export class LogReader {
       if (all.length <= FRAME_HEADER_BYTES) return { ...NO_CONTENT, first, next, isUnreadable };
       const frame = claimsOfHeader(all, key);
       const bytes = all.subarray(FRAME_HEADER_BYTES);
-      // ⛔ A rejected frame with a valid checksum is stale: the disk has lost the write that
-      // replaced it.
+      // ⛔ If this frame's checksum is valid although the frame was rejected, it is left over from
+      // an earlier use of the space: the disk has lost the write that replaced it. Its bytes are
+      // not the log's records, so don't return them.
       const isStale = frame.bodyBytes <= bytes.length &&
         key.crc(bytes, 0, frame.bodyBytes, frame.seed) === frame.checksum;
       return { ...isStale ? NO_CONTENT : { bytes, frame }, first, next, isUnreadable };
@@ -235,8 +236,8 @@ export class LogReader {
 
   /**
    * Returns the position of the extent's last frame with a control record before `position`.
-   * Returns -1 if there is none or the read became stale, so the caller must check whether the log
-   * has changed.
+   * Returns -1 if there is none or if a truncation or trim has interfered. The caller must
+   * therefore check whether the log has changed.
    */
   async lastControlFrame(log: LogState, extent: Extent, position: number): Promise<number> {
     let last = -1;
@@ -256,8 +257,9 @@ export class LogReader {
 
   /** Returns a frame index that covers the target, and builds it by a scan if necessary. */
   async #ensureIndex(log: LogState, extent: Extent, target: LogTarget): Promise<FrameIndex> {
-    // A replay enters an extent at its start, and builds the index as it reads. The last extent may
-    // still grow.
+    // A consumer with a backlog enters each extent at its start. It needs no scan, because its
+    // reads build the index as they go. That doesn't apply to the last extent, which may still
+    // grow.
     const isAtStart = target.at === extent.first[target.measure];
     if (extent.index === null && isAtStart && extent !== log.extents.at(-1)) {
       extent.index = new FrameIndex();
@@ -438,8 +440,8 @@ export class LogReader {
     const start = point?.location ?? 0;
     const end = start + indexStrideBytes + moreBytes;
     if (moreBytes >= TRIMMED_READ_BYTES_MIN && index.frontier === null && end < extent.usedBytes) {
-      // A partly loaded frame is useless, and the next read loads it again. With large batches,
-      // that is a third more.
+      // End the read at a frame boundary. A partly loaded frame is useless, and the next read would
+      // load it again. With large batches, that would read a third more bytes.
       const lastFrame = index.floorLocation(end);
       if (lastFrame > start && end - lastFrame > 2 * indexStrideBytes) moreBytes -= end - lastFrame;
     }
@@ -586,9 +588,9 @@ const SCANS_MAX = 16;
 const STALE_READS_MAX = 1000;
 
 /**
- * Returns the error for a record that precedes all extents. The record is lost if it is in a
- * corrupt range whose extent was freed. If it is in no such range, the log has changed, and the
- * read is stale.
+ * Returns the error for a read of a record that lies before the log's first extent. If the record
+ * is in a known corrupt range, whose extent was freed, that is corruption. Otherwise the log has
+ * changed during the read, and the read must restart.
  */
 function errorBeforeFirstExtent(log: LogState, { at, measure }: LogTarget): Error | StaleRead {
   const damage = log.damaged.find(({ first, next }) => first[measure] <= at && at < next[measure]);

@@ -61,9 +61,9 @@ export async function writeBack(
   { reloaded: disk, ...world }: Omit<WriteBackWorld, "disk"> & ReloadedDisk,
 ): Promise<number | null> {
   const rewriter = new WriteBack({ ...world, disk });
-  // ⛔ Process each log's ranges in order. If a frame is evicted, the preceding range appears to end
-  // in zeroes, and writes them over that frame. In log order, the frame's own read follows and
-  // detects the loss.
+  // ⛔ Process each log's ranges in order. If the kernel has evicted an unsynced frame, it reads as
+  // zeroes. The range before it takes those for the log's end marker, and rewrites them. In log
+  // order, the frame itself is read after that, so its loss is detected.
   const remainingLogs = Map.groupBy(ranges, ({ logId }) => logId).values();
   const runWorker = async () => {
     for (const logRanges of remainingLogs) {
@@ -72,8 +72,8 @@ export async function writeBack(
     return true;
   };
   const workers = Array.from({ length: READ_CONCURRENCY }, runWorker);
-  // ⛔ After an error, the caller closes the disk and unlocks the directory. No worker may still
-  // write then.
+  // ⛔ Wait for all workers even if one fails. The caller then closes the disk and unlocks the
+  // directory, and no write may still be in flight.
   await Promise.allSettled(workers);
   const results = await Promise.all(workers);
   if (results.includes(false)) return null;

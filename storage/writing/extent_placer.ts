@@ -92,7 +92,8 @@ export class ExtentPlacer {
   }
 
   /**
-   * Returns the ranges that the placements have freed, and that {@link undo} would take back.
+   * Returns the free ranges that {@link undo} would give back to logs. A *placement* allocates one
+   * log's frames of a cycle. If it adds an extent, it frees the unused end of the previous one.
    *
    * ⛔ Only later placements may allocate them, because the same undo frees those first. Any other
    * owner would share its bytes with a log:
@@ -116,9 +117,9 @@ export class ExtentPlacer {
   }
 
   /**
-   * Allocates frames for a log's journaled records and then for its new data. Adds the catalog
-   * records of new extents to `records`. Returns false if there is no space; the log's old and new
-   * records then use the journal.
+   * Allocates frames in a log's extents: first for its records that are only in the journal, then
+   * for its new data. Adds the catalog records of new extents to `records`. Returns false if there
+   * is no space; the log's old and new records then use the journal.
    *
    * Returns a promise only in the rare case that it must wait for a new file.
    */
@@ -141,8 +142,9 @@ export class ExtentPlacer {
   }
 
   /**
-   * Undoes all placements. `isUntouched` means that none was written and that no log has changed
-   * since. Only then do the logs get their {@link revocableRanges} back.
+   * Undoes the frame allocations of all logs in this cycle. `isUntouched` means that no frame was
+   * written, and that no log has changed since. Only then does each log get back the unused end of
+   * its previous extent ({@link revocableRanges}).
    */
   undo({ isUntouched }: { isUntouched: boolean }): void {
     // Undo in reverse order, because a placement may use space that the previous one freed.
@@ -175,8 +177,8 @@ export class ExtentPlacer {
       } catch (error) {
         if (!(error instanceof ExtentSpaceNeeded)) throw error;
         const { bytes, bytesMin } = error;
-        // Do not retry a failed creation. On a full disk, ten thousand logs would each try it and
-        // block all appends.
+        // Don't try again to create a data file if that has just failed. On a full disk, each of
+        // ten thousand logs would try it, which would block all appends.
         if (this.#rejection !== null && bytes >= this.#rejection.bytes) {
           return this.#layOutSmallest(layOut, this.#rejection.error);
         }

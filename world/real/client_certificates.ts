@@ -47,8 +47,9 @@ export class ClientAuthorities {
   }
 
   /**
-   * Whether the node may answer the ClientHello. A refused resumption must fail this early.
-   * Otherwise the client would get a new ticket, and never attempt a full handshake.
+   * Returns whether the node may answer the ClientHello. It may not if the client resumes a TLS
+   * session whose certificate is unacceptable. That must fail before the answer. Otherwise the
+   * client would get a new session ticket, resume again, and never attempt a full handshake.
    */
   mayAnswer(socket: TLSSocket): boolean {
     try {
@@ -143,8 +144,9 @@ function hasUriConstraints({ raw }: X509Certificate): boolean {
 }
 
 /**
- * Returns the problem if a handshake has failed because of the client's certificate. The library
- * doesn't reveal it.
+ * Returns a problem description if a handshake has failed because of the client's certificate, and
+ * otherwise `null`. The TLS library doesn't reveal the exact cause, so the text lists the known
+ * ones.
  */
 export function refusalIn({ message }: Error): PeerCertificate | null {
   if (!message.startsWith("unable to verify")) return null;
