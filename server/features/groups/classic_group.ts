@@ -492,9 +492,10 @@ export class ClassicGroup implements Group {
     this.#deps.save(this.record, (_, error) => {
       if (error !== null) return reply(toPersistError(error));
       const joined = this.#joinResponse(member);
-      // If an older client learned that it is the leader, it would compute an assignment, which a
-      // stable group ignores. To prevent that, the response names the previous member id as the
-      // leader.
+      // This static member has restarted in a stable group, so the assignment stays valid. If it is
+      // the leader, it must not compute a new one, which the group would ignore. A newer client is
+      // told so by `skipAssignment`. An older client is told that its previous member id is the
+      // leader, so that it acts as a follower.
       reply(
         request.canSkipAssignment
           ? { ...joined, skipAssignment: this.#current.leader === member.id }
@@ -556,8 +557,9 @@ export class ClassicGroup implements Group {
   #endJoining(nowMs: number): void {
     this.#initial = null;
     for (const member of [...this.#members.values()]) {
-      // A static member may be restarting, so it stays in the group until its session expires.
-      // The leader can assign partitions to it only with its metadata.
+      // Members that haven't rejoined are removed. A static member may be restarting, so it stays
+      // until its session expires. The exception is a static member that was restored without its
+      // metadata, because the group leader couldn't assign partitions to it.
       const mayBeAbsent = member.instanceId !== null && !member.lacksMetadata;
       if (member.joining === null && !mayBeAbsent) this.#removeMember(member, "rebalanceTimeout");
     }

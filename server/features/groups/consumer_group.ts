@@ -445,9 +445,11 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * With its current epoch, a member may commit for any partition, as in Kafka. With an older one,
-   * it must have owned the partition continuously since then, because the partition may have moved
-   * to another member and back.
+   * Checks that the member may commit an offset for the partition. `generation` is the member epoch
+   * in the request. With its current epoch, a member may commit for any partition, as in Kafka.
+   * With an older epoch, it must have owned the partition continuously since that epoch. Otherwise
+   * the partition may have moved to another member and back, and the delayed commit would overwrite
+   * newer offsets.
    *
    * @throws {GroupError}
    */
@@ -535,9 +537,12 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * Validates the epoch, and returns whether the member received the last response. A lost response
-   * is sent again. After a lost response, the request may omit partitions that the member never
-   * learned about. Those partitions must not count as revoked.
+   * Validates the epoch of a heartbeat, and returns whether the member has received the
+   * coordinator's last response.
+   *
+   * An older epoch means that the response was lost, so it is sent again. Such a heartbeat doesn't
+   * list the partitions that the lost response assigned. The caller must not conclude that the
+   * member has revoked them.
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
     if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
@@ -629,9 +634,13 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * ⛔ A classic member consumes by topic name, so it continues in a re-created topic. The names of
-   * deleted topics are unknown here. So until it rejoins, it holds the free partitions with the
-   * same indexes in all its topics.
+   * ⛔ Keeps a re-created topic's partitions from being consumed by two members. A classic member
+   * knows topics only by name. If it owned partition 2 of a deleted topic, it goes on to read
+   * partition 2 of the new topic with that name, which has another id and no owner.
+   *
+   * The coordinator no longer knows the deleted topic's name. It therefore makes the member the
+   * owner of partition 2 in each of its subscribed topics in which that partition has no owner,
+   * until the member rejoins.
    */
   #holdRecreatedPartitions(member: Member): void {
     const topicIds = new Set(member.topics.map(({ id }) => id));
@@ -650,9 +659,11 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * Returns a filter that matches only the topics in which the member owns partitions. ⛔ After a
-   * coordinator failover, a member's ACLs are unknown until its next heartbeat, so its pattern must
-   * not match any other topic.
+   * Returns a filter that matches only the topics in which the member owns partitions.
+   *
+   * ⛔ After a coordinator failover, a member's ACLs are unknown until its next heartbeat. This
+   * filter replaces them until then. Otherwise the member's subscription pattern could match a
+   * topic that its user may not describe.
    */
   #ownedFilter({ partitions }: Member): TopicFilter {
     const ids = new Set([...partitions.keys()].map((id) => parsePartitionId(id).topicId));

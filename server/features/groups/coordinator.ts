@@ -273,8 +273,9 @@ export class GroupCoordinator implements GroupApi {
 
   sync(groupId: string, request: SyncRequest): Promise<Synced> {
     const loaded = this.#groups.get(groupId)?.group;
-    // The leader's request waits for no member, so it keeps its reservations, and a full share
-    // can't reject its buffer.
+    // A follower's SyncGroup waits for the group leader, so its memory is moved to the quota of the
+    // group's owner (`held`). The leader's request waits for nobody, and keeps its session's
+    // reservation. A full quota therefore can't reject it.
     const isLeader = loaded?.kind === "classic" && loaded.leader === request.memberId;
     const held = isLeader ? undefined : request.held &&
       { ...request.held, bytes: request.held.bytes + request.assignments.length * ELEMENT_BYTES };
@@ -425,8 +426,9 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Commits offsets for a topic that an import is about to create. The group may have members, as
-   * none can own it.
+   * Commits offsets for a topic that an import is about to create. Unlike other commits by
+   * non-members, this is allowed while the group has members, because none of them can be consuming
+   * a topic that doesn't exist yet.
    */
   importOffsets(
     segment: number | null,
@@ -719,8 +721,9 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Returns a loaded group, or a copy of an empty one. The copy rejects all requests of members, so
-   * it never changes.
+   * Returns a group that is in memory. An empty group is only in the offset table, so a temporary
+   * object is built from its stored state. That object rejects all requests of members, so it has
+   * no changes that could be lost.
    */
   #find(groupId: string): LoadedGroup | undefined {
     // A stored group with members is loaded, unless its tombstone is in flight.
@@ -830,8 +833,9 @@ export class GroupCoordinator implements GroupApi {
   async #saveNow(entry: LoadedGroup | undefined, state: string): Promise<void> {
     if (entry === undefined) throw this.log.notOwnerError();
     const { group, group: { id: groupId }, quotaOwner } = entry;
-    // Heartbeats are never throttled, so throttle the writes that they cause. A consumer protocol
-    // group has at most one write in flight, so the delay can't reorder its writes.
+    // Heartbeats are exempt from quotas, but can cause writes of the group's state. So those writes
+    // wait here while the user exceeds its storage quota. Only a consumer protocol group waits: it
+    // has at most one write in flight, so the delay can't reorder its writes.
     const wait = group.kind === "consumer" &&
       this.#deps.storageQuotas.admit(quotaOwner, "state", "finish");
     if (wait) await wait;

@@ -37,8 +37,9 @@ export interface MemberIdentity {
 export interface MemberOfGeneration extends MemberIdentity {
   readonly generation: number;
   /**
-   * Whether the member uses HTTP. Any node forwards its commits, so they may arrive out of order.
-   * They therefore only advance offsets, and only in partitions that the member owns.
+   * Whether the member uses HTTP. Its commits may be forwarded by different nodes, and so arrive
+   * out of order. To keep a late commit from rewinding an offset, the coordinator applies them only
+   * if they increase the offset, and only in partitions that the member owns.
    */
   readonly isHttp?: boolean;
 }
@@ -186,10 +187,12 @@ export class GroupMembers<
   mustFind({ instanceId, memberId }: MemberIdentity): Member {
     const instance = this.withInstanceId(instanceId);
     if (instance !== undefined && instance.id !== memberId) {
-      // Fencing ends a client, so an older id must not fence a newer one:
-      // 1. A static member restarts during a classic rebalance, and gets a new id.
+      // The instance id belongs to another member id. Normally the sender is an old instance, and
+      // is fenced, which is fatal for a client. But if the sender's id is from a later generation,
+      // it gets `unknownMember`, so that it rejoins. That happens as follows:
+      // 1. A static member restarts during a classic rebalance, and gets a new member id.
       // 2. The coordinator fails before the rebalance is persisted.
-      // 3. The next coordinator restores the old id. The member must rejoin.
+      // 3. The next coordinator restores the old member id.
       const isNewer = (generationIn(memberId) ?? 0) > (generationIn(instance.id) ?? Infinity);
       if (isNewer) throw unknownMember(this.#groupId, memberId);
       const text = `member ${memberId} of group ${this.#groupId} was fenced: ` +

@@ -43,8 +43,9 @@ export interface GroupApi {
   /**
    * Commits offsets. Resolves with an error or `null` per offset when all are durable.
    *
-   * A non-member's commit is forwarded to the coordinator, because librdkafka's tools retry the
-   * same node forever. ⛔ A commit that was addressed to this coordinator is never forwarded
+   * If this node isn't the coordinator, it forwards the commit of a non-member, because
+   * librdkafka's tools would retry on this node forever. ⛔ A commit that this node has accepted as
+   * the coordinator is never forwarded to a successor, where it could overwrite a newer offset
    * (coordination/segment_owner.ts).
    */
   commit(

@@ -84,7 +84,7 @@ export class GroupExpiry {
     assertContained(emptySinceMs(groupId) < Infinity, "a group with members never expires");
   }
 
-  /** ⛔ MR14. The offsets of a replaced copy still apply. */
+  /** ⛔ MR14. If a mirror has replaced its copy of a topic, the old copy's offsets still apply. */
   #isDeleted({ name, topicEpoch }: StoredOffset["partition"]): boolean {
     const { routes } = this.#deps;
     return routes.isDeleted({ partition: name, topicEpoch }) &&

@@ -15,7 +15,7 @@ export const NAME_CHARS_MAX = 1000;
 
 /** Validates the group id, and the length of other client-supplied names. @throws {GroupError} */
 export function validateNames(groupId: string, others: readonly string[] = []): void {
-  // Its record would have another id, so its offsets would never be found.
+  // UTF-8 can't encode such an id, so its offsets would be stored under a different one.
   if (!groupId.isWellFormed()) {
     throw new GroupError("invalidGroup", "invalid group id: it contains an unpaired surrogate");
   }

@@ -208,9 +208,11 @@ export class GroupQuotas {
   }
 
   /**
-   * Takes over the accounting for a request until `handle` settles. Y6: a request that waits for
-   * other members must hold none of the session's reservations, because the requests of those
-   * members need the same memory.
+   * Runs `handle` for a JoinGroup or SyncGroup request that may wait for other members. Until it
+   * settles, the request's memory counts toward the quota of the group's owner, and the
+   * connection's reservations in the shared pools are released. Otherwise waiting requests could
+   * fill those pools, and the members that they wait for could never send theirs (rule Y6 in
+   * docs/internals/memory.md).
    *
    * @throws {GroupError}
    */

@@ -107,8 +107,9 @@ export function upgradeGroup(
   const budget = { elementsLeft: ELEMENTS_MAX.upgrade };
   const decoded = group.exportMembers().map((member) => decodeMember(member, { budget, group }));
 
-  // A cooperative member consumes a partition until it has revoked it. Meanwhile the partition is
-  // in no assignment, but still in that member's subscription.
+  // Find the owner of each partition. The assignments come first, but aren't enough: a cooperative
+  // member keeps consuming a partition until it has revoked it. Such a partition is in no
+  // assignment, and only that member's subscription lists it as owned.
   const owners = new Map<PartitionId, MigratingMember>();
   for (const { assigned, member } of decoded) {
     for (const partition of idsOf(assigned, deps.topics)) owners.getOrInsert(partition, member);
@@ -135,9 +136,9 @@ export function upgradeGroup(
 }
 
 /**
- * Converts a group that has only classic members, and starts a rebalance, which elects a leader.
- * Nothing is persisted until that rebalance ends. After a failover, the next coordinator repeats
- * the conversion.
+ * Converts a consumer protocol group that has only classic members left into a classic group, and
+ * starts a rebalance, which elects a group leader. Nothing is persisted until that rebalance ends.
+ * After a failover, the next coordinator repeats the conversion.
  */
 export function downgradeGroup(
   group: ConsumerGroup,
@@ -238,11 +239,12 @@ export class ClassicAdapter implements ClassicProtocol {
   }
 
   /**
-   * Returns the id with which the member joins.
+   * Returns the id with which a classic member joins a consumer protocol group.
    *
-   * A cooperative member must learn that it was removed. Otherwise it could get a partition back,
-   * and continue at its old position. So an unknown member that owns partitions needs an id from
-   * the current group epoch.
+   * A cooperative member keeps its partitions while it rejoins. If it was removed in the meantime,
+   * it must get an error. Otherwise it could be assigned the same partition again, and continue at
+   * its old position although another member has consumed further. So a member that claims
+   * partitions must be in the group, or have an id that was issued in the current group epoch.
    */
   #requireMemberId(request: JoinRequest, owned: TopicPartitions): string {
     const { clientId, instanceId, memberId } = request;
@@ -285,8 +287,9 @@ function decodeMember(
     const reason = `it uses the custom assignor ${assignor}. Change to a default one first`;
     throw notConvertible(group, reason);
   }
-  // The target assignment would reveal a topic that the member may not describe. Its current
-  // partitions aren't filtered, because the filter of an expired login matches nothing.
+  // Drop the subscribed topics that the member's user may not describe, because the group's target
+  // assignment would reveal them. Don't filter the partitions that it already has: if its login has
+  // expired, `isVisible` matches nothing, and it would lose all of them.
   const topics = subscription.topics.filter((topic) => member.isVisible?.(topic) ?? true);
   return { member, topics, owned: subscription.owned, assigned: assignment.partitions };
 }

@@ -14,9 +14,12 @@ import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { NodeContext } from "../contract/mod.ts";
 
 /**
- * ⛔ A user that set the dead-letter topic or enabled copying must be authorized to read the source
- * topic. Each check passes only if an ACL exists, so revoking an ACL or removing a user can never
- * turn a denial into an approval.
+ * ⛔ Checks the ACLs of the users who chose the queue's dead-letter topic, or enabled message copies
+ * in it. Each must be allowed to read the source topic, because dead letters reveal its messages.
+ * Whoever chose a topic other than the default must also be allowed to write to it.
+ *
+ * Each check passes only if an ACL exists, so revoking an ACL or removing a user can never turn a
+ * denial into an approval.
  *
  * @throws {RejectedError}
  */

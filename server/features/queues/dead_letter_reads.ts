@@ -94,9 +94,11 @@ export class DeadLetterReads {
   }
 
   /**
-   * Reads the messages for a prefix of `offsets`, which must be ascending. Only batches with a
-   * requested offset are decompressed, each at most once. An offset below `end` without a message
-   * was deleted or is unreadable.
+   * Reads the messages at `offsets`, which must be ascending. It may stop early at a size limit:
+   * only the offsets below the returned `end` were handled. If one of those has no message in the
+   * result, that message was deleted or is unreadable.
+   *
+   * Only batches with a requested offset are decompressed, each at most once.
    */
   async read(
     partition: string,

@@ -119,9 +119,10 @@ interface EncodedDeadLetter extends Omit<DeadMessage, "message"> {
 }
 
 /**
- * Writes dead letters for the first messages of the archiving `runs`, which are in offset order.
- * Resolves when they are committed. The result is empty if the quota owner has exceeded its quota
- * in the meantime.
+ * Writes one step of dead letters, and resolves when they are committed. `runs` are ranges of
+ * messages that have failed permanently, in offset order. A step covers only the first of these
+ * messages, so the caller repeats the call. The result is empty if the user who is charged for the
+ * dead letters has exceeded its storage quota.
  */
 export async function sendDeadLetters(
   deps: DeadLetterDeps,
@@ -293,8 +294,9 @@ function deadLetterOf(
 }
 
 /**
- * Appends a dead letter's copy to the source partition, for this queue only. Resolves with true
- * when it is committed, or with false if the topic permanently rejects it.
+ * Redrives a message whose original was deleted: appends the copy from its dead letter to the
+ * source partition. A header makes the topic's other queues skip it. Resolves with true when it is
+ * committed, or with false if the topic permanently rejects it.
  */
 export async function appendRedrivenCopy(
   deps: DeadLetterDeps,

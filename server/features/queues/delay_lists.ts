@@ -32,8 +32,9 @@ export const DELAYED_MAX = 16_000_000;
 /** Maximum number of lists per queue and partition. */
 export const LISTS_MAX = 128;
 /**
- * Maximum number of remaining parts in a list that is merged. The merged list must fit into one
- * append, because frequent segment rolls could keep interrupting a longer write.
+ * A delay list is merged with others only if at most this many of its parts (control records) are
+ * left to read. The merged list must fit into one append, because frequent segment rolls could keep
+ * interrupting a longer write.
  */
 const MERGED_PARTS_MAX = 96;
 
@@ -120,8 +121,9 @@ export class DelayLists {
   }
 
   /**
-   * Number of messages to move from the lists into runs now. It is 0 until the previously moved
-   * messages have been delivered, so that messages are delivered in due-time order.
+   * Number of due messages to move from the delay lists into the queue's in-memory state now. It is
+   * 0 until the previously moved messages have been delivered. In memory, messages are ordered by
+   * offset, so moving more would let them overtake messages that were due earlier.
    */
   get pullCount(): number {
     const state = this.#state;
@@ -133,8 +135,10 @@ export class DelayLists {
   }
 
   /**
-   * Advances the {@link next} list, whose head is due, by one step. Either moves up to `count`
-   * messages into runs, or only updates the head. Returns the number of messages moved.
+   * Takes one step in `list`, which must be the {@link next} list and have a `head` that is due.
+   * `head` is only a lower bound for the list's first remaining entry. If that entry turns out to
+   * be later, this just corrects `head`. Otherwise it moves up to `count` messages into the queue's
+   * in-memory runs. Returns the number of messages moved.
    *
    * @param reader A reader for the list's current part, or `null` if that part is lost.
    */
@@ -184,8 +188,9 @@ export class DelayLists {
   }
 
   /**
-   * Replaces `sources` with their merged list. The merged list still contains messages that were
-   * pulled during the merge. The watermark applies to it too, so they are not delivered again.
+   * Replaces the lists `sources` with the result of their merge. Messages that became due during
+   * the merge have already moved to memory, but are still in the merged list. They are not
+   * delivered twice, because they lie below the watermark `mark`, which applies to all lists.
    */
   replace(sources: readonly StoredList[], merged: PartsWriter): void {
     const { stored } = this.#state;

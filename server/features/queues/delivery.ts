@@ -15,9 +15,10 @@ import type { QueuePolicy, Run, Span } from "./queue_types.ts";
 export const DELIVERY_UNLIMITED = 1_000_000_000;
 
 /**
- * Number of graceful share session closes that don't count as a delivery attempt of a message.
- * Later closes count, because a consumer also closes gracefully when processing throws, and such a
- * message must be dead-lettered.
+ * How often a message may be held by a share consumer that closes gracefully, without that counting
+ * as a delivery attempt. Such a close is usually a deployment. But a consumer also closes
+ * gracefully when processing throws, so later closes count. Otherwise the message that causes the
+ * exception would never be dead-lettered.
  */
 export const FREE_CLOSES_MAX = 6;
 

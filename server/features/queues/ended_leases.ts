@@ -13,8 +13,8 @@ import type { Span } from "./queue_types.ts";
 import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
 
 /**
- * Maximum entries in each of the two lists. The oldest entry is evicted at this limit, or earlier
- * if memory is low.
+ * Maximum number of remembered ranges of ended leases, and likewise of dead-lettered messages. The
+ * oldest range is evicted at this limit, or earlier if memory is low.
  */
 const SPANS_MAX = 512;
 

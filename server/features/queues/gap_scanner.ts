@@ -113,8 +113,9 @@ export class GapScanner {
   }
 
   /**
-   * Counts the messages in a span that the queue hasn't read yet. Beyond the scan window, this is
-   * an upper bound.
+   * Counts the messages in a range of offsets that the queue hasn't read yet, by subtracting the
+   * offsets that are known to have no message. If the range extends beyond what was scanned, the
+   * result is an upper bound.
    */
   messagesIn({ end, first }: Span): number {
     let count = Math.max(0, end - first);

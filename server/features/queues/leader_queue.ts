@@ -348,8 +348,9 @@ export class LeaderQueue {
   }
 
   /**
-   * See {@link QueueState.cancelTake}. This also works during a segment roll, because an
-   * unresponsive node causes both lost responses and segment rolls.
+   * Releases the messages of a take request whose response was lost. Unlike other changes, this
+   * doesn't first check that the segment is open. An unresponsive node causes both lost responses
+   * and segment rolls, so a cancellation often arrives during a roll.
    */
   async cancelTake(takeId: string): Promise<void> {
     if (!this.#state.cancelTake(takeId)) return;

@@ -54,9 +54,10 @@ const TAKE_MS = 200;
  */
 const REPORT_MS = 0.7 * REQUEST_TIMEOUT_MS;
 /**
- * Limits on the log reads that give a report exact counts and the oldest timestamp: their duration
- * in milliseconds, and the number of partitions read concurrently on the node. Results are cached,
- * so the next report covers more of them.
+ * A queue report reads the log to get exact counts and the oldest message's timestamp. It starts
+ * such reads only during its first `REPORT_READS_MS`, and in at most `REPORTS_READING_MAX`
+ * partitions of the node at a time. The other partitions report estimates. Results are cached, so
+ * the next report is exact for more partitions.
  */
 const REPORT_READS_MS = 1000;
 const REPORTS_READING_MAX = 2 * VISITS_MAX;

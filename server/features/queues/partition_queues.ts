@@ -2,9 +2,9 @@
  * The queues of one partition that this node leads: their in-memory state, and the state records
  * that persist it.
  *
- * Memory is always ahead of the log, and each record contains all changes since the previous one.
- * After a failed write, the next record is a snapshot. The in-memory state is valid only while this
- * process leads consecutive segments and none of them may have lost data.
+ * A change is made in memory first, and the next record contains all changes since the previous
+ * record. After a failed write, the next record is a full snapshot. The in-memory state is valid
+ * only while this process leads consecutive segments and none of them may have lost data.
  *
  * A "list" is a delay list, the on-disk index of delayed messages (`delay_lists.ts`). Rules Q13,
  * QS1 and QS2 are defined in docs/internals/queue-rules.md.
@@ -316,9 +316,12 @@ export class PartitionQueues {
   }
 
   /**
-   * Rewrites the delay lists in segments up to `lastSegment`, so that those segments can be
-   * compacted. ⛔ Q13: resolves only when the open segment has a committed state record that
-   * references no list in those segments.
+   * Copies the delay lists (the on-disk indexes of delayed messages) from the segments up to
+   * `lastSegment` into the open segment. Compaction calls this before it drops the control records
+   * of those segments.
+   *
+   * ⛔ Q13: it resolves only when a committed state record refers to the copies. Otherwise the next
+   * leader would look for lists that no longer exist.
    */
   async carryLists(lastSegment: number): Promise<void> {
     if (this.#states === null) await this.#loadOnce();
@@ -368,9 +371,10 @@ export class PartitionQueues {
   }
 
   /**
-   * ⛔ A restore, or the loss of the open segment, can revive a state record whose lists have since
-   * been rewritten and compacted away. The messages still exist, so the queue rewinds to its oldest
-   * pending message.
+   * ⛔ Handles a loaded state that refers to a delay list which no longer exists. A restore, or the
+   * loss of the open segment, can make an older state record the latest one, although compaction
+   * has since removed its lists. The delayed messages themselves still exist. To find them again,
+   * the queue restarts at its oldest pending message.
    */
   #rewindIfListIsMissing(state: QueueState): void {
     const partition = this.deps.routes.partitionNow(this.name);

@@ -20,11 +20,11 @@ const READS_MAX = 4;
 const DECODER = new TextDecoder();
 
 /**
- * Returns the first available, delayed and acquired messages. Omits delayed messages that were
- * moved to disk (`delay_lists.ts`).
+ * Returns the first few available, delayed and acquired messages of a queue in one partition. Omits
+ * delayed messages that were moved to disk (`delay_lists.ts`).
  *
- * New messages are added to the queue's in-memory state, so that the operator can release or reject
- * them. That doesn't affect delivery.
+ * If it lists messages that the queue hasn't read yet, it adds them to the queue's in-memory state
+ * as available, so that the operator can release or reject them. Workers receive them as usual.
  */
 export async function pendingMessages(
   partition: PartitionQueues,

@@ -58,9 +58,11 @@ export interface ReadSpan extends Span, StoredRecords {
   readonly invalid: readonly { readonly offset: number; readonly problem: string }[];
   readonly leaderEpoch: number;
   /**
-   * Returns a span's records without copying, except the last one, which the next worker may also
-   * need. The caller may modify them until it calls `release`. Returns `undefined` if the caller
-   * must copy the records instead.
+   * Lends the log records that overlap `span` to the caller, without copying them. The last of
+   * these records is left out, because it may also contain messages for the next worker.
+   *
+   * The caller may modify the bytes until it calls the `release` function that `onBorrowed`
+   * receives. Returns `undefined` if the caller must copy the records instead.
    */
   readonly lend: (
     span: Span,
@@ -112,10 +114,12 @@ const QUEUE_REMAINDERS: RangeKind<Remainder> = {
 };
 
 /**
- * Reads the log for all queues on a node. One read costs as much as delivering hundreds of
- * messages, but a worker may request a single message. So this class reads ahead, and serves the
- * next worker from the remainder in the read cache. If the cache is full, it reads only the
- * requested messages.
+ * Reads the log for all queues on a node.
+ *
+ * One read costs as much as delivering hundreds of messages, but a worker may request a single
+ * message. So this class reads more than was requested, and keeps the unused part (the *remainder*)
+ * in the read cache for the next worker. If the cache is full, it reads only the requested
+ * messages.
  */
 export class QueueReads {
   readonly #routes: Routes;
@@ -320,8 +324,9 @@ export function recordsWith(records: StoredRecords, span: Span): StoredRecords {
 }
 
 /**
- * Like {@link recordsWith}, but copies only the span's messages from a large batch, because `PUT`
- * requests are combined into batches of up to a megabyte. Not for Kafka clients, which receive
+ * Copies the records that overlap the span, like {@link recordsWith}. But from a large uncompressed
+ * batch, it copies only the span's messages. `PUT` requests are combined into batches of up to a
+ * megabyte, of which a worker may want one message. Don't use it for Kafka clients, which receive
  * batches as they were produced.
  */
 export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c): StoredRecords {

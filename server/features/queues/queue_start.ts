@@ -9,9 +9,10 @@ import { routeOffsetAt, segmentsIn } from "../../partitions/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 
 /**
- * Time after the creation of a `latest` queue during which a partition's current end offset is used
- * as the start offset, in milliseconds. The creating call waits this long, unless all partitions
- * have initialized the queue.
+ * How long after the creation of a queue with `share.auto.offset.reset=latest` a partition leader
+ * may simply use its current end offset as the queue's start, in milliseconds. The creating call
+ * doesn't return before this time, unless all leaders have chosen their start. So no message that
+ * is produced after the call is skipped.
  */
 export const PROMPT_START_MS = 1000;
 
@@ -26,9 +27,10 @@ export async function startOffsetOf(
     (await routeOffsetAt(routes, name, timeMs, { stopsAtHole: true }))?.offset ?? end;
   if (fromMs !== null) return fromMs === 0 ? first : Math.min(end, await offsetAt(fromMs));
   if (dates().latestMs < createdMs + PROMPT_START_MS) return end;
-  // ⛔ The leader was down or slow, so messages may have been written since the queue was created.
-  // Start in the segment that was open at that time. Producers choose timestamps, so timestamps are
-  // trusted only within that segment (rule O5 in docs/internals/queue-rules.md).
+  // ⛔ This leader learns of the queue late, so starting at the current end would skip the messages
+  // written since its creation. Look up the creation time by timestamp instead. Producers can set
+  // any timestamp, so the result is clamped to the segment that was open when the queue was created
+  // (rule O5 in docs/internals/queue-rules.md).
   const openAtCreation = (segments: readonly SegmentInfo[]) =>
     segments[
       1 + segments.findLastIndex(({ count, sealedMs }) => count !== null && sealedMs < createdMs)

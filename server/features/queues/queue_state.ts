@@ -233,9 +233,9 @@ export class QueueState {
   }
 
   /**
-   * Returns the next span to read for a worker, or `null` if nothing is available. It alternates
-   * between due and new messages, so that neither kind is starved. `end` is the partition's
-   * readable end offset.
+   * Returns the next range of offsets to read for a worker, or `null` if nothing is available.
+   * Calls alternate between new messages and pending ones that are due, such as retries, so that
+   * neither kind is starved. `end` is the partition's readable end offset.
    */
   nextToRead(end: number, at: CurrentTime, policy: QueuePolicy): Span | null {
     if (this.#acquired >= policy.acquiredMax) return null;
@@ -365,16 +365,17 @@ export class QueueState {
     { action, holder }: Acknowledgement,
     { history, offset, run }: { history: LeaseHistory; offset: number; run: Run | undefined },
   ): boolean {
-    // Q20: a late acknowledgement is valid only while the message is waiting. If it is not waiting,
-    // another worker has acquired it, or it may have been dead-lettered.
+    // The sender's lease has ended. Its acknowledgement can still take effect if the message is
+    // waiting for redelivery (rule Q20). Otherwise another worker has acquired the message, or it
+    // is finished, and only a duplicate of an earlier acknowledgement is valid.
     const isFree = run !== undefined && isWaiting(run);
     if (isFree && run.expiredLease?.holder === holder) return true;
     const ending = history.endingOf(offset);
     if (action !== "accept") return ending === action;
     if (run !== undefined) return isFree && ending === "lapse";
     if (ending !== undefined) return ending === "accept";
-    // Q21: a message without a run may be new, in a delay list, or dead-lettered. Those can still
-    // be delivered.
+    // Q21: confirm a duplicate accept only if the message is finished for good. A message without a
+    // run may also be unread, in a delay list, or dead-lettered, and could then still be delivered.
     const { lists, next } = this.stored;
     const maybeInList = lists.some(({ lowestOffset }) => lowestOffset <= offset);
     return offset < next && !maybeInList && !history.mayBeDeadLettered(offset);
@@ -487,8 +488,9 @@ export class QueueState {
   /**
    * Releases the messages of a gracefully closed share session. Returns whether there were any.
    *
-   * Q19: the protocol doesn't report which messages were processed. So after
-   * {@link FREE_CLOSES_MAX} closes, each further close counts as a delivery attempt of the message.
+   * The first {@link FREE_CLOSES_MAX} closes don't count as delivery attempts of a message (rule
+   * Q19). Later ones do, because Kafka's protocol doesn't tell whether the consumer closed for a
+   * deployment, or because this message made it throw.
    */
   closeSession(session: string, now: { at: CurrentTime; policy: QueuePolicy }): boolean {
     const acquiredBefore = this.#acquired;
@@ -622,8 +624,9 @@ export class QueueState {
   }
 
   /**
-   * Returns the runs that are in backoff after a lease expiry. They stay in memory, because a late
-   * acknowledgement couldn't find them in a delay list.
+   * Returns the ranges of messages whose lease has expired, and whose redelivery is due within two
+   * minutes. Their worker may only be slow, and still acknowledge them. They therefore stay in
+   * memory: in an on-disk delay list, the late acknowledgement couldn't find them.
    */
   overdueRuns({ dateMs }: CurrentTime): Run[] {
     let count = 0;
@@ -637,8 +640,9 @@ export class QueueState {
   }
 
   /**
-   * Removes and returns the delayed runs, for a new delay list. All other runs stay, because a list
-   * is immutable and would redeliver a message that a worker accepts later.
+   * Removes and returns the messages that wait for a future due time, so that the caller can write
+   * them to an on-disk delay list. Messages that a worker may still accept stay in memory. A list
+   * is immutable, so it would redeliver them even after the accept.
    */
   removeDelayed(at: CurrentTime): Run[] {
     const delayed: Run[] = [];
@@ -689,7 +693,8 @@ export class QueueState {
   }
 
   /**
-   * Completes an archiving message. ⛔ Call it only after the dead letter is committed.
+   * Removes a permanently failed (*archiving*) message from the queue, and records where its dead
+   * letter is. ⛔ Call it only after the dead letter is committed, or a crash loses the message.
    *
    * @param deadLetter The location of the dead letter, or `null` if dead-lettering is disabled.
    */
@@ -716,9 +721,12 @@ export class QueueState {
   }
 
   /**
-   * Makes a completed message available again, with its delivery count reset. Returns "later" if
-   * there is no capacity or the message is still archiving. ⛔ An archiving message is about to be
-   * completed, which would undo the redrive.
+   * Makes a dead-lettered message available again for a redrive, with its delivery count reset.
+   * Returns "needless" if the message is pending or unread anyway, and "later" if the queue is
+   * full.
+   *
+   * ⛔ It also returns "later" while the message is still archiving, which means that
+   * {@link archive} has yet to remove it. That removal would undo the redrive.
    */
   restore(offset: number): "done" | "needless" | "later" {
     const run = this.runAt(offset);

@@ -41,8 +41,8 @@ export interface Run extends Span {
   /** Number of completed delivery attempts. */
   readonly attempts: number;
   /**
-   * For a waiting run, the due time, or 0 if it has no delay. For an archiving run, the time of the
-   * failure.
+   * A wall-clock time. If the messages wait for delivery, it is their due time, or 0 if they have
+   * no delay. If they wait to be dead-lettered, it is the time of their last failure.
    */
   readonly dateMs: number;
   readonly lease: Lease | null;

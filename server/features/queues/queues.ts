@@ -71,8 +71,9 @@ const UNAVAILABLE_TIMEOUT_MS = REQUEST_TIMEOUT_MS;
 /** Backoff between those retries. */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
 /**
- * Retry delays for a member that must first acknowledge other messages, in milliseconds. The first
- * delay covers acknowledgements in the same request. After the last delay the fetch returns no
+ * A message's last delivery attempt must be the only message that a share group member holds
+ * (`member_isolation.ts`). A fetch that is blocked by this rule retries after these delays, in
+ * milliseconds. The first covers acknowledgements in the same request. Then the fetch returns no
  * messages, because the member's further acknowledgements are queued behind it.
  */
 const ISOLATION_WAITS_MS = [2, 50];
@@ -668,8 +669,9 @@ export class Queues implements QueueApi {
     const info = this.#find(name) ??
       await this.#create(name, { isShareGroup, isExplicit: true });
     if (isShareGroup || info.fromMs !== null) return;
-    // ⛔ The caller expects all later messages to be delivered, so every leader must record its
-    // start offset now. A leader that does so later can only estimate the offset from timestamps.
+    // ⛔ The queue starts at `latest`, and the caller expects it to deliver every message that is
+    // produced after this call. Requesting a report makes each partition leader record its start
+    // offset now. A leader that does so later can only estimate it from timestamps.
     const [report] = await this.#reportsOf([info]);
     if (report!.unavailable === 0) return;
     throw new UnavailableError(

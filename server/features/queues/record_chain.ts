@@ -5,6 +5,12 @@
  * A *chain* is a snapshot and the deltas that follow it in one segment. A new leader reads the
  * entire last chain.
  *
+ * Each queue's bytes count toward a user's storage quota. Charging a whole snapshot to the request
+ * that happens to trigger it would throttle that worker for seconds. So each delta is also charged
+ * for a fraction of the next snapshot, which is written when the fractions add up to 1. For
+ * example, after a snapshot of 10,000 bytes, the deltas may total 40,000 bytes. A delta of 400
+ * bytes is 1% of that, so it is charged 400 + 100 bytes.
+ *
  * @module
  */
 
@@ -69,8 +75,8 @@ export class RecordChain {
     { at, mayContinue }: { at: CurrentTime; mayContinue: boolean },
   ): QueuesRecord {
     const changes = this.#encodeChanges(queues, at);
-    // The snapshot for a new segment or leader was not charged in advance, so each queue is charged
-    // for its own bytes.
+    // This snapshot is forced by a new segment, a new leader or a failed write. The preceding
+    // deltas haven't paid for it, so each queue is charged for its own bytes in it.
     if (!mayContinue) return this.#encodeSnapshot(at);
     if (changes.costs.size === 0) changes.costs.set(NO_QUEUE, changes.bytes.length);
     const recordBytes = changes.bytes.length + RECORD_OVERHEAD_BYTES;

@@ -118,8 +118,9 @@ export class Redrive {
   }
 
   /**
-   * Counts a range again after its start was deleted. What can't be read within the time limit
-   * still counts. Returns false if it is still unknown whether any dead letter is left.
+   * Recounts the pending dead letters of a range after retention or a trim has deleted the start of
+   * the dead-letter topic. Offsets that it can't read within the time limit count as pending.
+   * Returns false if it is still unknown whether any dead letter is left.
    */
   async recount(range: DeadLetterRange): Promise<boolean> {
     const found = { count: 0, first: Infinity, end: range.from, next: Infinity };
@@ -293,8 +294,10 @@ export class Redrive {
   }
 
   /**
-   * Appends copies of the messages below `first`, the log start offset. Returns the dead letters
-   * whose copies were committed, or `null` if the caller's quota is exhausted.
+   * Handles the dead letters whose original message was deleted, because it lies below the log
+   * start offset `first`. Appends the copy in each such dead letter to the source partition.
+   * Returns the dead letters whose copies were committed, or `null` if the caller's storage quota
+   * is exhausted.
    */
   async #appendCopies(
     deadLetters: readonly FoundDeadLetter[],

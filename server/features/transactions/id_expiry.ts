@@ -1,9 +1,9 @@
 /**
  * Deletes transactional ids that have been idle for `transactional.id.expiration.ms`.
  *
- * Each idempotency key of an HTTP request has its own id, so a high rate would fill any share
- * within that time. When these ids use a third of their limit, the oldest ones expire early, until
- * a quarter is left.
+ * An HTTP transaction creates one id for each idempotency key. At a high rate, these ids would fill
+ * the user's memory quota long before they expire. So once they use a third of that quota, the
+ * oldest ones expire early, until they use only a quarter. Each is kept for at least a minute.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * The coordinator's view of the transactional ids, which reflects committed records only. An id is
- * loaded while it has a transaction, and until the completion is persisted. Any other id is read
- * from the offset table.
+ * The coordinator's view of the transactional ids, which reflects committed records only.
+ *
+ * An id is kept here as an object (*loaded*) from the start of a transaction until the record of
+ * its completion is written. An idle id is decoded from the offset table on each use.
  *
  * @module
  */

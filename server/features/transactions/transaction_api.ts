@@ -69,9 +69,10 @@ export interface TransactionApi {
    */
   addPartitions(producer: Producer, names: readonly string[]): Promise<(unknown | null)[]>;
   /**
-   * Adds offsets to the transaction, and returns an error or `null` per offset. The last commit in
-   * the log wins, regardless of the order in which transactions complete. So each pending offset
-   * records its position in the log.
+   * Adds offsets to the transaction, and returns an error or `null` per offset. If several commits
+   * compete for a partition, the one that was written to the offsets topic last wins, regardless of
+   * the order in which their transactions complete. Each added offset therefore records its
+   * position in that topic.
    *
    * @throws {OffsetMismatchError | UnstableOffsetCommitError} if `from` is stale or a commit is
    * pending. The caller must abort.

@@ -110,8 +110,8 @@ export interface TransactionCoordinatorDeps extends IdTableDeps {
 }
 
 /**
- * A state transition. `offset` is the log offset of the id's next record, or an earlier one in the
- * same append.
+ * Applies one request to a transactional id. `now.offset` is the position in the offsets topic at
+ * which the id's next record will be written, or an earlier position in the same append.
  */
 type Change<T> = (id: TransactionalId, now: CurrentTime & { readonly offset: number }) => T;
 
@@ -601,8 +601,9 @@ export class TransactionCoordinator implements TransactionApi {
   async #write(term: Term, append: OffsetAppend, writes: readonly Write[]): Promise<void> {
     const failure = await this.#writer.append(append).then(() => null, (error) => ({ error }));
     const isCertain = failure === null || isRejection(failure.error);
-    // ⛔ The append may still commit. Serve no requests until the log is reloaded, because a client
-    // that is told "not committed" would abort.
+    // ⛔ The outcome of the append is unknown, so it may still commit. Discard the state in memory,
+    // and reload it from the log before the next request. Otherwise a client could be told that its
+    // transaction isn't committed, and abort it, although the commit then succeeds.
     if (!isCertain && term === this.#term) this.#log.release();
     this.#settle(term, writes, failure);
     this.#schedule();
@@ -623,8 +624,8 @@ export class TransactionCoordinator implements TransactionApi {
   }
 
   /**
-   * Returns the error for an id that doesn't fit. Logs it too, because Kafka's responses carry only
-   * an error code.
+   * Returns the error for a transactional id that exceeds its owner's memory quota. Also logs the
+   * reason, because Kafka's responses carry only an error code.
    */
   #recordRejection(
     { name: id, saved: { owner: user }, share }: TransactionalId,

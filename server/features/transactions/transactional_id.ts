@@ -391,8 +391,8 @@ export class TransactionalId {
   }
 
   /**
-   * Bumps the epoch, which fences all earlier producers. For `result`, see
-   * {@link ProducerStart.isIdempotent}.
+   * Handles InitProducerId. Bumps the producer epoch, which fences all earlier producers with this
+   * transactional id. For `result`, see {@link ProducerStart.isIdempotent}.
    *
    * @throws {ConcurrentTransactionsError} until the previous transaction has completed. This call
    * aborts an open one.
@@ -408,8 +408,10 @@ export class TransactionalId {
     if (current !== null && !this.#isUnknown && !isRetry && !isSame(current, saved.producer)) {
       throw this.#fencedError(current);
     }
-    // ⛔ M9: a producer with an expired id may recover (KIP-360). A producer from before a restore
-    // may not, because it may have consumed input beyond the restored offsets.
+    // ⛔ The producer presents a producer id, but the transactional id is unknown. If it has merely
+    // expired, the producer may continue (KIP-360). If the producer id dates from before a restore,
+    // it may not: the application may have consumed input beyond the restored offsets, and must
+    // restart from them (rule M9 in docs/internals/restore.md).
     if (current !== null && this.#isUnknown && !now.isOwnProducerId(current.producerId)) {
       throw new ProducerFencedError(
         `producer id ${current.producerId} of ${this.name} was not issued by this ` +
@@ -484,9 +486,11 @@ export class TransactionalId {
   }
 
   /**
-   * Verifies that the transaction is open and includes the partition, for the old protocol. Returns
-   * its number. ⛔ It never waits for a completing transaction. A request that arrives during
-   * completion belongs to that transaction, and must not join the next one.
+   * Verifies that the transaction is open and includes the partition, and returns its number.
+   * Producers that predate KIP-890 need this check, because they add partitions explicitly.
+   *
+   * ⛔ If the transaction is completing, this fails instead of waiting. The request is then a
+   * delayed one from that transaction, and after a wait it would join the next one.
    *
    * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError}
    */
@@ -573,9 +577,12 @@ export class TransactionalId {
   }
 
   /**
-   * Resets the id after a restore, which has ended all transactions in their partitions. ⛔ M9: it
-   * gets a new producer id. Otherwise an epoch from the lost cluster could be reissued, and a
-   * zombie could write into the new transaction.
+   * Resets the id after a restore from backup, which has already ended all transactions in their
+   * partitions.
+   *
+   * ⛔ The id gets a new producer id (rule M9 in docs/internals/restore.md). The lost cluster may
+   * have issued epochs after the backup. With the old producer id, such an epoch would be issued
+   * again, and the zombie producer that has it could write into the new transaction.
    */
   restore(now: Pick<CurrentTime, "newProducerId" | "wallMs">): void {
     const saved = this.#saved;
@@ -589,9 +596,12 @@ export class TransactionalId {
   }
 
   /**
-   * Fences all producers of an id whose later records may be lost. ⛔ Its epoch may be stale, so
-   * that a zombie would be accepted, and partitions would reject the next producer. With the last
-   * epoch, that one gets a new producer id.
+   * Fences all producers of an id whose latest records in the offsets topic may be lost.
+   *
+   * ⛔ The stored epoch may be lower than one that was already issued. The coordinator would then
+   * accept a zombie producer, and partitions that have seen the higher epoch would reject the next
+   * producer. Setting the epoch to its maximum avoids both: the next InitProducerId overflows it,
+   * and so assigns a new producer id.
    */
   fenceAfterLoss(): void {
     const saved = this.#saved;

@@ -97,9 +97,10 @@ export class SegmentOwner {
   }
 
   /**
-   * Like {@link serve}, for a listing that clients request from all nodes and merge. The other
-   * nodes return an empty list. They do so only while there is an owner. Otherwise all lists would
-   * be empty during a failover.
+   * Like {@link serve}, for a request such as ListGroups, which a client sends to all nodes before
+   * it merges their lists. On a node that isn't the owner, this skips `task`, so the node's list is
+   * empty. While no owner is available, it throws instead. Otherwise all lists would be empty
+   * during a failover, and the client would conclude that nothing exists.
    *
    * @throws {NotLeaderError} if no node is known to serve the listing.
    */
@@ -240,9 +241,9 @@ export class SegmentOwner {
   }
 
   /**
-   * Skips the reload if this node has led every segment since the last load and no append has an
-   * unknown outcome. No other node can have written in that case, so pending requests can keep
-   * waiting.
+   * Loads the registered states from the log, for serving in `segment`. If this node has led every
+   * segment since the last load, and no append has an unknown outcome, memory already matches the
+   * log. The reload is then skipped, so a rollover doesn't fail the requests that are waiting.
    */
   async #load(segment: number): Promise<void> {
     const { routes, topic } = this.#deps;

@@ -75,9 +75,11 @@ export interface CommittedGroupOffset {
 }
 
 /**
- * Translates a commit of an earlier leader epoch to the current one. Offsets beyond the end of that
- * epoch were lost and may be reused, so the offset is lowered to that end. librdkafka doesn't
- * validate a committed offset itself.
+ * Returns a stored commit as it applies in the partition's current leader epoch.
+ *
+ * A new epoch can follow a loss of messages, whose offsets are then reused. For example, a group
+ * has committed 120, but its epoch ended at 100. Resuming at 120 would skip 20 new messages, so
+ * this function returns 100. librdkafka doesn't make this check itself.
  */
 export function inCurrentEpoch(
   partition: PartitionInfo,
@@ -241,8 +243,9 @@ export class CommittedOffsets {
     while (this.table.end < end) {
       const from = this.table.end;
       const isCompacted = await this.#readChunk(end);
-      // ⛔ Compaction may have removed a record because a newer record beyond `end` has the same
-      // key. The newer record is in a sealed segment, so read all sealed segments.
+      // ⛔ A compacted segment may lack a record because a newer record with the same key lies
+      // beyond `end`. Stopping at `end` would miss both. Compaction considers only sealed segments,
+      // so it is enough to read on to the start of the open segment.
       if (isCompacted) end = Math.max(end, openSegmentOf(this.#topic!).baseOffset);
       // If a recovery has lost records, the high watermark is now below `end`.
       else if (this.table.end === from) end = await this.#findEnd();
@@ -264,8 +267,8 @@ export class CommittedOffsets {
   }
 
   /**
-   * A segment that predates the load has lost nothing since. Otherwise a slow load would restart
-   * indefinitely.
+   * Whether a segment was compacted after the table began to load. An earlier compaction can't have
+   * removed a tombstone that the table needs, and counting it would restart a slow load forever.
    */
   #isRewritten(segment: number, generation: number): boolean {
     return generation > this.#loadGeneration && generation !== this.#salvaged.get(segment);
@@ -295,8 +298,9 @@ export class CommittedOffsets {
     const end = await findHighWatermark(this.#routes, INTERNAL_OFFSETS_TOPIC)
       .catch(fallbackOn("unknownTopic", 0)); // no offset was committed yet
     const segments = this.#topic?.segments ?? [];
-    // Compare the number of the segment after the loss. Compaction may have merged the segment that
-    // lost records with earlier segments, and a merged segment has the lowest of their numbers.
+    // Find the segment that follows the latest data loss. If it is newer than the last check, the
+    // table may hold lost records. The number of the segment with the loss can't be used:
+    // compaction may have merged it with earlier segments, which lowers its number.
     const afterLoss = segments[segments.findLastIndex(mayReuseOffsets) + 1];
     if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#clear();
     this.table.checkedSegment = segments.at(-1)?.number ?? 0;

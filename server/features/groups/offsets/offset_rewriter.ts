@@ -1,9 +1,12 @@
 /**
- * Writes the coordinator's table to the offsets topic again, after a range of that topic was
- * damaged. Rule D8 is defined in docs/internals/salvage.md.
+ * Repairs the offsets topic after a range of it was damaged. The coordinator still has the offsets
+ * and transactional ids in its table, and appends them again (rule D8 in
+ * docs/internals/salvage.md).
  *
- * ⛔ Each record repeats what the table has at the time of its append, and waits while its key has a
- * record in flight. It therefore never replaces a newer one, and any prefix of the appends is safe.
+ * ⛔ Commits continue meanwhile, and the latest record for a key wins. So each value is read from
+ * the table at the moment of its append, and a key is postponed while another append for it is in
+ * flight. A rewritten record therefore never replaces a newer one, and the rewrite can safely be
+ * interrupted at any point.
  *
  * @module
  */
@@ -46,7 +49,8 @@ interface Rewrite {
 export class OffsetRewriter {
   readonly #deps: OffsetRewriterDeps;
   /**
-   * The last run, unless it has failed. A large table outlasts an RPC, so the retry joins the run.
+   * The last rewrite, unless it has failed. Rewriting a large table takes longer than the RPC
+   * timeout, so a retried call waits for this rewrite instead of starting another.
    */
   #run: { end: number; version: number; done: Promise<void> } | null = null;
 
@@ -130,7 +134,8 @@ export class OffsetRewriter {
       return { sizeBytes: diskBytesOf(stored), addTo: (append) => append.repeat(stored, owner) };
     }
     const id = table.transactionalIds.get(key.name);
-    // ⛔ D6. A new record would lift the fence of an earlier loss.
+    // ⛔ D6. An id from before `lostEnd` may be stale, so its producers are fenced. A new record
+    // would make it look current, and end that fencing.
     if (id === undefined || id.offset >= end || id.offset < lostEnd) return null;
     const { changes, name, state } = id;
     return {

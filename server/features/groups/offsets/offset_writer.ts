@@ -216,11 +216,11 @@ export class OffsetWriter {
   }
 
   /**
-   * Commits offsets atomically. Skips redundant commits, which idle consumers send every few
-   * seconds.
+   * Commits offsets atomically. Skips commits that change nothing, which idle consumers send every
+   * few seconds.
    *
-   * If nothing is appended, a majority must confirm this node's ownership. A new coordinator may
-   * have newer offsets.
+   * If all commits are skipped, no append proves that this node is still the coordinator. A
+   * majority must then confirm it, because a new coordinator may have stored other offsets.
    */
   commit(commits: readonly OffsetCommit[], { owner, quotaOwner }: Accounting): Promise<void> {
     const append = this.begin(quotaOwner);

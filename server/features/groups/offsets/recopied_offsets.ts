@@ -1,6 +1,9 @@
 /**
- * Translates committed offsets after a recopy (rule MR14 in docs/internals/mirror.md). The records
- * keep the topic epoch of the replaced copy, so a recopy writes nothing to the offsets topic.
+ * Translates committed offsets after a *recopy*, in which a mirror replaces its copy of a topic
+ * with a new one (rule MR14 in docs/internals/mirror.md).
+ *
+ * The stored commits still have the topic epoch of the replaced copy. They are translated when they
+ * are read, so a recopy writes nothing to the offsets topic.
  *
  * @module
  */
@@ -18,8 +21,8 @@ import type { StoredGroup, StoredOffset } from "./stored_group.ts";
 type Position = Pick<StoredOffset, "commitMetadata" | "offset">;
 
 /**
- * Lowers an offset to the common end of its copy and the current one, and raises it to the log
- * start offset.
+ * Translates an offset that was committed in a mirror's earlier copy of the topic. The result is at
+ * most the offset up to which both copies agree, and at least the log start offset.
  */
 export function afterRecopy(
   partition: PartitionInfo,

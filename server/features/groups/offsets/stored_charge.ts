@@ -1,6 +1,19 @@
 /**
- * The charge for state that can leave memory. It is a fraction of the state's size on disk, so one
- * limit bounds the index, the disk space and the time of a load.
+ * Computes how much of its owner's memory quota a stored group or transactional id uses. That
+ * amount is called its *charge*.
+ *
+ * Groups have one memory pool, and transactional ids another. Idle entries move to a temporary
+ * file, and then need only about seven bytes of memory (docs/internals/idle-state.md). If only
+ * those bytes counted, users could store gigabytes. That would fill the disk, and a new coordinator
+ * would need minutes to read the offsets topic.
+ *
+ * `storedCharge` therefore counts 1/32 of the entry's size in the offsets topic, and at least
+ * `INDEX_BYTES`. The size of the pool thus limits three things: the memory for the file's index,
+ * the disk space, and the time to read the topic. For a pool above 64 MiB, the fraction is larger,
+ * so that a full pool never stands for more than 2 GiB on disk.
+ *
+ * For example, a group with 3,200 bytes of records is charged 100 bytes in a pool of 16 MiB, which
+ * is full at 512 MiB of records. In a pool of 128 MiB, the group is charged 200 bytes.
  *
  * @module
  */

@@ -52,8 +52,8 @@ export interface GroupSize {
 }
 
 /**
- * Returns the size of a record on disk, or 0 for a tombstone. It exceeds the record's size in a
- * spilled group.
+ * Returns the size of a record in the offsets topic, or 0 for a tombstone. This is also an upper
+ * bound for the space that the record needs in the temporary file for idle groups.
  */
 export function diskBytesOf(record: OffsetCommit | undefined): number {
   if (record === undefined || record.offset === null) return 0;

@@ -51,7 +51,10 @@ export class StoredGroups {
   #nextNumber = 0;
   /** The memory of the resident groups that aren't pinned. */
   #cachedBytes = 0;
-  /** The last commit time. It serves as the clock, so that a load spills old groups at once. */
+  /**
+   * The time of the last applied commit. Idleness is measured against it instead of the real clock,
+   * so that old groups are spilled at once while the node reads the topic from its start.
+   */
   #nowMs = 0;
   /** The last group that was accessed, which is resident, and the last one that was written. */
   #accessed: StoredGroup | null = null;
@@ -201,8 +204,9 @@ export class StoredGroups {
   }
 
   #chargeOf(size: GroupSize): number {
-    // The full charge starts early. Otherwise many small commits in flight could each pin a group
-    // that was nearly free.
+    // A group that is too large to spill stays in memory. Charge for that memory from half of that
+    // size on. Otherwise concurrent small commits could each pass the quota check, and together
+    // push many cheap groups over the size.
     return size.diskBytes > SPILLED_BYTES_MAX / 2
       ? residentBytesOf(size)
       : storedCharge(size.diskBytes, this.#quotas.max);
@@ -216,7 +220,7 @@ export class StoredGroups {
     let idleCount = 0;
     for (const oldest of groups.resident.values()) {
       if (isPinned(oldest)) continue;
-      // Two idle groups per call drain the cache without a pause.
+      // Spill at most two idle groups per call, so that no request pauses for long.
       const isIdle = Math.abs(this.#nowMs - oldest.accessedMs) > IDLE_MS && idleCount++ < 2;
       if (!isIdle && this.#cachedBytes <= bytesMax) break;
       groups.addSpilled(oldest.id, groups.take(oldest.id)!);

@@ -29,8 +29,9 @@ export function isReservedId(transactionalId: string): boolean {
 }
 
 /**
- * Returns the key of an id's quota. Reserved ids have a separate quota, so they never block a
- * client's own ids.
+ * Returns the name under which an id's memory is counted: its owner, or `$owner` for an id that the
+ * broker has created for an HTTP transaction. Those ids thus have a separate quota, and can't use
+ * up the quota for the same user's Kafka producers.
  */
 export function shareOf(name: string, owner: string): string {
   return isReservedId(name) ? `$${owner}` : owner;

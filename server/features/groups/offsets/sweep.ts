@@ -13,7 +13,7 @@ const PAUSE_MS_PER_ENTRY = 1;
 /** One scan. */
 export interface SweepRun<Entry> {
   readonly entries: { readonly size: number; values(): Iterable<Entry> };
-  /** A changed retention, or `isUrgent`, ends the pause. */
+  /** If this has changed since the last scan, or with `isUrgent`, the scan runs without a pause. */
   readonly retentionMs: number;
   readonly isUrgent?: boolean;
   /** Returns the entry's name if it has expired, and otherwise `null`. */

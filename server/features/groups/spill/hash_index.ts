@@ -1,8 +1,9 @@
 /**
- * Maps hashes to positions, in about seven bytes per entry. It stores 28 bits of each hash and no
- * keys.
+ * Maps the hash of a key to the position of its entry in a file, in about seven bytes per entry. It
+ * stores 28 bits of each hash, and no keys.
  *
- * ⛔ A match is only a candidate. The caller compares the key that is stored at its position.
+ * ⛔ Different keys can therefore match. The caller must read the entry at each matching position,
+ * and compare its key.
  *
  * @module
  */

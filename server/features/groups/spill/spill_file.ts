@@ -70,7 +70,8 @@ interface Chunk {
   /** Its place in the file. */
   readonly slot: number;
   /**
-   * ⛔ Differs from that of earlier chunks. After a lost write, the slot still has their entries.
+   * ⛔ The seed of the entries' checksums, unique to this chunk. After a lost write, the slot still
+   * has an earlier chunk's entries, which must fail the check.
    */
   readonly salt: number;
   /** `null` once the chunk is written. Bytes below `end` never change. */

@@ -27,10 +27,11 @@ interface Scan {
 }
 
 /**
- * Maps well-formed strings to values. Its owner decides which entries are spilled.
+ * A map with string keys, whose entries are either in memory (*resident*) or in a temporary file
+ * (*spilled*). The caller decides which. Keys must be well-formed Unicode.
  *
- * ⛔ After a failure or {@link close}, every call throws {@link UnavailableError}. An unreadable
- * entry is never absent.
+ * ⛔ After a failure of the file, or {@link close}, every call throws {@link UnavailableError}. An
+ * entry that can't be read is never reported as missing.
  */
 export class SpillMap<Value> {
   readonly #deps: SpillMapDeps<Value>;
