@@ -223,8 +223,10 @@ export class AccessControl {
   }
 
   /**
-   * See `Access.keyScope`. The scope of the cluster password and of the owner token omits the
-   * cluster-wide secret, because their scope must not change when the first user is created.
+   * Returns the namespace of a user's idempotency keys. It normally includes a cluster-wide secret
+   * (see `Access.keyScope`). For anonymous clients, the cluster password and the owner token, it
+   * doesn't. They exist before the first user is created, and their keys must still deduplicate
+   * afterwards.
    */
   keyScopeOf(name: string): string {
     const hasSecret = name !== ANONYMOUS && this.#ownerNamed(name) === undefined;

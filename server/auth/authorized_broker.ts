@@ -250,8 +250,10 @@ function withAcls(check: Authorizer): Broker {
 }
 
 /**
- * ⛔ Only a superuser changes the backup's settings, because the backup undoes the mistakes of other
- * users. Kafka's AlterConfigs lists all settings, so unchanged ones are dropped instead of denied.
+ * ⛔ Checks a change of node settings. Only a superuser may change the `backup.*` settings, because
+ * the backup must be able to undo the mistakes of other users. Kafka's AlterConfigs repeats all
+ * settings, so a `backup.*` setting that keeps its value is dropped from the request instead of
+ * being denied.
  */
 async function authorizedChanges(
   check: Authorizer,
@@ -302,9 +304,9 @@ function authorizedPartitions(check: Authorizer): Broker["partitions"] {
 }
 
 /**
- * Requires `write` on the topic, and `create` if it doesn't exist. `call` starts synchronously
- * unless a lookup is needed. ⛔ Without the second check, a text client's `PUT` could auto-create a
- * topic without authorization.
+ * Runs `call`, which writes to a topic, if the caller has the `write` ACL. If the topic doesn't
+ * exist, the caller also needs `create`. ⛔ Otherwise a text client's `PUT` could auto-create a
+ * topic without authorization. `call` starts synchronously unless the topic must be looked up.
  */
 async function asWriter<T>(check: Authorizer, name: string, call: () => Promise<T>): Promise<T> {
   const broker = check.topic("write", name);

@@ -16,8 +16,9 @@ import { type CallCost, OVERDRAFT_MS } from "../quotas/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
 
 /**
- * Maximum throttle delay of a call, in milliseconds. Earlier calls can exceed the quota by at most
- * `OVERDRAFT_MS` worth of writes, so the quota recovers within half of this time.
+ * Maximum time that a call waits while its user exceeds the storage quota, in milliseconds. A user
+ * can be in debt by at most what the quota allows in `OVERDRAFT_MS`. Waiting twice that long
+ * therefore leaves enough time for the debt to be paid off.
  */
 const WAIT_MS_MAX = 2 * OVERDRAFT_MS;
 /**
@@ -72,9 +73,10 @@ function free<const Name extends string>(...names: Name[]): Record<Name, typeof 
 }
 
 /**
- * L3: a large offset commit is split into chunks. Chunks after the first are throttled but never
- * rejected. Otherwise the client would retry the entire commit and never succeed. Each chunk renews
- * the member's session.
+ * Returns the quota cost of one chunk of an offset commit. Chunks after the first are delayed but
+ * never rejected. Otherwise the client would retry the entire commit, and never get to its end
+ * (rule L3 in docs/internals/quotas.md). The delays don't end the member's session, because each
+ * chunk renews it.
  */
 function costOfCommit(offsets: readonly OffsetToCommit[]): CallCost {
   const cost = { ...COORDINATOR_START, expectedBytes: OFFSET_BYTES * offsets.length };
@@ -165,8 +167,9 @@ const COMPONENT_COSTS: {
     ...free("list", "reports", "unfinished", "deadLetters"),
     take: START,
     acknowledge: FINISH,
-    // L3: these calls are never retried, so a rejection would waste a delivery attempt. They need
-    // no throttling, because each one reverts a `take` that was already throttled.
+    // These calls return undelivered messages to a queue. Nobody retries them, so a rejection would
+    // let the leases expire, which uses up a delivery attempt. They need no throttling, because
+    // each one reverts a `take` that was already throttled.
     ...free("giveBack", "releaseAll"),
   },
   // A throttled superuser must still be able to raise its own quota.

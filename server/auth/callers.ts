@@ -201,9 +201,9 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   /**
-   * False until the node can determine whether authentication is enabled. Clients treat an
-   * authentication error as fatal, so Kafka producers would drop their messages because of a
-   * transient state.
+   * Whether an anonymous client must authenticate. It is false while a starting node doesn't know
+   * yet whether authentication is enabled, so that requests fail with a retriable error. An
+   * authentication error is fatal for Kafka producers, which would drop their messages.
    */
   get mustLogIn(): boolean {
     const { areUsersKnown, isOpen, isOpenUnknown } = this.#deps;

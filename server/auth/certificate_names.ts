@@ -55,9 +55,12 @@ export function namesIn(der: Uint8Array, field: CertificateField): string[] {
 }
 
 /**
- * The last RDN is the most specific, as `svc` in Active Directory's `CN=svc,CN=Users`. ⛔ Some CAs
- * reverse the order. Then all CNs are returned, because otherwise all their clients would be
- * `Users`.
+ * Returns the common names (CNs) that may identify a certificate's holder. If the subject has
+ * several, the last in encoding order is normally the most specific: `svc` in Active Directory's
+ * `CN=svc,CN=Users`, which is written in reverse.
+ *
+ * ⛔ Some CAs encode the subject in the opposite order, so that the last CN would be `Users` for all
+ * their clients. For such a subject, all CNs are returned.
  */
 function commonNamesOf(subject: readonly AsnType[]): AsnType[] {
   const names = subject.map((rdn) => valuesOf(partsOf(rdn), COMMON_NAME));

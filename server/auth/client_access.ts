@@ -114,9 +114,9 @@ export class ClientAccess {
   }
 
   /**
-   * The namespace of this user's idempotency keys. ⛔ It includes a cluster-wide secret. Otherwise a
-   * Kafka client, which can choose its producer id, could take the id that another user's key
-   * hashes to.
+   * A string that is hashed together with this user's idempotency keys, to derive the producer id
+   * that deduplicates an HTTP append. ⛔ It includes a cluster-wide secret. Otherwise a Kafka
+   * client, which can choose its producer id, could compute and use the id for another user's key.
    */
   get keyScope(): string {
     return this.#deps.control.keyScopeOf(this.#caller.name);
@@ -348,8 +348,9 @@ export class ClientAccess {
   }
 
   /**
-   * Runs one login attempt. The throttle delay precedes the check. Otherwise a fast response would
-   * reveal a correct password, and an attacker could skip the slow ones.
+   * Runs one login attempt. After failed logins, the attempt is delayed *before* the password is
+   * checked. If only wrong passwords were delayed, an attacker could treat any slow response as a
+   * failure, and try the next password without waiting.
    */
   async #attempt(
     name: string,

@@ -137,9 +137,9 @@ export interface Broker {
   /** Starts a fetch for a consumer in the zone `rack`. `null` selects an ordinary fetch. */
   zoneFetch(rack: string, mayRead?: (partition: string) => boolean): ZoneFetch | null;
   /**
-   * Returns an empty result synchronously if `offset` is the end of the partition. Returns `null`
-   * if it isn't, or if only `fetch` can determine that. The result is valid only after
-   * {@link confirmLeadership} succeeds.
+   * Answers a fetch at the end of a partition synchronously, with an empty result. Returns `null`
+   * if there may be messages at `offset`, so that the caller must use `fetch`. The result comes
+   * from local state, so send it only after {@link confirmLeadership} has succeeded.
    */
   emptyFetchFrom(partition: string, offset: number, isolation?: Isolation): FetchedMessages | null;
   /** Starts a leadership check, which confirms that this node still leads its partitions. */
@@ -241,8 +241,8 @@ export interface Broker {
 
   /**
    * Describes a topic. Returns `null` if it doesn't exist even after a metadata refresh. With
-   * `create`, auto-creates it if that is enabled. `isForSettings` promises that the client gets
-   * only the settings, which need another ACL.
+   * `create`, auto-creates it if that is enabled. Set `isForSettings` if the client will receive
+   * only the topic's settings. The call is then authorized by the ACL for reading settings.
    */
   describeTopic(
     topic: string,

@@ -73,9 +73,12 @@ export class ImportedConsumers {
   }
 
   /**
-   * Adds consumers of a partition whose imported messages span `range`. ⛔ M11: positions are moved
-   * into that range. An import drops a leading gap, and a position outside would reset its consumer
-   * or skip new messages.
+   * Adds the committed offsets, queues and shared cursor of an imported partition. `range` has the
+   * offsets of its imported messages.
+   *
+   * ⛔ Each position is clamped to that range (rule M11 in docs/internals/restore.md). The imported
+   * partition starts at its first message, so an older position may lie before it, and the consumer
+   * would be reset. A position after the end would skip new messages.
    *
    * @throws {RejectedError}
    */

@@ -46,21 +46,25 @@ export class IsolationDetector {
   }
 
   /**
-   * A random node to advertise as partition leader, or `null` if this node isn't isolated. A client
-   * that can't reach that node refreshes its metadata, and any live node accepts its requests. The
-   * choice varies because some clients, such as KafkaJS, never move away from an unresponsive node.
+   * If this node is cut off from the majority, returns a random node to advertise as the leader of
+   * its partitions. Otherwise returns `null`. The purpose is to send clients away: any live node
+   * accepts their requests, and a client that can't reach the chosen node refreshes its metadata.
+   * The choice is random because some clients, such as KafkaJS, would otherwise stay with one
+   * unresponsive node forever.
    *
-   * If the others are down, clients can still read this node's local data. So it is also a
-   * candidate, but only if a peer's port is closed, or its clients have had time to move.
+   * The other nodes may really be down, and clients can then still read this node's local data. So
+   * this node is a candidate too, once a peer's port is closed or the clients have had time to
+   * move.
    */
   get fallbackLeader(): number | null {
     return this.#randomNode((id) => !this.#deps.isLive(id) || this.#mayPeerBeDown);
   }
 
   /**
-   * Like {@link fallbackLeader}, for the group coordinator and the controller. Both need a
-   * majority, which only the unreachable nodes can have. This node would reject such requests, and
-   * some clients exit on that error.
+   * If this node is cut off from the majority, returns a random unreachable node to advertise as
+   * group coordinator and controller. Otherwise returns `null`. Unlike {@link fallbackLeader}, it
+   * never returns this node. Both roles need a majority, so this node would reject the requests,
+   * and some clients exit on that error.
    */
   get fallbackCoordinator(): number | null {
     return this.#randomNode((id) => !this.#deps.isLive(id));

@@ -60,9 +60,10 @@ export interface PartitionChooser {
     options: { key: Uint8Array | null; connection: number; owner?: string },
   ): Promise<string>;
   /**
-   * Returns the partition counts with which the first attempt of a request may have been routed,
-   * starting with the current one. Returns none if `name` is not a topic. Refreshes metadata,
-   * because another node may have used a newer count.
+   * Returns the topic's current partition count, followed by its recent earlier ones. A key's
+   * partition depends on the count, so a retried request uses them to find where its first attempt
+   * went. Returns none if `name` is not a topic. Refreshes metadata, because the first attempt may
+   * have reached a node that already knew a newer count.
    *
    * @throws {UnavailableError}
    */

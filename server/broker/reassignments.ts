@@ -97,8 +97,9 @@ export async function startReassignment(
 }
 
 /**
- * Raises the replication factor of the offsets topic, which earlier settings may have created with
- * a lower one. Only the topic's leader does so, because concurrent reassignments are rejected.
+ * Raises the replication factor of the offsets topic to the configured one, if the topic was
+ * created under a lower setting. Only the topic's leader proposes the change, because concurrent
+ * reassignments are rejected.
  */
 export async function maybeRaiseOffsetsFactor(
   metadata: ReassignmentDeps["metadata"],

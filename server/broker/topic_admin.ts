@@ -271,8 +271,8 @@ export class TopicAdmin implements MirroredTopics {
    * Returns the topic, or `undefined` if it doesn't exist. With `create`, auto-creates it if that
    * is enabled.
    *
-   * @throws {UnknownTopicError} instead of creating a name that a mirror selects. The topic would
-   * keep its copy out.
+   * @throws {UnknownTopicError} if a mirror is configured to copy a topic of this name. An
+   * auto-created topic would take the name, and the mirror couldn't create its copy.
    */
   async find(
     topic: string,
@@ -383,9 +383,9 @@ export class TopicAdmin implements MirroredTopics {
       const entry = segmentAt(partition, offset);
       const trim = { kind: "trimPartition" as const, partition: name, firstSegment: entry.number };
       await metadata.propose({ ...trim, firstOffset: offset });
-      // The entry may be a range of offloaded segments (a folded range). If that range was
-      // concurrently trimmed or split, its segment number now covers fewer offsets, and the trim
-      // must be retried.
+      // One metadata entry may stand for several segments in the bucket (a folded range). If that
+      // entry was trimmed or split concurrently, the command has referred to fewer offsets than
+      // intended. The log start offset is then still below `offset`, so trim again.
       const info = metadata.state.partitions.get(name);
       const isShort = info?.topicEpoch === partition.topicEpoch && logStartOffsetOf(info) < offset;
       if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset, topicId);

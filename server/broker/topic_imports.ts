@@ -53,9 +53,12 @@ const OFFSET_MAX = 2 ** 52;
 const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
 /**
- * An import skips between one and two times this many topic epochs. ⛔ M11: its offsets are
- * committed before its topic exists. If it then fails, they must not apply to the next topic with
- * that name. A full restore skips more.
+ * An import reserves a topic epoch that is ahead of the next one by one to two times this number. A
+ * topic epoch distinguishes topics that have had the same name.
+ *
+ * ⛔ The import commits its groups' offsets for that epoch before the topic exists. If it then
+ * fails, the next topic with that name must get another epoch, or those offsets would apply to it
+ * (rule M11 in docs/internals/restore.md). A full restore skips more epochs.
  */
 const SKIPPED_EPOCHS = 250;
 /** Maximum number of groups whose offsets are committed concurrently. */
@@ -403,9 +406,10 @@ function* splitIntoLogs(
     end = offset + reader.offsets;
   }
   if (isEnd && !isEmpty && end < offset) {
-    // ⛔ M11: keep a trailing gap, or a running consumer would skip the messages that reuse its
-    // offsets. It ends with a marker, as after compaction, because consumers need a batch to reach
-    // the end.
+    // ⛔ The source partition ends with offsets that have no messages. Keep them. Otherwise new
+    // messages would reuse these offsets, and a consumer that is already past them would skip those
+    // messages (rule M11). The last offset gets a marker batch, as after compaction, because a
+    // consumer advances only when it receives a batch.
     yield* skipTo(offset - 1, 1);
     const timestampMs = span.timestampMsMax;
     const marker = encodeGapMarker({ timestampMs, crc32c });

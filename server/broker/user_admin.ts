@@ -257,9 +257,12 @@ export class UserAdmin implements UserApi {
   }
 
   /**
-   * ⛔ Metadata version 3 turned six ACLs into `all`, and scripts still revoke them by their old
-   * names. Revoking all six therefore revokes `all`. Fewer can't narrow it, because two concurrent
-   * requests would grant each other's operation.
+   * Returns the stored ACLs that a request revokes.
+   *
+   * ⛔ The upgrade to metadata version 3 replaced a set of six single-operation ACLs with one ACL
+   * `all`, but scripts still revoke the six. A request that revokes all six therefore revokes
+   * `all`. One that revokes fewer is rejected. It would have to replace `all` with the remaining
+   * operations, and two such concurrent requests would each grant what the other revokes.
    *
    * @throws {RejectedError} if `all` would still allow a revoked operation.
    */

@@ -97,9 +97,10 @@ export class ClientConnection implements Connection {
    */
   isThrottledBySession = false;
   /**
-   * Whether the current bytes are those of {@link user}. Each HTTP request has its own credentials,
-   * and a proxy sends the requests of many users over one connection. Between two requests, this is
-   * therefore false, and the bytes are charged once the next request has logged in.
+   * Whether the bytes being read are known to come from {@link user}. A proxy sends the HTTP
+   * requests of many users over one connection, each with its own credentials. So this is false
+   * from the end of one request until the next one has logged in. The bytes that are read in
+   * between are charged to the quota of that next user.
    */
   isSenderKnown = true;
   /** Whether the node has stopped reading a request, because it has no memory for the remainder. */
@@ -200,9 +201,10 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Tells a hang-up from a half-close, if the input has ended while an append waits. Both send a
-   * FIN, but a closed socket answers data with a reset (RFC 9293, 3.6.1). The second write then
-   * fails.
+   * Finds out whether a client has gone away, if its input has ended while one of its appends is
+   * waiting. The client may have closed the socket, or only its sending side. Both send a FIN, but
+   * a closed socket answers data with a reset (RFC 9293, 3.6.1). So this method writes twice: if
+   * the client is gone, the second write fails.
    *
    * @param sendProbe Writes something that a client which still reads can accept.
    */
@@ -268,9 +270,10 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Like {@link claimant}, for a large request or message. Y7: the traffic class depends on its
-   * size and on the speed of the previous one, so that it doesn't queue behind much longer
-   * transfers.
+   * Returns the identity under which a large request or message waits for a memory pool, like
+   * {@link claimant}. Its traffic class depends on its size, and on how fast this connection's
+   * previous large transfer was. A short transfer thus doesn't queue behind much longer ones (rule
+   * Y7 in docs/internals/memory.md).
    */
   transferClaimant(bytes: number, copies = 1): Claimant {
     const holder = this.holder(copies);
@@ -356,9 +359,9 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Waits until the user is within its quota. Call it when throttling the next read would be too
-   * late: if the request itself authenticates the user, or before the request acquires shared
-   * resources.
+   * Waits until the user is within its byte-rate quota. Normally the connection throttles a user by
+   * delaying its next read. Call this method where that would be too late: if the user is known
+   * only from the request itself, or before the request acquires shared resources.
    */
   async awaitQuota(): Promise<void> {
     this.#chargeEarlyBytes();
@@ -382,9 +385,10 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Ends the exemption before a request that is subject to the quota. Returns the delay that its
-   * read bypassed, if any. L3: otherwise a client could evade its quota by sending a heartbeat or a
-   * login before each request.
+   * Ends the exemption from throttling that {@link beginExemption} began. Call it before a request
+   * that is subject to the quota. That request was read without a delay, so this returns a promise
+   * for the delay if the user is over quota. Otherwise a client could evade its quota by sending a
+   * heartbeat or a login before each request.
    */
   endExemption(): Promise<void> | undefined {
     if (!this.#isExempt) return undefined;
@@ -393,9 +397,10 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Throttles a lookup, which is a quota-exempt request whose response can be much larger than the
-   * request. Returns the delay, if any. L3: otherwise a user over quota could send unlimited
-   * lookups.
+   * Throttles a *lookup*: a request such as Metadata, which is exempt from the byte-rate quota, but
+   * whose response can be much larger than the request. Lookups have a separate rate limit, because
+   * a user over quota could otherwise cause unlimited traffic with them. Returns a promise for the
+   * delay, if there is one.
    */
   awaitLookup(requestBytes: number): Promise<void> | undefined {
     this.countLookup(requestBytes);

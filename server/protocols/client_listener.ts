@@ -252,8 +252,9 @@ export class ClientListener {
   /**
    * Stops accepting connections. Resolves when every session has responded to the requests that it
    * has read, or after `limitMs`. Closing immediately would leave the outcome of in-flight requests
-   * unknown. Clients that handle `unavailable` get a grace period in which the broker directs them
-   * to another node. Other clients handle a closed connection better than an `ERR`.
+   * unknown. Clients that react to the error `unavailable` by moving to another node get a short
+   * time to disconnect by themselves. The other sessions are finished at once, because their
+   * clients cope better with a closed connection than with an error response.
    */
   async drain(limitMs: number): Promise<void> {
     this.#stopAccepting();

@@ -154,8 +154,9 @@ export class MemoryGate implements PollMemory {
   }
 
   /**
-   * Waits for the user's earlier listings. In the pool's queue, it would block the user's writes
-   * during their scans.
+   * Reserves memory for a request that lists all groups or transactional ids. It first waits here
+   * until the user's earlier listings have finished. If it waited in the memory pool's queue
+   * instead, the user's writes would queue behind it for as long as those listings scan.
    */
   async #reserveListing(estimate: Estimate): Promise<void> {
     const { budgets: { listings }, clock, connection: { closed, user } } = this.#client;
@@ -198,8 +199,9 @@ export class MemoryGate implements PollMemory {
   }
 
   /**
-   * Y6: call this before the request waits for messages. It releases all memory that other requests
-   * wait for.
+   * Releases the request's memory in the pools that other requests wait for. Call it before a long
+   * poll waits for messages, so that idle consumers can't block other requests (rule Y6 in
+   * docs/internals/memory.md). What the request retains moves to the `connections` pool.
    *
    * @param waitMs The intended wait, in milliseconds.
    * @returns false if there is no room for what the request retains. It must then respond without
@@ -263,8 +265,9 @@ export class MemoryGate implements PollMemory {
   }
 
   /**
-   * Replaces the estimates with the response size. Returns the reservation to release once the
-   * client has read the response. Bytes that it doesn't cover count as the connection's buffers.
+   * Call this when the response is built. It replaces the request's estimated reservations with one
+   * for the response's actual size, and returns that reservation. Release it once the client has
+   * read the response. Bytes that it doesn't cover count as the connection's buffers.
    *
    * @param options `isFetch`: the handler has read without {@link broker}, and has sized
    * {@link responses} itself.

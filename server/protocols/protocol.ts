@@ -44,8 +44,9 @@ export function protocolOf(first: Uint8Array, maxFrameBytes: number): Protocol |
 }
 
 /**
- * Whether these bytes could come from a text client that is already waiting for a response. This is
- * the case for an oversized frame, which is rejected based on its length prefix alone.
+ * Whether a text client may have stopped sending after these first bytes, and be waiting for a
+ * response. That is the case if they are the length prefix of an oversized text frame, which is
+ * rejected without its body. Protocol detection must then not wait forever for a fifth byte.
  */
 export function mayAwaitResponse(first: Uint8Array, maxFrameBytes: number): boolean {
   return first.length >= LENGTH_BYTES && lengthIn(first, { littleEndian: true }) > maxFrameBytes;

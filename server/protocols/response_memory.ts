@@ -1,7 +1,8 @@
 /**
- * Sizes and reserves the responses that carry records, for all protocols. Such a response never
- * waits for memory. It gets smaller instead, and those of slow clients shrink first.
- * docs/internals/memory.md defines rule Y7.
+ * Sizes and reserves the responses that carry records, for all protocols.
+ *
+ * Such a response never waits for memory. If memory is short, it contains fewer records instead,
+ * and the responses to slow clients shrink first (rule Y7 in docs/internals/memory.md).
  *
  * @module
  */

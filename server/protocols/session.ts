@@ -133,8 +133,10 @@ export interface ConnectionLogin {
   /** Whether the listener closes the connection unless it logs in soon. */
   isAwaited(): boolean;
   /**
-   * Called after each request. An idle connection of a trusted proxy then counts toward no user's
-   * connection quota. Otherwise a user with one request at a time could own the proxy's whole pool.
+   * Called after each HTTP request. If the connection is from a trusted proxy, it then counts
+   * toward no user's connection quota while it is idle. A proxy spreads requests over a pool of
+   * connections, so one user's sequential requests could otherwise make all of them count toward
+   * that user's quota.
    */
   suspend(): void;
   /**

@@ -1,7 +1,8 @@
 /**
- * Estimates how many bytes a client transfers in about a second. The node commits scarce memory to
- * a client only up to this window, so a slow client holds little. Like TCP's slow start (RFC 5681),
- * it at most doubles with each transfer.
+ * Estimates how many bytes a client transfers in about a second, which is called its *window*. When
+ * memory is scarce, the node reserves at most one window for a client's request or response. A slow
+ * client therefore can't hold much memory for a long time. Like TCP's slow start (RFC 5681), the
+ * window at most doubles with each transfer.
  *
  * @module
  */

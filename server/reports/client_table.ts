@@ -1,8 +1,8 @@
 /**
- * Counts the traffic of a node's clients. Connections with the same identity share a row, which
- * outlasts them, so a client that connects for each request has one too.
- *
- * The table is bounded: a connection holds one row, and few rows are kept without one.
+ * Counts the traffic of a node's clients. Connections with the same identity share a row. The row
+ * remains after they close, so a client that opens a connection for each request is counted too.
+ * The table is bounded, because each connection uses one row, and only a limited number of rows
+ * without a connection are kept.
  *
  * @module
  */

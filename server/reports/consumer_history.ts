@@ -1,10 +1,9 @@
 /**
- * The last hour of groups and queues. The group coordinator samples the groups, and the Raft leader
- * the queues.
+ * The history of groups and queues over the last hour, such as their lag. The group coordinator
+ * samples the groups, and the Raft leader the queues.
  *
- * The coordinator moves with each segment of the offsets topic. So each node keeps what it has
- * recorded, in memory, and a reader merges the records of all nodes. A node that is down or has
- * restarted leaves a gap.
+ * Both roles can move to another node. So each node keeps its own samples in memory, and a reader
+ * merges those of all nodes. The samples of a node that is down or has restarted are missing.
  *
  * @module
  */

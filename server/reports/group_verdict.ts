@@ -1,10 +1,11 @@
 /**
- * Decides whether a group is stuck. This module is pure.
+ * Decides whether a consumer group is stuck. This module is pure.
  *
- * A node sees only commits and membership. The commit time tells nothing, because Java's consumer
- * commits an unchanged offset again and again. One waiting partition tells nothing either, because
- * clients work off a backlog one partition at a time. So a stall ends when any partition of its
- * owner advances.
+ * A node sees only commits and membership, and two obvious signs are misleading. A recent commit
+ * doesn't show progress, because Java's consumer keeps committing an unchanged offset. One
+ * partition without progress doesn't show a stall, because clients work off a backlog one partition
+ * at a time. So a partition counts as stalled only while its member advances in none of its
+ * partitions.
  *
  * @module
  */
@@ -140,8 +141,10 @@ export function stallFinder(
 }
 
 /**
- * Counts the restarts of each client. Only a loss before a join counts, because clients share ids.
- * Omits a client with at most one restart for each of its members, which is a rolling deploy.
+ * Counts the restarts of each client, which is identified by its client id and host. A restart is a
+ * member that leaves or times out, followed by a join. Joins alone don't count, because several
+ * members may have the same client id. A client with at most one restart per current member is
+ * omitted, because that is a normal rolling deployment.
  */
 export function restartsOf(
   rebalances: readonly RebalanceEvent[],

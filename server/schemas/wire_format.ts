@@ -61,8 +61,9 @@ function hasIdHeader(message: Content, part: Part): boolean {
 }
 
 /**
- * Whether the part may be a plain 64-bit number, or one with a window. From 2^24 on, those begin
- * like a schema id.
+ * Whether a key or value may be a plain 64-bit number, or for a key, such a number followed by a
+ * Kafka Streams window. A big-endian number from 2^24 on can be mistaken for Confluent's wire
+ * format, because its first bytes read as a zero byte and a nonzero schema id.
  */
 export function mayBeLong(message: Content, part: Part): boolean {
   const bytes = message[part];

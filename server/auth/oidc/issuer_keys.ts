@@ -12,8 +12,9 @@ import type { Metadata } from "../../metadata/mod.ts";
 import type { Provider } from "./provider.ts";
 
 /**
- * Interval between fetches, in milliseconds. It bounds the time for which a withdrawn key is
- * accepted. While the provider is down, the last keys stay valid without a limit.
+ * Interval at which the issuer's signing keys are fetched, in milliseconds. A key that the provider
+ * withdraws is accepted for at most this long. While the provider is down, the last fetched keys
+ * stay valid without a time limit.
  */
 const REFRESH_MS = 60_000;
 /**

@@ -134,8 +134,9 @@ export class HttpServer implements SessionServer {
     const origin = isHandled ? null : handled.headers.get("access-control-allow-origin");
     if (origin !== null) shareWith(origin, response);
     if (!incoming.complete) session.stream.mustLinger = true;
-    // The listener closes a connection without a login after a while. A client that had kept it,
-    // such as a health check, would find it closed at its next request.
+    // If a connection must log in and hasn't, the listener closes it after the login timeout. Don't
+    // offer keep-alive on it. A client that reused it, such as a health check, would find it closed
+    // at its next request.
     const isTemporary = session.client.login.isAwaited();
     if (!incoming.complete || session.finishing.aborted || isTemporary) {
       outgoing.shouldKeepAlive = false;

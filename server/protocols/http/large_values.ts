@@ -14,8 +14,9 @@ import { WRITE_CHUNK_BYTES } from "../mod.ts";
 import { characterStart, controlCharsIn, ESCAPED_FRACTION_MAX } from "./common/message_json.ts";
 
 /**
- * Bytes encoded per step. It is a multiple of 3, so that Base64 chunks need no padding. Smaller
- * chunks would let a client read more slowly without counting as stalled.
+ * Bytes of a large value that are encoded and written per step. It is a multiple of 3, so that
+ * Base64 chunks need no padding. It is about one write chunk, because each completed write counts
+ * as progress: with smaller steps, a very slow client wouldn't be detected as stalled.
  */
 const STEP_BYTES = WRITE_CHUNK_BYTES - WRITE_CHUNK_BYTES % 3;
 /** Minimum time charged for one step, in milliseconds. */

@@ -467,9 +467,9 @@ export class KafkaSession implements Session {
     }
     this.#largeRequest.stopStallTimer();
     const frame = bytes.subarray(start, end);
-    // Throttle before the memory gate, so that a delayed request holds no memory for its response.
-    // A large request keeps the reservation for its own bytes. The pool evicts it if other clients
-    // are waiting for that memory.
+    // Delay a throttled lookup, such as Metadata, before it reserves memory, so that it holds none
+    // for its response while it waits. A large request still holds the memory for its own bytes. If
+    // other clients need that memory, the pool closes this connection.
     const delay = apiOf(frame)?.isLookup ? connection.awaitLookup(lengthBytes) : undefined;
     const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
     if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);

@@ -129,10 +129,10 @@ export class ResponseSender {
   /**
    * Resolves when all responses that can be sent now are written, or the connection is closed.
    *
-   * Coalesces the responses that become ready in the same event loop turn. librdkafka relies on
-   * this: it sends two Metadata requests on connect and disconnects after the first response, so it
-   * would lose a later second one. Produce responses become ready simultaneously if their batches
-   * were committed together.
+   * Responses that become ready in the same event loop turn are sent in one write. librdkafka
+   * relies on this: it sends two Metadata requests on connect and disconnects after the first
+   * response, so it would lose a later second one. Produce responses become ready simultaneously if
+   * their batches were committed together.
    */
   send(isPrompt = false): Promise<void> {
     return this.#sending ??= this.#sendReady(isPrompt ? DONE : nextTurn(this.#clock));

@@ -58,8 +58,9 @@ const COMMAND_MS = 0.25;
 /** Maximum number of `GET`s in a batch that needs no reservation. */
 const SMALL_GETS_MAX = 16;
 /**
- * A `PING` is a handshake if it is the first request and arrives within this many milliseconds. A
- * later one is a health check, which clients send after 5 idle seconds (client/dispatcher.ts).
+ * A `PING` counts as the client's handshake if it is the connection's first request, and arrives
+ * within this many milliseconds of the connect. A later `PING` is a health check, which clients
+ * send after 5 idle seconds (client/dispatcher.ts).
  */
 const FIRST_PING_MS = 4_000;
 
@@ -475,8 +476,9 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Responds to at most `count` of the `left` remaining `GET`s, or to all of them if the topic has
-   * no more messages. Returns the number of responses.
+   * Answers pipelined `GET`s for one topic, of which `left` are still unanswered. It consumes up to
+   * `count` messages, and writes one response for each. If the topic then has no more messages, the
+   * rest get an empty response. Returns the number of responses written.
    */
   async #consume(
     topic: string,

@@ -7,7 +7,7 @@
  * connections (server/partitions/append/accumulator.ts).
  *
  * Without it, a node needed 1.5 times the CPU per message under `walrus bench`, with the defaults
- * and with `-c 256 -d 1` (medians of five turns).
+ * and with `-c 256 -d 1` (medians of five runs).
  *
  * @module
  */

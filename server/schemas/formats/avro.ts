@@ -60,8 +60,9 @@ Reflect.set(Object.getPrototypeOf(LONG), "_read", (tap: Tap) => {
   return READ_EXACT_LONG.call(LONG, tap);
 });
 
-// The library trusts the item count of an array or a map. The sandbox would survive that, but only
-// by a restart.
+// Patch `avsc` to reject an array or a map that claims more items than its payload can hold. The
+// library trusts that count, so a few bytes could exhaust the time or memory of the sandbox
+// process, which would then have to be restarted.
 for (
   const [{ prototype }, member] of [[avro.types.ArrayType, "itemsType"], [
     avro.types.MapType,

@@ -105,8 +105,9 @@ function decimalOf({ precision = Infinity, scale = 0, size }: ScalarSchema): Sca
 }
 
 /**
- * A time has a fixed number of digits, so that searches can compare it as text. Out of range, it
- * stays a number.
+ * Returns the conversion for an Avro date or time type. Times are printed with a fixed number of
+ * digits, so that searches can compare them as text. A value that is out of range for a date stays
+ * a number.
  */
 function timeOf([before, after]: readonly [string, string], unitNs: bigint): Scalar {
   const fractionDigits = Math.max(3, 10 - `${unitNs}`.length);

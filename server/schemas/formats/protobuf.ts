@@ -55,8 +55,9 @@ export function protobufCodec(source: SchemaSource): Codec {
 }
 
 /**
- * ProtoJSON has no text for a time that is out of range. Under another name, it is shown as
- * `seconds` and `nanos`.
+ * Returns a codec that shows Protobuf's time types as plain `seconds` and `nanos`. It is the
+ * fallback for values that are out of range, which ProtoJSON can't format. The library recognizes
+ * these types by their full names, so this function renames them.
  */
 function plainTimesCodecOf(source: SchemaSource): Codec {
   const types = load(source);

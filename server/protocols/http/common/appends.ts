@@ -170,8 +170,10 @@ interface Routing {
 }
 
 /**
- * Routes a retry like its first attempt, even if partitions were added in between. Only the
- * partitions that stored that attempt know its key, so they are asked first.
+ * Chooses the partitions for a request's messages. A retry with an `Idempotency-Key` must go to the
+ * same partitions as the first attempt, because only they can deduplicate it. If partitions were
+ * added in between, hashing gives another result. So this function first asks the partitions of the
+ * earlier partition counts whether they have stored the request.
  */
 async function routingOf(
   deps: AppendDeps,
@@ -255,9 +257,10 @@ export function validateHeaders(
 }
 
 /**
- * Appends tombstone copies. Append them after the original tombstones, which hide the older values
- * in the meantime. Don't use the `Idempotency-Key`: a retry writes only the missing copies, so its
- * batches would differ.
+ * Appends the extra tombstones that delete a key in the other partitions that contain it
+ * (`tombstone_copies.ts`). Call it after the request's own tombstones are stored, which hide the
+ * older values from key lookups in the meantime. These batches don't use the `Idempotency-Key`: a
+ * retry writes only the missing copies, and different content under the same key would be rejected.
  */
 async function appendCopies(
   deps: AppendDeps,
@@ -525,10 +528,13 @@ export async function partitionFor(
 }
 
 /**
- * Derives a producer id from the idempotency key, and a sequence number from the messages. The
- * leader then deduplicates a retry, and rejects different messages with the same key as out of
- * order. The partition count is part of the sequence number. Otherwise a lookup could mistake a
- * batch of one routing for that of another.
+ * Derives a batch's producer id from the idempotency key, and its sequence number from a hash of
+ * the messages. The partition leader then deduplicates a retry, and rejects different messages with
+ * the same key as out of order.
+ *
+ * The hash includes the partition count with which the request was routed. A retry looks for its
+ * first attempt under several counts (see {@link routingOf}), and must not mistake a batch that was
+ * routed with one count for that of another.
  */
 function producerOf(
   idempotencyKey: string,

@@ -215,8 +215,9 @@ export class HttpSession implements Session {
   }
 
   /**
-   * An idle connection gets a 503 before it closes. A request may be on its way, and a bare close
-   * would leave its outcome unknown.
+   * Ends the session at shutdown, after its open requests. An idle connection gets a 503 before it
+   * closes. The client may have just sent a request, and the 503 tells it that the request was not
+   * handled. After a bare close, it couldn't know.
    */
   finish(): void {
     this.#finish.abort();

@@ -61,8 +61,9 @@ function isExemptFromQuota({ method, url }: RequestHead): boolean {
 }
 
 /**
- * Verifies the credentials and caches the result on the connection. Without the cache, another
- * client with this user's old password, on the same host, would delay each request by a second.
+ * Verifies a request's credentials, and caches the result on the connection. Logins are delayed
+ * after failures for the same user and host. Without the cache, another client on this host that
+ * still uses an old password would delay each of this client's requests by a second.
  */
 async function newAccess(
   request: RequestHead,

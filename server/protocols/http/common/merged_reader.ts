@@ -93,8 +93,9 @@ export interface ReadMessage {
   readonly found: Message | null;
   readonly unreadable: UnreadableRange | null;
   /**
-   * Set if the range was deleted. The reader's offset passes the range only when this entry is
-   * returned, so a cursor never skips a range that its page or stream has not reported.
+   * Set if this entry stands for a range of deleted offsets instead of a message. The reader's
+   * position moves past the range only when it returns this entry. So a client's cursor never skips
+   * deleted offsets without the client being told.
    */
   readonly trimmed?: TrimmedRange;
   /** Whether it has a schema id, but could not be decoded. */
@@ -372,8 +373,10 @@ class PartitionSource {
     const { lastStableOffset, logStartOffset } = await this.#offsets();
     // The offset is beyond the end of the partition.
     if (offset >= lastStableOffset) return { end: lastStableOffset, messages: [] };
-    // The leader knows of a trim that this node has not applied yet, or the partition has just
-    // grown past the offset. Continuing at the end would skip retained messages.
+    // The read was out of range, but the offset is not below the log start offset that this node
+    // knows. Either the leader has applied a trim that this node hasn't, or the partition has just
+    // grown past the offset. Fail with a retriable error, because continuing at the end of the
+    // partition would skip retained messages.
     if (offset >= logStartOffset) {
       throw new UnavailableError(`failed to read ${this.#name} at offset ${offset}`);
     }

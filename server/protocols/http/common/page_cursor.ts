@@ -90,10 +90,12 @@ export interface StartQuery {
 }
 
 /**
- * Returns the starting point of a read. The default is the last stable offset.
+ * Returns where a read starts in each partition: at a cursor, an offset or a time, and by default
+ * at the last stable offset.
  *
  * `offset=0` asks for the oldest retained message, so it becomes the log start offset. Otherwise
- * the reader would report everything that was ever deleted. A 0 in a cursor is an exact position.
+ * the response would report all offsets that retention has ever deleted as missed. In a cursor, 0
+ * is an exact position.
  * @throws {HttpError}
  */
 export async function startOf(
@@ -145,8 +147,9 @@ export async function boundsOf(
     );
     const start = since === undefined ? 0 : await offsetAt(name, since) ?? stable;
     const end = until === undefined ? Infinity : await offsetAt(name, until) ?? stable;
-    // If no retained message precedes the range, deleted messages may have been in it. A cursor
-    // below the log start offset must then stay there, so that the reader reports them.
+    // If the time range begins at the oldest retained message, it may also have included messages
+    // that are now deleted. Use 0 as its lower bound then. A cursor below the log start offset thus
+    // stays there, and the reader reports the deleted offsets.
     return [index, { start: start <= logStartOffset ? 0 : Math.min(start, stable), end }] as const;
   });
   return new Map(await Promise.all(bounds));

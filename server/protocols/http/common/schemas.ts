@@ -99,8 +99,9 @@ export function changeOf<Shape extends z.ZodRawShape>(
 }
 
 /**
- * A list that, if long, is validated only up to its first invalid item. An invalid item costs 100
- * times as much as a valid one.
+ * Returns the schema of a list whose validation stops at the first invalid item, if the list is
+ * long. Zod would build an error for every invalid item, which costs 100 times as much as accepting
+ * a valid one.
  */
 export function listOf<Item extends z.ZodType>(item: Item): z.ZodPreprocess<z.ZodArray<Item>> {
   const upToFirstInvalid = (list: unknown) => {

@@ -1,6 +1,7 @@
 /**
- * Finds the bytes of a key from the JSON that is shown for it. They depend on the version of the
- * key's schema.
+ * Finds the stored bytes of a key from its decoded JSON, so that a user can look up a key as it is
+ * displayed. The same JSON has different bytes under each version of the key's schema, so several
+ * versions may have to be tried.
  *
  * @module
  */
@@ -95,8 +96,9 @@ function compact(json: string): string {
 }
 
 /**
- * Returns a message for each schema id that keys begin with, and one with its id in a header.
- * `plain` has the undecoded ones.
+ * Samples the topic's keys to learn which schemas they use. `samples` has one message for each
+ * schema id that keys begin with, and one whose schema id is in a header. `plain` has the sampled
+ * keys that could not be decoded.
  */
 async function samplesOf(call: TopicCall): Promise<{ plain: Content[]; samples: Content[] }> {
   const { broker, params: { topic } } = call;

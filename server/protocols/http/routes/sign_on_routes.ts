@@ -14,8 +14,8 @@ import { problemOf } from "../common/problems.ts";
 import { type App, type AppEnv, newApp } from "../common/routes.ts";
 
 /**
- * Each flow has its own cookie, because several tabs may sign on at once. Its name ends with the
- * flow's `state`.
+ * Prefix of the cookie that holds a sign-on in progress (a *flow*). The name ends with the flow's
+ * OAuth `state` parameter, so that several browser tabs can sign on at the same time.
  */
 const FLOW_COOKIE = "walrus-sign-on-";
 /** It outlasts the flow, and removes the cookie of an abandoned one. */
@@ -26,8 +26,8 @@ const FLOW_COOKIE_SECONDS = 900;
  */
 const FLOWS_CHARS_MAX = 4000;
 /**
- * A page of the console that fits in a cookie. ⛔ It is only a fragment, so it can't lead to another
- * site.
+ * Matches the console page to return to after the sign-on, if it fits in a cookie. ⛔ Only a URL
+ * fragment is accepted, so the redirect can't lead to another site.
  */
 const PAGE = /^#[!#-[\]-~]{0,2000}$/;
 

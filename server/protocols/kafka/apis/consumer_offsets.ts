@@ -84,8 +84,9 @@ export function offsetsRecordsOf(
     const isVisible = entry.kind === "offset" && call.broker.isOffsetVisible(entry);
     const fields = isVisible ? fieldsOf(entry, { writer, timestampMs: message.timestampMs }) : null;
     if (fields !== null) batch.addFields(message, fields);
-    // Fill a trailing gap with a tombstone for an unused key. Clients cannot advance past such a
-    // gap, and monitors wait until they have read the last offset.
+    // The last record of this read is hidden from the client. Send a tombstone with empty names at
+    // its offset. A client advances only past records that it receives, and lag monitors wait until
+    // they have reached the end offset.
     else if (message === messages.at(-1)) {
       batch.addFields(message, [OFFSET_KEY(writer, { group: "", topic: "", partition: -1 }), null]);
     }

@@ -43,8 +43,10 @@ import type { RoutedFetch } from "./redirects.ts";
 /** Maximum response size across all partitions, in bytes. A single large batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
 /**
- * Maximum throttle time that one response may cause, in milliseconds. The response is shrunk to
- * fit. Some clients, such as KafkaJS and Sarama, send group heartbeats on the same connection.
+ * Limits the size of a Fetch response for a user with a byte-rate quota. The response may exceed
+ * the quota only so far that the user is then throttled for this many milliseconds. Some clients,
+ * such as KafkaJS and Sarama, send group heartbeats on the same connection, and a longer pause
+ * could get them removed from their group.
  */
 const DELAY_MS_MAX = 5000;
 /**
@@ -54,9 +56,13 @@ const DELAY_MS_MAX = 5000;
 const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 10 * 1024 } as const;
 
 /**
- * From this Fetch version on, all tested clients hide markers. kafka-go (version 10) and
- * kafka-python 2.0 (version 4) don't. The others get a gap marker at its own offset, because
- * KafkaJS and Sarama ignore the last offset of a batch.
+ * From this Fetch version on, all tested clients hide control batches (markers) from the
+ * application. kafka-go (version 10) and kafka-python 2.0 (version 4) don't.
+ *
+ * A *gap marker* is a control batch that ends a range of offsets without messages, so that
+ * consumers advance past the range. Below this version, it is moved below the fetch offset, where
+ * the client skips its record. From this version on, it keeps its offset, because KafkaJS and
+ * Sarama ignore the last offset in a batch's header, and wouldn't advance otherwise.
  */
 const HIDES_MARKERS_VERSION_MIN = 11;
 
@@ -260,8 +266,9 @@ export class FetchRound implements PollResult {
   }
 
   /**
-   * Call this before a redirect. Clients accept OFFSET_OUT_OF_RANGE only from the leader. They
-   * would return from the follower, and be redirected again forever.
+   * Checks that a fetch offset is in range. Call it before redirecting a consumer to a follower
+   * (KIP-392). Clients accept OFFSET_OUT_OF_RANGE only from the leader. After that error from a
+   * follower, they return to the leader, which would redirect them again forever.
    */
   async #requireInRange(partition: string, offset: number): Promise<void> {
     const { broker } = this.#call;

@@ -274,8 +274,9 @@ export class FetchSessionSlot {
   #session: FetchSession | null = null;
   #lastId = 0;
   /**
-   * Set by a wrong epoch. After a failover, @platformatic/kafka runs two fetch loops in one
-   * session. They would collide in each new session, until one has no retries left.
+   * Whether this connection gets no more fetch sessions, because a request had a wrong session
+   * epoch. After a failover, @platformatic/kafka runs two fetch loops that share one session. They
+   * would invalidate each other's epoch in every new session, until one has no retries left.
    */
   #isDisabled = false;
 

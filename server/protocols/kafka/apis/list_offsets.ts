@@ -77,8 +77,9 @@ interface RequestedPartition {
 }
 
 /**
- * ⛔ Returns the offset with its leader epoch, if the client uses epochs. Otherwise a consumer that
- * has not received a message yet would have nothing to validate after a restore.
+ * Looks up the requested offset. ⛔ If the client sent a leader epoch, the result includes that
+ * epoch. A consumer uses the epoch of its position to detect that a restore has truncated the log,
+ * and until it receives a message, this is its only source for one.
  */
 async function findPosition(
   topic: string,

@@ -97,8 +97,9 @@ export const Produce = api(PRODUCE, (request, call) => {
     ? undefined
     : { transactionalId, mayAdd: call.version >= IMPLICIT_ADD_SINCE };
   const shared = { acks, call, write };
-  // Pending appends must not be referenced from the request or from array literals, or the garbage
-  // collector would retain them longer. See `world/short_lived.ts`.
+  // Use `map` and keep only the names, so that the pending appends aren't referenced from the
+  // request object or from an array literal. V8's garbage collector would otherwise retain them,
+  // and their buffers, longer. See `world/short_lived.ts`.
   const names = topicData.map(({ name }) => name);
   const topics = topicData.map(({ name, partitionData }) =>
     partitionData.map((data) => new ProducedPartition(name, data, shared))

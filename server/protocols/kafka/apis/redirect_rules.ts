@@ -22,8 +22,10 @@
  * 2. The client refreshes its metadata, and fetches the same offset from the new leader.
  * 3. Both nodes return the next message. KafkaJS and kafka-python deliver both responses.
  *
- * It therefore redirects once for each move. Not every client gets or follows that error, so it
- * also withholds the records after a wait. A client that still reads there fetches again at once.
+ * The former leader therefore returns the error once after each leader change. Not every client
+ * gets or follows it. So if a fetch has waited for records, the former leader also responds without
+ * them. A client that has moved then gets no duplicates, and one that hasn't fetches them again at
+ * once.
  *
  * @module
  */
@@ -85,9 +87,10 @@ export function decideRedirect(
 }
 
 /**
- * Whether the node rejects and serves such requests in turns. Some clients can't follow the error:
- * one behind a load balancer returns to the same node, and the consumer of `@platformatic/kafka`
- * retries there until it fails.
+ * Whether the node alternates between rejecting such a request with NOT_LEADER_OR_FOLLOWER and
+ * serving it. The rejections send away the clients that can move to the leader, and the others
+ * still make progress. A client behind a load balancer returns to the same node, and the consumer
+ * of `@platformatic/kafka` retries there until it fails.
  */
 export function alternates(request: RoutedRequest): boolean {
   const { isImpaired, kind, leader } = request;
