@@ -1,7 +1,8 @@
 /**
  * Controls V8's garbage collector and glibc's allocator. V8's GC flags work only on the runtime's
- * command line, so this module triggers collections by allocating a large buffer (a ballast). The
- * ballast is never read or written, so it uses no physical memory.
+ * command line, so this module triggers collections by allocating a large buffer (a *ballast*). V8
+ * counts the ballast as memory pressure, and starts to collect. The ballast is never read or
+ * written, so it uses no physical memory.
  *
  * @module
  */
@@ -17,8 +18,8 @@ const MIB = 1024 * 1024;
  */
 const MARKING_GROWTH = { factor: 4, bytes: 256 * MIB } as const;
 /**
- * A ballast of this fraction of the heap and buffer size causes no long pause, even while V8 is
- * marking.
+ * The size of the ballast while V8 may already be marking, as a fraction of the heap plus the
+ * buffers. A larger one could make V8 finish the collection in one long pause.
  */
 const SAFE_BALLAST_RATIO = 0.4;
 /**
@@ -46,8 +47,9 @@ const COLLECTION_MS_MAX = 2000;
 export class GarbageCollector {
   #collectAll: (() => void) | undefined;
   /**
-   * Objects whose finalization signals the end of a collection. This array retains them until V8
-   * has tenured them.
+   * V8 doesn't report the end of a collection, so one of these objects is dropped, and its
+   * finalizer signals the end. Each first stays in this array for a few collections, until V8 has
+   * moved it to the old generation. Otherwise a young collection would finalize it too.
    */
   readonly #sentinels = [{}, {}, {}];
   readonly #finalizers = new FinalizationRegistry<null>(() => {
@@ -146,9 +148,9 @@ export function unmapLargeBuffers(): void {
 }
 
 /**
- * Runs `work` while a ballast is allocated. Free the ballast immediately, and never use a large one
- * during a collection. If V8 is far above its limit while marking, it finishes the collection in
- * one long pause.
+ * Allocates a ballast of `bytes`, runs `work`, and frees the ballast at once. Don't pass a large
+ * size during a collection: if V8 finds itself far above its limit while it is marking, it finishes
+ * the collection in one long pause.
  */
 function withBallast(bytes: number, work: () => void): void {
   try {

@@ -10,6 +10,8 @@
  * A "large step" is a scheduler task that allocates megabytes, such as processing one large
  * message.
  *
+ * docs/internals/memory.md lists the thresholds, and follows one example through them.
+ *
  * @module
  */
 
@@ -20,8 +22,9 @@ import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_
 const MIB = 1024 * 1024;
 /**
  * The collection types, from cheapest to most expensive. A collection is due when the resident size
- * exceeds `threshold` and has grown by `growth` since the last collection of that type. Both are
- * fractions of the budget.
+ * exceeds `threshold`, and is `growth` above its lowest value since the last collection of that
+ * type. Both are fractions of the budget. Without `growth`, live data above the threshold would
+ * cause one useless collection after another.
  */
 const COLLECTIONS = {
   /** Collects only the young generation, where most large messages die. */
@@ -45,9 +48,10 @@ const THROTTLE_THRESHOLD = 0.78;
  */
 const NO_HEADROOM_THRESHOLD = 0.89;
 /**
- * A large step may still run while unevictable memory is below `threshold`, a fraction of the
- * budget. The kernel may have to evict code pages to make room, so the next large step is delayed
- * by up to `pauseMs`.
+ * The resident size includes mapped files, mostly the runtime's code, which the kernel can evict.
+ * While the rest is below `threshold`, a fraction of the budget, a large step still fits, because
+ * the kernel can make room for it. The delay between large steps is then at most `pauseMs`, instead
+ * of the longest one in `LARGE_STEP_PAUSES`.
  */
 const EVICTION = { threshold: 0.82, pauseMs: 5000 } as const;
 /**
@@ -56,9 +60,9 @@ const EVICTION = { threshold: 0.82, pauseMs: 5000 } as const;
  */
 const NO_HEADROOM_GROWTH = 0.025;
 /**
- * Time without headroom after which a full collection runs, which also shrinks the V8 heap. It must
- * be shorter than the longest delay in `LARGE_STEP_PAUSES`. Otherwise a large step would start at
- * the limit.
+ * Time without headroom for a large step after which a full collection runs, which also shrinks the
+ * V8 heap. It must be shorter than the longest delay in `LARGE_STEP_PAUSES`. Otherwise the delayed
+ * step would start before that collection has made room for it.
  */
 const NO_HEADROOM_MS_MAX = 28_000;
 /** Delay after a large step, for each memory threshold. The delay ends early if memory is freed. */
@@ -97,8 +101,9 @@ export interface MemoryAction {
 }
 
 /**
- * Decides when to collect. Live data above a threshold must not cause endless collections or
- * endless throttling.
+ * Decides from each measurement whether to collect garbage, and whether to pause the work that
+ * allocates much. Memory above a threshold may be live data that no collection frees. So a
+ * collection is repeated only after further growth, and each pause has a time limit.
  */
 export class MemoryPressure {
   readonly #budgetBytes: number;
@@ -110,8 +115,8 @@ export class MemoryPressure {
   #lastCollection: Collection | null = null;
   #wasStopped = false;
   /**
-   * Deadline for a full collection. `null` if there is headroom; `Infinity` if a full collection
-   * freed too little.
+   * When a full collection runs if there is still no headroom for a large step. `null` while there
+   * is headroom. `Infinity` once that collection has run, so that it isn't repeated in vain.
    */
   #fullDeadlineMs: number | null = null;
   /**

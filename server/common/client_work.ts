@@ -5,7 +5,10 @@
  * @module
  */
 
-/** A link that delivers less than this between two samples is found as faulty, in bytes. */
+/**
+ * The fewest bytes of slowly arriving requests that count as a delay in a sample. A link that
+ * delivers even less is detected as faulty by the link tests instead.
+ */
 const LATE_BYTES_MIN = 1024;
 
 /** The work between two samples. */

@@ -146,7 +146,14 @@ export interface TransactionPartitions {
 export const UNKNOWN_TRANSACTION: TransactionNumber = 0n;
 
 /**
- * The producer of a marker that ends a gap instead of a transaction. No client has this id. An
- * aborted range with this id hides the transactions of all producers.
+ * A producer id that no client has. Salvage uses it in two ways when it rebuilds a damaged segment
+ * (docs/internals/salvage.md):
+ *
+ * - Lost messages are replaced by a *gap*: offsets without messages. If a gap ends the segment, its
+ *   last offset is an abort marker with this id. A Kafka consumer advances only by the batches that
+ *   it receives, so it might otherwise never reach the end of the partition.
+ * - If lost records leave it unknown which transactions were aborted in a range of offsets, that
+ *   range is listed as aborted with this id. Readers then hide the transactional batches of every
+ *   producer in the range.
  */
 export const GAP_PRODUCER_ID = 0n;

@@ -52,8 +52,9 @@ export class DiskHealth {
   }
 
   /**
-   * An unreadable sole replica is reported as damage instead, until it is readable or its loss is
-   * accepted.
+   * Records a failed read of `log`. If the log is the only replica, the error doesn't set
+   * {@link hasRecentReadError}. `check` reports such a log as damaged instead, until it is readable
+   * again or an operator accepts its loss.
    */
   readFailed(log: string, { isSoleReplica }: { isSoleReplica: boolean }): void {
     if (!isSoleReplica) this.#readFailedMs = this.#clock.nowMs();
@@ -82,7 +83,9 @@ export class DiskHealth {
     if (isBusy) return;
     const spentMs = sumMs - before.sumMs;
     const ms = Math.ceil(spentMs / (count - before.count));
-    // A commit counts for each tick that it has lasted, but one alone never fills the window.
+    // A commit that lasted several ticks yields one sample per tick, so that a very slow disk is
+    // found as soon as a moderately slow one. The cap keeps a single long commit from supplying all
+    // the samples that a verdict needs.
     const length = Math.max(
       1,
       Math.min(Math.floor(ms / this.#tickMs), Math.ceil(SLOW_DISK.samples / 2)),

@@ -43,8 +43,9 @@ export interface HealthReport {
    */
   readonly isCongested: boolean;
   /**
-   * Whether its appends have stalled after another node had yielded. The load is then at fault, and
-   * no node.
+   * Whether this node's appends began to stall while another node had already given up leadership
+   * for a slow network. The stall has then moved with the partitions, so the cause is the load and
+   * not a node.
    */
   readonly isOverloaded: boolean;
   /** Its verdict on its own work. */

@@ -2,8 +2,13 @@
  * Decides which nodes are *impaired*: they respond to pings, but fail to do their work. Huang et
  * al. call this a gray failure (HotOS 2017). Pure. Times are in *ticks* of one failure timeout.
  *
- * Each node judges its own appends and commits, and its peers adopt that verdict. All nodes judge
- * the faulty links, because the report of a node behind them may not arrive.
+ * *Harm* is an observation that this node did its work badly: its appends stalled, or its commits
+ * were slow. A *verdict* declares a node impaired, so that it gives up leadership. Each node finds
+ * its own harm, and its peers adopt the resulting verdict from its report. Faulty links are
+ * different: every node evaluates them for all nodes, because a node with faulty links may be
+ * unable to deliver its report.
+ *
+ * docs/internals/impaired-nodes.md explains each finding, with examples.
  *
  * @module
  */
@@ -12,14 +17,19 @@ import type { WorkSample } from "../../common/mod.ts";
 import { type HealthReport, type Load, PADDING_BYTES, type Verdict } from "./health_calls.ts";
 import { blameLinks } from "./link_blame.ts";
 
-/** Appends stall if their latency reaches `share` of a tick, in `count` of the last `ticks`. */
+/**
+ * A node's appends *stall* if, in `count` of the last `ticks` ticks, one took at least `share` of a
+ * tick. With the default tick of 1 s, that is 400 ms in 3 of the last 15 seconds.
+ */
 export const STALL = { share: 0.4, count: 3, ticks: 15 } as const;
 /**
- * Busy is not broken: a node with this much client traffic does its work, in bytes per millisecond.
+ * Client traffic, in bytes per millisecond, from which slow appends don't count as a stall. A node
+ * that moves this much data is busy, not broken.
  */
 const BUSY_BYTES_PER_MS = 1000;
 /**
- * A commit is slow if it takes longer than one of these latencies, and writes less than its rate.
+ * A commit is slow if it matches one of these rows: it took more than `ms`, and wrote less than
+ * `bytesPerMs`. The rate excludes commits that take long only because they are large.
  */
 const SLOW_COMMITS = [{ ms: 100, bytesPerMs: 2000 }, { ms: 300, bytesPerMs: 20_000 }] as const;
 /**
@@ -28,17 +38,26 @@ const SLOW_COMMITS = [{ ms: 100, bytesPerMs: 2000 }, { ms: 300, bytesPerMs: 20_0
  */
 export const SLOW_DISK = { samples: 5, factor: 10 } as const;
 /**
- * A node is outpaced if appends have kept waiting for `ticks`, while those of its peers hardly
- * wait, and one peer carries nearly the same rate. A producer's shared buffer slows all its
- * partitions alike.
+ * A node is *outpaced* if it can't keep up with a load that a peer handles easily:
+ *
+ * - For `ticks` ticks, an average of at least `waitingMin` of its appends waited for admission.
+ * - On every peer, that average is at most `peerWaitingMax`.
+ * - Some peer appends at least `peerRateMin` of this node's rate.
+ *
+ * The peer needn't be faster. A producer has one buffer for all partitions, so a slow leader also
+ * reduces what the producer sends to the other leaders.
  */
 const OUTPACED = { ticks: 10, waitingMin: 0.5, peerWaitingMax: 0.05, peerRateMin: 0.8 } as const;
 /**
- * Harm that continues for this long is repeated. A tie counts only then, because old reports cause
- * brief ones.
+ * Ticks for which a node must be blamed for faulty links until its verdict counts as repeated. In a
+ * tie, where both ends of a link are equally suspect, they get a verdict only after this time.
+ * Outdated reports cause brief ties.
  */
 const LASTING_TICKS = 8;
-/** A verdict ends this long after the last harm. Each relapse doubles the pause. */
+/**
+ * A verdict ends `min` ticks after the last harm. A *relapse* is new harm after that end. Each one
+ * doubles the duration, up to `max`.
+ */
 const PAUSE_TICKS = { min: 30, max: 960 } as const;
 
 /** The commits of one tick. */
@@ -84,7 +103,7 @@ export interface Judgment {
   readonly own: Pick<HealthReport, "isOverloaded" | "verdict">;
   readonly episode: Episode | null;
   readonly overloadedUntil: number;
-  /** Since when each node explains faulty links. */
+  /** For each node that is blamed for faulty links: the tick at which the blame began. */
   readonly blamedSince: ReadonlyMap<number, number>;
 }
 
@@ -138,8 +157,9 @@ export function stallOf(
 }
 
 /**
- * A slow client or follower stalls appends too. So this node's links must fail a test that another
- * link passes.
+ * Returns harm if this node's appends stall because of its own network. A stall alone doesn't show
+ * that, because a slow client or follower causes one too. So all of this node's links must also be
+ * too slow for an echo of a batch's size, while a peer has a link that is fast enough.
  */
 function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | null {
   const stall = stallOf(samples);
@@ -153,7 +173,10 @@ function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | 
   };
 }
 
-/** Returns the node's load, for a saturated peer. An overload that has just begun counts fully. */
+/**
+ * Returns this node's load, which a saturated peer compares with its own. `waiting` is at least the
+ * value of the last tick, so that the average doesn't hide an overload that has just begun.
+ */
 export function loadOf(samples: Pick<Samples, "tickMs" | "work">): Load {
   const latest = (samples.work.at(-1)?.waitMs ?? 0) / samples.tickMs;
   const waiting = Math.max(latest, averageOf(samples, "waitMs"));
@@ -175,7 +198,11 @@ export function isSaturated(samples: Pick<Samples, "tickMs" | "work">): boolean 
   return waits.length >= OUTPACED.ticks - 1 && averageOf(samples, "waitMs") >= OUTPACED.waitingMin;
 }
 
-/** A load into one partition, or one that saturates all nodes, proves nothing about this node. */
+/**
+ * Returns harm if this node is outpaced ({@link OUTPACED}). Waiting appends alone prove nothing:
+ * all nodes may be saturated, or all the load may go to one partition that no node could serve
+ * faster.
+ */
 function loadHarm(samples: Samples, others: readonly HealthReport[]): Harm | null {
   const { peerLoads, tick } = samples;
   if (!isSaturated(samples) || others.some(({ isOverloaded }) => isOverloaded)) return null;
@@ -204,8 +231,12 @@ function diskHarm({ commits }: Samples, others: readonly HealthReport[]): Harm |
 }
 
 /**
- * Only new harm extends a verdict. A relapse counts as one for the longest pause after the
- * verdict's end.
+ * Returns the episode after `harm`. The result depends on when the harm occurred:
+ *
+ * - Not after the episode's last harm: it was already counted, and nothing changes.
+ * - While the verdict holds: the verdict is extended.
+ * - Up to `PAUSE_TICKS.max` after the verdict's end: it is a relapse.
+ * - Later: a new episode begins, without relapses.
  */
 function withHarm(episode: Episode | null, harm: Harm): Episode {
   if (episode === null || harm.tick > endOf(episode) + PAUSE_TICKS.max) {
@@ -230,14 +261,19 @@ function verdictOf(episode: Episode | null, tick: number): Verdict | null {
       isRepeated: true,
     };
   }
-  // Appends that were under way at the verdict still stall, and clients need time to move.
+  // Harm goes on briefly after a first verdict, because appends are still under way and clients
+  // need time to move. It counts as repeated only if it lasts for `STALL.ticks`.
   return { cause: harm.cause, reason: harm.reason, isRepeated: harm.tick - since >= STALL.ticks };
 }
 
 /**
- * Faulty links are tested at each tick, so their verdict ends with the fault. It needs a prompt
- * link elsewhere: if all are slow, the busiest node only fails first. A node without any report
- * acts, but can't know whose fault it is.
+ * Returns the verdicts for faulty links. Such links are retested at each tick, so these verdicts
+ * end with the fault, and need no expiry time.
+ *
+ * No node is blamed unless some link in the cluster is prompt. If all links are slow, the busiest
+ * node's links fail first, although it is no worse than the others. A node that has no report from
+ * any peer can't make this comparison. It still reaches verdicts, but without a prompt link they
+ * never count as repeated, so they don't fail `check`.
  */
 function judgeLinks(
   { reports, tick }: Samples,

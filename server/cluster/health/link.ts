@@ -1,6 +1,10 @@
 /**
  * Tests the link to one process of a peer. Times are in ticks (`node_health.ts`).
  *
+ * A *probe* requests the peer's health report on the main connection, where it may wait behind
+ * replication. An *echo* sends padding to the peer and back on a new connection, so it tests only
+ * the network.
+ *
  * | state | meaning |
  * | ----- | ------- |
  * | `working` | The last probe or echo has succeeded. |
@@ -25,8 +29,8 @@ const FAULTY_TICKS = 3;
 /** Flap damping: after this many outages, a link stays faulty until it has worked for this long. */
 const FLAPPING = { outages: 3, ticks: 30 } as const;
 /**
- * An echo is prompt within this part of a tick, plus the round trips of the handshakes and of TCP's
- * slow start.
+ * An echo is *prompt* if it returns within `share` of a tick plus `roundTrips` round trips. The
+ * round trips allow for the handshakes of its new connection, and for TCP's slow start.
  */
 const PROMPT = { share: 0.2, roundTrips: 16 } as const;
 
@@ -132,7 +136,10 @@ export class Link {
     );
   }
 
-  /** Whether it doesn't carry a batch promptly. A brief pause could explain one miss. */
+  /**
+   * Whether the last two echoes of a batch's size were both not prompt. A single late echo could be
+   * due to a brief pause.
+   */
   get isSlow(): boolean {
     return (this.#timed.get(PADDING_BYTES.batch)?.misses ?? 0) > 1;
   }
@@ -146,7 +153,9 @@ export class Link {
   }
 
   /**
-   * A slow link passes an echo whenever its load pauses, so only a prompt one ends a recent fault.
+   * Ends the outage after a successful test. A faulty link that failed recently needs a prompt echo
+   * for that. A late one proves little, because even a link that is too slow completes an echo
+   * whenever its load pauses.
    */
   #onWorked(echoMs: number): void {
     if (this.#deps.tick() - this.#failedAt >= FLAPPING.ticks) this.#outages = 0;

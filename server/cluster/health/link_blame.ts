@@ -7,9 +7,10 @@
 import type { HealthReport } from "./health_calls.ts";
 
 /**
- * Returns both ends of each faulty link that no single node explains. All of their links need an
- * echo. Otherwise a link that carries only small messages seems to work, and the tie is blamed on
- * the healthy end too.
+ * Returns both ends of each faulty link for which neither end can be blamed yet. The caller tests
+ * all links of these nodes with a large echo. The broken node's other links may seem to work only
+ * because they carry small messages. Unless the echo exposes them, the tie remains, and the healthy
+ * end is blamed too.
  */
 export function findSuspects(reports: ReadonlyMap<number, HealthReport>): Set<number> {
   const blamed = blameLinks(reports, false);
@@ -23,7 +24,9 @@ function faultyLinksOf(reports: ReadonlyMap<number, HealthReport>): number[][] {
 }
 
 /**
- * Explains the faulty links with few nodes: a greedy vertex cover. Returns the reason for each.
+ * Decides which nodes are to blame for the faulty links, and returns a reason for each. It blames
+ * the node with the most faulty links, removes those links, and repeats (a greedy vertex cover). If
+ * the links 1–2 and 1–3 are faulty, it blames node 1 alone.
  *
  * @param blamesTies Whether to blame all nodes that are equally suspect, such as both ends of the
  * only faulty link.

@@ -180,8 +180,8 @@ export class NodeHealth {
   }
 
   /**
-   * Omits the faults from before the first contact with a peer's process, which a slow start
-   * causes.
+   * Returns the report to send to peers. It omits a faulty link if the peer has since connected
+   * with a new process. That link failed only because the peer was still starting.
    */
   #currentReport(): HealthReport {
     const faulty = this.#report.faulty.filter(({ peer }) =>
@@ -209,7 +209,7 @@ export class NodeHealth {
     };
   }
 
-  /** Returns the recent reports, without their findings on earlier processes. */
+  /** Returns the recent reports, without the faulty links to nodes that have since restarted. */
   #peerReports(): Map<number, HealthReport> {
     const { nodes } = this.#deps.metadata();
     const reports = new Map<number, HealthReport>();
@@ -224,7 +224,9 @@ export class NodeHealth {
   }
 
   /**
-   * The next judgment has the loads only if all peers respond. New connections pass the backlog.
+   * If this node is saturated, fetches its peers' loads for the next judgment. They are used only
+   * if all peers respond. Each call opens a new connection, so that it doesn't wait behind
+   * replication.
    */
   #maybeFetchLoads(samples: Samples): void {
     const { peers, timeouts: { failoverMs: timeoutMs } } = this.#deps;
@@ -236,7 +238,11 @@ export class NodeHealth {
     Promise.all(calls).then((loads) => this.#peerLoads = loads, () => {});
   }
 
-  /** Links are timed only while some work fails. The results say nothing about the next fault. */
+  /**
+   * Measures the links' speed with echoes, but only while some node has stalled appends or a
+   * failing link. Afterwards the results are discarded, so that they can't be taken as evidence
+   * about a later fault.
+   */
   #timeLinks(samples: Samples): void {
     const links = [...this.#links.values()];
     const reports = [...samples.reports.values()];

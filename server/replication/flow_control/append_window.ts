@@ -1,10 +1,18 @@
 /**
- * Admits appends within a {@link DelayLimit}, with max-min fairness.
+ * Decides which appends may start, when more are offered than a {@link DelayLimit} allows. In order
+ * of arrival, a producer of one small message would wait behind the whole backlog of a bulk
+ * producer. So each *flow* (a connection) gets a max-min fair share, by fair queueing (Demers,
+ * Keshav and Shenker, SIGCOMM 1989):
  *
- * The virtual time counts the bytes that a flow with unlimited demand has received, as in fair
- * queueing (Demers, Keshav and Shenker, SIGCOMM 1989). An append is *light* if its flow has
- * received less than that, and is admitted at once. The others wait in the order of their virtual
- * finish times.
+ * - The *virtual time* is a byte counter. It says how much a flow would have been allowed to append
+ *   so far if it always had an append waiting.
+ * - An append's *finish* is the flow's own position on that counter: the finish of its previous
+ *   append, plus the size of this one.
+ * - If the finish is at most the virtual time, the flow is within its share. The append is then
+ *   *light*, and normally bypasses the queue.
+ * - Other appends are *heavy*. They wait until the window has room, lowest finish first.
+ *
+ * docs/internals/flow-control.md has an example with numbers.
  *
  * @module
  */
@@ -27,7 +35,10 @@ type TicketState =
   | { readonly name: "waiting" }
   | { readonly name: "light"; readonly flight: Flight }
   | { readonly name: "heavy"; readonly flight: Flight; readonly link: Link<Ticket> }
-  /** It waits for a quorum or a coordinator, and holds up only its own key. */
+  /**
+   * It has been in flight for so long that it probably waits for a quorum or a coordinator. Its
+   * bytes no longer count against the limit, but heavy appends with the same key wait for it.
+   */
   | { readonly name: "overdue"; readonly flight: Flight };
 
 const WAITING: TicketState = { name: "waiting" };
@@ -55,7 +66,10 @@ export interface Ticket {
 /** Dependencies of {@link AppendWindow}. */
 export interface AppendWindowDeps extends DelayLimitDeps {
   readonly clock: Pick<Clock, "after" | "nowMs">;
-  /** When any window of the node last had a light append. They share the disk. */
+  /**
+   * When any window of the node last had a light append. All windows use the strict target for a
+   * while after that, because their appends share one disk.
+   */
   readonly light: { lastMs: number };
   readonly onWaited: (waitMs: number) => void;
   /** Called when an append begins to wait. */
@@ -73,7 +87,10 @@ export class AppendWindow {
   #heavyBytes = 0;
   /** The waiting appends by their virtual finish time, in bytes. The next one is last. */
   readonly #queue: Ticket[] = [];
-  /** The unreleased appends that had to wait. One commit can empty the queue during an overload. */
+  /**
+   * The number of appends that wait, or have waited and are still in flight. It is 0 if there is no
+   * overload. An empty queue doesn't show that, because one commit can make room for all of it.
+   */
   #backlog = 0;
   #virtualTime = 0;
   #requestedMs = 0;
@@ -115,14 +132,18 @@ export class AppendWindow {
       onAdmitted: null,
       onExpired: null,
     };
-    if (this.#mayPass(ticket)) this.#admitLight(ticket, requestedMs);
+    if (this.#mayBypassQueue(ticket)) this.#admitLight(ticket, requestedMs);
     else if (this.#hasRoom && (!flow.isHeavy || this.#nextIndex() < 0) && !this.#overdue.has(key)) {
       this.#admitHeavy(ticket, requestedMs);
     } else this.#enqueue(ticket);
     return ticket;
   }
 
-  /** Returns the virtual time at which a flow's next append starts. */
+  /**
+   * Returns the virtual time at which a flow's next append starts: the finish of its previous one.
+   * The result is at most `creditBytes` behind the virtual time. Otherwise a flow that was idle for
+   * an hour could send an hour's share ahead of all others.
+   */
   #startOf(flow: Flow): number {
     const creditBytes = flow.isBackground ? 0 : Math.max(CREDIT_BYTES.max, this.#limit.limitBytes);
     const lastFinish = flow.finishes.get(this) ?? this.#virtualTime - CREDIT_BYTES.initial;
@@ -130,12 +151,16 @@ export class AppendWindow {
   }
 
   /**
-   * Whether an append is light. A slowed flow catches up within the limit instead.
+   * Whether an append may bypass the queue as a light one. All of these must hold:
    *
-   * A flow's part of their space shrinks with the free space, so a small
-   * one always finds some (dynamic thresholds; Choudhury and Hahne, 1998).
+   * - Its flow has not recently waited for exceeding its share. Such a flow may fall behind its
+   *   share for a moment, but it is still a bulk sender, and must stay within the limit.
+   * - Its flow is within its share: the finish is at most the virtual time.
+   * - The flow's light bytes in flight are less than {@link LIGHT_FACTOR} times the space for light
+   *   appends that would remain free. One flow thus takes at most about two thirds of that space,
+   *   and leaves some for the next (dynamic thresholds; Choudhury and Hahne, 1998).
    */
-  #mayPass({ finish, flow, lengthBytes, requestedMs }: Ticket): boolean {
+  #mayBypassQueue({ finish, flow, lengthBytes, requestedMs }: Ticket): boolean {
     if (requestedMs - flow.slowedMs < RECENT_MS) return false;
     const freeBytes = Math.max(this.#limit.limitBytes, this.#heavyBytes) - this.#lightBytes;
     return finish <= this.#virtualTime &&
@@ -221,7 +246,7 @@ export class AppendWindow {
   #admitWaiting(): void {
     for (let at = this.#queue.length - 1; at >= 0; at--) {
       if (this.#queue[at]!.finish > this.#virtualTime) break;
-      if (this.#mayPass(this.#queue[at]!)) this.#admitAt(at);
+      if (this.#mayBypassQueue(this.#queue[at]!)) this.#admitAt(at);
     }
     while (this.#queue.length > 0 && this.#hasRoom) {
       const index = this.#nextIndex();
@@ -233,8 +258,11 @@ export class AppendWindow {
   }
 
   /**
-   * A session reads its next request only after an admission. If a flow is behind, the free space
-   * is therefore kept for a moment. Otherwise it would get one small append in each commit.
+   * Holds back the appends of flows that exceed their share, for {@link ANTICIPATION_MS}. It is
+   * called when a flow that is within its share is admitted from the queue. That flow's next append
+   * isn't queued yet, because a session reads its next request only after an admission. Without the
+   * pause, bulk flows would take all free space first, and this flow would get only one append into
+   * each commit.
    */
   #maybeAnticipate(): void {
     if (this.#isAnticipating) return;
@@ -258,7 +286,7 @@ export class AppendWindow {
   #admitAt(index: number): void {
     const ticket = this.#queue.splice(index, 1)[0]!;
     const nowMs = this.#deps.clock.nowMs();
-    if (this.#mayPass(ticket)) this.#admitLight(ticket, nowMs);
+    if (this.#mayBypassQueue(ticket)) this.#admitLight(ticket, nowMs);
     else this.#admitHeavy(ticket, nowMs);
     if (ticket.flow.isHeavy) ticket.flow.slowedMs = nowMs;
     this.#deps.onWaited(nowMs - ticket.requestedMs);
@@ -278,9 +306,12 @@ export class AppendWindow {
 
   #admitHeavy(ticket: Ticket, nowMs: number): void {
     const { finish, flow, lengthBytes } = ticket;
-    // The first term lets the time pass although each append is from a new flow.
-    const passed = Math.min(finish, this.#virtualTime + lengthBytes / (this.#queue.length + 1));
-    this.#virtualTime = Math.max(passed, finish - lengthBytes, this.#virtualTime);
+    // The virtual time advances at least to this append's start, `finish - lengthBytes`. That is
+    // not enough if every append comes from a new connection: a new flow starts behind the virtual
+    // time, which would then stand still while older flows wait forever. So the time also advances
+    // by this append's size, divided among it and the waiting appends (`sharedTime`).
+    const sharedTime = Math.min(finish, this.#virtualTime + lengthBytes / (this.#queue.length + 1));
+    this.#virtualTime = Math.max(sharedTime, finish - lengthBytes, this.#virtualTime);
     if (flow.isHeavy) flow.heavyMs = nowMs;
     this.#heavyBytes += lengthBytes;
     const link = new Link(ticket);

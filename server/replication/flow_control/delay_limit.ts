@@ -1,7 +1,16 @@
 /**
- * Limits the bytes in flight to what completes within a target delay. By Little's law, that is the
- * measured rate times the target. More would only wait in a queue, and delay everything behind it
- * (RFC 8289, section 1).
+ * Computes how many bytes may be in flight on one path, such as from this node to a leader. If more
+ * is sent than the path can complete, the excess waits in a queue and delays everything behind it
+ * (RFC 8289, section 1). By Little's law, the bytes that complete within a target delay are the
+ * measured rate times that target, so this product is the limit.
+ *
+ * A *flight* is one append or request, from its start to its completion. The target depends on two
+ * averages of their delays:
+ *
+ * - The *base delay* is that of the flights that met no queue, whatever their size.
+ * - The *fixed delay* is that of the small ones among them: about an fsync plus a round trip.
+ *
+ * docs/internals/flow-control.md has the formula for the target, and an example with numbers.
  *
  * @module
  */
@@ -9,15 +18,20 @@
 import type { Clock } from "../../../world/mod.ts";
 import { LIMIT_BYTES_MIN, RELAXED_MS, SMALL_BYTES_MAX, STRICT } from "./limits.ts";
 
-/** Any target exceeds the fixed delay by this factor. A slow fsync or a long link is no queue. */
+/**
+ * The target is at least this multiple of the fixed delay. A slow fsync or a long link delays every
+ * flight, however few there are. With a lower target all flights would seem late, and the limit
+ * would shrink to its minimum without making any of them faster.
+ */
 const FIXED_FACTOR = 1.5;
-/** Longer delays count as this one in the base delay, in milliseconds. */
+/** A delay is capped at this many milliseconds before it enters the base or the fixed delay. */
 const BASE_MS_MAX = 500;
-/** The weight of a sample in the base delay. */
+/** The weight of a new sample in the moving averages of the base and the fixed delay. */
 const BASE_GAIN = 1 / 4;
 /**
- * A sample of the base delay may share the disk with this many others of its size. Each leader
- * always admits one.
+ * A flight still counts as unqueued if the local disk wrote up to this multiple of its size
+ * meanwhile. The factor exceeds 1 because the disk also stores the replicas of other leaders, and
+ * each leader admits at least one append at a time.
  */
 const BASE_SHARERS_MAX = 4;
 
@@ -42,18 +56,23 @@ export interface Flight {
 export class DelayLimit {
   readonly #deps: DelayLimitDeps;
   #bytesPerMs = 2 * LIMIT_BYTES_MIN / RELAXED_MS;
-  /** The average delay of the flights that met no queue. */
+  /** The base delay: the average delay of the flights that met no queue. */
   #baseMs = 0;
   /**
-   * The same for the first flight and the small ones. A large one may be slow only because of its
-   * size.
+   * The fixed delay: the average delay of the small flights that met no queue. Large ones may be
+   * slow only because of their size, so they can only lower it. The first flight sets the initial
+   * value.
    */
   #fixedMs: number | null = null;
   #begunBytes = 0;
   #endedBytes = 0;
-  /** A round lasts as long as its average flight, and yields one measurement. */
+  /**
+   * The current *round*, which is the period over which the rate is measured once. `bytes` is the
+   * total size of its completed flights, and `byteMs` the sum of size times delay, so `byteMs /
+   * bytes` is their average delay. The round ends once it has lasted that long.
+   */
   readonly #round = { startMs: 0, bytes: 0, byteMs: 0, wasBlocked: false };
-  /** Whether the strict target applies. */
+  /** Whether the short target (`STRICT`) applies instead of `RELAXED_MS`. The caller sets it. */
   isStrict = false;
 
   constructor(deps: DelayLimitDeps) {
@@ -71,7 +90,7 @@ export class DelayLimit {
     return Math.max(this.isStrict ? strictMs : RELAXED_MS, FIXED_FACTOR * fixedMs);
   }
 
-  /** Called when the limit holds something back. Only then does it grow. */
+  /** Called when something waits because of the limit. The limit grows only in such rounds. */
   onBlocked(): void {
     this.#round.wasBlocked = true;
   }
@@ -112,8 +131,12 @@ export class DelayLimit {
   }
 
   /**
-   * The disk's load counts too. Otherwise leaders would take each other's queue for the base delay,
-   * and outbid it.
+   * Whether a flight met no queue, so that its delay is a sample of the base delay. Two things must
+   * hold: few other bytes were in flight on this path, and the local disk wrote little.
+   *
+   * The second test finds a queue that other leaders cause on this node's disk. Without it, that
+   * wait would count as base delay. The target is a multiple of the base delay, so this node would
+   * admit more and lengthen the queue. The other leaders would then raise their targets too.
    */
   #wasUnqueued({ endedBytes, lengthBytes, storedBytes }: Flight): boolean {
     const concurrentBytes = this.#begunBytes - endedBytes - lengthBytes;
@@ -123,8 +146,14 @@ export class DelayLimit {
   }
 
   /**
-   * Moves the rate halfway to the measured one. The limit at most doubles, because a disk may allow
-   * a short burst.
+   * Ends a round, and moves the estimated rate halfway to the rate that the round measured:
+   *
+   * - Down, only if the flights took longer than the target on average. Otherwise a low rate just
+   *   means that there was little to send.
+   * - Up, only if they met the target and something waited because of the limit.
+   *
+   * The measurement is capped at three times the rate that the limit allows. The limit thus at most
+   * doubles per round, because a disk may be fast only for a short burst.
    */
   #endRound(nowMs: number): void {
     const round = this.#round;

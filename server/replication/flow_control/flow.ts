@@ -14,14 +14,20 @@ export class Flow {
   isHeavy = false;
   /** Its light appends in flight, in bytes. */
   lightBytes = 0;
-  /** When an append beyond its share was last admitted, and when such an append last waited. */
+  /**
+   * `heavyMs` is when an append that exceeded this flow's share was last admitted. `slowedMs` is
+   * the same, but only for appends that had to wait first.
+   */
   heavyMs = -Infinity;
   slowedMs = -Infinity;
   /**
+   * What is known about the client, which decides whether its waiting appends are still stored.
+   *
    * - `connected`: the sender may read its responses.
-   * - `fireAndForget`: it has used `acks=0`, so its appends outlast it.
+   * - `fireAndForget`: it has used `acks=0`, so its appends are stored even after it hangs up.
    * - `gone`: it has hung up. An append that has waited is dropped.
-   * - `dropped`: one was. ⛔ Later ones fail too, so that they leave no gap.
+   * - `dropped`: an append was dropped. ⛔ Later ones fail too, or the log would have them without
+   *   their predecessor.
    */
   sender: "connected" | "fireAndForget" | "gone" | "dropped" = "connected";
   #waitingCount = 0;
@@ -47,7 +53,10 @@ export class Flow {
   }
 
   /**
-   * ⛔ The sender's successor may pass a waiting append, which would then overwrite a newer value.
+   * Notes that the client has closed its connection, so that its waiting appends are dropped.
+   *
+   * ⛔ The client may reconnect and write a newer value for the same key. That append can be
+   * admitted first, and the old one would then overwrite it.
    */
   onHangUp(): void {
     if (this.sender === "connected") this.sender = "gone";

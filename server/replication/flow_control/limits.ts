@@ -11,12 +11,21 @@ export const LIMIT_BYTES_MIN: number = 256 * 1024;
 /** The size up to which an append is small, in bytes. Its delay is the path's fixed delay. */
 export const SMALL_BYTES_MAX: number = 64 * 1024;
 
-/** The unused share that a flow keeps, in bytes. */
+/**
+ * A flow's *credit* is how far it is behind the window's virtual time (`append_window.ts`), in
+ * bytes. It can append that much and still be within its share. A new flow has `initial`.
+ */
 export const CREDIT_BYTES = {
   initial: SMALL_BYTES_MAX,
-  /** Or the window's limit, if that is more. It covers a default request of another flow. */
+  /**
+   * The most that an idle flow saves up, unless the window's limit is more. It is the size of a
+   * Kafka producer's largest default request.
+   */
   max: 1024 * 1024,
-  /** The growth while no append waits. It only decides who gets the strict target. */
+  /**
+   * The growth of the virtual time per millisecond while no append waits. A flow below this rate
+   * then counts as light, which selects the strict target.
+   */
   idlePerMs: 256,
 } as const;
 /** The light appends of one flow may take this multiple of the space that is still free. */
@@ -24,7 +33,10 @@ export const LIGHT_FACTOR = 2;
 
 /** The target delay while no light flow is active. It is far below the failure timeouts. */
 export const RELAXED_MS = 250;
-/** The target beside a light flow: a multiple of the base or the fixed delay, within bounds. */
+/**
+ * The target delay while a light flow is active. It is the larger of `baseFactor` times the base
+ * delay and `fixedFactor` times the fixed delay (`delay_limit.ts`), kept from `minMs` to `maxMs`.
+ */
 export const STRICT = { baseFactor: 2, fixedFactor: 6, minMs: 15, maxMs: 100 } as const;
 /** For this long, a flow stays heavy, the target stays strict, and a node stays saturated. */
 export const RECENT_MS = 2000;
@@ -36,8 +48,9 @@ export const SWEEP_MS = 100;
 /** An admitted append is overdue after this multiple of the last delay, and at least `minMs`. */
 export const OVERDUE = { factor: 4, minMs: 500 } as const;
 /**
- * The longest wait. Kafka's clients resend after 30 s. An append that still waited then would
- * follow their later ones, and the backlog would grow.
+ * The longest wait for admission, in milliseconds. The append then fails with a retriable error. It
+ * is less than the 30 s after which Kafka's clients resend a request. Otherwise the original would
+ * still wait beside its copy, could be stored after later batches, and would add to the backlog.
  */
 export const ADMISSION_WAIT_MS_MAX = 20_000;
 
