@@ -132,8 +132,8 @@ export class RunningNode implements Node {
   #isServing = false;
   /**
    * Whether local metadata includes everything that was committed before this start. It stays true
-   * after this node's removal. Otherwise requests in progress would lose their rights, and clients
-   * treat that error as fatal.
+   * after this node is removed from the cluster. Otherwise the requests in progress would fail
+   * their authorization, and clients treat that error as fatal instead of retrying elsewhere.
    */
   #isUpToDate = false;
 
@@ -368,9 +368,10 @@ export class RunningNode implements Node {
   }
 
   /**
-   * An alternative to {@link start} that returns whether another node has a cluster, and otherwise
-   * runs `beforeBootstrap`. It listens, so that liveness probes succeed during a long restore. Its
-   * identity is never saved, because the restore owns the directory.
+   * Used instead of {@link start} before a restore at startup. Returns whether another node has a
+   * cluster. If none has, it runs `beforeBootstrap`, which may restore a backup. The node listens
+   * meanwhile, so that liveness probes succeed during a long restore. It never saves its identity,
+   * because the restore writes the directory.
    */
   async findClusterOrPrepare(signal: AbortSignal): Promise<boolean> {
     const { clock, random } = this.#world;
@@ -557,8 +558,8 @@ export class RunningNode implements Node {
     };
     const acceptance = admit(view, hello, side);
     const isEarly = clusterId === null && side === "incoming" && "reject" in acceptance;
-    // A rejection without a code means that the caller lacks this node's password, so the caller is
-    // not recorded.
+    // A call from a cluster's member keeps this empty node from bootstrapping. A rejection without
+    // a code means that the caller lacks this node's password, so such a call doesn't count.
     if (isEarly && acceptance.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
     if (isEarly && acceptance.code === RejectionCode.noCluster) {
       return { ...acceptance, reject: acceptance.reject + this.#election.onCaller(hello) };
@@ -593,8 +594,8 @@ export class RunningNode implements Node {
     // A node that has just started may not have applied its log yet.
     await raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS });
     if (!isUnknownNode()) return;
-    // The rollback may be deliberate, with the other node left running by mistake. The advice
-    // covers that case.
+    // The operator may have restored this directory on purpose, and left the other node running by
+    // mistake. The advice in the error covers that case too.
     const why = rolledBackText(this.nodeId, `node ${nodeId} join since`);
     const peerAddress = formatAddress(raftAddress);
     this.#rejectDirectory(

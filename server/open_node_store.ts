@@ -27,8 +27,9 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
 }
 
 /**
- * ⛔ A node relies on these logs after any crash. If it missed the loss of their last records, it
- * could vote twice, elect a leader that lacks committed entries, or accept a fenced writer.
+ * Whether the store must be able to prove, after a crash, that this log has lost no records at its
+ * end. ⛔ If the node overlooked such a loss in these logs, it could vote twice, elect a leader that
+ * lacks committed entries, or accept a fenced writer.
  */
 function needsProvenEnd(name: string): boolean {
   return name === RAFT_LOG_NAME || isFenceLogName(name) || isCounterLogName(name);

@@ -196,8 +196,9 @@ function endpointsOf(components: Components): Endpoints[] {
   ];
 }
 
-// The three orders are sets, so each component runs at its first position. The spread adds the
-// remaining features.
+// This function and the two below list the components in the order in which they are called. Each
+// list is a set, so a component that occurs twice runs only at its first position. Spreading all
+// features into it therefore adds just those that aren't named earlier.
 
 function startOrderOf(components: Components): Set<Pick<Feature, "start">> {
   const { base, features } = components;

@@ -1,11 +1,14 @@
 /**
- * The V8 flags of a node. They work only on the runtime's command line. The packaged forms pass
- * them, and a node that runs from source replaces its process once.
+ * The V8 flags of a node. They work only on the runtime's command line. The packaged builds already
+ * pass them. A node that is started from source with `deno run` executes itself again, once, with
+ * the flags added.
  *
  * @module
  */
 
 /**
+ * The flags turn off two behaviors of V8:
+ *
  * - After a quiet period of eight seconds, V8's memory reducer discards the optimized code of the
  *   request path. The next requests then run several times slower. `memory_watch.ts` enforces the
  *   budget instead.
@@ -15,8 +18,8 @@
 export const V8_FLAGS = "--v8-flags=--no-memory-reducer,--initial-old-space-size=128";
 
 /**
- * Returns the command line of `deno run` with the flags, or `null` if it has them or is another
- * command.
+ * Adds the V8 flags to a `deno run` command line. Returns `null` if it already has them, is not
+ * `deno run`, or can't be run a second time.
  */
 export function withV8Flags([program, command, ...rest]: readonly string[]): string[] | null {
   const isOwn = (word: string) => word.startsWith("--v8-flags=");

@@ -127,12 +127,13 @@ export function isUserName(name: string): boolean {
 }
 
 /**
- * The prefix of a principal that stands for a group in a token. ⛔ No client's own principal has it.
+ * The prefix of a principal that names a group of users, as listed in a login token. ⛔ No client's
+ * own principal starts with it, or that client would get the group's rights.
  */
 export const GROUP_PREFIX = "group:";
 /**
- * Follows the name in the `Caller.grantee` of an external identity, and separates its groups. No
- * principal has it.
+ * Separates the parts of `Caller.grantee` for an external identity: first its name, then each of
+ * its groups. No principal contains this character.
  */
 export const GRANTEE_SEPARATOR = "\n";
 
@@ -163,7 +164,8 @@ export const PASSWORD_ENDS_CERTIFICATE =
   "Once it has a password, a client certificate with this name no longer logs in.";
 
 /**
- * Says how the clients of a principal log in, unless it has a password. Returns `null` if none can.
+ * Returns how a client without a password can log in as this principal: with a certificate, with a
+ * token, or with a token that lists this group. Returns `null` if there is no such way.
  */
 export function otherLoginOf(
   name: string,

@@ -314,8 +314,9 @@ export class BackgroundJob {
     const nowMs = this.#clock.nowMs();
     this.#history.failures++;
     this.#history.lastError = { atMs: nowMs, subject, error };
-    // Also track how long all subjects have been failing. With thousands of subjects, hours may
-    // pass before any single subject is retried.
+    // Also track for how long every attempt has failed, whatever its subject. With thousands of
+    // subjects, hours may pass before one is retried, so tracking each alone would report the
+    // failure too late.
     if (this.#failures.size === 0 || this.#allFailSinceMs > nowMs) this.#allFailSinceMs = nowMs;
     const { count = 0, firstMs = nowMs } = this.#failures.get(subject) ?? {};
     if (count > 0 || this.#failures.size < SUBJECTS_MAX) {
@@ -348,8 +349,8 @@ export class BackgroundJob {
   ): boolean {
     const failure = this.#failures.get(subject);
     if (failure === undefined) return false;
-    // No jitter: the caller polls on every step, and drawing a new delay each time would defeat the
-    // backoff.
+    // No jitter: the caller asks again and again. If each call drew a new random delay, one would
+    // soon draw a short one, and end the backoff early.
     const backoff = new Backoff({ minMs: stepMs, maxMs: stepMs * 2 ** doublingsMax });
     return this.#clock.nowMs() < failure.lastMs + backoff.ceilingMs(failure.count) - stepMs;
   }

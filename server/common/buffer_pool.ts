@@ -17,8 +17,9 @@ const SIZE_CLASSES = Array.from({ length: 14 }, (_, shift) => [128 << shift, 176
  */
 export const POOLED_BYTES_MAX: number = SIZE_CLASSES.at(-1)!;
 /**
- * Bounds of the limit on idle buffers, in bytes. The lower one serves the reads whose results are
- * copied at once.
+ * How many bytes of idle buffers the pool may keep: always `min`, and never more than `max`. The
+ * minimum serves the reads that need a buffer only briefly, because their results are copied at
+ * once.
  */
 const IDLE_BYTES = { min: 8 * POOLED_BYTES_MAX, max: 32 * POOLED_BYTES_MAX } as const;
 /**

@@ -185,8 +185,8 @@ export interface NodeBounds {
    */
   messageBytes?: number;
   /**
-   * Payload bytes between two snapshots of the producer state in a segment's log
-   * (leader/batch_appender.ts).
+   * A leader writes a snapshot of the producer state into a segment's log after this many payload
+   * bytes (leader/batch_appender.ts).
    */
   producersEveryBytes?: number;
   /**
@@ -220,8 +220,9 @@ export interface RebalanceBounds {
 /** Timeouts and size limits of the backup. backup/backup.ts has the defaults. */
 export interface BucketBounds {
   /**
-   * Maximum duration of a backup cycle (ms). ⛔ A longer one writes no restore point; garbage
-   * collection needs that.
+   * Maximum duration of a backup cycle, in milliseconds. ⛔ A cycle that takes longer writes no
+   * restore point. The bucket's garbage collection relies on this bound, and may already have
+   * deleted objects that such a restore point would refer to.
    */
   readonly cycleMsMax: number;
   readonly sweepEveryMs: number;
@@ -231,8 +232,9 @@ export interface BucketBounds {
    */
   readonly silentMs: number;
   /**
-   * Minimum size of a chunk that gets its own object, in bytes. The daily rewrite uses less
-   * (backup/uploads.ts).
+   * Size in bytes from which a partition's new data is uploaded as an object of its own. Smaller
+   * chunks share an object with other partitions. The daily rewrite of shared objects has a lower
+   * threshold (backup/uploads.ts).
    */
   readonly pieceBytes: number;
   /** Approximate maximum size of a tail object that several partitions share, in bytes. */

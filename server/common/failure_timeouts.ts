@@ -28,8 +28,8 @@ export interface FailureTimeouts {
   /** Duration of the leader lease after the last contact with a Raft quorum. */
   readonly leaseMs: number;
   /**
-   * Length of a process pause that puts a node on probation. Its next pause is then limited to
-   * `failoverMs`.
+   * After a process pause of this length, a node is trusted less for a while: its next pause causes
+   * a failover after `failoverMs`, instead of `processPauseMs`.
    */
   readonly longPauseMs: number;
   /**
@@ -49,13 +49,14 @@ export interface FailureTimeouts {
    */
   readonly quorumStallMs: number;
   /**
-   * How long a recovery waits for the other replicas, before it relies on replicas whose end is
-   * unproven.
+   * How long a recovery waits for the other replicas, before it relies on *unproven* ones. Such a
+   * replica shows no loss after a power failure, but can't rule one out
+   * (docs/internals/failover.md).
    */
   readonly unprovenWaitMs: number;
   /**
-   * How long the local disk may stall before the writer fails its appends. A slow disk with a
-   * backlog hasn't failed.
+   * How long the local disk may make no progress before the segment writer fails its appends. A
+   * disk that is slowly working through a backlog doesn't count as stalled.
    */
   readonly diskStallMs: number;
   /**

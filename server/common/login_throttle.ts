@@ -79,7 +79,8 @@ interface Host {
 /** The attempts of one host to log in as one user. */
 interface Attempts {
   /**
-   * The time at which the rate limiter's bucket is empty again. Each failed login moves it forward.
+   * The state of the rate limit, as a leaky bucket: the time at which all earlier failures will
+   * have drained from it. Each failed login moves this time further into the future.
    */
   untilMs: number;
   /** Time of the last successful login. */

@@ -9,15 +9,15 @@ import { type Clock, type Timer, untilAborted } from "../../world/mod.ts";
 import { UnavailableError } from "./errors.ts";
 
 /**
- * Fraction of the memory that the other accounts leave free, which one account may hold in several
- * reservations.
+ * The most that one account may hold, as a fraction of the memory that the other accounts leave
+ * free. An account's only reservation may be larger.
  */
 const ACCOUNT_FRACTION_MAX = 3 / 4;
 /** Minimum interval between two checks for stalled holders, in milliseconds. */
 const EVICTION_CHECK_MS = 500;
 /**
- * Stall time (ms) after which a holder is evicted. It depends on whether the waiter has the same
- * owner.
+ * How long a client may hold memory without making progress before it is evicted, in milliseconds.
+ * The limit is shorter if the request that waits for the memory belongs to another user.
  */
 export const STALL_MS_MAX = { otherOwner: 2000, sameOwner: 10_000 } as const;
 /**
@@ -32,7 +32,8 @@ export interface Holder {
    * Returns how long the client has made no progress, in milliseconds.
    *
    * @param heldMs How long it has held the reservation while others waited.
-   * @param blocksOther Whether it delays another owner. If so, slow progress doesn't count.
+   * @param blocksOther Whether another user waits for the memory. If so, a request that is still
+   * arriving slowly counts as stalled too.
    */
   stalledMs(heldMs: number, blocksOther: boolean): number;
   /** Makes the client release its reservation soon, usually by disconnecting it. */
@@ -49,8 +50,8 @@ export interface Claimant {
   /** The user, or `null` for unauthenticated clients and internal work. */
   readonly owner: string | null;
   /**
-   * Separates work of one owner that must not queue behind each other. A lower class is more
-   * urgent. Default: 0.
+   * The kind of work. Each class of an owner has its own queue, so that one kind never waits behind
+   * another. A lower class is more urgent. Default: 0.
    */
   readonly trafficClass?: number;
   readonly holder?: Holder | undefined;
@@ -112,9 +113,9 @@ interface Entry {
  * - Y2: an account that holds nothing is granted any size if a quarter of the pool is free.
  *   Otherwise the largest message would wait forever on a small node. The pool can therefore be
  *   exceeded by one reservation, and by one more for each of the {@link URGENT_CLASSES}.
- * - Y2: a reservation starts or grows only if its entire claim fits, and its growth bypasses all
- *   queues. The one that grew last can therefore always complete, and then the one before it
- *   (Dijkstra's banker's algorithm).
+ * - Y2: a reservation starts or grows only if its *claim*, the size that it may finally reach,
+ *   fits, and its growth bypasses all queues. The one that grew last can therefore always complete,
+ *   and then the one before it (Dijkstra's banker's algorithm).
  * - Y3: while there are waiters, stalled holders are evicted, starting with the top consumer.
  *   Otherwise a client that stops reading would block all others.
  * - A caller must not wait for a second reservation while it holds one of that pool. Two such
@@ -196,8 +197,8 @@ export class MemoryPool {
   }
 
   /**
-   * Called by a claimant that continues with less memory instead of waiting. Evicts stalled holders
-   * as for a waiter.
+   * Reports that a claimant got less memory than it wanted, and continues without waiting. The pool
+   * then evicts stalled holders, as it would if the claimant were waiting.
    */
   onShortage(claimant: Claimant): void {
     this.#shortages++;
@@ -235,8 +236,9 @@ export class MemoryPool {
   }
 
   /**
-   * Whether the entry's entire claim fits. The result must not depend on how much of it the entry
-   * already holds.
+   * Whether the pool has room for the entry's claim, which is the size that it may finally reach.
+   * The result must not depend on how much of the claim the entry already holds. Otherwise a
+   * reservation could be allowed to start, and then be unable to finish.
    */
   #fits({ account: { heldBytes, trafficClass }, bytes, claimBytes }: Entry): boolean {
     if (trafficClass < URGENT_CLASSES && this.#urgentBytes[trafficClass] === bytes) return true;
@@ -250,8 +252,9 @@ export class MemoryPool {
     const { account } = entry;
     if (account.growing.size > 0 || !this.#fits(entry)) return false;
     if (this.#waiting === 0) return true;
-    // Leave freed memory to an account that can't even serve one request. Only a more urgent, idle
-    // account may pass.
+    // If an account is starved, so that it can't even serve one request, leave the freed memory to
+    // it. Another account may go first only if it holds nothing and has a more urgent traffic
+    // class.
     return !this.#accounts.values().some((other) =>
       (account.heldBytes > 0 || account.trafficClass >= other.trafficClass) &&
       this.#isStarved(other)
@@ -358,8 +361,8 @@ export class MemoryPool {
   }
 
   /**
-   * Returns a waiter that can be served now. One that grows comes first, then that of the smallest
-   * account.
+   * Returns a waiter that can be served now. A reservation that waits to grow comes first.
+   * Otherwise it is the first waiter of the account that holds the fewest bytes.
    */
   #nextWaiter(): Entry | null {
     let next: Entry | null = null;
@@ -394,8 +397,9 @@ export class MemoryPool {
   }
 
   /**
-   * Evicts the stalled holders of the largest account that has any. A smaller account never yields
-   * to a larger one.
+   * Frees memory for the `needy` accounts by evicting stalled clients. It picks the account that
+   * holds the most bytes among those with stalled clients. No client is evicted in favor of an
+   * account that holds more than its own.
    */
   #evictFor(needy: readonly Account[]): void {
     const nowMs = this.#clock.nowMs();

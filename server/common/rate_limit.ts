@@ -11,7 +11,8 @@ const BURST_MS = 1000;
  * A token bucket that is charged after the transfer. Requests aren't split, so one may overdraw the
  * bucket. The caller then waits until the balance has recovered. Quotas and background work use it.
  *
- * An infinite rate clears any debt. A rate of 0 keeps it, and has no valid `waitMs()`.
+ * With an infinite rate, a negative balance is cleared at once. With a rate of 0 it never recovers,
+ * so don't call `waitMs()`.
  */
 export class RateLimit {
   /** The balance, in bytes. It is negative when the bucket is overdrawn. */
@@ -28,8 +29,9 @@ export class RateLimit {
   }
 
   /**
-   * Returns a limit that is charged in milliseconds instead of bytes. Each transfer can then have
-   * its own rate, and a new rate doesn't change an earlier wait.
+   * Returns a limit whose tokens are milliseconds instead of bytes. The caller charges each
+   * transfer with its size divided by a rate of the caller's choice. Changing that rate then
+   * doesn't change the wait for earlier transfers.
    */
   static ofTime(nowMs: number, options: { burstMs: number }): RateLimit {
     return new RateLimit(1000, nowMs, options);

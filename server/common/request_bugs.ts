@@ -82,8 +82,8 @@ export class RequestBugs {
   report(error: unknown, fields: LogFields): void {
     this.count++;
     const stack = error instanceof Error ? error.stack ?? error.message : String(error);
-    // Do not key by the message, which may contain client data. Use two frames, as the first may be
-    // in `assert`.
+    // Identify a bug by its stack, because the message may contain client data. Use the top two
+    // frames, because the first may be inside `assert`, which many bugs have in common.
     const source = stack.match(/^ +at .*$/gm)?.slice(0, 2).join() ?? "";
     if (!this.#limiter.admit(this.#clock.nowMs(), source)) return;
     this.#logger.log("error", REQUEST_BUG_MESSAGE, { ...fields, total: this.count, error: stack });

@@ -43,8 +43,8 @@ export interface SettingType<Value> {
 }
 
 /**
- * A setting in Kafka. The table of differences is generated from it, and a nightly test compares it
- * with Kafka.
+ * Describes Kafka's setting of the same name. The documentation's table of differences from Kafka
+ * is generated from it, and a nightly test compares it with Kafka.
  */
 export interface KafkaSetting {
   /** Kafka's default. */
@@ -90,8 +90,8 @@ export interface Setting<Value = unknown> {
    */
   readonly clusterDefault?: string;
   /**
-   * For a cluster-wide value that deletes data: returns a value that retains all that either
-   * argument retains.
+   * Set for a cluster setting that causes data to be deleted, such as a retention time. If nodes
+   * are configured with different values, it picks the one of two that deletes less.
    */
   readonly safest?: (a: string, b: string) => string;
   /**

@@ -51,7 +51,8 @@ export class Shares {
 
   /**
    * Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the
-   * fair share. `max` lowers the combined limit, as a node with little memory does.
+   * fair share. `max` replaces the combined limit of all owners. A node with little memory passes a
+   * lower one.
    */
   capacityFor(owner: string, quota: number | null = null, max: number = this.max): number {
     const used = this.usedBy(owner);
@@ -60,8 +61,9 @@ export class Shares {
   }
 
   /**
-   * Returns the usage of the limit that is closest to rejecting requests: the combined limit `max`,
-   * or that of one owner. `capacityOf` must be the function that admits the requests.
+   * Returns the usage and the maximum of the limit that is fullest, for alerts. That is either the
+   * combined limit `max`, or the limit of one owner, who is then named in `by`. `capacityOf` must
+   * be the function with which the caller admits requests, so that both agree.
    */
   nearestLimit(
     capacityOf: (owner: string) => number = (owner) => this.capacityFor(owner),
@@ -79,7 +81,8 @@ export class Shares {
 
 /**
  * Returns the largest per-owner cap at which the total is at most `max` (max-min fairness). It is
- * for limits that are enforced by eviction: owners below the cap lose nothing.
+ * for limits that are enforced by eviction: owners below the cap lose nothing. For example, amounts
+ * of 10, 50 and 80 with a `max` of 100 give a cap of 45.
  */
 export function fairCap(amounts: readonly number[], max: number): number {
   let left = max;

@@ -25,8 +25,9 @@ const CREATE_FRACTION = 3 / 4;
 /** Maximum ratio of a user's usage to the free capacity when existing state grows. */
 const EXTEND_RATIO_MAX = 8;
 /**
- * Fraction of a limit that remains for active use, even if the limit was lowered below the stored
- * state.
+ * Fraction of a memory limit that group members and open transactions may always use. It applies
+ * even if stored state, such as committed offsets, fills the whole limit because the limit was
+ * lowered.
  */
 const ACTIVE_FRACTION_MIN = 1 / 8;
 

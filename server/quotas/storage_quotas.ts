@@ -149,9 +149,10 @@ export class StorageQuotas {
   }
 
   /**
-   * Admits a background writer. Resolves when the user may store more or the node stops, and
-   * returns `undefined` if no wait is needed. Waiters resume in order, one per event loop turn, and
-   * must charge before their next `await`.
+   * Makes background work wait until the user's quota allows it to store more. Returns `undefined`
+   * if no wait is needed, or else a promise that also resolves if the node stops. Waiters resume in
+   * order, one per event loop turn. Each must call `charge` before its next `await`, so that the
+   * next waiter sees the new balance.
    */
   admit(user: string, name: AccountName, priority: Priority = "start"): Promise<void> | undefined {
     return this.#accountOf(user, name)?.enter(priority, Infinity)?.then(() => {});
@@ -160,7 +161,8 @@ export class StorageQuotas {
   /**
    * Runs a call that may store state, once the user's account admits it.
    *
-   * @throws {ThrottledError} asynchronously, if entry times out. The call did not run.
+   * @throws {ThrottledError} asynchronously, if the wait for the account times out. The call did
+   * not run.
    */
   run<T>(user: string, cost: CallCost, call: () => Promise<T>): Promise<T> {
     const account = this.#accountOf(user, "state");

@@ -84,8 +84,8 @@ export class UserQuotas {
   }
 
   /**
-   * Charges a throttled user's lookup and its response. The bytes are also charged as received and
-   * sent.
+   * Counts a throttled user's lookup (a request that finds leaders) and its response against the
+   * separate limit for lookups. The same bytes also count against the ordinary network quotas.
    */
   chargeLookup(user: string, bytes: number): void {
     if (this.waitMs(user) > 0) {

@@ -2,8 +2,9 @@
  * Creates and connects the components of a node, layer by layer. It contains no policy.
  * `services.ts` calls it.
  *
- * A layer receives the layers below it as values. It reaches those above it through `later()`. Only
- * callbacks may call `later()`, because it throws until all layers exist.
+ * A layer receives the layers below it as values. The layers above it don't exist yet when it is
+ * created, so it gets a function, `later()`, that returns them. Only callbacks may call `later()`,
+ * because it throws until all layers exist.
  *
  * @module
  */

@@ -1,12 +1,13 @@
 /**
- * Tracks which nodes are behind, whatever the cause. Each node polls what its peers have measured.
- * A peer counts as lagging while it doesn't respond, because its backlog may saturate its network
- * link.
+ * Tracks which nodes have replicas that lack committed records, whatever the cause. The result
+ * decides whether `walrus cli check` waits, and which replicas Kafka clients see as in sync (the
+ * ISR). Each node polls what its peers have measured. A peer counts as lagging while it doesn't
+ * respond, because its backlog may saturate its network link.
  *
  * | A replica has lacked a record for | Effect |
  * | ------------------------------- | ------ |
  * | one failure timeout | `check` waits, because the stop of another node would stall appends |
- * | ten, or since its node was down | it also leaves the ISR, until the first row no longer applies |
+ * | ten timeouts, or one if its node is down | it also leaves the ISR, until its lag is below one |
  *
  * @module
  */
@@ -19,8 +20,8 @@ import { CATCH_UP_BACKOFF, type LocalCatchUp, type OffsetLoad } from "./local_ca
 import { ReplicaLag, type ReplicaLagDeps } from "./replica_lag.ts";
 
 /**
- * Maximum number of partition names for a node. A node with more counts as lagging in all
- * partitions.
+ * Maximum number of lagging partitions that a report names for one node: for the lag since its
+ * restart, and for later lag. A node that lags in more counts as lagging in all partitions.
  */
 const NAMES_MAX = { restarted: 10_000, running: 1000 } as const;
 
@@ -31,7 +32,8 @@ interface Partitions {
 }
 
 /**
- * The partitions in which a node is out of the ISR, and the number in which `check` waits for it.
+ * The lag of one node. `names` and `count` are the partitions in which it is out of the ISR.
+ * `behindCount` also includes those with a shorter lag, for which `check` waits.
  */
 interface NodeLag extends Partitions {
   readonly node: number;
@@ -103,8 +105,9 @@ export class LaggingNodes {
   readonly #measured: Map<number, readonly Lag[]> = new Map();
   #own: readonly NodeLag[] = [];
   /**
-   * False after the loss of the lease, until a sample has covered the segments that were sealed
-   * meanwhile.
+   * Whether this node knows its own lag. Without a lease its metadata may be stale, and lack
+   * segments that were sealed meanwhile. So this is false until the first sample after the lease is
+   * back.
    */
   #isCurrent = true;
   #isStopped = false;

@@ -5,8 +5,9 @@
  * reports. A replica that has reached its target is never examined again, so later load can't make
  * the node unready.
  *
- * An uncertain replica counts for no failover, so it lags until its segment is sealed. The leader
- * probes a lagging replica, and seals the segment if it is rejected.
+ * An *uncertain* replica is one that may have lost acknowledged writes. A failover can't rely on
+ * it, so it counts as lagging until its segment is sealed. That happens soon: the leader sends a
+ * lagging replica a request, and seals the segment when the replica rejects it.
  *
  * @module
  */
@@ -57,7 +58,9 @@ interface PendingReplica {
   /** The target while the segment is open. `null` until the leader has responded. */
   highWatermark: number | null;
   /**
-   * The highest log end so far. A full disk rolls appends back, and their retries are not progress.
+   * The highest end position that the replica's log has had. Only growth beyond it counts as
+   * progress. On a full disk, appends are rolled back and retried, so the log grows again and again
+   * without advancing.
    */
   endPositionMax: number;
 }

@@ -50,8 +50,8 @@ export class ReplicaLag {
   /** The partitions whose segments have changed since the last sample. */
   #changed: Set<string> | "all" = new Set();
   /**
-   * The last sample with a lease, and thus with current metadata. A newly found lag may be as old
-   * as that.
+   * The time of the last sample at which this node had a lease, and thus current metadata. An
+   * incomplete replica that is found later may have been incomplete ever since.
    */
   #currentMs: number;
   #isStopped = false;
@@ -90,8 +90,9 @@ export class ReplicaLag {
     if (hasLease) this.#currentMs = nowMs;
     const behind = this.#sealed.values().flatMap((replicas) => replicas.values()).toArray();
     for (const [segment, { followers, sampledMs }] of this.#open) {
-      // The lag of an ended segment stands still for a while, until the follower reports it as a
-      // sealed one.
+      // The leader can't measure a segment that has ended. Keep reporting its followers' last lag,
+      // without letting it grow, until they have had time to report the sealed segment as
+      // incomplete themselves.
       const endedMs = nowMs - sampledMs;
       if (endedMs > timeouts.quorumStallMs) this.#open.delete(segment);
       else behind.push(...followers.map((each) => ({ ...each, sinceMs: each.sinceMs + endedMs })));

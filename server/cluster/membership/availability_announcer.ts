@@ -41,9 +41,9 @@ export function serveAvailability({ answered, metadata, peers, unavailableNodes 
 }): Endpoints {
   return serve(AVAILABILITY_RPC, {
     /**
-     * Marks the caller as unavailable for new segments. In-flight proposals may still assign it a
-     * segment, and would be retried after it has stopped. The response is therefore delayed until
-     * they have completed.
+     * Marks the caller as unavailable for new segments. Metadata commands that this node has
+     * already proposed may still assign the caller a segment. The response waits for them, so that
+     * none is still being retried after the caller has stopped.
      */
     setAvailability: async (nodeEpoch, { nodeId }) => {
       unavailableNodes.record(nodeId, nodeEpoch);

@@ -19,8 +19,9 @@ import { bootstrapCluster, type Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
 
 /**
- * Number of intervals into which the wait is divided. A node on a busy host handles pending
- * connections between the intervals, so it does not miss a connection attempt that arrived in time.
+ * The wait for calls from an existing cluster is divided into this many sleeps. On a busy host, a
+ * single timer could fire before the node has handled a connection that arrived in time. Between
+ * the sleeps, it handles such connections.
  */
 const WAIT_STEPS = 20;
 /** Maximum number of tracked callers. The limit is needed because callers are unauthenticated. */
@@ -58,10 +59,13 @@ export class BootstrapGuard {
   }
 
   /**
-   * Returns a caller whose cluster lists this node as a member. A cluster is ignored if it already
-   * has a running node with this id, which has also connected. That cluster is only contacting an
-   * address that one of its nodes once had. ⛔ A default id proves nothing: this node may have had
-   * another one before it lost its disk.
+   * Returns a recent caller that suggests that this node is a member of an existing cluster, and
+   * has lost its disk. Members call only addresses of other members.
+   *
+   * A cluster's calls are ignored if a node of that cluster with this node's id has called too.
+   * That member is then running elsewhere, and the cluster is only trying one of its former
+   * addresses. ⛔ This exception needs an explicit node id. With the default id, this node may have
+   * had another one before it lost its disk.
    */
   #claimant({ isNodeIdImplicit, nodeId }: GuardConfig): Hello | undefined {
     const sinceMs = this.#clock.nowMs() - CALLER_TTL_MS;

@@ -41,7 +41,8 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * The latest plausible time, for timestamps. If a seal time turns out to be in the future,
+   * Returns the latest time that any plausible clock shows. Timestamps use it, because a late
+   * timestamp only delays a deletion. If a segment's seal time later turns out to be in the future,
    * retention uses the seal times of later segments instead (retention.ts).
    */
   wallMs(): number {
@@ -54,9 +55,10 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Returns the range of the local time and the median, ignoring times from before a jump. O7: due
-   * times use this range, so that a clock's old value cannot delay a queue message after the clock
-   * has been corrected.
+   * Returns the earlier and the later of two times: the local wall clock, and the median of all
+   * nodes' clocks. Unlike {@link wallMs}, it ignores what the local clock showed before a jump.
+   * Queues use it to decide when a message is due (O7), so that a wrong clock no longer delays
+   * messages once it is corrected.
    */
   currentWallTimes(): WallTimeRange {
     const ownMs = this.#local.wallMs();

@@ -16,8 +16,9 @@
  *   address leads to two nodes.
  * - An alias has never led to another node, or back to this one.
  *
- * A node without a cluster rejects every handshake. Its ballot is therefore in the reason of that
- * rejection, which older releases only log. These parts follow the reason:
+ * A node without a cluster rejects every handshake. It therefore sends its *ballot*, which is its
+ * address, candidacy and vote, in the reason of that rejection, which older releases only log.
+ * These parts follow the reason:
  *
  * | text | present if the sender |
  * | ---- | --------------------- |
@@ -131,8 +132,10 @@ export class FounderElection {
   }
 
   /**
-   * Whether this node is to bootstrap. ⛔ Unless it is a candidate, it needs every vote: a listed
-   * node may know of a cluster that this one doesn't list.
+   * Whether this node is to bootstrap the cluster. A candidate, which is first in its own `--join`
+   * list, wins if no listed candidate has a lower id. ⛔ Any other node needs the votes of all nodes
+   * that it lists, because one of them may know of an existing cluster at an address that this node
+   * doesn't list.
    */
   get isWon(): boolean {
     const { isCandidate, nodeId } = this.#self;

@@ -68,8 +68,8 @@ const JOIN_RETRY_MS = 250;
 /** Number of attempts between log lines that report why the node is waiting. */
 const LOGGED_ATTEMPTS = 20;
 /**
- * Number of probes that must find an expired metadata version. A member that has just started may
- * lag.
+ * How many times a member must report a metadata version that is too old for this release, before
+ * the join is given up. A member that has just started may not have applied the upgrade yet.
  */
 const VERSION_PROBES = 4;
 const BALANCER_ADVICE = "Start a member of that cluster. For a new cluster, list the advertised " +
@@ -112,9 +112,10 @@ export interface JoinDeps {
 }
 
 /**
- * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them
- * does, or when all have no cluster and this node is elected. ⛔ A majority is not enough: it may
- * have lost its disks, while the last node is stopped for a restore.
+ * Returns whether a node at one of these addresses belongs to a cluster. Resolves with true as soon
+ * as one does. Resolves with false when all have reported that they have none, and this node is
+ * elected to create it. ⛔ Reports from a majority are not enough: those nodes may have lost their
+ * disks, while the one node that has the data is stopped for a restore.
  *
  * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have
  * lost its disk. With a timeout, it would bootstrap a second cluster and acknowledge messages
@@ -237,13 +238,14 @@ export async function requestJoin(
 }
 
 /**
- * UP5. Checks the metadata version at a member of the last release. This must precede the join,
- * because a registered node that can't run would still count for the quorums of Raft and of new
- * segments.
+ * Checks that this release can run the cluster's metadata version, by asking a member that runs the
+ * previous release (rule UP5). This must precede the join, because a registered node that can't run
+ * would still count for the quorums of Raft and of new segments.
  *
- * No RPC reports the version to a non-member. The probe is therefore an empty join request that
- * announces the newest expired version. A finalized cluster rejects it as too old (UP3). Any other
- * cluster fails to decode it.
+ * No RPC reports the version to a non-member. So this sends an empty join request that claims the
+ * newest version that this release no longer supports. If the cluster is past that version, it
+ * rejects the request as too old (UP3), which is the good case. Otherwise it accepts the version,
+ * and then fails to decode the empty request.
  *
  * @throws {RejectedError} if the version has expired.
  */

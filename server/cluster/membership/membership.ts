@@ -243,15 +243,15 @@ export class Membership {
   #isCaughtUp(learner: number): boolean {
     const { progress, committed } = this.#deps.raft.status;
     const peer = progress.get(learner);
-    // Metadata changes rarely, so a learner that is down may appear caught up. Promoting it would
-    // weaken the quorum.
+    // Require recent activity too. The Raft log grows rarely, so a learner that is down may still
+    // have every entry. Promoting it would add a voter that can't vote.
     return peer !== undefined && peer.recentlyActive && peer.match > 0 &&
       peer.match + CAUGHT_UP_ENTRIES >= committed;
   }
 
   /**
-   * Also checks the match index, because a node with a stalled disk stays in contact but lacks the
-   * latest entry.
+   * Whether a node is live and has the committed Raft entries. Contact alone is not enough, because
+   * a node with a stalled disk stays in contact but lacks the latest entry.
    */
   #isLive(node: number): boolean {
     const { raft: { status }, self, silentMs } = this.#deps;

@@ -37,9 +37,10 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Starts a node epoch. ⛔ The epoch must be durable before any peer learns of it, so that the
-   * directory contains every epoch that the cluster has seen. An epoch that cannot be saved gets no
-   * sequence number, and is exempt from the rollback check.
+   * Starts a node epoch, which identifies one run of the process. ⛔ The epoch must be durable
+   * before any peer learns of it, so that the directory contains every epoch that the cluster has
+   * seen. An epoch that cannot be saved gets no sequence number, and is exempt from the rollback
+   * check.
    */
   static async begin(
     file: IdentityFile,
@@ -78,8 +79,9 @@ export class NodeEpochHistory {
   }
 
   /**
-   * ⛔ A directory with a confirmed node epoch must have a Raft log. With an empty log, the node
-   * would act as if it had never voted, or would bootstrap a new cluster.
+   * ⛔ Throws if the Raft log is missing although the cluster has registered (confirmed) a start
+   * from this directory. With an empty log, the node would act as if it had never voted, or would
+   * bootstrap a new cluster.
    *
    * @throws {ForeignDirectoryError}
    */
@@ -94,7 +96,8 @@ export class NodeEpochHistory {
 
   /**
    * Removes the current epoch after a failed start. Call it only if no peer has learned of the
-   * epoch. Without this, repeated failed starts would exhaust the limit on pending epochs.
+   * epoch. The directory records only a limited number of epochs that the cluster hasn't registered
+   * yet, and repeated failed starts would otherwise use them up.
    */
   async undo(): Promise<void> {
     const { identity } = this.#file;
@@ -120,8 +123,8 @@ export class NodeEpochHistory {
   }
 
   /**
-   * ⛔ Syncs the Raft log first, because a directory with a confirmed epoch and no Raft log is
-   * treated as corrupt.
+   * Records in `node.json` that the cluster has registered this node epoch. ⛔ It syncs the Raft log
+   * first, because a directory with such a record and no Raft log is treated as corrupt.
    */
   async #confirm(nodeEpoch: string, raftLog: RaftLog | undefined): Promise<void> {
     const { identity } = this.#file;
@@ -140,8 +143,9 @@ export class NodeEpochHistory {
   }
 
   /**
-   * ⛔ Marks the directory as permanently unusable. After the next election, the peers may no longer
-   * be able to detect its data loss.
+   * ⛔ Marks the directory as permanently unusable. The mark must be on disk, because after the next
+   * Raft election the peers may no longer be able to detect that this directory has lost data. A
+   * restart would then be accepted.
    */
   async markUnusable(why: string): Promise<void> {
     const { identity } = this.#file;

@@ -1,7 +1,8 @@
 /**
- * Finds other clusters: at the addresses in `--join`, at those of members, and among the callers.
- * Clients usually list the same hosts, and would be split between the clusters. That happens if old
- * nodes return after a restore, or if the first node starts without its volume.
+ * Detects nodes that belong to another cluster than this node does. It looks at the addresses in
+ * `--join`, at the addresses of members, and at the nodes that connect to this one. Clients usually
+ * list the same hosts, so some would write to one cluster and some to the other. That happens if
+ * old nodes return after a restore, or if the first node starts without its volume.
  *
  * @module
  */
@@ -13,8 +14,8 @@ import { DISCOVERY_RPC } from "./peer_discovery.ts";
 import { PASSWORD_ADVICE } from "./peer_acceptance.ts";
 
 /**
- * Interval between two probes of an address, in milliseconds. `known` applies if it is another name
- * of a member.
+ * Interval between two probes of an address, in milliseconds. `known` applies if the address has
+ * turned out to lead to a member of this cluster.
  */
 const PROBE_MS = { unknown: 5000, known: 60_000 } as const;
 /** Time for which a rejected handshake is reported. Peers and probes retry sooner. */

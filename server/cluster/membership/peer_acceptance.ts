@@ -44,8 +44,9 @@ export interface AcceptanceView {
    */
   isOpen: boolean | null;
   /**
-   * Whether the peer has previously reported a higher rollback counter than its data directory had
-   * at startup (rollback_detection/rollback_detector.ts).
+   * Whether the peer's data directory was reverted to an older copy. That shows in its rollback
+   * counter, which was lower at this start than a value that the peer had reported before
+   * (rollback_detection/rollback_detector.ts).
    */
   isRolledBack: (hello: Hello) => boolean;
 }
@@ -138,8 +139,9 @@ function admitByIdentity(
 }
 
 /**
- * ⛔ A node with a key connects only to authenticated peers. A non-member could use the address of a
- * stopped node.
+ * Checks the response to a handshake that this node began. ⛔ A node that has the cluster's key
+ * accepts only a peer that proves that it has the key too. Otherwise a non-member could listen at
+ * the address of a stopped node, and pose as that node.
  */
 function rejectionOfWelcome({ claim, isAuthenticated, nodeId }: Hello): Acceptance | null {
   if (isAuthenticated || claim.kind === ClaimKind.nothing) return null;

@@ -70,8 +70,9 @@ export class PeerAddresses {
   /** Returns the known nodes that were removed. */
   #removedNodesOf(nodes: MetadataState["nodes"], change: Change | null): number[] {
     const { identityFile: { identity }, nodeEpoch } = this.#deps;
-    // A snapshot does not list removed nodes. Once metadata contains this process's node epoch, it
-    // is recent enough that any known node missing from it must have been removed.
+    // A Raft snapshot doesn't say which nodes were removed: they are just missing. But a node is
+    // also missing from metadata that is older than its join. Once metadata has the registration of
+    // this process, it is recent, so every known node that it lacks was removed.
     const candidates = nodes.get(identity.nodeId)?.nodeEpoch === nodeEpoch
       ? identity.peers.map(({ id }) => id)
       : change?.kind === "node"

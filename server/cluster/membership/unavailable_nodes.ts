@@ -27,8 +27,9 @@ export class UnavailableNodes {
   }
 
   /**
-   * Marks the node as unavailable in this node epoch, or as available for {@link NO_NODE_EPOCH}.
-   * Duplicate announcements have no effect.
+   * Records a node's announcement that it is unavailable. It applies only to the process with this
+   * node epoch, so it ends with a restart. {@link NO_NODE_EPOCH} announces that the node is
+   * available again. Duplicate announcements have no effect.
    */
   record(nodeId: number, nodeEpoch: string): void {
     if (nodeEpoch === NO_NODE_EPOCH) {

@@ -36,8 +36,9 @@ export async function finalizeUpgrade(
   const { declaredLost, format: previous, nodes } = metadata.state;
   const format = Math.max(previous, ...nodes.values().map(formatMaxOf));
   if (format > previous) {
-    // The node may be down because of the new release, or because it is being rolled back.
-    // The removal of a lost node may wait for a salvage, which needs the new version.
+    // A node that is down blocks the finalization: the new release may have crashed it, or it may
+    // be in the middle of a rollback. A node that is declared lost doesn't. Its removal may have to
+    // wait for a salvage, and the salvage needs the new version.
     const down = nodes.keys().find((id) => !isLive(id) && !declaredLost.has(id));
     if (down !== undefined) {
       throw new RejectedError(`node ${down} is down: start or remove it before you finalize`);

@@ -41,8 +41,8 @@ interface NodeProcess {
 }
 
 /**
- * Queries whether a voter has found this process's port closed. The voter waits up to `failoverMs`
- * to observe it.
+ * With this RPC, the Raft leader asks a voter whether it too has found a certain node's port
+ * closed. The voter waits up to `failoverMs` to observe it.
  */
 const DETECTOR_RPC = defineService("failureDetector", {
   isPortClosed: rpc<NodeProcess, boolean>(),
@@ -126,8 +126,8 @@ export class FailureDetector {
     }
     outage.probe ??= peers.probe(node, processPauseMs);
     if (noContactMs < failoverMs) return failoverMs - noContactMs;
-    // Wait until the host has had time to respond. A newly elected leader may have only just
-    // started the probe.
+    // The probe is a TCP connection that shows whether the node's host is up and its process only
+    // paused. Wait for its result. A newly elected leader may have only just started it.
     if (outage.probe?.state === "pending") return PROBE_POLL_MS;
     if (outage.probe?.state !== "open") return 0;
     if (noContactMs > longPauseMs) this.#lastLongPauseAtMs.set(node, clock.nowMs());

@@ -23,9 +23,9 @@ export function nextLeader(current: number, available: readonly number[]): numbe
 }
 
 /**
- * Returns the next leader of a single-partition topic: round-robin, skipping overloaded nodes.
- * Otherwise all partitions of a failed node would move to the same successor. `leads` counts the
- * partitions of all topics.
+ * Returns the next leader of a single-partition topic. It goes round-robin, but skips nodes that
+ * already lead too many partitions. Otherwise all partitions of a failed node would move to the
+ * same successor. `leads` is the number of partitions that each node leads, over all topics.
  */
 export function rotatingLeader(
   current: number,

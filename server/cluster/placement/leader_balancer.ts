@@ -5,8 +5,9 @@
  * partitions. A segment roll can pick a new leader (`leader_balance.ts`), which reduces the
  * imbalance, but that can take days.
  *
- * A partition counts for its advertised leader. A rotation changes no count, so it never causes a
- * transfer.
+ * The leadership of a single-partition topic rotates with each segment, but Kafka clients keep
+ * seeing one node: its *advertised leader* (docs/internals/placement.md). The balancer counts the
+ * partition for that node, so a rotation never causes a transfer.
  *
  * @module
  */
@@ -60,10 +61,10 @@ export class LeaderBalancer {
   #overloadedSinceMs = Infinity;
   #lastPlan: LeaderMoves | null = null;
   /**
-   * Number of consecutive plans that failovers have reverted. Each one doubles the backoff. A
-   * target may be reachable from this node but not from the Raft leader. Every transferred
-   * partition would then fail over immediately, and without the backoff the transfers would create
-   * new segments indefinitely.
+   * How many times in a row this node's leadership transfers were undone by failovers. Each time
+   * doubles the wait before the next transfers. A target may be reachable from this node but not
+   * from the Raft leader. Every transferred partition would then fail over immediately, and without
+   * the backoff the transfers would create new segments indefinitely.
    */
   #reverts = 0;
 
@@ -91,8 +92,9 @@ export class LeaderBalancer {
     if (hasChanged || draining.size > 0 || last?.wasReverted) this.#stableSinceMs = nowMs;
     this.#fingerprint = fingerprint;
     this.#lastPlan = null;
-    // A restarted node has a new node epoch, which resets the wait. Brief unresponsiveness does not
-    // reset it. Otherwise an overloaded node that is often unresponsive would never be relieved.
+    // Transfer nothing while a node is unavailable. Only a restart, which changes the node epoch,
+    // also restarts the wait for a stable cluster. If brief unresponsiveness did too, an overloaded
+    // node that is often unresponsive would never be relieved.
     if (![...nodes.keys()].every((id) => available.includes(id) || isGone(id))) return null;
     const receivers = topology().leadersAmong(available, TARGET_FREE_RATIO_MIN);
     const leaders = available.filter((id) => id === node || receivers.includes(id));

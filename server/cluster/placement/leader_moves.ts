@@ -90,9 +90,10 @@ export class LeaderMoves {
   }
 
   /**
-   * Whether most partitions transferred to some node have since failed over. Check each target
-   * separately, because the Raft leader may reach only some of them. A failover can choose any
-   * node, not only this one.
+   * Whether failovers have undone this plan: some target node has lost most of the partitions that
+   * it was given. Each target is checked separately, because the Raft leader may be unable to reach
+   * just one of them. A partition counts as lost wherever it went, since a failover needn't return
+   * it to this node.
    */
   get wasReverted(): boolean {
     return this.#deps.available.some((node) => {
@@ -153,9 +154,11 @@ export class LeaderMoves {
   }
 
   /**
-   * Returns a partition to its advertised leader if that node must balance it, because only a
-   * leader can transfer a partition. Kafka clients see no change. A topic that has gained
-   * partitions no longer rotates, so it always returns.
+   * Decides whether to hand a rotated partition back to its advertised leader, the node that Kafka
+   * clients see as its leader. That is needed if that node is the most overloaded one: the
+   * partition counts for it, but it can transfer only partitions that it really leads. A topic that
+   * has gained partitions no longer rotates, so its partition is always handed back. Kafka clients
+   * see no change.
    */
   #returnToAdvertised(partition: PartitionInfo, advertised: number): number | null {
     const { leads } = this.#deps;

@@ -77,9 +77,10 @@ export class Liveness {
   }
 
   /**
-   * Like {@link availableNodes}, but with the impaired nodes that still receive data. A replica on
-   * any other would protect no zone, and the failure of one more node would take its partition
-   * offline.
+   * Returns the nodes that may store a new replica: {@link availableNodes}, plus the impaired nodes
+   * that can still receive data. A node whose links stay faulty is left out. Its replica would stay
+   * empty, so it wouldn't help in a zone outage, and the failure of one more node would take the
+   * partition offline.
    */
   storingNodes(): number[] {
     return this.#willingNodes().filter((id) => {
@@ -188,8 +189,8 @@ export class Liveness {
   }
 
   /**
-   * Whether the node has announced unavailability for so long that its replicas are replaced,
-   * although it is live.
+   * Whether the node announced so long ago that it is unavailable, for example with a full disk,
+   * that its replicas of open segments are replaced although it is live.
    */
   isLongUnavailable(node: number): boolean {
     const { clock, config } = this.#deps;

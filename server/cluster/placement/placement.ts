@@ -45,8 +45,9 @@ export interface Candidates {
  * replication factor. They catch up when they return. If the available nodes cannot form that
  * majority, draining nodes are used first, so that appends can still commit.
  *
- * ⛔ A verdict never costs the tolerance of a zone's failure. Impaired nodes are used for that, as a
- * minority.
+ * ⛔ Avoiding an impaired node must not make the segment vulnerable to the failure of one zone. So
+ * an impaired node is included if that spreads the replicas over the zones better, provided that
+ * the available nodes are still a majority of the set.
  */
 export function placeReplicas(
   leader: number,

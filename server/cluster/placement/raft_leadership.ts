@@ -44,8 +44,9 @@ export class RaftLeadership {
   }
 
   /**
-   * Gives up leadership because this node is impaired. A transfer fails if the log can't reach the
-   * other node.
+   * Gives up Raft leadership because this node is impaired. It tries a transfer first. That fails
+   * if this node can't send its log to the successor, and it then resigns, so that the others hold
+   * an election.
    */
   async yield(): Promise<void> {
     const { leaderNodes, nodeId, raft } = this.#deps;
@@ -56,11 +57,11 @@ export class RaftLeadership {
   }
 
   /**
-   * Steps down because a peer rejects this node. The peer was down, and still associates this
-   * node's id with another data directory. The rejection is correct, because in the peer's Raft
-   * configuration this node id's vote belongs to that directory. The peer accepts no entries from
-   * this node, so only another leader can send it the newer configuration. Step-downs are
-   * rate-limited, because the peer may reject every node until an operator removes it.
+   * Gives up Raft leadership if a peer rejects this node as having the wrong data directory. That
+   * happens if this node's id was removed and reused while the peer was down. The peer is right to
+   * reject it: in its outdated Raft configuration, this id's vote belongs to the old directory. It
+   * accepts no entries from this node, so only another leader can bring it up to date. Step-downs
+   * are rate-limited, because the peer may reject every node until an operator removes it.
    */
   async stepDownIfRejected(): Promise<void> {
     const { clock, raft } = this.#deps;

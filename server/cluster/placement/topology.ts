@@ -175,9 +175,9 @@ export class Topology {
   }
 
   /**
-   * Returns the replica to drop from an over-replicated set: the worst by rules 1 to 3, then the
-   * one on the fullest volume, then the last by hash. Z1. The drop reduces the number of zones only
-   * if no two replicas share a zone.
+   * Returns the replica to drop from a set that has too many. It is the worst by the rules on
+   * hosts, zones and space (1 to 3 in the module comment). Ties go to the fullest volume, and then
+   * to the hash. So the drop reduces the number of zones only if no two replicas share a zone (Z1).
    */
   surplus(key: SegmentKey, replicas: readonly number[]): number | undefined {
     const hash = hashOf(key);
@@ -216,8 +216,8 @@ export class Topology {
   }
 
   /**
-   * Returns the move that improves the set most by rules 1 to 3, or `null` if the set is not
-   * misplaced.
+   * Returns the move of one replica that best improves the set by the rules on hosts, zones and
+   * space, or `null` if the set is not misplaced.
    */
   bestMove(
     key: SegmentKey,
@@ -269,8 +269,9 @@ export class Topology {
   }
 
   /**
-   * Rendezvous score; lower is better. It is exponentially distributed, so a node wins in
-   * proportion to its weight.
+   * Returns a node's score in rendezvous hashing, where the lowest score wins. The scores are
+   * exponentially distributed with the node's weight as the rate, so each node wins in proportion
+   * to its weight.
    */
   #rankOf(node: number, hash: number): number {
     const uniform = (fmix32(hash ^ fmix32(node)) + 0.5) / 2 ** 32;

@@ -154,8 +154,9 @@ export class Housekeeping {
   }
 
   /**
-   * Returns a predicate, valid for one event loop turn, for whether `Topology` would place the next
-   * segment better.
+   * Returns a function that says whether sealing a partition's open segment would give it
+   * better-placed replicas. It caches the state of the nodes, so use it only in this event loop
+   * turn.
    */
   #respreadTest(): (partition: PartitionInfo, replicas: readonly number[]) => boolean {
     const { liveness, placer } = this.#deps;
@@ -166,8 +167,9 @@ export class Housekeeping {
     return (partition, replicas) => {
       if (partition.assigned !== undefined) return false;
       const hasBetter = results.getOrInsertComputed(replicas, misplacementOf) !== null;
-      // Z3. Compare with the actual next placement. A leader that is low on space may have to
-      // remain the leader, and every check would otherwise seal its segments again.
+      // Seal only if the next segment would really be placed better (Z3). A better set may exist
+      // and still not be chosen, for example if a leader that is low on space has to remain the
+      // leader. Every check would then seal its segments again.
       return hasBetter && topology.isBetter(placer.placeNext(partition).replicas, replicas);
     };
   }

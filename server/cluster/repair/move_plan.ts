@@ -37,8 +37,9 @@ import { FREE_RATIO_MIN, type Topology } from "../placement/mod.ts";
  */
 const IMBALANCE = { begin: 0.1, end: 0.04 } as const;
 /**
- * Minimum free fraction of the target's volume after a move for space. The margin keeps segments
- * from moving back.
+ * A move that frees or balances disk space must leave this fraction of the target's volume free. It
+ * is twice the threshold for low space, so that the target doesn't soon have to move the segment
+ * away again.
  */
 const TARGET_FREE_RATIO_MIN = 2 * FREE_RATIO_MIN;
 /**
@@ -52,8 +53,8 @@ export const FREE_RATIO_FLOOR: number = FREE_RATIO_MIN / 2;
  */
 const REPLICA_OVERHEAD_BYTES = 64 * 1024;
 /**
- * Maximum number of moves per plan for rule 1, and again for the other rules. The next plan uses
- * updated loads.
+ * Maximum number of moves in one plan that improve placement (rule 1). The same limit applies
+ * separately to the moves for disk space (rules 2 and 3). The next plan uses updated loads.
  */
 export const PLANNED_MOVES_MAX = 256;
 
@@ -182,8 +183,9 @@ export class MovePlan {
   }
 
   /**
-   * Plans the segment's move for rule 2 or 3. Rule 3 applies only if the plan has no move for
-   * rule 1.
+   * Plans a move of the segment away from a node that is low on space (rule 2), or from a fuller
+   * node to an emptier one (rule 3). The latter happens only if the plan has no moves that improve
+   * placement (rule 1).
    */
   balance(partition: PartitionInfo, segment: SegmentInfo): void {
     if (partition.assigned !== undefined || !this.#isMovable(partition, segment)) return;
@@ -284,8 +286,9 @@ function weightOf(segment: SegmentInfo): number {
 /**
  * Iterates over all sealed segments, round-robin across partitions and newest first. Retention
  * deletes the newest segments last, and this order spreads the moves across partitions. A segment
- * may be missed if metadata changes during the iteration. An exhausted partition yields
- * `undefined`, so that each item takes constant time.
+ * may be missed if metadata changes during the iteration. When a partition has no segments left,
+ * the iterator yields `undefined` instead of searching on. Each item thus takes constant time, and
+ * the caller can pause between any two.
  */
 export function* newestFirst(
   state: Pick<MetadataState, "partitions">,

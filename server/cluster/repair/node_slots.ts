@@ -9,8 +9,8 @@ import { BUCKET, SLOTS_PER_NODE } from "../../replication/mod.ts";
 import type { RepairStep } from "./repair_step.ts";
 
 /**
- * Counts the running steps by node. A drop reads the remaining replicas, so it counts as a read on
- * their nodes.
+ * Counts the running repair steps that read from or write to each node. Dropping a replica first
+ * verifies the remaining ones, so it counts as a read on their nodes.
  */
 export class NodeSlots {
   readonly #inbound: Map<number, number> = new Map();
@@ -27,8 +27,8 @@ export class NodeSlots {
   }
 
   /**
-   * Whether the step may start. A throttled step requires idle nodes, so it leaves a slot for
-   * repair on each.
+   * Whether the step may start. A throttled step, such as a move, starts only if no other step
+   * writes to its target or reads from its source. That leaves a slot on both for urgent repairs.
    */
   admits(step: RepairStep): boolean {
     if (step.kind === "drop") return step.survivors.every((n) => this.outbound(n) < SLOTS_PER_NODE);

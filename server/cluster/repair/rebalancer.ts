@@ -57,9 +57,10 @@ const DELAY_MS_PER_SEGMENT = 0.1;
  */
 const BACKOFF_INTERVALS = 6;
 /**
- * Maximum number of times the backoff doubles. By default the backoff reaches one hour. A plan
- * tries only one failing segment per target. With a fixed backoff, seven corrupt segments would
- * take turns and starve all other segments.
+ * Maximum number of times that a segment's backoff doubles after failed moves. By default it then
+ * reaches one hour. The backoff must grow, because a failed move ends the plan's moves to that
+ * target. With a fixed backoff of six intervals, seven corrupt segments could take turns to fail
+ * every plan, and no other segment would move.
  */
 const DOUBLINGS_MAX = 6;
 /** Maximum number of segments whose failures are tracked. */

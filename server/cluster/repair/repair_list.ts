@@ -28,9 +28,9 @@ import type { RepairStep } from "./repair_step.ts";
 /** Maximum number of segments checked per call, so that the scan does not delay client requests. */
 const CHECKS_MAX = 2000;
 /**
- * Maximum number of steps skipped per call because their nodes are busy, per partition and in
- * total. A partition's segments mostly share the same nodes, so other partitions are more likely to
- * have work for idle nodes.
+ * A scan for repair steps skips those whose nodes are busy. After `inPartition` such steps it moves
+ * on to the next partition, and after `inAll` it stops. A partition's segments mostly share the
+ * same nodes, so other partitions are more likely to have work for idle nodes.
  */
 const BLOCKED_MAX = { inPartition: 16, inAll: 128 } as const;
 /** Backoff before a failed step is retried. A change in node state resets it. */
@@ -70,8 +70,12 @@ interface StepLimits {
 type Target = Pick<RepairStep, "partition" | "segment">;
 
 /**
- * The segments that a list covers: one replica left, below a raised replication factor, offloaded,
- * or all others.
+ * The segments that a list covers:
+ *
+ * - `lastReplica`: only one replica is left.
+ * - `raised`: they lack replicas because the replication factor was raised.
+ * - `released`: they were offloaded to the bucket.
+ * - `ordinary`: all others.
  */
 type Scope = "lastReplica" | "raised" | "released" | "ordinary";
 

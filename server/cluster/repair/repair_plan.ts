@@ -166,8 +166,9 @@ export function stepFor(
   const gone = goneReplica(state, { partition, segment, survivors }, view);
   const node = gone ?? surplusReplica({ ...subject, segment, survivors }, view);
   if (node === undefined) return null;
-  // Include the unresponsive replicas. After an undetected process pause, this node may wrongly
-  // consider all other nodes lost.
+  // The drop needs a majority of `others` to be complete, so include the unresponsive replicas.
+  // After an undetected pause of its own, this node may wrongly consider all other nodes lost, and
+  // would otherwise drop their replicas.
   const others = segment.replicas.filter((id) => id !== node);
   const drop = { kind: "drop" as const, ...target, node, survivors: others };
   return gone === undefined ? { ...drop, isSurplus: true } : drop;
@@ -216,7 +217,8 @@ function goneReplica(
 
 /**
  * Returns a healthy excess replica, left by a move, a returning node or a reduced replication
- * factor. ⛔ V4. No other choice would leave the segment in more zones or on more hosts.
+ * factor. ⛔ It picks the one whose removal leaves the segment in the most zones and on the most
+ * hosts (V4).
  */
 function surplusReplica(
   subject: StepSubject & { segment: SegmentInfo; survivors: readonly number[] },

@@ -15,8 +15,8 @@ export interface CopyStep {
   /** For a move: the node whose replica is dropped afterwards. */
   replaces?: number;
   /**
-   * For a copy: set if it is due to a raised replication factor. It then has the rate and slot
-   * limits of a move.
+   * Set for a copy that is needed only because the replication factor was raised. It isn't urgent,
+   * so it is limited in rate and concurrency like a move.
    */
   isThrottled?: true;
 }
@@ -30,8 +30,8 @@ export interface DropStep {
   /** All other replicas. */
   survivors: number[];
   /**
-   * Set if the node is neither lost nor draining. All survivors must then be complete, instead of a
-   * majority.
+   * Set if the replica to drop is on a healthy node, which is neither lost nor draining. The drop
+   * then requires all remaining replicas to be complete, instead of a majority.
    */
   isSurplus?: true;
 }

@@ -133,8 +133,8 @@ export class Scrub {
   }
 
   /**
-   * Starts the scrub, which runs until {@link stop}. With a rate of 0, it only follows up on other
-   * reads.
+   * Starts the scrub, which runs until {@link stop}. With a rate of 0 it scans nothing, but still
+   * handles the damage that other reads find.
    */
   start(): void {
     this.#deps.store.onDamage = (log, kind) => {

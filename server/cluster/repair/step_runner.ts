@@ -128,8 +128,9 @@ export class StepRunner {
     this.#pendingBytes.delete(step);
     if (added === null) return;
     const { digests, lastSlice } = added;
-    // ⛔ V2. The digests are valid only for this generation of the segment, and only if adding the
-    // replica is the sole change since they were read.
+    // ⛔ V2. A drop may reuse the digests (lengths and checksums) from the copy only if they still
+    // describe the replicas. So the segment must not have been compacted since, and adding this
+    // replica must be the only change to its replica set.
     const afterAdd = { ...sealed, expectedChanges: sealed.expectedChanges + 1 };
     const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
     if (next?.kind === "drop") {
@@ -141,8 +142,9 @@ export class StepRunner {
     }
     if (!isThrottled(step)) return;
     if (step.kind === "move" && next?.kind === "drop") this.counts.moved++;
-    // Throttle only after the addition, because the target keeps an unregistered copy for a limited
-    // time. From `preemptAtMs` on, a repair of this segment may cut the wait short.
+    // Wait out the rate limit only now that the replica is in metadata, because the target deletes
+    // a copy that stays unregistered for long. From `preemptAtMs` on, the wait ends early if this
+    // segment needs a repair.
     const preemptAtMs = lastSlice.startMs + (step.kind === "move" ? SLICE_GAP_MS_MAX : 0);
     const isWanted = () =>
       this.#mayMove(step) && (this.#deps.clock.nowMs() < preemptAtMs || !this.#needsRepair(step));

@@ -26,8 +26,8 @@ export const COUNTER_EVERY_MS = 1000;
 /** Interval at which an idle node persists the peer counters, in milliseconds. */
 const SAVE_EVERY_MS = 10_000;
 /**
- * Backoff after a write fails on a full disk, in milliseconds. A failed attempt uses more space
- * than a counter.
+ * Backoff after writing the counter fails on a full disk, in milliseconds. It is long, because a
+ * failed attempt uses up more disk space than a successful one.
  */
 const RETRY_MS = 10_000;
 
@@ -68,8 +68,9 @@ export class RollbackDetector {
   /** The counter that was last sent on each connection. */
   readonly #sent: WeakMap<Hello, number> = new WeakMap();
   /**
-   * Appends to the log store, excluding counter writes: the count at the last check, and the count
-   * already covered.
+   * Two readings of the number of appends to the log store, without the counter's own writes.
+   * `#appendsSeen` is from the last check. `#appendsCovered` is how many were durable before the
+   * last counter was written. Another counter is due while there are more appends than that.
    */
   #appendsSeen = 0;
   #appendsCovered = 0;
@@ -101,9 +102,9 @@ export class RollbackDetector {
   }
 
   /**
-   * Whether a peer's data directory was rolled back: its counter is lower than one sent by an
-   * earlier node epoch. Counters from the same node epoch are ignored, because they are newer than
-   * its handshake.
+   * Whether a peer's data directory was rolled back: the counter that it found at startup is lower
+   * than one that an earlier process sent from the same directory. Counters that the current
+   * process has sent don't count, because they naturally exceed its value at startup.
    */
   isRolledBackCopy({ incarnation, nodeEpoch, rollbackCounter }: Hello): boolean {
     const recorded = this.#peerCounters.get(incarnation);

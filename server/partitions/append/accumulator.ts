@@ -23,15 +23,15 @@ import type { Flow, FlowControl } from "../../replication/mod.ts";
  */
 const MERGED_BYTES_MAX = 16 * 1024;
 /**
- * Size above which an append may be sent early. A full batch of Java's producer is just below 16
- * KiB.
+ * Size above which an append may be written before the previous one is committed (see
+ * `partition_queue.ts`). A full batch of Java's producer is just below 16 KiB.
  */
 const EARLY_BYTES = 8 * 1024;
 /** Target size of an append. A batch that would exceed it starts a new append. */
 export const APPEND_TARGET_BYTES: number = 512 * 1024;
 /**
- * An append is never split across segments, so its size limits how far a segment can exceed
- * `segment.bytes`.
+ * Batches are merged only up to `segment.bytes` divided by this number. An append is never split
+ * across segments, so a larger one would let a segment exceed its size by more.
  */
 const APPENDS_PER_SEGMENT_MIN = 16;
 

@@ -38,8 +38,9 @@ const SLICE_BYTES = { target: 96 * 1024, max: 256 * 1024 } as const;
 /** A connection that decompressed nothing for this long has yielded by itself, in milliseconds. */
 const IDLE_MS = 10;
 /**
- * LZ4 and zstd frames may declare only their block size, up to 4 MiB. A batch within that size is
- * expected to have at most this compression ratio.
+ * For estimating the decompressed size of a batch. An LZ4 or zstd frame may declare only its
+ * maximum block size, up to `blockBytesMax`, which is often far above the real size. Such a batch
+ * is assumed to expand by at most `ratioMax`.
  */
 const EXPECTED = { ratioMax: 16, blockBytesMax: 4 * 1024 * 1024 } as const;
 
@@ -53,15 +54,16 @@ export class BatchChecks {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #decompression: DecompressionBudget;
   /**
-   * The last wall-clock reading. It is a lower bound of the current time, so most batches need no
-   * clock read.
+   * The last reading of the wall clock. A timestamp that is not too far ahead of this reading is
+   * not too far ahead of the current time either, so most batches need no new reading.
    */
   #lastWallMs = 0;
   readonly #buffers: Pick<ReadBuffers, "pool">;
   readonly #crc32c: Crc32c;
   /**
-   * Whether a batch had a wrong maximum timestamp. The client's library then writes wrong ones as a
-   * rule.
+   * Whether a batch of this connection had a wrong maximum timestamp in its header. Its client
+   * library then probably always gets it wrong, so all its batches are decompressed to find the
+   * right value.
    */
   #hadWrongHeader = false;
 
@@ -81,9 +83,10 @@ export class BatchChecks {
 
   /**
    * Validates a batch against the topic's settings, and corrects the maximum timestamp in its
-   * header. Returns false if that needs a decompression which is long, or exceeds this turn's
-   * budget. Then call {@link checkInSlices}. A request can hold thousands of 1 KB batches that each
-   * decompress to megabytes.
+   * header. Returns false, without a result, if the batch must be decompressed and that would block
+   * the event loop for too long. The caller must then use {@link checkInSlices}. Small batches
+   * count too, because a request can hold thousands of 1 KB batches that each decompress to
+   * megabytes.
    *
    * @throws {RecordBatchError | TooLargeError}
    */
@@ -129,8 +132,9 @@ export class BatchChecks {
   }
 
   /**
-   * Whether a batch may be decompressed at once. It can then join other batches, and needs no
-   * commit of its own.
+   * Whether a batch is small enough to be decompressed now, without yielding to the event loop.
+   * Such a batch can be merged with others into one append. One that is checked later needs its own
+   * append and commit.
    */
   #fitsSlice(batch: Uint8Array): boolean {
     if (this.#decompression.nowMs() - this.#lastChargeMs >= IDLE_MS) this.#sliceBytes = 0;
@@ -172,10 +176,11 @@ export class BatchChecks {
   }
 
   /**
-   * Lookups by time skip batches by their maximum timestamp, and some clients leave it at -1
-   * (Sarama before 1.45.1). It is therefore taken from the records. Decompressing every batch would
-   * limit the throughput, so a compressed one is read if its header is implausible, if the
-   * validation samples it, or if its connection has sent a wrong header.
+   * Whether the maximum timestamp in a batch's header may be wrong. Lookups by time rely on it, and
+   * some clients leave it at -1 (Sarama before 1.45.1), so the node recomputes it from the records.
+   * Decompressing every batch for that would limit the throughput. A compressed batch is therefore
+   * read only if its header is implausible, if it is in the validation's sample, or if its
+   * connection has sent a wrong header before.
    */
   #mayHaveWrongTimestamp(batch: Uint8Array): boolean {
     if (codecOf(batch) === "none") return !hasExactMaxTimestamp(batch);

@@ -44,13 +44,15 @@ export interface OrderedAppends {
     write?: TransactionalWrite,
   ): void;
   /**
-   * Call this after rejecting a batch unread, with a retriable error. The batches behind it must
-   * not overtake its retry. Call the returned function once the response is sent.
+   * Reports that the caller has rejected a batch for this partition with a retriable error, without
+   * passing it to `begin`. Later batches for the partition are then rejected too, so that they
+   * don't overtake its retry. Call the returned function once the error response is sent.
    */
   postpone(partition: string): () => void;
   /**
-   * Resolves when flow control and the scheduler admit more batches, and is `null` if they do. Read
-   * none until then.
+   * Returns `null` if the connection may read more batches now. Otherwise returns a promise that
+   * resolves when flow control and the scheduler allow it. The caller must read no batch until
+   * then.
    */
   admitted(): Promise<void> | null;
 }

@@ -59,8 +59,9 @@ export interface QueueContext {
   /** Queues by partition. An idle queue removes itself. */
   readonly queues: ShortLivedMap<string, PartitionQueue>;
   /**
-   * Whether a queue was removed although its last batch was rejected. A new queue may then have a
-   * predecessor.
+   * Whether this connection has discarded an idle queue whose last batch was rejected. The first
+   * batch in a new queue may then be the successor of that batch, so the queue can't assume that it
+   * is the oldest one.
    */
   hasDroppedError: boolean;
 }
@@ -114,8 +115,8 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * Sends the queued appends that can directly follow their predecessors. The early ones are a
-   * prefix of the queue.
+   * Writes queued appends to the log before their predecessors are committed, where that is safe
+   * (see the module comment). It goes in order, and stops at the first append that must wait.
    */
   maybeSendEarly(): void {
     const behind = this.#behind;
@@ -168,7 +169,8 @@ export class PartitionQueue implements AppendListener {
       `an earlier batch for ${this.#partition} failed: ${wireMessage(error)}`,
     );
     for (const append of this.#behind.splice(0)) {
-      // An early append may already be in the log, so it gets the same error as its predecessor.
+      // An early append may already be in the log, so it can't be reported as not written. It gets
+      // the error of its predecessor.
       append.fail(append.isEarly ? error : queuedError);
     }
   }
@@ -185,9 +187,11 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * Called for each batch before it is checked. Marks it if it is the oldest unacknowledged batch
-   * of its producer. That is so if the client resends it after a rejection, and has not just sent
-   * its predecessor.
+   * Called for each batch before it is validated. Sets the hint `isOldest` on a batch that is known
+   * to be its producer's oldest unacknowledged one. A leader without state for the producer can
+   * then accept it although its sequence number isn't 0 (docs/internals/producers.md). That is
+   * known if the batch is the retry of a rejected one, and doesn't directly follow its predecessor
+   * on this connection.
    *
    * @throws {UnavailableError} if the client may not have received the error of an earlier batch.
    */
@@ -218,8 +222,9 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * A queue whose last append had an error is retained longer. The connection's next batch may be
-   * its successor.
+   * Removes this queue if it is idle and the connection has too many. The limit is higher for a
+   * queue whose last append failed, because it is needed to recognize the connection's next batch
+   * as the successor of the failed one.
    */
   #maybeRemove(): void {
     const { queues } = this.#context;

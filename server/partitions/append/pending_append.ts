@@ -122,16 +122,17 @@ export class PendingAppend implements BatchesWaiter {
   #waiters: readonly BatchWaiter[] = NO_ITEMS;
   #listeners: readonly AppendListener[] = NO_ITEMS;
   /**
-   * The local segment whose log contains the append. `#rollbacks` is its writer's rollback count at
-   * that time.
+   * The local segment to whose log this append was written, committed or not. `#rollbacks` is how
+   * often that segment's writer had rolled back appends by then. A higher count means that this
+   * append may no longer be in the log.
    */
   #loggedIn: OpenSegment | null = null;
   #rollbacks = 0;
   /** The error from the local segment, or `null`. */
   #error: unknown = null;
   /**
-   * The topic and its settings against which all batches were checked. `undefined` if they must be
-   * checked again.
+   * The versions of the topic and of its settings against which all batches were checked.
+   * `undefined` if they must be checked again.
    */
   #checkedTopic: TopicInfo | undefined;
   #checkedSettings: SettingValues | undefined;
@@ -249,8 +250,9 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * Call it only when all predecessors are admitted. Otherwise this append could fill the window
-   * that they need.
+   * Asks flow control to admit this append. Call it only when the connection's earlier appends to
+   * the partition are admitted. Otherwise this one could fill the window, and wait forever for a
+   * predecessor that finds no room.
    */
   #requestAdmission(): Ticket {
     if (this.#ticket !== null) return this.#ticket;
@@ -280,8 +282,9 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * Whether a successor should not wait for this append. Beside a bulk load, it would wait for two
-   * slow commits.
+   * Whether this append is light (its sender is within its fair share), and has been in flight for
+   * long. The next append is then written early, even if it is small. While a bulk load slows all
+   * commits, it would otherwise wait for two of them: this one and its own.
    */
   get #isLightAndSlow(): boolean {
     const ticket = this.#ticket;
@@ -299,8 +302,9 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * Whether the append can bypass `Routes.callLeader`. That call is required to join a transaction,
-   * and to clear the fail-fast mark of a segment that was unavailable.
+   * Whether the append can bypass `Routes.callLeader`. A transactional append can't, because it
+   * must first join its transaction. Nor can any append while a segment is marked as unavailable,
+   * because only a successful `callLeader` clears that mark.
    */
   #maySkipRouting(led: OpenSegment): boolean {
     const { routes } = this.#context;
@@ -317,8 +321,9 @@ export class PendingAppend implements BatchesWaiter {
 
   /**
    * Checks the batches against the topic that is about to store them. While the append waited, the
-   * topic may have been created, altered or re-created. Several batches get a retriable error, and
-   * then each gets its own on retry.
+   * topic may have been created, altered or re-created. If the check fails and the append has
+   * several senders' batches, all get a retriable error, because only one may be at fault. On
+   * retry, each batch is checked alone when it arrives, and gets its own result.
    */
   #maybeCheck(): Promise<void> | undefined {
     const topic = this.#context.routes.partitionNow(this.partition)?.topic;

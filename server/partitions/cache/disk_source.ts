@@ -6,7 +6,8 @@
  * is sent. All other reads rely on the page cache. Only committed messages are prefetched, so
  * concurrent appends to an open segment are harmless.
  *
- * A consumer of many partitions reads them in turn. Its next reads are therefore planned, and
+ * A consumer of many partitions reads them in turn. Only a few reads can be prefetched at a time.
+ * So the next read of each partition is first noted as *planned*, and the planned reads are
  * prefetched oldest first.
  *
  * @module
@@ -29,8 +30,8 @@ const PREFETCHES_MAX = 8;
 /** Maximum number of planned reads. */
 const PLANNED_MAX = 4096;
 /**
- * A short read is extended only if this many bytes of its limit are unused. Less doesn't justify
- * another read.
+ * If a read returns less than its size limit, a second read adds to it only if at least this many
+ * bytes are missing. A smaller gain isn't worth another read.
  */
 const EXTENSION_BYTES_MIN = 256 * 1024;
 
@@ -92,7 +93,8 @@ function prefetch({ buffers, cache }: ReadMemory): void {
 }
 
 /**
- * Drops the plan for a read that has come before its prefetch, and all older plans: their consumers
+ * Called when a read arrives that was planned, but not yet prefetched. Drops its plan, which is now
+ * useless. Also drops all older plans: their reads should have arrived first, so their consumers
  * are slow or gone.
  */
 function dropOvertaken({ plannedReads }: ReadBuffers, { log, offset }: DiskRead): void {

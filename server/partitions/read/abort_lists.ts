@@ -73,8 +73,9 @@ class SegmentAborts {
     for (const range of ranges) {
       const { first, last } = range;
       const all = this.ranges;
-      // A range that hides a transaction with a lost marker may be out of order, and may share its
-      // end with others.
+      // Ranges normally arrive sorted by their last offset, which is that of the abort marker. But
+      // if a marker was lost, the range that hides its transaction may be out of order, and may
+      // have the same last offset as others. So search by both ends.
       const at = bisect(all.length, (at) => (all[at]!.last - last || all[at]!.first - first) < 0);
       if (all[at]?.last === last && all[at].first === first) continue;
       all.splice(at, 0, range);

@@ -97,8 +97,8 @@ async function sourcesOf(
     const found = info !== undefined && !isFolded
       ? [info]
       : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
-    // Compaction replaces the log, so the segment's length no longer points to its list of aborted
-    // transactions.
+    // The list of aborted transactions is found from the end of the segment's original log. If the
+    // segment has since been deleted, or compaction has replaced that log, the list can't be read.
     if (found === null || !found.every(hasControlRecords)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }
@@ -123,8 +123,9 @@ async function sourcesOf(
 }
 
 /**
- * Resolves an item of `view.aborted` to its folded segments. Returns `null` if some are no longer
- * folded.
+ * Returns the segments of an item of `view.aborted` that lies in a folded range, which is one
+ * metadata entry for many offloaded segments. Returns `null` if some of them are no longer in that
+ * range.
  */
 async function foldedSourcesOf(
   { segments }: Routes,

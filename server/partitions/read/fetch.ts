@@ -202,8 +202,10 @@ async function readVisible(
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
   }
-  // A read at or beyond the known end has queried the leader. Without a lease, that leader may have
-  // been replaced. It still returns records, and confirms its watermarks only for an empty result.
+  // The result's watermarks may be too low in two cases. First, records came from a leader without
+  // a lease, which may have been replaced. Such a leader confirms its leadership only for an empty
+  // result. Second, the local view is itself a lower bound, and the read was below its end, so the
+  // leader was never asked.
   const isLowerBound = (!hasLease && found.count > 0) ||
     (view.isLowerBound === true && spec.offset < visibleEndOffsetOf(view, spec));
   return {
@@ -215,8 +217,9 @@ async function readVisible(
 }
 
 /**
- * Finds the segment in a folded range. Returns `null` if the manifest read failed and the range has
- * since changed.
+ * Finds the segment for an offset in a folded range: one metadata entry for many offloaded
+ * segments, which a manifest in the bucket lists. Returns `null` if the manifest read failed and
+ * the range has since changed.
  */
 async function foldedSegmentAt(
   routes: Routes,

@@ -22,8 +22,9 @@ export interface FetchSpec extends Isolation, BlockingMode {
    */
   isZoneLocal?: boolean;
   /**
-   * Whether the fetch passes over offsets that a recopy has removed. An error would send a Kafka
-   * client to the end.
+   * Applies to a mirrored topic that was copied again, and now starts at a later offset. If set, a
+   * fetch below that offset continues at the new start. With an out-of-range error, a Kafka client
+   * would by default jump to the end, and skip messages.
    */
   maySkipToStart?: boolean;
 }

@@ -62,7 +62,8 @@ export class IdlePartitions {
   }
 
   /**
-   * Fills in `reported` if the partition is idle. {@link confirm} may change it later.
+   * Checks whether the partition is idle, which means that it has no new data for this consumer. If
+   * so, writes its watermarks to `reported`. {@link confirm} may change them later.
    *
    * @returns `cutOff` if this node is a follower that has lost its leader.
    */

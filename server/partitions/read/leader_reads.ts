@@ -111,8 +111,11 @@ export async function readLeaderSegment(
 ): Promise<OpenSegmentRecords> {
   const { offset, count, maxBytes } = request;
   const { highWatermark, transactions } = led;
-  // ⛔ MR14. A consumer that is ahead of a replaced copy waits. An error would reset its position.
-  // It may be beyond the common end, because the old copy grew until it was replaced.
+  // ⛔ MR14. When a mirror copies a topic again, the new copy starts out shorter than the old one. A
+  // consumer of the old copy may then be beyond the high watermark. It must wait, because an error
+  // would reset its position. So no offset is out of range until the new copy has reached
+  // `commonEndOf()`. That includes offsets beyond that end, because the old copy grew until it was
+  // replaced.
   if (
     offset > highWatermark && highWatermark >= commonEndOf(routes.partitionNow(request.partition))
   ) {

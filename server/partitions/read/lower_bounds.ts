@@ -30,8 +30,9 @@ export interface LowerBound {
 }
 
 /**
- * Updates each `reported`, with at most one RPC per leader. If a leader doesn't respond, the
- * watermarks are reported beyond the consumer's position, so that it fetches again. Never rejects.
+ * Raises the watermarks in each bound's `reported` to those of the partition's leader, with at most
+ * one RPC per leader. If a leader doesn't respond, the watermarks are reported beyond the
+ * consumer's position, so that it fetches again. Never rejects.
  */
 export async function raiseLowerBounds(
   routes: Routes,
@@ -107,8 +108,8 @@ async function forEachBound(
 }
 
 /**
- * Applies the known watermarks. Returns the partition, or `null` if the leader epoch of the read
- * has ended.
+ * Raises `reported` to the highest watermarks that this node knows. Returns the partition, or
+ * `null` if the leader epoch of the read has ended.
  */
 function raiseToKnown(routes: Routes, { position, reported }: LowerBound): PartitionInfo | null {
   const info = routes.partitionNow(position.partition);

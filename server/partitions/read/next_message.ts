@@ -15,7 +15,8 @@ const READS_MAX = 8;
 
 /**
  * Returns the first message at or after an offset, or `null` if a few reads find none.
- * ⛔ An undecodable message counts. Otherwise an operator would skip the healthy one after it.
+ * ⛔ A message that can't be decoded is returned too. Otherwise an operator who wants to skip that
+ * message would be given the healthy one after it, and skip that as well.
  */
 export async function findNextMessage(
   routes: Routes,

@@ -48,7 +48,8 @@ import type { Routes } from "../routing/routes.ts";
 /** Maximum time that a consumer in this zone waits for a lagging local replica, in milliseconds. */
 export const FOLLOWER_LAG_MS_MAX = 1000;
 /**
- * The same limit for a peer's read. It is shorter, because the peer may have a nearby alternative.
+ * Maximum time that another node's read waits for a lagging local replica, in milliseconds. It is
+ * shorter than {@link FOLLOWER_LAG_MS_MAX}, because that node may have another replica nearby.
  */
 const PEER_LAG_MS_MAX = 100;
 /** The limit for a non-blocking read. After that, the fetch continues with its other partitions. */
@@ -76,8 +77,8 @@ export function serveSegmentReads(routes: Routes): Endpoints {
  * so a replica often writes a message shortly after the commit. Reading from another replica
  * instead could cause cross-zone traffic.
  *
- * The readers of a replica share one measurement of its lag. Once that reaches `lagMsMax`, none of
- * them waits.
+ * The wait is measured per replica, not per read. Once the replica has lagged for `lagMsMax`,
+ * further reads fail at once instead of each waiting that long.
  *
  * @throws {UnavailableError} if the replica doesn't catch up in time.
  * @throws {WouldBlockError} if the read is non-blocking and would have to wait.
@@ -259,8 +260,9 @@ async function readFromBucket(
 }
 
 /**
- * Called after a read from `replicas` fails. Returns the segment if its replica set has changed. A
- * node deletes a moved replica, and may learn of the move before this node does.
+ * Called after a read from `replicas` fails. Returns the segment's current metadata if its replica
+ * set has changed, so that the read can be retried. The old node deletes a replica that was moved,
+ * and may do so before this node learns of the move.
  */
 async function movedSegment(
   routes: Routes,

@@ -105,10 +105,11 @@ async function findOffsetAt(
 }
 
 /**
- * Returns a copy of the segment list and the matching high watermark. They must be consistent.
- * After a concurrent seal, the high watermark lies in a later segment, where the running maximum
- * restarts, and the search would miss messages. The list is copied because retention shifts its
- * elements, which would make the search skip a segment.
+ * Returns a copy of the segment list and the matching high watermark. They must be from the same
+ * moment. If a seal came in between, the high watermark would lie in a segment that the list lacks.
+ * The largest timestamp so far restarts with each segment, so a binary search across that boundary
+ * would miss messages. The list is copied because retention shifts its elements, which would make
+ * the search skip a segment.
  */
 async function segmentsNow(
   routes: Routes,
@@ -169,8 +170,8 @@ class TimeLookup {
     const candidates = isOffloaded(segment) ? await this.#blockIn(segment) : messages;
     if (candidates === null) return null;
     let start = Math.max(messages.start, candidates.start);
-    // Check the last record first. If metadata has no timestamp for a segment, its log usually has
-    // none either.
+    // Check the last record first. It has the segment's largest timestamp, so one read can rule out
+    // the whole segment. That is the usual result if metadata has no timestamp for the segment.
     const last = await this.recordAt(Math.max(start, candidates.end - 1));
     if (last.largestMs < this.#timestampMs) return null;
     for (let end = last.start; start < end;) {
@@ -190,16 +191,17 @@ class TimeLookup {
     const log = this.#routes.segments.storedLogs?.(targetOf(this.#partition, segment), {
       known: segment,
     });
-    // The segment was compacted or deleted, or is unreadable. In the last case, the reads report
-    // the cause.
+    // Without a block index, search the whole segment. It was compacted or deleted, or is
+    // unreadable. In the last case, the search's reads fail and report the cause.
     if (!log) return { start: baseOffset, end: baseOffset + count! };
     const block = await log.offsetsAt(this.#timestampMs);
     return block && { start: baseOffset + block.start, end: baseOffset + block.end };
   }
 
   /**
-   * Scans for the message. It is usually in the first record, unless deleted messages raised the
-   * running maximum.
+   * Reads the range until it finds a message that reaches the timestamp. That is usually in the
+   * first record. It is later if the binary search stopped at a large timestamp whose message has
+   * since been deleted.
    */
   async #scan({ start, end }: Range): Promise<TimedOffset | null> {
     for (let limits = ONE_RECORD; start < end; limits = MANY_RECORDS) {

@@ -1,6 +1,7 @@
 /**
  * Decides which batches and watermarks a Kafka consumer gets from one partition. The consumer
- * advances only by the batches that it receives, so gaps and aborted batches are skipped here.
+ * advances only by the batches that it receives, so this module skips what it would not receive:
+ * aborted batches, and *gaps*, which are offsets without messages, as compaction leaves them.
  *
  * @module
  */
@@ -15,9 +16,10 @@ import { requireLeaderEpoch } from "./leader_epoch.ts";
  */
 const ABORTED_READS_MAX = 64;
 /**
- * After a fetch has skipped this many offsets without a record, it reads at least
- * {@link GAP_READ_BYTES} at a time, which covers a segment of gaps. Otherwise a client limit of one
- * byte would cost one read per 2^19 offsets.
+ * A gap is a range of offsets without messages, and one stored gap record covers at most 2^19 of
+ * them. Once a fetch has skipped this many offsets, it reads at least {@link GAP_READ_BYTES} at a
+ * time, which is enough for a whole segment of gap records. Otherwise a client with a size limit of
+ * one byte would cause one read per gap record.
  */
 const LONG_GAP_OFFSETS = 2 ** 24;
 const GAP_READ_BYTES = 64 * 1024;
@@ -75,8 +77,9 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
 ): Promise<VisibleBatches<Found>> {
   for (let { offset } = position, skippedReads = 0;; skippedReads++) {
     const bytesMin = offset - position.offset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
-    // After skipping aborted batches, wait for bucket reads here. The next round would restart at
-    // the fetch offset and skip the same batches, which could livelock.
+    // Only the first read may return early because its data is still loading from the bucket. If a
+    // later one did, the next poll would start again at the fetch offset, skip the same aborted
+    // batches, and might never get past them.
     const result = await read({ offset, bytesMin, isNonBlocking: skippedReads === 0 });
     const visible = visibleBatchesOf(result, { position, offset, skippedReads });
     if (typeof visible !== "number") return visible;
@@ -85,8 +88,8 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
 }
 
 /**
- * Judges one read at `offset`. If the consumer can't use it, releases it and returns the offset of
- * the next read.
+ * Returns the batches and watermarks to send for one read at `offset`. If the read has only gaps or
+ * aborted batches, releases its buffer instead, and returns the offset at which to read next.
  */
 export function visibleBatchesOf<Found extends FetchedMessages>(
   { batches, deferral, found }: BatchRead<Found>,
@@ -102,9 +105,10 @@ export function visibleBatchesOf<Found extends FetchedMessages>(
   const visibleEnd = isUncommitted ? offsets.highWatermark : offsets.lastStableOffset;
   const nextOffset = Math.max(offset, (found.firstOffset ?? offset) + found.count);
   const isEmpty = batches.records.length === 0;
-  // Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if
-  // they end at the local LSO, because the leader's LSO may already be past the abort marker. After
-  // a salvage, the local LSO may also be inside a gap.
+  // Read on past a gap (offsets without messages), or the client would fetch the same offset
+  // forever. Do so even at the last stable offset (LSO) that this node knows, which may be inside a
+  // gap after a salvage. Aborted batches that end at that LSO are skipped too, because the leader's
+  // LSO may already be past their abort marker.
   const mayContinue = nextOffset < offsets.highWatermark || found.isLowerBound === true;
   // A consumer needs a gap marker only to reach the end of the partition.
   const isGap = batches.isGapMarker

@@ -97,8 +97,9 @@ export class ZoneFetch {
   }
 
   /**
-   * Follower version of `emptyFetchFrom()`. Returns `"cutOff"` if the leader has been unreachable
-   * for too long.
+   * Returns an empty result if this node follows the partition and the consumer is at its known
+   * end, or else `null`. It is the follower's version of `emptyFetchFrom()` in `fetch.ts`. Returns
+   * `"cutOff"` if the leader has been unreachable for too long.
    *
    * @param leaderEpoch The consumer's leader epoch, or -1 if it has none.
    */
@@ -116,7 +117,8 @@ export class ZoneFetch {
     const view = followed.extend(viewOf(routes, info));
     if (visibleEndOffsetOf(view, isolation) !== offset) return null;
     const isNetworkIsolated = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
-    // A fetch that fails here doesn't wait for its RPC. If each one sent an RPC, client retries
+    // While the leader is unreachable, keep at most one RPC to it in flight. The fetch then fails
+    // at once, without waiting for its RPC. If each of the client's retries sent another, they
     // would use up all RPC slots.
     const mayQuery = !isNetworkIsolated || followed.pendingCalls === 0;
     if (mayQuery && this.#requested.get(partition)?.followed !== followed) {

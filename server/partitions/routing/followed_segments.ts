@@ -78,17 +78,17 @@ export class FollowedSegment {
 export class FollowedSegments {
   readonly #byPartition: WeakMap<PartitionInfo, FollowedSegment> = new WeakMap();
   /**
-   * By log name: the committed offset that was last found missing, and when reads started waiting
-   * for it.
+   * For each lagging local replica, by log name: a committed offset that a read found missing in
+   * it, and the time of that read.
    */
   readonly #lags = new BoundedMap<string, { offset: number; sinceMs: number }>(
     LAGGING_REPLICAS_MAX,
   );
 
   /**
-   * Returns the state of the current open segment. Get it before calling the leader, and apply the
-   * response to that same object. The segment may be sealed during the call, and its transaction
-   * state doesn't apply to the next one.
+   * Returns the object that holds the known watermarks of the partition's open segment. Get it
+   * before calling the leader, and apply the response to that same object. The segment may be
+   * sealed during the call, and its transaction state doesn't apply to the next one.
    */
   of(partition: PartitionInfo): FollowedSegment {
     const { number } = openSegmentOf(partition);

@@ -174,9 +174,10 @@ export const consumedEntries: Field<ConsumedEntries> = {
 };
 
 /**
- * Codec for a read limit. It clamps large values, so the caller needs further reads. The clamp
- * leaves a margin, because the response's 32-bit count exceeds the limit if the first batch starts
- * before the requested offset.
+ * Codec for the limit of a read. A value that doesn't fit into 32 bits is lowered, so the caller
+ * gets less and reads again. The maximum leaves room for two more batches, because a response has
+ * whole batches. Its 32-bit message count can thus exceed the limit, for example if the first batch
+ * starts before the requested offset.
  */
 const limit: Field<number> = mapped(u32, {
   from: (value: number) => Math.min(value, U32_MAX - 2 * BATCH_MESSAGES_MAX),

@@ -186,9 +186,10 @@ export class Routes {
   }
 
   /**
-   * Whether metadata must be refreshed before a read. With stale metadata, an isolated node could
-   * serve a value from an obsolete log. The consumer could then continue on another node, which has
-   * already removed the value's tombstone.
+   * Whether metadata is too old to read a compacted topic, and must be refreshed first. An isolated
+   * node may still have a log that compaction has replaced elsewhere, and serve a deleted key's old
+   * value from it. If the consumer then continues on a node that has already removed the key's
+   * tombstone, it never learns of the deletion.
    */
   mayMissTombstones({ topic }: PartitionInfo): boolean {
     if (!isCompacted(topic)) return false;
@@ -215,8 +216,9 @@ export class Routes {
   }
 
   /**
-   * Whether any segment may be marked to fail fast. Only a successful {@link callLeader} clears a
-   * mark early.
+   * Whether any segment may be marked as unavailable after a timeout. Calls for such a segment fail
+   * after one attempt. A mark ends when it expires, or when a {@link callLeader} for the segment
+   * succeeds.
    */
   get hasUnavailable(): boolean {
     const { lastMs } = this.#unavailable;

@@ -14,9 +14,9 @@ import { inheritedTransactions, type Segments } from "../../replication/mod.ts";
 import type { BlockingMode, Isolation, Watermarks } from "./messages.ts";
 
 /**
- * A snapshot of a partition's watermarks and transaction state. Take it before the read. Retention
- * or compaction may remove the segments with the abort lists while the read still returns the
- * aborted messages.
+ * A snapshot of a partition's watermarks and transaction state. Take it before the read. During the
+ * read, retention or compaction may remove the segments that list the aborted transactions. A later
+ * snapshot would not show those transactions, although the read has returned their messages.
  */
 export interface PartitionView extends Watermarks, BlockingMode {
   readonly partition: PartitionInfo;

@@ -116,8 +116,9 @@ export class WatermarkWait {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#timer?.cancel();
-    // Not a `for` loop. After one wait with thousands of partitions, V8 would enter the loop's
-    // optimized code and deoptimize behind it on every call.
+    // `forEach` is faster here than a `for` loop. After one call with thousands of partitions, V8
+    // would optimize only the loop. Each later call would enter that code, and be deoptimized when
+    // the loop ends.
     this.#links.forEach((link) => link.remove());
     this.#resolve();
   }

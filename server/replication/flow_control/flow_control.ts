@@ -79,9 +79,12 @@ export class FlowControl {
   }
 
   /**
-   * Whether two flows may share an append, which is charged to the first. One that may have to wait
-   * belongs to one flow, so that it is charged and dropped alone. Light flows still share a small
-   * one. Without that limit, a flow that always joins another would never become heavy.
+   * Whether batches of two flows may be merged into one append. An append waits or is dropped as a
+   * unit, and counts against the share of only one flow. So flows are kept apart if any append has
+   * recently had to wait.
+   *
+   * The exception is a small append of two flows that are both within their share. Without the size
+   * limit, a flow that always joins another's append could send any amount and never be slowed.
    */
   mayShare(first: Flow, second: Flow, sharedBytes: number): boolean {
     if (first === second) return true;
