@@ -202,9 +202,9 @@ function logOf({ generation = 0, partition, segment }: SegmentTarget): SegmentTa
  * when all are durable or rejected. They share the local disk's syncs, so none waits long for the
  * others.
  *
- * A segment may be fenced while its result waits for the other results. That is as safe as a
- * network delay: the acknowledged records were durable before the fence, so the fence response
- * includes them.
+ * A recovery may fence a segment after its append has succeeded, but before this shared response is
+ * sent. That is as safe as a network delay: the acknowledged records were durable before the fence,
+ * so the fence response includes them.
  */
 function handleReplicate(
   replicas: Replicas,

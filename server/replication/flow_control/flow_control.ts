@@ -79,9 +79,13 @@ export class FlowControl {
   }
 
   /**
-   * Whether two flows may share an append, which is charged to the first. One that may have to wait
-   * belongs to one flow, so that it is charged and dropped alone. Light flows still share a small
-   * one. Without that limit, a flow that always joins another would never become heavy.
+   * Whether batches of two flows (client connections) may be merged into one append of
+   * `sharedBytes`. Flow control counts a merged append toward the fair share of `first` only.
+   *
+   * While the node is saturated, appends may have to wait. Each should then belong to one flow, so
+   * that slowing or dropping it affects no other client. Flows that are within their fair share may
+   * still merge, up to `SMALL_BYTES_MAX`. Without that size limit, a flow that always joins the
+   * append of another could send any amount without being slowed.
    */
   mayShare(first: Flow, second: Flow, sharedBytes: number): boolean {
     if (first === second) return true;

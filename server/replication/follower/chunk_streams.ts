@@ -1,9 +1,10 @@
 /**
  * The source side of a pipelined replica copy.
  *
- * Chunks end on append boundaries, so only the source can tell where the next one starts. The
- * target therefore numbers its requests. Chunk 0 starts a stream at a position, and each later
- * chunk follows the previous one.
+ * The node that receives the copy (the target) requests several chunks at once. It can't name their
+ * positions, because a chunk ends on an append boundary that only the source knows. It therefore
+ * numbers its requests: chunk 0 starts a *stream* at a given position, and chunk n starts where
+ * chunk n − 1 ended.
  *
  * docs/internals/repair.md defines rule V1.
  *
@@ -104,9 +105,9 @@ export class ChunkStreams {
     this.#partialDigests.delete(log);
     // A log with a different length is still being truncated or catching up.
     if (log.endPosition !== end) return position;
-    // ⛔ V1: compute the digest from the data files (extents), not from the journal's copy in
-    // memory. If a full disk prevents that sync, the chunks are still served, but no digest is
-    // computed.
+    // ⛔ The digest must describe the data files (extents) on disk, not the copy of recent records
+    // that the journal keeps in memory (rule V1). So write those records to the data files first.
+    // If a full disk prevents that, the chunks are still served, but no digest is computed.
     const isInExtents = await log.syncToExtents().then(() => true, () => false);
     if (isInExtents) this.#partialDigests.set(log, { position, checksum: 0 });
     return position;

@@ -48,9 +48,10 @@ export async function requireSpaceToRehydrate(deps: CopySpaceDeps, bytes: number
 }
 
 /**
- * Checks the free space for completing or repairing a replica. A copy of at most one chunk is
- * always allowed, because the slowest replica lacks that much after most seals, and a chunk is no
- * larger than an append.
+ * Throws if copying `bytes` to complete or repair a replica would leave less than
+ * {@link FREE_DISK_RATIO_MIN} of the volume free. A copy of at most one chunk (`READ_BYTES_MAX`) is
+ * always allowed. After most seals, the slowest replica lacks that little, and it takes no more
+ * space than an ordinary append.
  */
 export async function requireSpaceToComplete(deps: CopySpaceDeps, bytes: number): Promise<void> {
   const volume = bytes > READ_BYTES_MAX ? await deps.measure?.() : null;

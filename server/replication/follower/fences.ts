@@ -14,11 +14,12 @@
  * | 1 | 0 fenced; 1 uncertain (the replica may have lost records that it acknowledged) |
  * | 0 or 1 | 1 if the replica is uncertain only because its end is unproven |
  *
- * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the
- * first index that the log store writes after a possible power loss. ⛔ Only the first start after a
- * power loss can detect it. Without the marker, a crash before the uncertain segments are recorded
- * would make the next start trust incomplete logs. `doubt/unproven` does the same for a recovery
- * that could not prove where the logs ended.
+ * An empty log named `doubt/synced` or `doubt/unsynced` is the *power loss marker*. The suffix says
+ * whether each append was synced at the time. ⛔ Only the first start after a power loss can detect
+ * that loss, so the marker is part of the first index that the log store then writes. Without it, a
+ * second crash before the uncertain segments are recorded would make the next start trust
+ * incomplete logs. `doubt/unproven` is a similar marker for a crash recovery that found no damage,
+ * but could not prove where the logs ended.
  *
  * @module
  */
@@ -132,8 +133,9 @@ export class Fences {
       for (const log of logs) await log.sync();
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
-      // A possible power loss is detected again on the next start, because the log store couldn't
-      // write its first index either.
+      // The disk is full, so start anyway and write the fences later. No evidence of a power loss
+      // is lost by that: the log store couldn't write its first index either, so the next start
+      // detects the power loss again.
       fences.isWritten = false;
     }
     return fences;
@@ -230,9 +232,13 @@ export class Fences {
   }
 
   /**
-   * Persists additional uncertain segments, and switches to a new log so that corruption of the old
-   * one no longer matters. Drops the records of segments for which `isSealed` is true. ⛔ `isSealed`
-   * must be based on durable state that is available immediately after any restart.
+   * Rewrites all fences and uncertain segments to a new fence log, adds those in `uncertain`, and
+   * deletes the old logs. Corruption of an old log then no longer matters. Segments for which
+   * `isSealed` is true are left out.
+   *
+   * ⛔ `isSealed` must be based on durable state that is available immediately after any restart.
+   * Otherwise a restarted node could have neither the fence nor the seal, and would accept appends
+   * from the old leader.
    */
   async renew(
     uncertain: readonly UncertainSegment[],
@@ -275,9 +281,10 @@ export class Fences {
   }
 
   /**
-   * Drops the fences of closed segments once they make up more than half of all fences. Each
-   * failover adds one fence per segment. `isEnded` has the same contract as `isSealed` in
-   * {@link renew}, which must not run concurrently.
+   * Keeps the fence log small, because each failover adds one fence per segment. It drops the
+   * fences of segments for which `isEnded` is true, once they make up more than half of all fences.
+   * ⛔ `isEnded` must be based on durable state, so that it is still true after a restart. Don't
+   * call this while {@link renew} is running.
    */
   async shrink(isEnded: (target: SegmentTarget) => boolean): Promise<void> {
     let endedCount = 0;
@@ -368,8 +375,9 @@ export async function settleUncertain(deps: SettleDeps): Promise<void> {
     try {
       await metadata.refresh();
       const uncertain = uncertainSegments(metadata.state, { id: nodeId, fences });
-      // ⛔ Keep the segments whose seal is known only in memory. After a restart, metadata may be
-      // older at first, and the node would accept the old writer again.
+      // ⛔ `isEnded` is true only for a seal that is stored on this disk. A segment whose seal is
+      // known only in memory must keep its fence: after a restart, the node's metadata may at first
+      // lack that seal, and the node would accept appends from the old leader again.
       await fences.renew(uncertain, isEnded);
       const segments = uncertain.length;
       if (uncertain.some(({ isOnlyUnproven }) => !isOnlyUnproven)) {
@@ -391,11 +399,19 @@ export async function settleUncertain(deps: SettleDeps): Promise<void> {
 }
 
 /**
- * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost,
- * all open segments are affected. After a power loss, only topics that acknowledge records before
- * syncing them are affected. The log store detects other missing records itself, unless their ends
- * are unproven. A sole replica has no other to be compared with, so an unproven end doesn't affect
- * it. A torn write is no sign of a loss, but a sole replica reports it.
+ * Returns the open segments whose replica on this node is *uncertain*: it may have lost
+ * acknowledged records or a fence. It is called at startup, with what the start has found.
+ *
+ * | finding | replicated segment | segment with one replica |
+ * | --- | --- | --- |
+ * | a synced fence is corrupt | uncertain | uncertain |
+ * | power loss, and the topic acknowledges before it syncs | uncertain | uncertain |
+ * | the last write to the fence log is torn | only unproven | uncertain |
+ * | crash recovery can't prove where the logs ended | only unproven | not affected |
+ *
+ * *Only unproven* means that nothing indicates a loss, so a recovery may still count the replica. A
+ * sole replica has no other replica to be compared with, so that state would not help it. Damage
+ * within a segment's own log isn't handled here, because the log store reports it.
  */
 export function uncertainSegments(
   { partitions }: Pick<MetadataState, "partitions">,

@@ -1,6 +1,9 @@
 /**
- * Keeps the records that a replica has beyond a seal, if that seal may lack acknowledged records
- * (docs/internals/failover.md). Each tail is a log of its own, which `walrus dump --tails` prints.
+ * Saves the records that a replica has beyond the sealed end of its segment (its *tail*), before
+ * the replica is truncated. Normally such records were never acknowledged. But if the recovery
+ * sealed the segment without enough reliable replicas, the tail may be the only copy of
+ * acknowledged messages (docs/internals/failover.md). Each tail is saved as a log of its own, which
+ * `walrus dump --tails` prints.
  *
  * | log name | the tail |
  * | --- | --- |
@@ -74,8 +77,9 @@ export class KeptTails {
   }
 
   /**
-   * Remembers a seal that lacks committed messages. A returning node may apply a trim before the
-   * copy starts.
+   * Remembers the seal if it cuts off messages that this replica knows to be committed. A node that
+   * catches up on metadata may apply the segment's deletion, and so lose the seal, before it has
+   * saved those messages.
    */
   onSealed(replica: Replica, info: SegmentInfo): void {
     if (!mayReuseOffsets(info) || replica.committedMessageCount <= info.count!) return;
@@ -110,8 +114,9 @@ export class KeptTails {
   }
 
   /**
-   * ⛔ Copies the tail durably, if it must be kept. Call it within `Replica.repair`, before the log
-   * is truncated or deleted. After a failure or a crash, the next call resumes.
+   * Copies the replica's records beyond the sealed end to a separate, synced log, if the seal may
+   * have cut off acknowledged messages. ⛔ Call it within `Replica.repair`, before the replica's log
+   * is truncated or deleted. After a failure or a crash, the next call resumes the copy.
    */
   async maybeKeep(replica: Replica, info: SegmentInfo | undefined): Promise<void> {
     info ??= this.#pending.get(replica.name)?.info;

@@ -83,8 +83,9 @@ export class ReplicaCopier {
   readonly #deps: Omit<ReplicasDeps, "fences">;
   readonly #limiter: CopyLimiter;
   /**
-   * Maximum number of a slice's chunks that are requested or not yet durable. Half of them may wait
-   * for the disk.
+   * Maximum number of chunks that one `copySlice` call has in flight: requested from the source
+   * node, or received but not yet durable. At most half of them wait for the local disk, so that
+   * the network stays busy.
    */
   readonly #inFlightMax: number;
   /**
@@ -237,8 +238,10 @@ export class ReplicaCopier {
   }
 
   /**
-   * Appends or throws synchronously, and resolves when the chunk is durable. Never appends beyond a
-   * known sealed length: a second recovery may request more records.
+   * Appends a copied chunk to the replica, or throws, before it returns. The promise resolves when
+   * the chunk is durable. If metadata has the segment's seal, a chunk that ends beyond the sealed
+   * length is rejected. Such a chunk can come from a concurrent recovery that chose a greater
+   * length, but whose seal came second.
    */
   #appendChunk(replica: Replica, located: LocatedBatch, { from }: CopySource): Promise<unknown> {
     const { partition, segment } = replica;
@@ -409,8 +412,9 @@ export class CopyLimiter {
         this.#nextTryMs = null;
       } catch (error) {
         if (error instanceof DiskFullError) this.#waitForDiskSpace();
-        // The chunk never reached the disk, for example because no node has it. End the backoff, or
-        // this chunk could starve the others.
+        // This was the one attempt that the full-disk backoff allows, and it failed before it
+        // reached the disk, for example because no node has the chunk. It says nothing about free
+        // space, so let another chunk try at once. Otherwise this chunk could use up every attempt.
         else if (isProbe) this.#nextTryMs = this.#clock.nowMs();
         throw error;
       }

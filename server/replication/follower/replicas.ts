@@ -60,9 +60,10 @@ import { UnregisteredCopies } from "./unregistered_copies.ts";
 const COMPLETE_BACKOFF = new Backoff({ minMs: 200, maxMs: 5000 });
 
 /**
- * How long a probe waits for this node to become ready, in milliseconds. It is shorter than the
- * caller's timeout. Thousands of segment writers may probe a restarted node, which would be
- * overloaded if all of them kept retrying.
+ * How long a leader's probe (its query for this replica's log end) waits for this node to finish
+ * starting, in milliseconds. It is shorter than the leader's RPC timeout. Waiting is cheaper than
+ * failing at once: the leaders of thousands of segments probe a restarted node, and their retries
+ * would overload it.
  */
 const READY_WAIT_MS = 3000;
 
@@ -281,9 +282,12 @@ export class Replicas {
   }
 
   /**
-   * ⛔ Fences the segment permanently and durably, then returns the replica's state. It responds
-   * only once the node has determined whether the replica is certain. If all replicas responded
-   * "uncertain" during startup, the recovery would treat that as final.
+   * Fences the local replica for a recovery, so that it rejects the segment's leader from now on,
+   * and returns the replica's length and state. ⛔ The fence is durable before the response.
+   *
+   * A starting node applies the fence, but throws until it knows whether the replica is *certain*
+   * (can't have lost acknowledged records). It must not respond "uncertain" meanwhile. If all
+   * replicas did so after a restart, the recovery would report data loss that never happened.
    *
    * @throws {UnavailableError} before {@link start}.
    */
@@ -366,8 +370,9 @@ export class Replicas {
    */
   copySlice(target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
     return this.#copyTo(target, async (replica) => {
-      // A stale replica, removed from the replica set earlier, was never aligned with the seal. A
-      // corrupt frame, or records beyond the sealed length, would fail every digest comparison.
+      // The disk may still have an old replica, from before this node was removed from the
+      // segment's replica set. That log may be longer than the sealed length, or corrupt. Truncate
+      // or replace it first, or the finished copy would never have the same digest as its source.
       if (this.#infoOf(target)?.length === slice.end) await this.#copier.prepare(replica, slice);
       return this.#copier.copySlice(replica, slice);
     });
@@ -405,9 +410,10 @@ export class Replicas {
     }
     const info = segmentOf(partition, segment);
     if (info) this.#alignIfSealed(partition, info);
-    // ⛔ While a node replays old commands, it may see a segment as folded (see `metadata/folds.ts`)
-    // although it has since been assigned a replica again. Only `collectGarbage` deletes the logs
-    // of folded segments.
+    // A segment can also be missing from metadata because it is *folded*: only a manifest in the
+    // bucket lists it (`metadata/folds.ts`). ⛔ Don't delete its log here. This node may be
+    // replaying old commands, and a later command may assign it that replica again.
+    // `collectGarbage`, which runs on current metadata, deletes such logs.
     else if (foldedRangeOf(partition, segment) === undefined) {
       this.#deleteObsolete([segmentLogName(partition.name, segment)], partition.name);
     }
@@ -513,10 +519,10 @@ export class Replicas {
         await Promise.all(held.slice(i, i + DELETES_MAX).map((name) => this.#delete(name)));
       }
     } catch (error) {
-      // This process already treats the failed deletions as done, and the next commit cycle with
-      // free space makes them durable. If the node crashes first, the logs reappear. They are then
-      // deleted at startup or at the partition's next trim, like the logs that this loop didn't
-      // reach.
+      // Nothing needs to be retried here. The log store already treats the logs whose deletion
+      // failed as deleted, and makes that durable with its next commit that finds free space. If
+      // the node crashes first, those logs reappear. They are then deleted at startup or when
+      // retention next trims the partition, and so are the logs that the loop above didn't reach.
       logger.log("warn", "failed to delete obsolete segments; will retry", {
         partition,
         reason: (error as Error).message,
@@ -527,8 +533,8 @@ export class Replicas {
   /**
    * Returns the digest of the local replica of a sealed segment. ⛔ The records are durable before
    * this resolves, because another node may drop or replace its replica based on the result. ⛔ They
-   * are read from the log's extents: the journal's in-memory copy doesn't verify the frames that
-   * are written later.
+   * are first written to the log's data files (extents), and read from there. A digest of the
+   * journal's copy in memory would say nothing about the bytes that reach those files later.
    */
   async digest(target: SegmentTarget): Promise<Digest> {
     const log = this.#deps.store.get(logNameOf(target));
@@ -549,15 +555,17 @@ export class Replicas {
    * Deletes replicas that metadata no longer assigns to this node, and obsolete fences. ⛔ Refresh
    * metadata immediately before the call: stale metadata may lack a new assignment.
    *
-   * The scan yields to the event loop. ⛔ A replica that is assigned after the refresh was copied
-   * within the last minute, so it is protected as an unregistered copy. That protection expires
-   * only at the start of this call.
+   * The scan yields to the event loop, so a repair may assign this node a replica while local
+   * metadata doesn't show that yet. Such a replica is safe: it was copied shortly before, and
+   * `UnregisteredCopies` protects recent copies. ⛔ That protection therefore expires only at the
+   * start of this call, never during the scan.
    */
   async collectGarbage(): Promise<void> {
     const { clock, store } = this.#deps;
     this.#unregisteredCopies.expire();
-    // Only this loop removes two kinds of entries from `#live`: copies that were never registered,
-    // and replicas without a log that a late fence created.
+    // Free the in-memory `Replica` objects of segments that are deleted or belong to other nodes.
+    // No other code does that for a copy that a repair never added to metadata, or for the object
+    // without a log that a late fence request creates.
     await clock.scheduler.forEach(this.#live, ([name, target]) => {
       const isUnneeded = this.#isOnOtherNodes(target) && !this.#unregisteredCopies.has(name);
       if (isUnneeded || this.#deps.metadata().isGone(target)) this.#maybeForget(target);
@@ -657,9 +665,9 @@ export class Replicas {
   }
 
   /**
-   * Seals the logs of complete replicas in the log store, which removes them from its memory and
-   * checkpoints. Called periodically, so it also covers logs written by repair, compaction or an
-   * earlier process.
+   * Calls `Log.seal()` on each complete replica of a sealed segment. The log store can then drop
+   * that log's index from its memory and its checkpoints. Called periodically, so it also covers
+   * logs written by repair, compaction or an earlier process.
    */
   async sealCompleteLogs(): Promise<void> {
     const { clock, nodeId, store } = this.#deps;
@@ -801,17 +809,19 @@ async function alignSoleReplica(replica: Replica, end: number): Promise<void> {
 }
 
 /**
- * `never`: the node can never follow this leader in this segment. `unknown`: local metadata doesn't
- * have the segment yet. A full disk can delay metadata for a long time.
+ * Whether this node accepts a sender's appends to a segment. `never`: it doesn't, and that can't
+ * change. `unknown`: local metadata doesn't have the segment yet, so the sender must retry. That
+ * can last long if a full disk keeps this node from storing Raft entries.
  */
 type Following = "follows" | "never" | "unknown";
 
 /**
  * Decides from local metadata whether a replica follows the sending node. Pure.
  *
- * ⛔ A removed node never follows. A seal that was already proposed may assign it another segment
- * before it stops. The records that it acknowledged would be lost with it, and a new disk with the
- * same node id would count as a certain, empty replica.
+ * ⛔ A node that was removed from the cluster never follows, although a seal that was proposed
+ * before the removal may still put it into a new replica set. The records that it acknowledged
+ * would leave the cluster with it. If a new node then joined with the same id, a recovery would
+ * trust its empty replica, and could seal the segment without those records.
  */
 function followingOf(
   state: MetadataState,

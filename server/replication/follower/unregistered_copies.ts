@@ -8,9 +8,9 @@ import { bisect, type Clock } from "../../../world/mod.ts";
 import { COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 
 /**
- * How long an unregistered copy is retained, in milliseconds. Within this time, the repair either
- * verifies and registers the copy, or fails. If the copy were deleted earlier, metadata could list
- * a replica that doesn't exist.
+ * How long a node retains a replica that a repair has copied to it, but that metadata doesn't list
+ * yet, in milliseconds. Within this time, the repair either verifies and registers the copy, or
+ * fails. If the copy were deleted earlier, metadata could list a replica that doesn't exist.
  */
 const RETENTION_MS = COMPLETE_TIMEOUT_MS + 2 * REQUEST_TIMEOUT_MS;
 

@@ -1,13 +1,14 @@
 /**
  * Appends record batches to an open segment, detects duplicates, and begins and ends transactions.
  *
- * Producer state is derived from the log alone. A segment has a snapshot of the producer table
- * before its first batch with a sequence number, and another after every 16 MiB. Replaying the log
- * from the last snapshot rebuilds the table (`read_producers.ts`). A leader therefore has no state
- * that its successor can't recover, and it can evict an idle table (`producer_budget.ts`).
+ * The *producer table* has each idempotent producer's last sequence numbers and its transaction. It
+ * is derived from the log alone. A segment has a snapshot of the producer table before its first
+ * batch with a sequence number, and another after every 16 MiB. Replaying the log from the last
+ * snapshot rebuilds the table (`read_producers.ts`). A leader therefore has no state that its
+ * successor can't recover, and it can evict an idle table (`producer_budget.ts`).
  *
- * A producer's *tag* identifies the user who owns it, so that producers can be evicted per user.
- * Only snapshots store the tags.
+ * A producer's *tag* identifies the user who owns it, so that a full table evicts the producers of
+ * the user who has the most. Only snapshots store the tags.
  *
  * @module
  */
@@ -104,8 +105,8 @@ export interface BatchAppenderDeps {
   /** Loads the producer state at the end of the previous segment. */
   inherited: () => Promise<ProducerTable>;
   /**
-   * Called if the table can't be reloaded from the local log. The callback must seal the segment,
-   * because the next segment can load the table from any replica.
+   * Called if the producer table can't be reloaded from the local log. The callback must seal the
+   * segment, because the next segment can load the table from any replica.
    */
   onUnreadable: () => void;
   /** Returns the offset at which the last seal with possible data loss ended, or 0. */
@@ -194,11 +195,12 @@ export class BatchAppender {
   }
 
   /**
-   * Callback form of {@link append}. Returns false, with no effect, if the batches can't be
-   * appended immediately.
+   * Like {@link append}, but reports the outcome to `caller` instead of allocating a promise.
+   * Returns false, with no effect, if the batches can't be appended immediately.
    *
-   * @param rollbacks Set if the batches must follow earlier ones: `SegmentWriter.rollbacks` when
-   * those were appended.
+   * @param rollbacks Set it if the batches may be stored only behind earlier ones, to the value
+   * that `SegmentWriter.rollbacks` had when those were appended. If a failed write has rolled the
+   * log back since, the earlier batches may be gone, and this method returns false.
    */
   maybeAppendFor(caller: BatchesWaiter, records: RecordBatch, rollbacks?: number): boolean {
     const { writer } = this.#deps;
@@ -216,12 +218,14 @@ export class BatchAppender {
   }
 
   /**
-   * Appends a mirror's batches and gap records as they are. Resolves when the log has accepted and
-   * copied them.
+   * Appends records that a mirror has fetched from its source cluster, without changing their
+   * offsets. They are batches, and gap records that stand for offsets that the source lacks.
+   * Resolves when the log has accepted the records and copied their bytes. The promise `committed`
+   * in the result resolves when they are committed.
    *
-   * @throws {RejectedError} unless the log ends at `offset`, so a repeat is harmless, and the topic
-   * is still a copy.
-   * @throws the errors of `SegmentWriter.appendAtomically`, as does `committed`.
+   * @throws {RejectedError} if the topic is no longer mirrored, or if the log doesn't end at
+   * `offset`. A repeated call therefore can't append the records twice.
+   * @throws the errors of `SegmentWriter.appendAtomically`. `committed` can reject with them too.
    */
   async appendAt(offset: number, records: RecordBatch): Promise<{ committed: Promise<unknown> }> {
     const { baseOffset, topic, writer } = this.#deps;
@@ -284,9 +288,9 @@ export class BatchAppender {
    * Ends a transaction, and resolves when that is committed. Writes a marker if the transaction has
    * messages in this partition. A full disk accepts this append.
    *
-   * Success requires a committed record even if there are no messages. A stale leader may be
-   * unaware of a transaction that is open on its successor. The record also prevents a late batch
-   * from opening the transaction.
+   * Even if the transaction has no messages here, a control record is committed, for two reasons.
+   * It proves that this node still leads: a deposed leader wouldn't know of messages that the next
+   * leader has accepted. And it keeps a delayed batch from opening the transaction after its end.
    *
    * @throws the errors of `SegmentWriter.appendAtomically`.
    */
@@ -299,8 +303,10 @@ export class BatchAppender {
     const hasEnded = latest !== null &&
       (latest.number > end.transaction || (latest.number === end.transaction && openFrom === null));
     if (hasEnded) return await writer.allCommitted();
-    // A seal with data loss dropped the end of an earlier transaction. That transaction may have
-    // had a different outcome, so it stays open until an administrator resolves it.
+    // The producer may still have an earlier transaction open here, if a seal with data loss
+    // dropped that transaction's marker. Its outcome may differ from the one being written now. If
+    // it also has an older producer epoch, leave it open (hanging) until an administrator resolves
+    // it.
     const isEarlier = latest !== null && openFrom !== null && latest.number < end.transaction &&
       latest.number !== UNKNOWN_TRANSACTION;
     const isHanging = isEarlier && latest.epoch < end.producerEpoch;
@@ -365,8 +371,9 @@ export class BatchAppender {
   async describe(): Promise<ProducerDescription[]> {
     for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
     const producers = this.#table!.describe(this.#deps.clock.nowMs());
-    // A reload may make a snapshot due. Write it now, or on an idle partition every call would
-    // replay the same batches.
+    // Reloading an evicted producer table replays the batches after its last snapshot, and may make
+    // a new snapshot due. Write it now. No append triggers that on an idle partition, so each later
+    // reload would replay the same batches again.
     this.maintain();
     return producers;
   }
@@ -463,8 +470,9 @@ export class BatchAppender {
   }
 
   /**
-   * Writes a snapshot if one is due. Called several times per second while the segment is busy,
-   * because batches without sequence numbers also lengthen the replay after a failover.
+   * Writes a snapshot of the producer table to the log, if one is due. Called several times per
+   * second while the segment is busy, because batches without sequence numbers also lengthen the
+   * replay after a failover.
    */
   async maintain(): Promise<void> {
     const { writer } = this.#deps;
@@ -479,9 +487,10 @@ export class BatchAppender {
   }
 
   /**
-   * Writes the table to this segment, and resolves when it is committed. Called if the segment with
-   * the last snapshot is about to be deleted, or if a transaction may be open. `evenIfEmpty` also
-   * writes a table without producers.
+   * Writes a snapshot of the producer table to this segment, unless it already has one, and
+   * resolves when that is committed. The state then no longer depends on an earlier segment. Called
+   * before the segment with the last snapshot is deleted, and when a transaction may be open. A
+   * table without producers is normally skipped, but `evenIfEmpty` writes it too.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const { clock, writer } = this.#deps;
@@ -504,10 +513,10 @@ export class BatchAppender {
   }
 
   /**
-   * Called by the budget to evict the table. The table is retained while appends are in flight,
-   * because reloading it would wait for a disk that may be stalled. It is also retained while a
-   * transaction is open, because reports and alerts detect hanging transactions only in loaded
-   * tables.
+   * Evicts the producer table from memory if that is safe, and returns whether it did. Called by
+   * `ProducerBudget`. The table is retained while appends are in flight, because reloading it would
+   * wait for a disk that may be stalled. It is also retained while a transaction is open, because
+   * reports and alerts detect hanging transactions only in loaded tables.
    */
   maybeDropTable(): boolean {
     const { control, isQuiescent } = this.#deps.writer;
@@ -522,9 +531,10 @@ export class BatchAppender {
   }
 
   /**
-   * Schedules a snapshot, because only a snapshot contains the tags. After a reload without them,
-   * all new producers would count as belonging to a single user, so one user's producers could
-   * evict those of another.
+   * Schedules a snapshot of the producer table, so that the table can be evicted later without
+   * losing its tags. A tag records which user owns a producer, and only snapshots store it. After a
+   * reload without tags, the producers added since the last snapshot would all count as one user's.
+   * A user with many producers could then cause those of another user to be evicted.
    */
   #maybeSaveTags(): void {
     const { clock } = this.#deps;

@@ -50,9 +50,12 @@ export class EarlyExpiry {
   }
 
   /**
-   * Returns a time for each tag. Producers that were last used before it expire. ⛔ A user within
-   * its fair share loses none. Otherwise one user's new producers could turn another user's retries
-   * into duplicates.
+   * Returns a cutoff time for each user (by tag) whose short-lived producers use more than a fair
+   * share of the memory pool. That user's short-lived producers expire if they were last used
+   * before the cutoff.
+   *
+   * ⛔ A user within its fair share gets no cutoff. A retry by an expired producer is stored as a
+   * duplicate, and one user's many producers must not cause that for another user.
    */
   cutoffs({ nowMs, poolBytes }: { nowMs: number; poolBytes: number }): Map<number, number> {
     const totals = [...this.#histograms.keys()].map((tag) => this.#totals.of(tag));

@@ -40,9 +40,10 @@ export interface Inheritance<T> {
 }
 
 /**
- * Loads inherited state. Returns `null` if no earlier segment has it, or if a restore has lost that
- * segment. ⛔ Unreadable state never counts as empty. A forgotten open transaction would be visible
- * even if it aborts.
+ * Loads the producer or queue state that an open segment inherits from an earlier, sealed segment.
+ * Returns `null` if no earlier segment has it, or if a restore has lost that segment. ⛔ State that
+ * exists but can't be read never counts as empty. The leader would forget the open transactions,
+ * and consumers would see their messages even if they abort.
  *
  * @throws {UnavailableError} if no replica is currently readable.
  */

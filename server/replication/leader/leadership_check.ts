@@ -21,9 +21,10 @@ export const LEADERSHIP_POLL_MS_MIN = 10;
 export const LEADERSHIP_POLL_MS_MAX = 250;
 
 /**
- * Delay before the next check if at least {@link WAITERS_MIN} reads shared the last one, in
- * milliseconds. A check costs as much CPU as several empty polls. The delay ends early when
- * {@link WAITERS_MAX} reads are waiting.
+ * Pause between two leadership checks under load, in milliseconds, so that more reads share each
+ * check. A check costs as much CPU as several fetches that return nothing. The pause applies if at
+ * least {@link WAITERS_MIN} reads shared the last check, and ends early when {@link WAITERS_MAX}
+ * reads are waiting.
  */
 const DELAY_MS = 1;
 const WAITERS_MIN = 4;

@@ -94,9 +94,10 @@ export class OpenSegment {
   /**
    * Opens the local replica of the partition's open segment for writing.
    *
-   * ⛔ Metadata must name this node epoch as the leader. A writer never resumes a replicated
-   * segment. Only a sole replica can contain records from an earlier node epoch, since no other
-   * node can have different records at their positions.
+   * ⛔ Metadata must name this run of the process (its node epoch) as the leader. If the segment has
+   * followers, its log must be empty. A restarted leader may have lost records that the followers
+   * have, and would write different ones at the same positions. Only a segment with a single
+   * replica may be resumed after a restart.
    */
   static async open(
     context: SegmentContext,
@@ -278,9 +279,10 @@ export class OpenSegment {
   }
 
   /**
-   * Loads the producer table and writes it to this segment if a transaction may be open. A recovery
-   * may only have estimated the first unstable offset, and status reports need the producer. The
-   * periodic check retries failures.
+   * If a transaction may be open, loads the producer table and writes a snapshot of it to this
+   * segment. That makes the first unstable offset (the start of the oldest open transaction) exact,
+   * where a failover may only have estimated it. Status reports also need the table, to name the
+   * transaction's producer. The periodic check retries failures.
    */
   loadFirstUnstableOffset(): void {
     if (this.transactions.firstUnstableOffset !== null) this.batches.carryOver().catch(() => {});
@@ -370,8 +372,9 @@ export class OpenSegment {
     } catch {
       return; // abandoned: a recovery seals it
     }
-    // After an early seal, the cursor move in flight isn't part of the segment, and is itself
-    // waiting for this seal.
+    // Wait for the shared cursor's update in flight, so that the seal records the final cursor.
+    // Skip that if a stall made the writer end the segment early: the update then lies beyond the
+    // sealed end and completes only after the seal, so waiting would deadlock.
     if (!this.writer.isSealedEarly) await this.#cursor?.settled();
     // With a weaker `fsync` setting, a power loss could otherwise leave all replicas shorter than
     // the seal.

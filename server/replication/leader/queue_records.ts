@@ -54,8 +54,9 @@ export class QueueRecords {
   }
 
   /**
-   * Returns the last snapshot and the changes after it, no bytes if there is no state, or
-   * {@link LOST_QUEUES}.
+   * Reads the partition's queue state from the log: the last snapshot and the change records after
+   * it. Returns no bytes if there is no state, and the byte {@link LOST_QUEUES} if the segment with
+   * the state is lost.
    *
    * @throws {NotLeaderError | SegmentClosedError | UnavailableError}
    */
@@ -105,8 +106,9 @@ export class QueueRecords {
   }
 
   /**
-   * Returns a committed part of a delay list, `null` if its segment is gone, or no bytes if a
-   * salvage gave it up.
+   * Reads one committed record of a delay list, which is a queue's index of delayed messages.
+   * Returns `null` if the record's segment is deleted or compacted. Returns no bytes if the record
+   * was lost when its damaged segment was salvaged.
    *
    * @throws {UnavailableError | CorruptionError}
    */
@@ -168,9 +170,9 @@ export class QueueRecords {
   }
 
   /**
-   * Copies the latest state to this segment before the segment that contains it is deleted.
-   * Resolves when the copy is committed. `evenIfEmpty` also copies it if the topic no longer has
-   * queues.
+   * Copies the latest queue state to this open segment, so that the sealed segment that contains it
+   * can be deleted. Resolves when the copy is committed. It does nothing if the topic no longer has
+   * queues, unless `evenIfEmpty` is set.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const writer = this.#writer;

@@ -155,8 +155,9 @@ export interface FeedDeps {
  * are therefore empty, and the stream needs no probe or connection before the first append. A node
  * may have thousands of idle segments.
  *
- * While streaming, the feed is driven by {@link wake} and by responses, and awaits nothing. A node
- * may write thousands of segments concurrently, and each suspended async function costs a kilobyte.
+ * The feed uses callbacks instead of an async loop. While streaming, it is driven by {@link wake}
+ * and by responses, and awaits nothing. A node may write thousands of segments concurrently, and
+ * each suspended async function costs a kilobyte.
  */
 export class ReplicaFeed implements TurnTask, WaitingStream {
   readonly #log: Log;
@@ -205,8 +206,9 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   /**
-   * Restarts an idle stream. In a power loss, a follower may lose acknowledged records or become
-   * uncertain. The stream wouldn't detect that before the next append.
+   * If the stream has nothing to send, restarts it, which asks the follower for its log end again.
+   * A follower that has restarted after a power loss may lack records that it acknowledged, or may
+   * now reject the segment. An idle stream wouldn't notice that before the next append.
    */
   probeIfIdle(): void {
     const isIdle = this.#requestCount === 0 && this.#next === this.#log.endPosition;
@@ -221,17 +223,20 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   /**
-   * Position of the next record that the feed needs from memory. `null` if it isn't streaming,
-   * since it will then read from the log. Also `null` while it waits for the window, or thousands
-   * of segments would buffer for one slow node.
+   * Position of the next record that this feed will send, so that the in-memory tail buffer keeps
+   * the records from there on. `null` means that nothing must be kept, and the feed later reads
+   * from the log. That applies while it isn't streaming, and while it waits for capacity in the
+   * follower's `StreamWindow`. Otherwise thousands of segments would each buffer records for one
+   * slow node.
    */
   get next(): number | null {
     return this.#isStreaming && !this.#window.isQueued(this) ? this.#next : null;
   }
 
   /**
-   * Offers a batch that the log has accepted at `position`. Returns true if it was sent, or if the
-   * next stream will read it from the log. Otherwise the caller must buffer it and call
+   * Sends a batch that the log has just accepted at `position`, if the follower can take it now.
+   * Returns true if it was sent, or if the stream is broken and will read the batch from the log
+   * when it restarts. Otherwise the caller must add the batch to the tail buffer and call
    * {@link wake}.
    */
   offer(position: number, batch: RecordBatch): boolean {
@@ -406,8 +411,9 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
       const run = await readWholeBatches(this.#log, this.#next, { maxBytes: readBytes });
       if (epoch === this.#epoch && this.#isStreaming) {
         if (run.count > 0) this.#send(run);
-        // The records are still being written. `wake` is called when they are on disk, which may
-        // already have happened during the read.
+        // The read returned nothing, because the next records are still being written. Wait for
+        // `wake`, which is called when they are on disk. If it was already called during the read,
+        // read again at once.
         else isWaiting = !this.#wasWoken;
       }
     } catch {

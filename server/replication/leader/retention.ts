@@ -42,10 +42,13 @@ export const DELETED_CHECKS_MIN = 6;
 const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
 
 /**
- * Bounds the number of small segments that a short local retention creates, since each becomes an
- * object in the bucket. Each segment beyond `count` in a partition adds `ageMs` to the minimum age
- * for sealing a segment smaller than `bytes`. That allows about 8,000 such segments in one year,
- * and 25,000 in ten.
+ * Limits how many small segments a short local retention creates. Only sealed segments can be
+ * offloaded, so local retention seals segments early, and each becomes an object in the bucket.
+ *
+ * A segment smaller than `bytes` must therefore reach a minimum age before it is sealed: `ageMs`
+ * for each segment that the partition has beyond `count`. With 700 segments, that is (700 − 100) ×
+ * 1 s = 10 minutes. A partition thus gets at most about 8,000 such segments in one year, and 25,000
+ * in ten.
  */
 const SMALL_SEGMENTS = { bytes: 16 * 1024 * 1024, count: 100, ageMs: 1000 } as const;
 
@@ -97,8 +100,9 @@ export function entryBytesOf(
 
 /**
  * Returns the number of the first segment to retain. As in Kafka, one exceeded limit is enough to
- * delete a segment: it is old enough, or the newer segments reach the limit for bytes or messages.
- * A segment without a seal timestamp expires with the next segment.
+ * delete a segment: either it is older than the time limit, or the segments after it already hold
+ * as many bytes or messages as the topic retains. A segment without a seal timestamp expires with
+ * the next segment.
  */
 export function firstRetained(partition: PartitionInfo, view: RetentionView): number {
   const { bytes, ms, entries } = view.retention ?? enforcedRetentionOf(partition.topic);
@@ -126,9 +130,13 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
 }
 
 /**
- * Whether the source of a promoted partition might still serve the expired segments before `first`.
- * Kafka deletes a segment only when its last record expires. Without this delay, a lagging group
- * would skip records after its move.
+ * Whether to postpone deleting the expired segments before `first`, in a partition that was
+ * mirrored from another cluster (the source) and then promoted to accept writes.
+ *
+ * Kafka deletes a segment, of up to 1 GiB, only when its last record expires. A consumer group that
+ * still runs on the source may therefore be reading records that have expired here. If they were
+ * deleted, the group would skip them when it moves to this cluster. So they stay until they amount
+ * to 1 GiB, or until all mirrored records have expired.
  */
 function maySourceRetain(
   partition: PartitionInfo,
@@ -145,8 +153,9 @@ function maySourceRetain(
 export function firstRetainedLocally(partition: PartitionInfo, view: RetentionView): number {
   const retention = localRetentionOf(partition.topic) ?? KEEP_ALL;
   const first = firstRetained(partition, { ...view, retention });
-  // A burst can fill a segment far beyond the limit. Offload it now, because no newer data may
-  // arrive to displace it.
+  // A burst of writes can make one segment far larger than `local.retention.bytes`. Normally it
+  // would stay on disk until newer segments reach that limit, which may never happen. So offload a
+  // segment of more than twice the limit now.
   const oversizeBytes = 2 * Math.max(retention.bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
   const isOversize = (segmentOf(partition, first)?.bytes ?? 0) > oversizeBytes;
   return isOversize ? partition.segments.find(({ number }) => number > first)!.number : first;
@@ -221,9 +230,10 @@ function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number 
 }
 
 /**
- * Returns the maximum age of an open segment's first message, in milliseconds. Only sealed segments
- * are compacted or get their own object in the bucket. If neither applies, the default `segment.ms`
- * would only bloat metadata.
+ * Returns the age of its first message at which an open segment is sealed, in milliseconds. Sealing
+ * by age is useful for compacted topics and for topics that are backed up, because only sealed
+ * segments are compacted or get their own object in the bucket. For other topics it would only add
+ * segments to metadata, so `segment.ms` applies only if it is set explicitly.
  */
 export function openAgeMsMax(
   topic: TopicInfo,

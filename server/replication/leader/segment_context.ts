@@ -59,9 +59,15 @@ export interface Succession {
   /** The preferred leader, which is used if it is available. Kafka clients move to it. */
   leader?: number | null;
   /**
-   * `leave`: another node leads, and Kafka clients leave this one. `rotate`, for a topic with one
-   * partition: the next node leads, and they stay on their node. `return`: their node leads if it
-   * can, and otherwise they move. Default: `keep`, which prefers their node but doesn't move them.
+   * Who should lead the next segment, and whether Kafka clients are sent to another node. They
+   * connect to the partition's *advertised* leader, which forwards their requests if it doesn't
+   * lead the segment itself.
+   *
+   * - `keep` (default): prefer the advertised leader. The clients stay where they are.
+   * - `rotate`: in a topic with one partition, the next node leads. The clients stay.
+   * - `leave`: another node leads, and the clients leave this node.
+   * - `return`: the advertised leader leads if it can. Otherwise the clients move to the new
+   *   leader.
    */
   leadership?: "keep" | "rotate" | "leave" | "return";
 }

@@ -140,8 +140,9 @@ export class SegmentWriter {
   /** Set on abandonment: when appends last made progress, or else the time of abandonment. */
   #waitingSinceMs = 0;
   /**
-   * Callbacks that wake the appends waiting for a backlogged log store. They stay in the set until
-   * the backlog drains, even if the segment is abandoned.
+   * One wake-up callback for each append that waits because the log store has too many unwritten
+   * bytes. Abandoning the segment calls them, but they stay in the set until the store has caught
+   * up. A non-empty set thus tells `isDiskLagging` that the disk is still behind.
    */
   #storeWaits: Set<() => void> | null = null;
   readonly #stalls: StallDetector;
@@ -237,17 +238,19 @@ export class SegmentWriter {
   }
 
   /**
-   * Whether `committed` was the high watermark at most one lease duration ago. Without a lease,
-   * other nodes may have sealed the segment and continued in the next one.
+   * Whether this node has had recent contact with the Raft quorum. If so, `committed` was the
+   * partition's high watermark at most one lease duration ago. Otherwise other nodes may long since
+   * have sealed the segment and continued in the next one.
    */
   get hasLease(): boolean {
     return this.#context.leases.isValid;
   }
 
   /**
-   * Whether local state indicates that this is the partition's last segment. Only
-   * {@link confirmHighWatermark} proves it. False once the segment is closed, because the next
-   * segment may accept appends before this node applies the seal.
+   * Whether this node believes that it still leads the partition: it has a lease, and hasn't closed
+   * the segment. Only {@link confirmHighWatermark} proves it. A closed segment doesn't count even
+   * before its seal is applied here, because the next leader may apply the seal first and accept
+   * appends.
    */
   get isActiveLeader(): boolean {
     return this.#context.leases.isValid && !this.#isClosed;
@@ -325,9 +328,10 @@ export class SegmentWriter {
   }
 
   /**
-   * Rejects a batch if no write quorum has disk space for it. Such a batch could not commit, and
-   * would block all later `GET` cursor moves until a recovery copied it into the reserved space of
-   * the full disks. Also rejects the batch if the partition has run out of segment numbers.
+   * Throws `DiskFullError` if too few nodes have disk space to commit a batch of this size. If the
+   * batch were appended anyway, it could not commit, and neither could any record behind it. That
+   * includes the cursor updates of `GET`, so consumers would be blocked until a failover. Also
+   * throws if the partition has run out of segment numbers.
    */
   requireCapacityFor(lengthBytes: number): void {
     requireWritable(this.#deps.partition, this.#deps.number);
@@ -436,12 +440,14 @@ export class SegmentWriter {
   }
 
   /**
-   * Detects a new rollback, and returns the total number of rollbacks. When an append fails, the
-   * log removes all records that aren't durable and continues from there. ⛔ A replicated segment is
-   * abandoned instead: followers may have the removed records, so their positions must not be
-   * reused.
+   * Checks whether the log has rolled back since the last append, and returns the total number of
+   * rollbacks. A *rollback* happens when a write fails: the log removes all records that aren't
+   * durable, and continues from there.
    *
-   * @throws {SegmentClosedError}
+   * ⛔ Only a segment without followers can continue after that. A replicated segment is abandoned:
+   * followers may have the removed records, so their positions must not be reused.
+   *
+   * @throws {SegmentClosedError} if the segment was abandoned for this reason.
    */
   recordRollback(): number {
     const { endPosition } = this.log;
@@ -584,9 +590,10 @@ export class SegmentWriter {
   }
 
   /**
-   * Ends the segment at the commit position, as a roll does. The seal proves that the later appends
-   * are discarded, so they can be retried on the next segment instead of failing with an unknown
-   * outcome. If the seal isn't committed soon, the writer abandons the segment.
+   * Handles stalled appends by closing the segment at the commit position, so that it is sealed
+   * there as in a normal rollover. That seal proves that the uncommitted appends are not stored.
+   * They can therefore be retried on the next segment, whereas a recovery would leave their outcome
+   * unknown. If the seal isn't committed soon, the writer abandons the segment to a recovery.
    */
   #sealEarly(): void {
     this.#isSealedEarly = true;
@@ -721,9 +728,10 @@ export class SegmentWriter {
   }
 
   /**
-   * A leader with a full disk abandons the segment to a node with free space, after a grace period
-   * in which space may be freed. A sole replica can't fail over, so it reports the full disk
-   * immediately.
+   * Handles an append that the log rejected at once because the local disk is full. If the disk is
+   * still full after {@link DISK_FULL_GRACE_MS}, the leader abandons the segment, so that a node
+   * with free space takes over. A segment without followers can't fail over, so its node reports
+   * the full disk immediately.
    */
   #recordImmediateRejection({ lengthBytes }: AcceptedAppend, error: Error): void {
     if (!(error instanceof DiskFullError)) return;

@@ -63,9 +63,10 @@ import { DelayLimit } from "../flow_control/mod.ts";
 const MAINTENANCE_MS = 250;
 
 /**
- * Maximum number of segments that propagate their high watermark per interval. A follower that
- * lacks the high watermark queries the leader instead. With thousands of active partitions,
- * unlimited updates would cost as much as the records.
+ * Maximum number of segments per maintenance interval that send their followers a request with only
+ * the new high watermark. With thousands of active partitions, unlimited updates would cost as much
+ * as replicating the records. A delay is harmless: a follower that needs the high watermark for a
+ * read asks the leader.
  */
 const PROPAGATIONS_MAX = 64;
 /**
@@ -348,8 +349,9 @@ export class Segments {
    * must be sealed before they can be deleted. It yields to the event loop, so partitions may be
    * created or deleted meanwhile.
    *
-   * Returns the number of segment rolls that only transfer leadership. The most recently acquired
-   * partitions are transferred first, so idle partitions keep their leader while busy ones move.
+   * Returns the number of segments that it sealed only to move their leadership to another node. It
+   * visits the most recently opened segments first. Those tend to belong to busy partitions, so
+   * rebalancing moves them, and idle partitions keep their leader.
    */
   async check(advice: PlacementAdvice): Promise<number> {
     const { clock, metadata } = this.#context;
@@ -489,10 +491,12 @@ export class Segments {
   }
 
   /**
-   * Copies producer state to the open segment, and returns whether the sealed segment that holds
-   * the state can be deleted. On a full disk the copy fails, and that deletion may be the only way
-   * to free space. The deletion is then allowed one hour after the seal, because all of the
-   * segment's producers have been idle for that long.
+   * Copies the producer state to the open segment, and returns whether retention may now delete the
+   * sealed segment that held it.
+   *
+   * On a full disk the copy fails, but deleting that segment may be the only way to free space. The
+   * deletion is then allowed without the copy, one hour after the segment was sealed. Its producers
+   * have been idle for that long, so none is expected to retry a batch.
    */
   async #mayDeleteProducerState(partition: PartitionInfo, segment: OpenSegment): Promise<boolean> {
     const { clock } = this.#context;
@@ -644,9 +648,9 @@ export class Segments {
    * appends, even from the local writer. A node opens no segment until it has determined which of
    * its replicas are uncertain.
    *
-   * This node can be the leader of such a segment only if it is the sole replica. A recovery then
-   * seals the segment and records possible data loss. If the writer resumed instead, that loss
-   * would go unreported.
+   * A restarted node resumes leading a segment only if it has the sole replica, so only that case
+   * arises here. If that replica is uncertain, a recovery seals the segment and records possible
+   * data loss. If the writer resumed instead, that loss would go unreported.
    */
   #mayWrite(target: SegmentTarget): boolean {
     const certainty = this.replicas.certaintyOf(target);

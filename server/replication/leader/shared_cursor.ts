@@ -102,18 +102,20 @@ export class SharedCursor {
   }
 
   /**
-   * The initial cursor of the next segment. Valid once the writer is closed and `settled` has
-   * resolved. It is the last update in the log, which a recovery would also use. It is committed
-   * once the writer is drained, even if its consumers got an unknown outcome.
+   * The cursor offset that the seal passes on to the next segment. Read it only after the writer
+   * has closed and `settled` has resolved. It comes from the last cursor update in the log, which a
+   * recovery would also use. That includes an update whose `GET` timed out, because closing the
+   * writer waits until all records in the log are committed.
    */
   get finalOffset(): number {
     return this.#recorded;
   }
 
   /**
-   * Resolves when the update in flight, if any, has been applied. A seal must await this. The
-   * writer drains in the event loop turn that commits the last update, before `finalOffset` is
-   * updated. Without the wait, the next segment would deliver the same messages again.
+   * Resolves when the cursor update in flight, if any, has completed and `finalOffset` includes it.
+   * A seal must await this. Waiting for the segment writer isn't enough, because it finishes
+   * closing as soon as the update commits, just before this class learns of that. The seal would
+   * record the old offset, and the next segment would deliver the same messages again.
    */
   async settled(): Promise<void> {
     await this.#moving;
@@ -145,9 +147,9 @@ export class SharedCursor {
   }
 
   /**
-   * Serves all waiting consumers with one read and one update. The read overlaps with the previous
-   * update. Only one update is in flight, so a commit cycle has one update regardless of the number
-   * of consumers.
+   * Serves all waiting `GET` requests with one read of messages and one cursor update (a control
+   * record with the new offset). The read runs while the previous update is still being committed.
+   * Only one update is in flight at a time, so many consumers cost no more log writes than one.
    */
   async #serveWaiting(): Promise<void> {
     const consumers = this.#waiting;

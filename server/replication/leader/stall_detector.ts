@@ -24,9 +24,12 @@ export interface Stall {
   /** Whether the local disk is the cause. Otherwise the records haven't reached a write quorum. */
   readonly isLocalDisk: boolean;
   /**
-   * `sealEarly`: seal the segment at the commit position. `abandon`: let a recovery seal it.
-   * `failAppends`: there is no node to fail over to, so only the pending appends fail, and the
-   * writer resumes when the disk recovers.
+   * What the segment writer does about the stall:
+   *
+   * - `sealEarly`: it seals the segment at the commit position.
+   * - `abandon`: it stops writing, and lets a recovery seal the segment.
+   * - `failAppends`: the segment has no followers to fail over to. The pending appends fail, and
+   *   the writer resumes when the disk recovers.
    */
   readonly action: "sealEarly" | "abandon" | "failAppends";
 }

@@ -26,15 +26,18 @@ export interface WaitingStream {
  * a follower of many partitions reconnected, the connection would reject most of the records read
  * for it, and they would be read again.
  *
- * A {@link DelayLimit} lowers the limit for a slow follower. The quorum may not need that follower,
- * so nothing else would keep a backlog from its disk and its link.
+ * A {@link DelayLimit} lowers the limit if the follower responds slowly. Nothing else would slow
+ * the streams to it, because appends commit on the faster replicas, and a backlog would build up on
+ * its network link and its disk.
  */
 export class StreamWindow {
   #bytes = 0;
   /** The part of those bytes that log reads have reserved, but probably won't use. */
   #spareBytes = 0;
   /**
-   * The bytes that have completed while a stream waited. Light streams may pass it with one window.
+   * Bytes that have completed since a waiting stream was last resumed. Once they reach the delay
+   * limit, streams with little in flight may no longer bypass the queue, so that the waiting
+   * streams don't starve.
    */
   #passedBytes = 0;
   /** Streams waiting for capacity, in FIFO order. */
@@ -47,7 +50,7 @@ export class StreamWindow {
 
   /**
    * Whether the stream may send another request. If not, it is queued and resumed later. A light
-   * one passes the queue.
+   * stream, which has only a few bytes in flight, may bypass the queue.
    */
   hasCapacityFor(stream: WaitingStream, isLight: boolean = false): boolean {
     const mayPass = isLight && this.#passedBytes < this.delay.limitBytes;
@@ -87,9 +90,10 @@ export class StreamWindow {
   }
 
   /**
-   * Reconnects the stream when `connected` resolves. The node may never return, and new segments
-   * start every few seconds. All streams therefore share one promise handler, so that stopped
-   * streams aren't retained.
+   * Calls `stream.reconnect()` when `connected` resolves. All streams share one handler on that
+   * promise, and a stopped stream is removed from the set. With one handler per stream, a node that
+   * never returns would leak memory: the pending promise would keep the stream of every past
+   * segment alive.
    */
   awaitConnection(connected: Promise<void>, stream: WaitingStream): void {
     this.#disconnected.add(stream);

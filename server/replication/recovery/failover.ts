@@ -39,8 +39,9 @@ const RECOVERY_BATCH_SIZE_MAX = 64;
 /** Estimated cost of starting one recovery, in milliseconds. */
 const START_COST_MS = 1 / 32;
 /**
- * A check that is late by more than this many milliseconds is skipped. This process was busy or
- * paused, and hasn't processed the messages that other nodes sent in the meantime.
+ * If the timer of a check for failed leaders fires more than this many milliseconds late, the check
+ * is postponed. This process was busy or paused, and hasn't yet read the messages that other nodes
+ * sent meanwhile. Live nodes would therefore look down.
  */
 const LATE_MS = 250;
 /** Backoff before a failed recovery is retried. A change in any node's state resets it. */
@@ -210,9 +211,10 @@ export class Failover {
     const isAlive = (node: number) => waitMsOf(node) > 0;
     const haveNodesChanged = this.#maybeResetBackoffs(isAlive);
     const leaders = [...state.nodes.keys()].filter((id) => state.leads.of(id) > 0);
-    // While all leaders are live, only a metadata change can require a recovery. The exception is a
-    // failed recovery whose leader has returned: its backoff state was just cleared, and it must
-    // still complete.
+    // Scanning all partitions is expensive, so skip it if all leaders are live, no recovery is
+    // pending, and nothing has changed. A change in a node's state also forces a scan, because it
+    // clears the list of failed recoveries. Such a recovery must still be completed, even if the
+    // old leader has returned.
     if (this.#hasChanged || haveNodesChanged || this.#isBusy || !leaders.every(isAlive)) {
       // Defer the next scan until the recoveries from the last one have started. There may be
       // thousands.

@@ -5,8 +5,8 @@
  * can choose includes all acknowledged messages.
  *
  * A replica is *uncertain* if it may have lost acknowledged records, for example in a power loss,
- * and *certain* otherwise. Only certain replicas count toward the recovery's quorum, except in
- * {@link maybePresumeCertain}.
+ * and *certain* otherwise. Only certain replicas count toward the recovery's quorum.
+ * {@link maybePresumeCertain} makes an exception for replicas that show no sign of a loss.
  *
  * @module
  */
@@ -133,14 +133,17 @@ export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget):
 }
 
 /**
- * Counts the replicas as certain whose end is merely unproven, so that a power loss needs no
- * operator. They have all acknowledged records, unless a disk has lost what it had synced.
+ * If too few replicas are certain for a quorum, returns the responses with the *unproven* replicas
+ * marked as certain. A replica is unproven if it shows no damage after a power loss, but can't
+ * prove where its log ended. It has all acknowledged records, unless its disk has lost data that it
+ * had synced. Counting it lets the cluster recover from a power loss without an operator. A replica
+ * with evidence of damage never counts.
  *
- * ⛔ An absent replica may have the last copy of such records. It therefore gets some time to
- * respond, and otherwise keeps its tail when it returns (`kept_tails.ts`). A replica with evidence
- * of damage never counts.
+ * ⛔ If a disk did lose synced records, a replica that hasn't responded may have their last copy.
+ * The recovery therefore waits `unprovenWaitMs` for absent replicas. One that returns later saves
+ * its records beyond the seal (`kept_tails.ts`).
  *
- * @throws {UnavailableError} during that time.
+ * @throws {UnavailableError} during that wait. The caller retries.
  */
 async function maybePresumeCertain(
   { link, timeouts, waitedMs }: RecoveryDeps,
@@ -215,10 +218,11 @@ async function sealLongest(
   } catch (error) {
     const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
-    // ⛔ Drop a tail that can't be copied only if the other responses are a quorum, which proves
-    // that the tail was never acknowledged (`Reconsider` in spec/Walrus.tla). A plain retry would
-    // choose the same tail again. A presumed replica is no such proof, unless the longest one is
-    // the damaged minority.
+    // The longest replica's extra records could not be copied, and a plain retry would choose the
+    // same replica again. So decide again without it (`Reconsider` in spec/Walrus.tla). ⛔ That is
+    // safe only if the other responses are a quorum, which proves that the extra records were never
+    // acknowledged. Replicas that are merely presumed to be certain count toward that quorum only
+    // if the longest replica is corrupt: the one damaged disk is then known, and isn't theirs.
     const witnesses = isCorrupt ? others : others.filter(({ isPresumed }) => !isPresumed);
     if (isQuorum(witnesses, segment)) {
       return await sealLongest(deps, target, { ...segment, responses: others });
@@ -272,18 +276,20 @@ const EMPTY_SEAL = {
 };
 
 /**
- * Whether all nodes of the replica set were removed before the segment was opened, which a previous
- * leader with stale metadata can cause. Metadata then names no node epoch as the writer, and never
- * will once the seal has started.
+ * Whether the segment never had a writer, and all nodes of its replica set have been removed from
+ * the cluster. This happens if the previous leader chose the replica set from stale metadata. The
+ * segment is then certainly empty: metadata names no process that may write it, and assigns none
+ * once the seal has started.
  */
 function hasNoReplicaLeft(info: SegmentInfo, { state }: Metadata): boolean {
   return info.leaderNodeEpoch === "" && info.replicas.every((id) => !state.nodes.has(id));
 }
 
 /**
- * A replica is permanently lost if its node was declared lost, or was removed before the segment
- * was opened. The latter happens only if the previous leader had stale metadata, since a node with
- * replicas can't be removed.
+ * Returns the segment's replicas, and those that will never respond. A replica never responds if an
+ * operator has declared its node lost, or if its node was removed from the cluster. A node with
+ * replicas can't be removed, so the second case arises only if the previous leader chose the
+ * replica set from stale metadata.
  */
 function replicaSetOf({ replicas }: SegmentInfo, { state }: Metadata): ReplicaSet {
   const lost = replicas.filter((id) => state.declaredLost.has(id) || !state.nodes.has(id));
@@ -329,8 +335,8 @@ function copiesFor(
   segment: ReplicaSet,
 ): { copies: number; counts: (node: number) => boolean } {
   const needed = neededResponses(segment.replicas.length);
-  // If no loss is reported, require the usual number of copies even if a node was declared lost.
-  // Otherwise a later loss would go undetected.
+  // A seal that reports no data loss promises normal durability for its records. So it needs the
+  // usual R − W + 1 copies, even if one of the nodes was declared lost.
   if (!decision.mayHaveLost) return { copies: needed, counts: () => true };
   const remaining = segment.replicas.filter((id) => !segment.permanentlyLost.has(id));
   // Require at most the remaining replicas. If none remain, accept the replica that has the
@@ -420,8 +426,8 @@ async function copyTail(
 ): Promise<number> {
   let holders = 0;
   let reason: unknown = "too few replicas are available";
-  // After a long outage, a replica may have a large backlog. If enough others are complete, it
-  // catches up in the background.
+  // Wait only until enough replicas have all records, not for every copy. A replica that was down
+  // for long may have much to copy, and finishes that in the background.
   await new Promise<void>((resolve) => {
     const copying = responses.map(async ({ node, length }) => {
       try {
@@ -512,9 +518,10 @@ function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
 }
 
 /**
- * Whether the sealed segment contains producer or queue state. After a false positive, the next
- * leader would search this segment and lose the state in earlier ones. A replica that can't read
- * its last control record only estimates the flag.
+ * Whether the segment being sealed contains producer state or queue state, depending on `what`. A
+ * replica that can't read its last control record guesses "yes", so exact answers from replicas of
+ * the sealed length take precedence. After a wrong "yes", the next leader would look for the state
+ * in this segment, find none, and miss the state in an earlier segment.
  */
 function sealedFlag(
   { responses, longest }: SealDecision,
@@ -527,9 +534,10 @@ function sealedFlag(
 }
 
 /**
- * Returns the oldest segment with a delay list (an index of delayed messages) that is still in use.
- * ⛔ Only a replica of exactly the sealed length has the current value. If no such replica is
- * readable, all lists are assumed to be in use.
+ * Returns the number of the oldest segment that holds a delay list (a queue's index of delayed
+ * messages) that is still in use at the seal. ⛔ The value comes from the last control record, so
+ * only a replica of exactly the sealed length has it. If no such replica can read that record, all
+ * lists are assumed to be in use.
  */
 function listsFromAtEnd(
   { responses, longest }: SealDecision,

@@ -325,9 +325,10 @@ function positionOf(stored: number): number | null {
 }
 
 /**
- * Returns the state in the last control record, or `null` if there is none or it is unreadable.
- * Throwing would prevent the seal and block the partition. The log records any corruption, so a
- * recovery excludes this replica from its quorum.
+ * Returns the state in the log's last control record, or `null` if there is none or it is
+ * unreadable. It doesn't throw for a corrupt record, because that would keep a recovery from
+ * sealing the segment, and block the partition. This is safe: the log remembers the corruption, so
+ * the recovery doesn't count this replica toward its quorum.
  */
 export async function lastControlOf(
   log: Pick<Log, "endOffset" | "endPosition" | "lastControl"> | undefined,

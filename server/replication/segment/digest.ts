@@ -33,8 +33,9 @@ export function isSameDigest(a: Digest, b: Digest): boolean {
 }
 
 /**
- * Computes the digest up to the current log end. It includes the length, so a replica that isn't
- * aligned with the seal differs from the others.
+ * Computes the digest (length, message count and checksum) of all records up to the current log
+ * end. A replica that is still longer or shorter than its sealed segment therefore has a different
+ * digest from the others.
  *
  * @throws {CorruptionError} if a frame is corrupt.
  * @throws {UnavailableError} if the log is truncated during the read.

@@ -1,7 +1,7 @@
 /**
  * Reads what is left of a damaged replica (docs/internals/salvage.md). A frame can hold thousands
- * of record batches, and each has a checksum of its own. A corrupt frame therefore loses only the
- * records that no checksum vouches for.
+ * of record batches, and each has a checksum of its own. When a frame fails its checksum, the
+ * batches in it whose own checksums still match can therefore be recovered.
  *
  * @module
  */
@@ -105,12 +105,15 @@ export function controlCountOf({ offset, position }: { position: number; offset:
 }
 
 /**
- * Returns a frame's records except its corrupt batches, one per run, or `null` unless all damage is
- * inside batches.
+ * Recovers the records of a corrupt frame, if all of its damage lies inside record batches. Returns
+ * every record except the damaged batches, each as its own `IntactRun`. Returns `null` if other
+ * bytes are damaged too.
  *
- * A CRC is linear. So damage changes the running checksum of the frame by the same bits as the
- * checksum of its batch. If the frame's checksum matches after that correction, all other bytes are
- * intact, including the control records.
+ * Control records and record headers have no checksum of their own, so only the frame's CRC can
+ * verify them. A CRC is linear: damage inside a batch flips the same bits in the frame's running
+ * CRC as in the batch's CRC. So after each batch, the loop XORs the running CRC with the difference
+ * between that batch's stored and computed CRC. If the result equals the frame's stored CRC, all
+ * bytes outside the damaged batches are intact.
  */
 function verifiedRecords(range: CorruptBytes, crc32c: Crc32c): IntactRun[] | null {
   const { first, frame, next } = range;
@@ -137,8 +140,9 @@ interface BatchCheck {
 /**
  * Returns the batches of a corrupt range whose own checksum and offset are right.
  *
- * ⛔ A chain of records must link each batch to the start or the end of the range. Bytes that merely
- * look like a batch may be a message's value, or stale data of another log.
+ * ⛔ A batch counts only if following the record headers leads to it from the start of the range, or
+ * from it to the end of the range. Bytes that merely look like a batch may be a message's value, or
+ * stale data of another log.
  */
 function verifiedBatches({ bytes, first, next }: CorruptBytes, check: BatchCheck): IntactRun[] {
   const { runs, verifiedEnd } = walk(bytes, { ...check, ...first, at: 0 });

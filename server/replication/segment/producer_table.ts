@@ -61,8 +61,10 @@ export const PRODUCERS_RETAINED = 10_000;
 /** The shortened idle timeout, in milliseconds. */
 export const PRODUCER_IDLE_MS_MIN: number = 3600 * 1000;
 /**
- * Above `FINISHED_RETAINED` producers, those that can no longer retry a batch expire after
- * `FINISHED_MS_MAX` milliseconds, because each HTTP transaction may use a new producer.
+ * If a table has more than `FINISHED_RETAINED` producers, the finished ones expire after only
+ * `FINISHED_MS_MAX` milliseconds. A producer is *finished* if the end of its transaction raised its
+ * epoch, so that it can't retry any batch. There can be very many, because each HTTP transaction
+ * may use a new producer.
  */
 const FINISHED_RETAINED = 1000;
 const FINISHED_MS_MAX = 300_000;
@@ -288,13 +290,13 @@ export class ProducerTable {
   }
 
   /**
-   * A batch may open a transaction only if it is newer than the last one that ended in this
-   * partition. Otherwise:
+   * Throws unless the producer may open this transaction in the partition. The transaction must be
+   * newer than the producer's last one that ended here. Otherwise:
+   *
    * 1. The coordinator confirms to this leader that transaction 7 is open, and then commits or
    *    aborts it.
    * 2. This partition has no batch of transaction 7, and acknowledges its end.
-   * 3. The delayed confirmation arrives, and the batch opens transaction 7, which is now a hanging
-   *    transaction.
+   * 3. The delayed confirmation arrives, and the batch opens transaction 7, which nobody will end.
    *
    * @throws {ConcurrentTransactionsError | UnavailableError} The producer retries, and the
    * coordinator is queried again.
@@ -351,9 +353,9 @@ export class ProducerTable {
   }
 
   /**
-   * Lets each producer's next batch skip sequence numbers, after a restore (M9). Otherwise a
-   * surviving producer that sends 501 to a log that was restored to 450 would be rejected
-   * permanently.
+   * Lets each producer's next batch skip sequence numbers, after a restore from a backup (rule M9).
+   * Suppose that a producer had sent sequence numbers up to 500, and the backup has them up to 450.
+   * Its next batch starts at 501, and would otherwise be rejected as out of order for ever.
    */
   allowGaps(): void {
     for (const { last } of this.#producers.values()) if (last !== null) last.mayLeaveGap = true;
@@ -512,8 +514,9 @@ export class ProducerTable {
   }
 
   /**
-   * Evicts per user. Otherwise one user's new producers would evict those of all other users, and
-   * retries of the evicted producers would be stored as duplicates.
+   * Reduces the table to {@link PRODUCERS_MAX} producers. The users with the most producers lose
+   * their longest-idle ones. If only idle time counted, one user who creates many producers would
+   * evict those of all other users, and their retries would be stored as duplicates.
    */
   #evict(): void {
     const closed = this.#producers.values().filter((producer) => !this.#open?.has(producer));

@@ -27,7 +27,9 @@ export interface AbortListQuery {
 }
 
 /**
- * Returns the newest aborted ranges. They may overlap with those that the caller already has.
+ * Returns the offset ranges of a segment's most recently aborted transactions. If there are too
+ * many for one result, `beforeAt` is the position at which to continue. The result may repeat
+ * ranges that the caller already has.
  *
  * @throws {UnavailableError} if the replica is missing the records, or isn't aligned with the seal
  * yet.

@@ -38,9 +38,12 @@ export async function readProducers(
 }
 
 /**
- * Loads the snapshot at position `tableAt`, and replays all later records. Throws like
- * {@link readProducers}. The snapshot's ages are relative to `tableMs`, and later records get the
- * time `nowMs`. If either time is too early, producers expire early.
+ * Rebuilds a producer table: loads the snapshot at position `tableAt`, and replays all later
+ * records. Throws like {@link readProducers}.
+ *
+ * The log doesn't say when a producer was last used. The snapshot has idle times, which are counted
+ * back from `tableMs`. Producers in later records count as used at `nowMs`. If either time is too
+ * early, producers look older than they are, and expire too soon.
  */
 export async function replayProducers(
   log: BoundedLog,

@@ -73,8 +73,9 @@ export type SegmentEventBody =
   /** `TimeOutGet`: a `GET` fails with an unknown outcome. Its cursor move remains in the log. */
   | { kind: "doNotWait" }
   /**
-   * `Readable`: the local replica was read, starting at segment offset `offset`. `known` is the
-   * segment's committed message count according to the node that issued the read.
+   * The spec's `Readable`: messages were read from the local replica, starting at segment offset
+   * `offset`. `known` is the number of messages in the segment that the requesting node knew to be
+   * committed.
    */
   | { kind: "read"; offset: number; known: number; batch: { bytes: Uint8Array } }
   /** `ProposeRollover`: the leader is about to propose its seal. */
@@ -138,8 +139,10 @@ export type SegmentEvent =
    */
   | { kind: "learn"; index: number; command: Command; isDone: boolean }
   /**
-   * `Learn`: a snapshot up to this index was installed. `segments` counts the segments of each
-   * topic's partition 0, including deleted ones. `runs` has each node's node epoch.
+   * The spec's `Learn`: the node installed a metadata snapshot up to this Raft index. The other
+   * fields summarize the snapshot for the trace checker. `segments` sums the highest segment
+   * numbers of partition 0 of all topics, including deleted topics. `sealing` counts those
+   * partitions that are in a recovery. `runs` pairs each node id with its node epoch.
    */
   | { kind: "restore"; index: number; segments: number; sealing: number; runs: [number, string][] };
 

@@ -39,9 +39,9 @@ export interface StoredLog extends LogSource {
 
 /**
  * Opens a log in the bucket, or returns `null` if metadata doesn't list it as uploaded. With
- * `isNonBlocking`, a call that would wait throws {@link WouldBlockError}. `known` supplies the
- * segment if only a manifest in the bucket lists it, because it is part of a folded range (see
- * `metadata/folds.ts`).
+ * `isNonBlocking`, a call that would wait throws {@link WouldBlockError}. Old segments may be
+ * listed only in a manifest in the bucket, and not in metadata (see `metadata/folds.ts`). For
+ * those, pass the manifest's entry as `known`.
  */
 export type StoredLogs = (
   target: SegmentTarget,
