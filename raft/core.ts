@@ -91,8 +91,9 @@ export class RaftCore {
   readonly #state: CoreState;
   #saved: HardState;
   /**
-   * The last pre-vote request from each voter that was ignored during a leader's lease. Handling
-   * such a request later is safe, because it is equivalent to a network delay.
+   * The last pre-vote request from each voter that this node ignored because it had recently heard
+   * from the leader. `clearLeader` handles them if the leader turns out to be down. That is safe,
+   * because it is equivalent to a network delay.
    */
   readonly #ignoredPreVotes = new Map<number, Message>();
 
@@ -158,9 +159,10 @@ export class RaftCore {
   }
 
   /**
-   * Reports that the process of node `id` appears to be down. If that node is the leader, this node
-   * drops the lease and handles the pre-votes that it ignored, because their senders may have
-   * detected the failure first. Returns whether `id` was the leader.
+   * Reports that the process of node `id` appears to be down, and returns whether `id` was the
+   * leader. If so, this node forgets that leader, and stops ignoring vote requests on its behalf.
+   * It also responds to the pre-votes that it ignored earlier, because their senders may simply
+   * have detected the failure first.
    */
   clearLeader(id: number): boolean {
     const state = this.#state;
@@ -207,13 +209,13 @@ export class RaftCore {
     const to = message.from;
     if (isFromLeader(message)) {
       // The sender is a stale leader, or this node raised its term while it was isolated. Send the
-      // higher term to the leader. Otherwise this node could never rejoin, because nodes with a
-      // lease ignore its vote requests.
+      // higher term to the leader. Otherwise this node could never rejoin, because nodes that hear
+      // from a leader ignore its vote requests.
       state.send({ type: "AppendReply", to, rejected: true, index: 0, hintIndex: 0, hintTerm: 0 });
     } else if (message.type === "VoteRequest") {
-      // This reply only reports the higher term. The sender may already be a candidate in that
-      // term, and would count a rejected vote against its election. The reply therefore rejects a
-      // pre-vote, which a candidate ignores.
+      // Tell the sender about the higher term. By the time the reply arrives, the sender may itself
+      // be a candidate in that term, and would count a rejected vote against its new election. The
+      // reply is therefore marked as the rejection of a pre-vote, which a candidate ignores.
       state.send({ type: "VoteReply", to, preVote: true, granted: false });
     } else if (message.type === "ReadReply") {
       // An index that a former leader confirmed as committed is still committed.

@@ -1,9 +1,9 @@
 /**
  * The persistent state of a Raft node, stored in the append-only log `raft/log`.
  *
- * Each `Persist` from the core is one append, and therefore one frame, so it is atomic across
- * crashes. A snapshot that is too large for one append is written first, in chunks. The chunks take
- * effect only with the snapshot marker.
+ * Each write that the Raft core requests (a `Persist`) is one append, and therefore one checksummed
+ * frame, so it is atomic across crashes. A snapshot that is too large for one append is written
+ * first, in chunks. The chunks take effect only with the snapshot marker.
  *
  * A record is a 1-byte type (its 1-based index in {@link RECORDS}), followed by its fields.
  *
@@ -146,10 +146,11 @@ export class DurableRaftLog {
     options: { clock: Clock; logger: Logger },
   ): Promise<{ log: DurableRaftLog; state: RestoredState | null }> {
     const log = store.get(RAFT_LOG_NAME) ?? store.create(RAFT_LOG_NAME, { durability: "each" });
-    // Check `damage`, not `certain`: a torn tail also makes a log uncertain, and any power loss
-    // during a write leaves one. ⛔ That tail was never acknowledged, provided that the store's
-    // `needsProvenEnd` selects this log. Dropping it lets a group continue after all of its members
-    // lost power.
+    // Refuse to start if synced data is corrupt (`damage`). Don't check `log.certain`, which is
+    // also false after a torn last write, as any power loss can leave one. Dropping such a write
+    // lets a group continue after all of its members lost power. ⛔ That is safe only because the
+    // write was never acknowledged, which the store verifies if its `needsProvenEnd` option selects
+    // this log.
     if (log.damage.length > 0) throw corruptLogError();
     const durable = new DurableRaftLog(log, options);
     try {

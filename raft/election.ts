@@ -83,9 +83,10 @@ export function isLeaseHeld(state: CoreState, request: VoteRequest): boolean {
   if (request.transfer || state.leader === NO_NODE) return false;
   // A leader without a quorum steps down by itself.
   return state.role === "leader" ||
-    // The lease is one tick shorter than the minimum election timeout, because ticks are not
-    // synchronized between nodes. With a full-length lease, this node could ignore the first
-    // candidate after a leader fails.
+    // The lease is the time after the leader's last message in which vote requests are ignored. It
+    // is one tick shorter than the minimum election timeout, because ticks are not synchronized
+    // between nodes. With a full-length lease, this node could ignore the first candidate after a
+    // leader fails.
     state.electionElapsed < state.leaderTimeoutTicks - 1;
 }
 

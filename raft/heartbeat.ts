@@ -37,9 +37,9 @@ export function sendRound(state: CoreState, ids: Iterable<number>): void {
 export function handleHeartbeat(state: CoreState, heartbeat: Heartbeat): void {
   const { committed, from } = heartbeat;
   const { lastIndex } = state.log;
-  // ⛔ This node acknowledged entries up to `committed` as durable to the current leader, and
-  // committed entries are never truncated. So the disk has lost them, and possibly votes too. The
-  // node must stop participating.
+  // ⛔ `committed` never exceeds what this node has acknowledged to the leader as durable, and
+  // committed entries are never truncated. If the log is shorter, the disk has therefore lost
+  // synced entries, and possibly votes too. The node must stop participating.
   if (committed > lastIndex) throw new RaftRollbackError({ leader: from, committed, lastIndex });
   state.log.commitTo(committed);
   // This reply needs no disk write, because it only confirms the node's current term. Any vote or

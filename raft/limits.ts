@@ -32,8 +32,9 @@ export interface CoreLimits {
   /** Minimum election timeout. The timeout is randomized up to twice this value. */
   readonly electionTicks: number;
   /**
-   * Added to the election timeout while a leader is known, on followers and in the leader's quorum
-   * check. Elections without a leader, as after a restart, are not delayed.
+   * Extra ticks before a working leader is given up. They are added to a follower's election
+   * timeout while it knows a leader, and to the interval of the leader's own quorum check.
+   * Elections without a known leader, as after a restart, are not delayed.
    */
   readonly leaderGraceTicks: number;
   /** Heartbeat interval. */

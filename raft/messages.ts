@@ -83,8 +83,9 @@ export interface AppendReply extends Envelope {
 }
 
 /**
- * Suppresses elections and confirms leadership (`round`, thesis §6.4). `committed` never exceeds
- * the index that the receiver has acknowledged to this leader, so a receiver with a shorter log has
+ * The leader's periodic message, which keeps followers from starting elections. A quorum of replies
+ * to one `round` confirms that the sender still leads (thesis §6.4). `committed` never exceeds the
+ * index that the receiver has acknowledged to this leader, so a receiver with a shorter log has
  * lost data.
  */
 export interface Heartbeat extends Envelope {

@@ -339,9 +339,10 @@ export class RaftNode {
   }
 
   /**
-   * Delays the last chunk of a snapshot until the state machine has decoded the complete snapshot.
-   * Raft tolerates the delay, and the core never counts an entry as applied before the state
-   * machine has it.
+   * Passes a snapshot chunk to the Raft core. The last chunk is held back until the state machine
+   * has decoded the complete snapshot in the background. The core treats a snapshot as applied as
+   * soon as it has that chunk, so the decoded state must be ready by then. To Raft, the wait looks
+   * like a network delay.
    */
   #decodeAndStep(chunk: SnapshotChunk): void {
     // The leader resends a chunk that gets no reply.

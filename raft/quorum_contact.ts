@@ -27,9 +27,10 @@ export interface QuorumContactOptions {
 }
 
 /**
- * Timeout for catching up. It exceeds `contactGapMsMax`, because replies can be slow on congested
- * or distant links. With a shorter timeout, such a node might never regain its lease. A late reply
- * is still valid unless contact was lost again.
+ * Timeout for catching up on committed entries after contact with the quorum has resumed, in
+ * milliseconds. It is much longer than `contactGapMsMax`, because replies can be slow on congested
+ * or distant links. With a shorter timeout, such a node might never catch up, and so never regain
+ * its leader lease. A late reply is still valid unless contact was lost again.
  */
 const CATCH_UP_MS = 5000;
 
@@ -92,9 +93,10 @@ export class QuorumContact {
   }
 
   /**
-   * A new term counts as lost contact. An election can start without a timeout
-   * (`RaftNode.onLeaderDown`), so a network partition of 100 ms is enough for this node's segments
-   * to fail over.
+   * Records contact with the quorum. After a gap in contact, it counts only once this node has
+   * caught up on committed entries. A new term is treated like a gap, because an election can start
+   * without a timeout (`RaftNode.onLeaderDown`). During a network partition of only 100 ms, the
+   * other nodes may thus have elected a leader and taken over this node's segments.
    */
   #recordContact(atMs: number, term: number): void {
     if (term !== this.#term || atMs - this.#lastContactMs > this.#options.contactGapMsMax) {

@@ -144,9 +144,9 @@ export function handleHeartbeatReply(state: CoreState, reply: HeartbeatReply): v
 export function handleAppend(state: CoreState, request: AppendRequest): void {
   const { log } = state;
   if (request.prevIndex < log.committed) {
-    // A late or duplicate message. Committed entries match the leader's (leader completeness), so
-    // skip them. Later entries may follow: while the local disk is stalled, the leader gets no
-    // reply and resends from the same index.
+    // The message starts before this node's commit index. Committed entries match the leader's
+    // (leader completeness), so skip them, but still process the rest. The rest may be new: while
+    // the local disk is stalled, the leader gets no reply, and keeps sending from the same index.
     const entries = request.entries.slice(log.committed - request.prevIndex);
     if (entries.length === 0) return state.acknowledge(request.from, log.committed);
     return handleAppend(state, {

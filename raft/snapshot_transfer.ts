@@ -59,8 +59,8 @@ export function handleSnapshotReply(state: CoreState, reply: SnapshotReply): voi
   const snapshot = progress.snapshot;
   if (snapshot === null || snapshot.index !== reply.index) return;
   if (reply.nextOffset > snapshot.data.length) return;
-  // This chunk was just sent, so the reply is probably a duplicate. If it is not, a later tick
-  // resends the chunk.
+  // The follower asks for the chunk that was just sent, so its reply is probably a duplicate.
+  // Ignore it. If the chunk was really lost, a later tick resends it.
   if (reply.nextOffset === progress.snapshotOffset) return;
   progress.snapshotOffset = reply.nextOffset;
   // If the snapshot is complete, the follower acknowledges it when it is durable.

@@ -36,9 +36,9 @@ export class ProposalWaiters {
   }
 
   add(index: number, waiter: Waiter<Applied> & { term: number }): void {
-    // A pending proposal at the same index was truncated. It may still be committed, because
-    // another node may have it and become leader (figure 8). This node would not detect that, so
-    // the outcome is unknown.
+    // If another proposal still waits at this index, its entry was truncated from the local log. It
+    // may yet be committed, because another node may have it and become leader (Raft paper, figure
+    // 8). This node stops tracking it now, so its caller gets an unknown outcome.
     this.#byIndex.get(index)?.reject(
       new OutcomeUnknownError(
         `The command at entry ${index} was truncated from this node's log, but may still be committed.`,

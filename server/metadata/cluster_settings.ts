@@ -1,8 +1,8 @@
 /**
  * The settings that govern shared data, and therefore have one value in the whole cluster. No I/O.
  *
- * A dynamic value has precedence. Otherwise the value follows from the startup values that the
- * nodes register:
+ * A dynamic value, which an operator sets at runtime, has precedence. Otherwise the value follows
+ * from the startup values that the nodes register:
  *
  * - ⛔ A setting that deletes data has the value that retains the most (`Setting.safest`). Any node
  *   can become a partition leader or the backup planner, so one misconfigured node would otherwise
@@ -124,8 +124,10 @@ export function resolveStartupSettings(state: State): StartupSettings {
     const given = Array.from(state.nodes.values(), ({ settings }) => settings?.[name]);
     const values = given.map((value) => value ?? byDefault);
     const last = state.startupSettings.agreed[name];
-    // ⛔ To retain less than was agreed, every node must say so. A forgotten flag is not enough, and
-    // neither is the first node of a restored cluster.
+    // ⛔ A value that retains less data than the last agreed one applies only if all expected nodes
+    // are registered, and each sets this setting explicitly. Otherwise the last agreed value stays
+    // a candidate. So neither a forgotten flag nor the first node of a restored cluster can shorten
+    // the retention.
     const isComplete = given.length >= Math.max(1, state.expectedNodes) &&
       !given.includes(undefined);
     const candidates = isComplete ? values : [...values, last ?? byDefault];

@@ -273,9 +273,9 @@ const NEW_TOPIC = {
   durability,
   partitions: segmentNodes,
   /**
-   * 1, or for a re-created topic a number above all segments of the deleted topic. Any other value
-   * makes the command a no-op. ⛔ Segment numbers are never reused, because a disk may still have
-   * records or fences of the deleted topic.
+   * The number of each partition's first segment. It is 1, or for a re-created topic a number above
+   * all segments of the deleted topic. A lower number makes the command a no-op. ⛔ Segment numbers
+   * are never reused, because a disk may still have records or fences of the deleted topic.
    */
   firstSegment: u32,
   settings: topicSettings,
@@ -308,7 +308,8 @@ const COMMANDS = {
    * ⛔ Seals the given segment at exactly `count` messages, if it is in the expected state, and
    * opens the next segment. Applying the command twice has the same effect as applying it once.
    *
-   * The node epoch prevents this race:
+   * The command names the run of the leader's process that counted the messages
+   * (`expectedNodeEpoch`). That prevents this race:
    * 1. The leader of a segment with one replica proposes a seal at 10 messages, and crashes.
    * 2. It restarts, appends message 11 and acknowledges it.
    * 3. If the old proposal were accepted now, message 11 would be lost.
@@ -317,8 +318,9 @@ const COMMANDS = {
     partition: string,
     segment: u32,
     /**
-     * For a segment roll, the leader's node epoch; the segment must be open and led by that epoch.
-     * For a recovery, `null`; `beginSeal` must have been applied.
+     * Says who seals. A leader that seals its own segment passes its node epoch (the id of its
+     * current run), and the segment must still be open and led by that run. A recovery passes
+     * `null`, and `beginSeal` must have been applied.
      */
     expectedNodeEpoch: orNull(string),
     /** Number of messages. */
@@ -392,9 +394,10 @@ const COMMANDS = {
    */
   deleteTopic: struct({ topic: string, topicEpoch: u32 }),
   /**
-   * Deletes the partition's sealed segments before `firstSegment`. If `firstOffset` is set, the
-   * segments with the latest producer or queue state are retained below the log start offset. The
-   * leader deletes them later.
+   * Deletes the partition's sealed segments before `firstSegment`. A client's DeleteRecords request
+   * also sets `firstOffset`. Its command keeps the segments with the latest producer or queue
+   * state, although consumers can no longer read them. The leader deletes them later, after it has
+   * copied that state to the open segment.
    */
   trimPartition: struct({
     partition: string,
@@ -467,14 +470,16 @@ const COMMANDS = {
    */
   alterAcls: struct({ user: string, add: acls, remove: acls }),
   /**
-   * Allocates the partition's next generation for a log that will replace `segment` and possibly
-   * later segments. Cancels the previous rewrite. ⛔ Create the log only afterwards, because nodes
-   * delete logs of superseded generations.
+   * Starts a compaction of `segment`, and possibly of later segments, and cancels the previous one.
+   * It allocates the partition's next *generation*, a version number that names the new log. ⛔
+   * Create that log only after this command is applied. Nodes delete every log whose generation is
+   * neither in use nor being written.
    */
   beginRewrite: struct({ ...REWRITE, segment: u32, node: u32, nodeEpoch: string }),
   /**
-   * Atomically replaces adjacent sealed segments with the new log. ⛔ Rejected unless the rewrite is
-   * still the current one, the segments are unchanged, and a majority of the replicas has the log.
+   * Atomically replaces adjacent sealed segments with the log that compaction has written from
+   * them. ⛔ Rejected if another rewrite has begun since, if the segments have changed, or if fewer
+   * than a majority of the replicas have the new log.
    */
   replaceSegments: struct({
     ...REWRITE,
@@ -563,8 +568,9 @@ const COMMANDS = {
    */
   storeSegments: struct({ prefix: orNull(string), segments: logs }),
   /**
-   * Clears the replica sets of segments that are uploaded under this prefix, so that the nodes
-   * delete their logs. ⛔ The proposer has just verified each object against a replica.
+   * Offloads segments that are uploaded under this bucket prefix: clears their replica sets, so
+   * that the nodes delete their local logs and only the bucket has them. ⛔ The proposer must have
+   * just verified each object against a replica.
    */
   offloadSegments: struct({ prefix: string, segments: logs }),
   /**
@@ -593,8 +599,10 @@ const COMMANDS = {
   /** Sets `MetadataState.expectedNodes`. */
   expectNodes: struct({ count: u32 }),
   /**
-   * Records the cluster's next claim (ownership token) on the backup prefix. This command and the
-   * next three are rejected unless `suffix` identifies the current prefix. See `backup_history.ts`.
+   * Records a new claim on the backup's prefix in the bucket. A *claim* is a random token, stored
+   * both in metadata and in the bucket, that reveals a second cluster writing to the same prefix
+   * (`backup_history.ts`). This command and the next three are rejected unless `suffix` identifies
+   * the current prefix.
    */
   claimBackup: struct({ suffix: string, number: u64, token: string }),
   /** Suspends the backup until it moves to a new prefix. */
@@ -625,9 +633,10 @@ const COMMANDS = {
     assignments: list(struct({ index: u32, nodes: nodeIds })),
   }),
   /**
-   * Replaces adjacent offloaded segments and folded ranges with one range (see `folds.ts`). ⛔ The
-   * proposer has read the manifest back from the bucket. Rejected unless the entries are unchanged
-   * and `sequence` is the partition's `foldCount` + 1.
+   * Shrinks metadata by replacing adjacent entries for offloaded segments with a single entry, a
+   * *folded range*. A manifest in the bucket then lists the segments (see `folds.ts`). ⛔ The
+   * proposer must have read that manifest back from the bucket. Rejected unless the replaced
+   * entries are unchanged and `sequence` is the partition's `foldCount` + 1.
    */
   foldSegments: struct({
     partition: string,
@@ -644,9 +653,9 @@ const COMMANDS = {
   /** Replaces a folded range with its segments. */
   unfoldSegments: struct({ ...MANIFEST, segments: list(unfoldedSegment) }),
   /**
-   * Replaces a damaged segment with a log of its intact records, and ends the rewrite. ⛔ If records
-   * are missing, an operator has accepted their loss, or the `fsync` setting permits it. See
-   * `salvage.ts`.
+   * Replaces a damaged segment with a new log of its intact records, and ends the rewrite that
+   * `beginRewrite` started. ⛔ If records are missing, propose it only if an operator has accepted
+   * their loss, or if the topic's `fsync` setting permits such a loss. See `salvage.ts`.
    */
   salvageSegment: struct({
     partition: string,

@@ -2,8 +2,8 @@
  * Tracks which user last changed a queue's dead-letter settings. No I/O.
  *
  * Settings are keyed by queue name, so they also apply to queues that are created later on other
- * topics. The user's ACLs are therefore checked for each dead letter (see
- * `features/queues/dead_letter_authorization.ts`).
+ * topics. One check at the time of the change would miss those. The ACLs of that user are therefore
+ * checked whenever a dead letter is written (see `features/queues/dead_letter_authorization.ts`).
  *
  * @module
  */
@@ -32,9 +32,10 @@ export interface DeadLetterSettingChange {
 /**
  * Returns the updated list of changes after a user sets a setting or resets it to its default.
  *
- * ⛔ A reset is recorded too, unless it only reverts the user's own change. Otherwise a user could
- * remove a superuser's `errors.deadletterqueue.copy.record.enable=false` without any authorization
- * check.
+ * ⛔ A reset is recorded too, unless it only reverts the user's own change. Each dead letter is
+ * authorized with the ACLs of the recorded user. Without a record, a user could remove a
+ * superuser's `errors.deadletterqueue.copy.record.enable=false`, and messages would be copied
+ * without any check of that user's rights.
  */
 export function withChoice(
   choices: readonly DeadLetterSettingChange[],

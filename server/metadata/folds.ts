@@ -53,8 +53,9 @@ export function totalSegmentsOf({ segments }: Pick<PartitionInfo, "segments">): 
 }
 
 /**
- * Returns a predicate for the entries that must not be folded, because compaction or repair needs
- * their segments. A folded range that matches must be unfolded.
+ * Returns a test for the segments that need an entry of their own in metadata, because compaction
+ * will rewrite them or repair will copy them back to local disks. They must not be folded, that is,
+ * listed only in a manifest in the bucket. A folded range that passes the test must be unfolded.
  */
 export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo) => boolean {
   const { aborted, segments, topic } = partition;
@@ -84,11 +85,13 @@ export function foldableIn(
   const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
     isOffloaded(segment) && segment.stored === prefix && !isNeeded(segment) &&
-    // F4: a new leader must be able to locate producer state, queue state and the index of delayed
-    // messages (the delay lists) from metadata alone.
+    // Don't fold segments with producer state, queue state, or an index of delayed messages that is
+    // in use. A new leader must find them in metadata, without reading a manifest from the bucket
+    // (rule F4).
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
-    // A folded range can't record possible data loss. A manifest also needs the seal time of every
-    // segment, because it stores these times relative to the last one.
+    // The single entry that replaces the segments has no flag for possible data loss, so such a
+    // segment keeps its own. So does a segment with an unknown seal time, because the manifest
+    // stores each seal time relative to the last one.
     !mayReuseOffsets(segment) && segment.sealedMs > 0;
 }
 
@@ -193,8 +196,10 @@ export function replaceEntries(
 }
 
 /**
- * ⛔ F3: whether neither this state nor any later state references the manifest. A fold is accepted
- * only with the next sequence number, so a manifest with a higher number may still be committed.
+ * Whether garbage collection may delete a segment manifest from the bucket. ⛔ That requires that
+ * metadata doesn't reference it now, and never will (rule F3). A manifest is uploaded before the
+ * `foldSegments` command that references it. If its sequence number is above the partition's
+ * `foldCount`, that command may still be committed, so the manifest stays.
  */
 export function isManifestObsolete(
   state: MetadataState,

@@ -1,8 +1,9 @@
 /**
  * The invariants of metadata, as assertions that compare the state before and after a command.
  *
- * Only simulations run them. They copy each affected partition, and a command that failed one would
- * stop every node again on every start.
+ * Only simulations run them. In production they would be too slow, because they copy each affected
+ * partition. They would also be dangerous: a command that violates one stays in the Raft log, and
+ * would stop every node at every start.
  *
  * @module
  */

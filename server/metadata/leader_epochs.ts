@@ -1,8 +1,8 @@
 /**
- * The leader epochs that Kafka clients see (KIP-320). An epoch names a history of the partition. It
- * changes only if offsets may be reused for other messages: after a restore, a seal with possible
- * data loss, or the re-creation of the topic. Its value is the number of the history's first
- * segment. `mirror_recopy.ts` describes the one exception.
+ * The leader epochs that Kafka clients see (KIP-320). Unlike in Kafka, the epoch changes only if
+ * offsets may be reused for other messages: after a restore, a seal with possible data loss, or the
+ * re-creation of the topic. Its value is the number of the first segment after that event. (A
+ * mirror that copies a topic again uses a number just below that: see `mirror_recopy.ts`.)
  *
  * A rollover or a failover doesn't change the epoch. Neither revokes a message that a consumer has
  * read, and clients handle each new epoch as a possible truncation (docs/internals/partitions.md).
@@ -27,8 +27,9 @@ export function firstEpochOf({ topic, topicEpoch }: WithEpochs): number {
 }
 
 /**
- * A partition that was added after a recopy shares no offset with the one that a replaced copy had
- * at its index.
+ * Returns the offsets at which the partition's leader epochs start. The special case is a partition
+ * that was added after a mirror had copied its topic again from scratch. The earlier copy may have
+ * had other messages in a partition with that index, so the new epoch starts at offset 0.
  */
 function epochStartsOf({ epochStarts, topic, topicEpoch }: WithEpochs): readonly EpochStart[] {
   if (epochStarts !== undefined) return epochStarts;
@@ -41,8 +42,9 @@ export function leaderEpochOf({ epochStarts, topicEpoch }: WithEpochs): number {
 }
 
 /**
- * Returns the partition's `epochStarts` with a new epoch. Beyond the limit, the two oldest entries
- * are merged. A consumer from that time may then read messages again, but never misses a
+ * Returns the partition's list of leader epochs with `start` added. Above {@link EPOCH_STARTS_MAX}
+ * entries, the two oldest are merged into one with the lower start offset. A consumer from that
+ * time may then be sent back further than necessary and read messages again, but never misses a
  * truncation.
  */
 export function withEpochStart(partition: WithEpochs, start: EpochStart): EpochStart[] {
@@ -64,9 +66,10 @@ export interface EpochEnd {
 }
 
 /**
- * Returns where the current history diverges from that of an earlier epoch. A deleted topic
- * diverges at offset 0, unless this one was restored from it. Its epoch is then the first of
- * `epochStarts`.
+ * Returns the offset at which an earlier leader epoch ended, so that a consumer from that epoch can
+ * detect that its later offsets were reused. An epoch of a deleted topic with the same name ends at
+ * offset 0, because the topics share no messages. The exception is a topic that was restored from
+ * the deleted one: `epochStarts` then begins with the deleted topic's epoch.
  */
 export function endOfEarlierEpoch(
   partition: WithEpochs,

@@ -76,10 +76,11 @@ export function serveMetadata(
 }
 
 /**
- * ⛔ Whether local metadata has a different incarnation for the sender's node id. Such a sender must
- * not acknowledge data on behalf of the registered directory. It may be a replacement that joined
- * while this node was down, or a removed node whose message was delayed. The handshake makes the
- * same check, but the connection may predate the metadata change.
+ * Whether a message comes from another data directory (incarnation) than the one that local
+ * metadata has for the sender's node id. The sender may be a replacement that joined while this
+ * node was down, or a removed node whose message was delayed. ⛔ Its votes and acknowledgements must
+ * not count as those of the registered directory, whose Raft log it doesn't have. The handshake
+ * makes the same check, but the connection may predate the metadata change.
  */
 function isOtherIncarnation(metadata: Metadata, { nodeId, incarnation }: RpcCaller): boolean {
   const registered = metadata.state.nodes.get(nodeId);

@@ -1,7 +1,11 @@
 /**
- * ⛔ MR15. Each copied ACL has one owner: the source until the first promotion of any of its topics,
- * and this cluster from then on. A mirror then only tracks which ACLs came from the source, so that
- * it can report their withdrawal.
+ * Decides who controls the ACLs that a mirror has copied from its source cluster. ⛔ Only one side
+ * controls them at a time (rule MR15).
+ *
+ * At first, the source does, and the mirror applies its grants and revocations here. That ends when
+ * any topic of that source is *promoted*, that is, made writable in this cluster. From then on,
+ * local operators control the ACLs. The mirror only remembers which ones came from the source, so
+ * that it can report if the source revokes them.
  *
  * @module
  */
@@ -100,8 +104,10 @@ export function rememberMirror(
 }
 
 /**
- * Passes the ACLs of removed mirrors to a current one. The promotions of a trial no longer count
- * once it is deleted.
+ * Hands the ACLs that removed mirrors had copied from a source cluster to a current mirror of that
+ * source, which then manages them. It also forgets promoted topics that have since been deleted,
+ * such as those of a trial migration. They would otherwise keep the source from controlling the
+ * ACLs.
  */
 export function inheritAcls(state: AclState & MirrorTable, clusterId: string): void {
   const former = state.formerSources.get(clusterId);

@@ -69,8 +69,9 @@ export interface FormerSource {
 const STOP_CAUSES = ["deleted", "compacted", "unreadable", "truncated", "recreated"] as const;
 
 /**
- * Marks the stop of a first copy, in place of a description. It is a part of the format, and is
- * never shown.
+ * A special value of `MirrorStop.text`. It marks a partition whose first copy hasn't caught up yet,
+ * and which therefore skips records that the source has deleted without waiting for an operator. It
+ * is stored in metadata, so it must not change, and it is never shown to users.
  */
 export const FIRST_COPY_CODE = "the first copy has not caught up";
 

@@ -1,5 +1,6 @@
 /**
- * Replaces the logs of a mirrored topic (rule MR14 in docs/internals/mirror.md). No I/O.
+ * A *recopy* discards the logs of a mirrored topic, so that the mirror copies it again from its
+ * source (rule MR14 in docs/internals/mirror.md). No I/O.
  *
  * For storage, the new copy is a new topic with a higher topic epoch. For consumers, it is a new
  * leader epoch of the same topic. That epoch starts at the *common end*: the offset up to which the

@@ -32,9 +32,9 @@ export interface SegmentInfo {
    */
   stored: string | null;
   /**
-   * SHA-256 of the object's index, computed from a replica, or `null` if the segment was never
-   * uploaded. It is retained when the object goes missing, so that a different object can't be
-   * substituted.
+   * SHA-256 of the index of the segment's object in the bucket, computed from a local replica.
+   * `null` if the segment was never uploaded. It is retained when the object goes missing, so that
+   * a different object can't be substituted.
    */
   sha256: string | null;
   /** Offset of the segment's first message. */
@@ -51,8 +51,9 @@ export interface SegmentInfo {
   /** Payload bytes, or `null` while the segment is open. */
   bytes: number | null;
   /**
-   * Bytes of control records that `bytes` doesn't include. Set only if they are large enough that
-   * the segment should be rewritten without them. See `isMostlyState()`.
+   * Size of the segment's control records, which `bytes` doesn't include. They are mostly old queue
+   * state. Set only if they are so large that the segment should be rewritten without them. See
+   * `isMostlyState()`.
    */
   stateBytes?: number;
   /**
@@ -74,8 +75,9 @@ export interface SegmentInfo {
   /** Version of `replicas`, incremented on each change. */
   replicaChanges: number;
   /**
-   * Set if the segment was fully replicated when the replication factor was raised, and has lost no
-   * replica since. Copies of such a segment are throttled like moves.
+   * Set if the segment was fully replicated when the topic's replication factor was raised, and has
+   * lost no replica since. Its missing replicas aren't urgent, so they are copied at the throttled
+   * rate of rebalancing, and not at the full speed of a repair.
    */
   isFactorRaised?: true;
   /**
@@ -202,9 +204,10 @@ export interface PartitionInfo {
    */
   assigned?: readonly number[];
   /**
-   * The node that Kafka clients are told is the leader, while leadership rotates. It forwards their
-   * requests. A client that switched nodes could reorder or repeat messages. Default: the leader of
-   * the open segment.
+   * The node that Kafka clients are told is the leader. It stays the same while the real leadership
+   * rotates from segment to segment, and forwards their requests to the real leader. This keeps
+   * clients from switching nodes, which could reorder or repeat their messages. Default: the leader
+   * of the open segment.
    */
   advertisedLeader?: number;
 }

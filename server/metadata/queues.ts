@@ -97,8 +97,9 @@ export class QueueTable {
   }
 
   /**
-   * Current usage of the limit on queue partitions, which is `max` on this node, or of a user's
-   * share of it.
+   * Returns the usage and the maximum of the limit on queue partitions that is closest to being
+   * reached: that of the whole cluster, or one user's share of it. `max` is the cluster-wide limit
+   * that this node applies.
    */
   partitionUse(max: number): { used: number; max: number } {
     const shares = this.#partitionShares;
@@ -141,9 +142,10 @@ export class QueueTable {
   }
 
   /**
-   * Returns the reason why a take request can't create this queue automatically, or `null` if it
-   * can or the queue exists. O4: a deleted queue stays deleted. Otherwise a running worker would
-   * receive all acknowledged messages again.
+   * Returns the reason why a worker's request for messages can't create this queue automatically.
+   * Returns `null` if it can, or if the queue exists. A deleted queue isn't re-created this way
+   * (rule O4). Otherwise a worker that is still running would receive all acknowledged messages
+   * again.
    */
   rejectionOf(
     topic: Pick<TopicInfo, "name" | "settings">,
@@ -270,9 +272,11 @@ export class QueueTable {
   }
 
   /**
-   * Settings outlive a topic, because it may be re-created. Evicts the oldest unused ones of the
-   * users who configured the deleted queues. Otherwise temporary topics with unique queue names
-   * would use up {@link CLUSTER_QUEUES_MAX}.
+   * Limits the queue settings that remain after a topic and its queues are deleted. They are kept
+   * because the topic may be re-created, but they count toward {@link CLUSTER_QUEUES_MAX}.
+   * Temporary topics with unique queue names would eventually use that up. So each user who
+   * configured one of the `deleted` queues keeps only the newest {@link UNUSED_SETTINGS_MAX}
+   * settings that no queue uses.
    */
   #evictUnusedSettings(deleted: readonly QueueInfo[]): void {
     const affected = deleted.flatMap(({ name }) => this.settings.get(name) ?? []);

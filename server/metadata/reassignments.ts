@@ -2,9 +2,9 @@
  * Applies `reassignTopic`, which changes a topic's replication factor or replica assignments. No
  * I/O.
  *
- * ⛔ The command changes only the target, never a replica set. Every quorum is a majority of one
- * segment's replicas. If the replica set of an open segment changed, a recovery could miss
- * acknowledged messages:
+ * ⛔ The command changes only the desired placement, never the replica set of an existing segment.
+ * Every quorum is a majority of one segment's replicas. If the replica set of an open segment
+ * changed, a recovery could miss acknowledged messages:
  *
  * 1. Node 1 is the only replica, and acknowledges a message.
  * 2. The replica set becomes {1, 2, 3}. Node 1 fails.

@@ -34,18 +34,22 @@ export const NEVER_COMPACTED: CompactionInfo = {
 };
 
 /**
- * Returns the number of replicas that a compacted log needs before it replaces the old logs.
- * Unresponsive nodes count toward the cluster size, because they may have replicas of the old logs.
+ * Returns the number of replicas that a compacted log needs before it replaces the old logs. That
+ * is a majority of the replication factor, or of the cluster size if that is smaller. Unresponsive
+ * nodes count toward the cluster size. Otherwise, during an outage, one new copy could replace
+ * three old ones.
  */
 export function copiesNeeded({ draining, nodes }: MetadataState, topic: TopicInfo): number {
   return majorityOf(Math.min(topic.replicationFactor, nodes.size - draining.size));
 }
 
 /**
- * ⛔ Whether this generation of an existing segment is superseded: it is not the current generation
- * and can never become current. If local metadata is stale and doesn't have the generation yet, the
- * result is false, so the log is retained. The decision uses no timeout, because the node that
- * proposes `replaceSegments` may pause indefinitely.
+ * Whether a segment's log of this generation may be deleted. Each compaction writes a log with a
+ * new generation number. ⛔ A generation is obsolete only if it isn't the segment's current one, and
+ * can never become current: a later compaction has begun, or its own has ended.
+ *
+ * A generation that local metadata doesn't know yet is retained. No timeout applies, because the
+ * compacting node may pause indefinitely before it proposes `replaceSegments`.
  */
 export function isPassed(
   { compaction }: PartitionInfo,
@@ -168,8 +172,8 @@ function replace(
     bytes: command.bytes,
     mayHaveLost,
     sealedMs: last.sealedMs,
-    // ⛔ Increment the counter, so that a repair of the old log is rejected. Its target node doesn't
-    // have the new log.
+    // ⛔ Changing this counter makes a pending `addReplica` for the old log fail. That command would
+    // list a node as a replica that has copied only the old log, not the compacted one.
     replicaChanges: first.replicaChanges + 1,
     timestampMsMax: command.timestampMsMax,
     ...isFactorRaised && liveReplicas.length >= first.replicas.length && { isFactorRaised },
@@ -203,8 +207,9 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
 }
 
 /**
- * Returns the index of the entry to drop: the one whose time is closest to that of its successor.
- * Its tombstones inherit the successor's later time, so they never expire early.
+ * Chooses the entry to drop when the list of tombstone times is full: the one whose time is closest
+ * to that of the next entry. The tombstones of the dropped entry then get that next, later time.
+ * They are retained a little longer, but never expire early.
  */
 function indexToDrop(times: readonly TombstoneTime[]): number {
   const distances = times.slice(1).map(({ ms }, i) => ms - times[i]!.ms);

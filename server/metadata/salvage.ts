@@ -12,7 +12,9 @@ import type { MetadataState } from "./state.ts";
 
 /**
  * Whether a segment's log still has the control records and transactions that its leader wrote, if
- * any. Compaction removes them. A salvage retains them, and shows that by adding a control record.
+ * any. The original log (generation 0) has them. A log written by compaction doesn't, so its record
+ * count (`length`) equals its message count. A log written by a salvage keeps them, and has at
+ * least one control record, so that the two counts differ.
  */
 export function hasControlRecords(segment: SegmentInfo | undefined): boolean {
   return segment !== undefined && (segment.generation === 0 || segment.length !== segment.count);

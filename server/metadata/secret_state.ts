@@ -39,8 +39,8 @@ export function applyRotation(
   changes: Change[],
 ): string | null {
   if (generation <= state.secret.generation) return null;
-  // ⛔ The recipients must be exactly the members. An omitted member could never reconnect, and a
-  // removed node must not learn the new secret.
+  // ⛔ The new secret must be encrypted for exactly the current members. An omitted member could
+  // never reconnect, and a removed node must not learn the new secret.
   const members = [...state.nodes.values()].map(({ publicKey }) => publicKey);
   const isForMembers = members.join() === recipients.join();
   if (generation !== state.secret.generation + 1 || !isForMembers) {

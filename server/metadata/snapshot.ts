@@ -273,8 +273,9 @@ function resultOf<T>(steps: Iterator<void, T>): T {
 }
 
 /**
- * Incremental version of {@link encodeSnapshot}. ⛔ Create the capture in the same event loop turn
- * as the first step, and pass it every command that is applied between steps.
+ * Incremental version of {@link encodeSnapshot}. Commands may be applied between its steps, so it
+ * reads the partitions from `capture`, a copy-on-write view of the state. ⛔ Create the capture in
+ * the same event loop turn as the first step, and pass it every such command before it is applied.
  */
 export function* encodeSnapshotInSteps(
   state: MetadataState,

@@ -309,8 +309,10 @@ export class MetadataState {
   }
 
   /**
-   * ⛔ A restarted node doesn't resume leadership of its open segments. The only exception, handled
-   * here, is a segment with no other replica.
+   * Lets a restarted node continue writing its open segments that have no other replica, by
+   * recording its new node epoch as their writer. ⛔ It never resumes a replicated segment: it may
+   * have lost records that the followers have, and would write different ones at the same
+   * positions.
    */
   #resumeSoleReplicas(node: NodeInfo, changes: Change[]): void {
     for (const partition of this.partitions.values()) {
@@ -386,8 +388,9 @@ export class MetadataState {
   }
 
   /**
-   * Current usage of the partition limit, which is `max` on this node, or of a user's quota or
-   * share of it.
+   * Returns the usage and the maximum of the partition limit that is closest to being reached: that
+   * of the whole cluster, or one user's quota or share. `max` is the cluster-wide limit that this
+   * node applies.
    */
   partitionUse(max: number): { used: number; max: number } {
     const { shares } = this;
@@ -556,9 +559,10 @@ export class MetadataState {
     const end = firstOffset > 0 ? endOfSegment(partition, firstSegment) : undefined;
     const advancesLogStart = end !== undefined && firstOffset > logStartOffsetOf(partition);
     if (advancesLogStart) partition.deleteRecordsOffset = Math.min(firstOffset, end);
-    // A client's request must not delete the producer state, or a retried batch would be stored
-    // twice. It must not delete queue state either. The leader's own command (`firstOffset` 0) may
-    // delete both, because the leader first copies them to the open segment.
+    // A client's DeleteRecords request (`firstOffset` > 0) must not delete the segment with the
+    // latest producer state, or a retried batch would be stored twice. It must not delete the one
+    // with the queue state either. Retention (`firstOffset` 0) may delete both, because the leader
+    // first copies that state to the open segment.
     const { producersSegment, queuesSegment } = partition;
     const stateSegment = firstOffset > 0
       ? Math.min(producersSegment ?? Infinity, queuesSegment ?? Infinity)
@@ -630,8 +634,9 @@ export class MetadataState {
   /**
    * Whether a log is obsolete: deleted by retention, dropped as empty, replaced by compaction, or
    * deleted with its topic. Once true, the result stays true, because segment numbers are not
-   * reused. False for future segments. ⛔ F2: false for every number in a folded range, because only
-   * the manifest lists the logs of the range.
+   * reused. False for future segments. ⛔ Also false for every number in a folded range, which is
+   * one metadata entry for many offloaded segments (rule F2). Only its manifest in the bucket says
+   * which of them exist.
    */
   isGone(
     { generation = 0, partition: name, segment }: {

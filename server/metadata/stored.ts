@@ -42,9 +42,9 @@ export function isHole({ replicas, stored }: Pick<SegmentInfo, "replicas" | "sto
 }
 
 /**
- * Whether to report possible data loss for the segment. Truncation at a restore point is expected,
- * so it is excluded. An alert for every restored partition would fire for days and mask real data
- * loss.
+ * Whether to report possible data loss for the segment. A segment that a restore has merely cut off
+ * at the restore point isn't reported, because the operator expects that. An alert for every
+ * restored partition would fire for days and mask real data loss.
  */
 export function isLossy(segment: SegmentInfo): boolean {
   return segment.mayHaveLost && (!segment.isTruncatedByRestore || isHole(segment));
@@ -66,9 +66,10 @@ export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): R
 }
 
 /**
- * Whether a sealed segment must stay on local disks, so that appends never depend on the bucket. A
- * new leader reads producer state, open transactions and queue state from pinned segments. Once
- * false, the result stays false.
+ * Whether a sealed segment must stay on local disks instead of being offloaded to the bucket. That
+ * applies if it has the latest producer state, the latest queue state, or messages of an open
+ * transaction. A new leader needs those, and appends must never depend on the bucket. Once false,
+ * the result stays false.
  */
 export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolean {
   const { producersSegment, queuesSegment, firstUnstableOffset } = partition;
@@ -149,8 +150,9 @@ function store(
 }
 
 function offload(partition: PartitionInfo, segment: SegmentInfo, prefix: string): boolean {
-  // ⛔ Since the proposal, bucket garbage collection may have found that the object is missing, or a
-  // user may have removed the topic's local retention limit.
+  // ⛔ Check again that the segment may be offloaded. Since the command was proposed, bucket garbage
+  // collection may have found that its object is missing, or a user may have removed the topic's
+  // local retention limit.
   if (segment.stored !== prefix || localRetentionOf(partition.topic) === null) return false;
   if (isOffloaded(segment) || isPinned(partition, segment)) return false;
   segment.replicas = NO_REPLICAS;

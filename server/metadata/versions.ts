@@ -32,7 +32,8 @@ export function formatMaxOf(node: NodeInfo): number {
 }
 
 /**
- * UP1. Rejects a feature that writes a format which the previous release cannot read.
+ * Rejects the use of a feature until the cluster's upgrade is finalized, because the feature writes
+ * a format that the previous release cannot read (rule UP1).
  *
  * @param feature `name` is the subject of the error message. `format` is the metadata version that
  * introduced it.
@@ -50,9 +51,9 @@ export function requireFormat(
 }
 
 /**
- * Returns why a node cannot read the cluster's metadata, or `null` if it can. UP3. Such a node
- * stops applying metadata. If it were admitted, it would appear live and be assigned segments, but
- * accept no appends.
+ * Returns an error message if a node's build is too old for the cluster's metadata version, or else
+ * `null`. Such a node must not be admitted (rule UP3). It would appear live and be assigned
+ * segments, but it can't apply metadata, and so would accept no appends.
  */
 export function tooOldText(
   { nodeId, version }: { nodeId: number; version: number },
@@ -66,8 +67,9 @@ export function tooOldText(
 /**
  * Applies `raiseFormat`. Returns the rejection reason, or `null`.
  *
- * UP2. The state machine checks the nodes, because an older node may register while the command is
- * in flight.
+ * The command finalizes an upgrade, so every node must support the new metadata version (rule UP2).
+ * This is checked when the command is applied, because a node may restart with an older build while
+ * the command is in flight.
  *
  * @throws {MalformedError} if the command succeeds on other nodes, and this build doesn't support
  * the version.
@@ -78,8 +80,8 @@ export function raiseFormat(
   changes: Change[],
 ): string | null {
   if (format <= state.format) return null;
-  // A lost node can't be upgraded, and its removal may need the new version. If it returns, UP3
-  // keeps it out.
+  // Ignore nodes that were declared lost. They can't be upgraded, and removing them may itself need
+  // the new version. If one returns with its old build, the other nodes reject it (rule UP3).
   const older = [...state.nodes.values()].filter((node) =>
     formatMaxOf(node) < format && !state.declaredLost.has(node.id)
   );

@@ -2,9 +2,10 @@
  * Validates the records of a produced batch. The producer gets an error for an unreadable batch,
  * instead of an acknowledgement for messages that would block every consumer.
  *
- * The compression frame is always checked. The records are checked only within a small CPU budget.
- * So a faulty client gets an error for its first message, but thousands of batches per second
- * aren't slowed down.
+ * The compression frame is always checked. Parsing the records is expensive, so that is done only
+ * while a small CPU budget lasts, and skipped otherwise. On a quiet node every batch is checked, so
+ * a faulty client gets an error for its first message. Under heavy load only a sample is, so
+ * producers aren't slowed down.
  *
  * @module
  */

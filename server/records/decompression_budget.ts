@@ -63,8 +63,9 @@ interface ReadRecords {
 }
 
 /**
- * Copies small records and releases their read buffer. The buffer is larger than 1 MiB, and a
- * reader may wait for seconds to decompress a few hundred bytes.
+ * Returns small records as a copy, and releases the pooled read buffer that held them. A reader may
+ * have to wait seconds for decompression budget. It would otherwise hold a buffer of more than 1
+ * MiB all that time, for a few hundred bytes.
  */
 function maybeCopySmall<Result extends ReadRecords>(result: Result): Result {
   const { bytes, release } = result;
@@ -157,7 +158,8 @@ export class DecompressionBudget {
   }
 
   /**
-   * Call this between two copies of a message or batch. Copying 16 MiB takes about 15 ms.
+   * Lets other work run after a large message or batch was copied, because copying 16 MiB blocks
+   * the event loop for about 15 ms. Call it between two such copies.
    *
    * @returns `undefined` if the next copy may start immediately, otherwise a promise to wait for.
    */
@@ -169,8 +171,9 @@ export class DecompressionBudget {
   }
 
   /**
-   * Acquires the lock for retaining a large decompressed batch across turns. Only one scan may hold
-   * it. Otherwise a thousand scans could each retain 32 MiB while they wait for their turn.
+   * Acquires the node-wide lock that a scan needs to keep a large decompressed batch in memory
+   * across event loop turns. Only one scan may hold it. Otherwise a thousand scans could each
+   * retain 32 MiB while they wait for their turn.
    *
    * @returns `undefined` if the lock was free. Otherwise the caller must drop its batch, wait, and
    * reopen the batch.
@@ -235,9 +238,10 @@ export class DecompressionBudget {
   }
 
   /**
-   * Reads records that the caller will parse. If the turn's budget is spent and they exceed
-   * {@link HELD_BYTES_MAX}, it drops them, waits, and reads again. Small records are copied
-   * instead: see {@link maybeCopySmall}.
+   * Calls `read` for records that the caller will decompress. If this event loop turn's
+   * decompression budget is spent, the caller must wait, and shouldn't hold much memory meanwhile.
+   * Records above {@link HELD_BYTES_MAX} are therefore dropped, and read again when there is
+   * budget. Small records are copied out of their large read buffer ({@link maybeCopySmall}).
    */
   readInTurn<Result extends ReadRecords>(
     read: () => Promise<Result>,

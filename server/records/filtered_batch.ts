@@ -37,8 +37,8 @@ const FIELDS_PER_RECORD = 5;
  * Returns a batch with the messages for which `stays` is true, or `null` if there are none. It
  * preserves offsets, timestamps, keys, values, headers and the codec.
  *
- * The first and last offsets both have a message. Some clients skip trailing empty offsets one
- * request at a time.
+ * The new batch's offset range is narrowed to its first and last retained message. If it ended with
+ * offsets that have no message, some clients would skip them one request at a time.
  *
  * @throws {RecordBatchError} if the batch is unreadable.
  */

@@ -9,7 +9,9 @@
  * Several clients filter incorrectly or not at all, so aborted batches are omitted here. Clients
  * treat that as an offset gap.
  *
- * MR13. Gap markers are omitted too, because some clients pass every marker to the application.
+ * A *gap marker* is a commit marker of no transaction, which Walrus writes after a range of offsets
+ * without messages. Those are omitted too if there is another batch to send, because some clients
+ * pass every marker to the application (rule MR13).
  *
  * @module
  */
@@ -33,9 +35,12 @@ export interface KafkaRecords {
   /** Non-empty slices that contain complete batches. */
   readonly records: Uint8Array[];
   /**
-   * One entry per abort marker or aborted batch in `records`. Each entry's `firstOffset` is the
-   * offset of that batch. KafkaJS consumes one entry per message. With earlier offsets, it would
-   * reach a marker before the marker's entry, and drop committed messages.
+   * The fetch response's list of aborted transactions, with one entry per abort marker or aborted
+   * batch in `records`. Unlike in Kafka, `firstOffset` is the offset of that batch, not the start
+   * of its transaction. The reason is KafkaJS, which takes only one entry from the list per
+   * message. With the earlier offsets, it could process an abort marker before that marker's entry.
+   * It would then treat the transaction as still aborting, and drop the producer's later, committed
+   * messages.
    */
   readonly aborted: AbortedTransaction[];
   /**
@@ -75,8 +80,9 @@ export function kafkaRecordsOf(
   let hidden: OmittedBatch | null = null;
   let gapMarker: OmittedBatch | null = null;
   for (let baseOffset = firstOffset; reader.next(); baseOffset += reader.offsets) {
-    // Send a gap record only if it contains a Kafka batch. Don't synthesize one for an empty gap,
-    // because kafka-go passes every control batch to the application.
+    // Send record batches, including markers. Skip a log record that only stands for a range of
+    // offsets without messages (a gap). Don't make up a control batch for it, because kafka-go
+    // passes every control batch to the application.
     if ((reader.isBatch || reader.isBlank) && reader.start < reader.end) {
       const { start: at } = reader;
       if (reader.isBlank && !isControlBatch(bytes, at)) {

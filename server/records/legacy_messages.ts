@@ -64,8 +64,9 @@ export function isLegacyMessage(bytes: Uint8Array): boolean {
 }
 
 /**
- * Converts the first wrapper, or some uncompressed messages, to one batch with the same offsets,
- * timestamps and codec.
+ * Converts the start of `bytes` from message format v0 or v1 to one record batch with the same
+ * offsets, timestamps and codec. It takes either one compressed message (a wrapper around many), or
+ * several uncompressed ones.
  *
  * @returns The batch, and the number of bytes that it replaces.
  * @throws {RecordBatchError} if the first message is corrupt.

@@ -67,8 +67,9 @@ export function isAbortMarker(bytes: Uint8Array, at: number): boolean {
 }
 
 /**
- * Encodes a marker of no transaction. It ends a gap, because a Kafka consumer advances only by
- * batches.
+ * Encodes a gap marker: a commit marker that belongs to no transaction. It is written after a range
+ * of offsets without messages, because a Kafka consumer moves past such a range only when it
+ * receives a batch.
  */
 export function encodeGapMarker(
   { crc32c, timestampMs }: { timestampMs: number; crc32c: Crc32c },
@@ -91,10 +92,14 @@ export function isGapMarker(bytes: Uint8Array, at: number): boolean {
 }
 
 /**
- * Moves a gap marker's record below the fetch offset, in place. The batch keeps its last offset, as
- * a compacted batch does. So a consumer drops the record, and continues after the gap.
+ * Rewrites a gap marker in place, so that a consumer skips it without showing it to the
+ * application. A *gap marker* is a control batch that follows a range of offsets without messages,
+ * because a Kafka consumer advances only when it receives a batch.
  *
- * An empty batch is no alternative: kafka-python 2.0 crashes, and kafka-go returns to offset 1.
+ * The marker's one record gets the offset `fetchOffset − 1`, so the consumer drops it as already
+ * read. The batch keeps its last offset, as a compacted batch does, so the consumer continues after
+ * the gap. An empty batch is no alternative: kafka-python 2.0 crashes, and kafka-go returns to
+ * offset 1.
  */
 export function moveGapMarkerBelow(marker: Uint8Array, fetchOffset: number): void {
   const header = decodeBatchHeader(marker);

@@ -31,8 +31,9 @@ export interface PackedValues {
 }
 
 /**
- * Encodes message values, starting at an offset. Stops at an offset gap, and may stop at a
- * compressed batch. Call it again for the following messages.
+ * Encodes the values of consecutive messages for a `GET` response, starting at `range.offset`.
+ * Stops at an offset that has no message, and may stop at a compressed batch. Call it again for the
+ * following messages.
  *
  * @param records Modified in place.
  */

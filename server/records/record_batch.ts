@@ -67,9 +67,11 @@ const HEADERS_MAX = 10_000;
 const BATCH_HEADERS_MAX = 1_000_000;
 
 /**
- * The producer epoch of the batches that queues write: dead letters and redriven messages.
- * ⛔ Clients must not use this epoch (rule O2 in docs/internals/queue-rules.md). Otherwise a
- * producer could hide a message from queues, or make a dead letter look like a duplicate.
+ * A reserved producer epoch that marks the batches that the server writes for queues: dead letters,
+ * and messages that are returned from a dead-letter topic (redriven). ⛔ Clients must not use it
+ * (rule O2 in docs/internals/queue-rules.md). Queues trust such batches, and deliver a redriven
+ * message only in the queue that it is for. A producer could otherwise hide a message from queues,
+ * or make a real dead letter look like a duplicate.
  */
 export const SERVER_EPOCH = 32_767;
 
@@ -190,9 +192,9 @@ export function codecOf(batch: Uint8Array): Codec {
 }
 
 /**
- * Tags a batch with its user, so that the partition leader can charge the producer state to that
- * user's quota. The tag uses the leader epoch field, which the checksum doesn't cover and the
- * leader overwrites.
+ * Tags a batch with its user, so that the partition leader can count the producer's state toward
+ * that user's share of memory. The tag uses the leader epoch field, which the checksum doesn't
+ * cover and the leader overwrites.
  *
  * @param tag A signed 32-bit integer, or 0 for no user.
  */
@@ -201,8 +203,10 @@ export function setWriterTag(batch: Uint8Array, tag: number): void {
 }
 
 /**
- * What the leader may assume about a batch with a sequence number. The values are base offsets that
- * no client sends. A client that sends one anyway weakens only its own guarantees.
+ * Hints from the node that received a batch to the partition's leader, about how to check the
+ * batch's sequence number. They travel in the batch's base offset field, which is unused until the
+ * leader assigns it, as values that no client sends. A client that sends one anyway weakens only
+ * its own guarantees.
  */
 export const SEQUENCE_HINTS = {
   /**
@@ -486,8 +490,9 @@ export function encodeBatchHeader(
 
 /**
  * Clears the producer fields and the transactional flag of a batch. The caller must recompute the
- * checksum. O2: {@link SERVER_EPOCH} is retained. Otherwise a message redriven for one queue would
- * reach all queues.
+ * checksum. The producer epoch {@link SERVER_EPOCH} is retained, because it marks batches that the
+ * server wrote for a queue (rule O2). Without it, a dead letter that was returned to one queue
+ * would be delivered in all queues of the topic.
  */
 export function clearProducerFields(batch: Uint8Array): void {
   const isFromServer = getInt16(batch, 51) === SERVER_EPOCH;

@@ -109,9 +109,10 @@ export class BatchReader {
   }
 
   /**
-   * The current message's offset relative to the base offset. A client's `offsetDelta` may be
-   * unvalidated, so it is used only for batches with offset gaps. Only compaction writes those,
-   * with correct deltas.
+   * The current message's offset relative to the batch's base offset. Normally this is the
+   * message's index, because the `offsetDelta` that a producer wrote may never have been validated.
+   * `offsetDelta` is used only if the batch has fewer messages than offsets. Only compaction writes
+   * such batches, and its deltas are correct.
    */
   get relativeOffset(): number {
     const { lastOffsetDelta, recordCount } = this.header;

@@ -92,14 +92,17 @@ export class RpcDispatcher {
 }
 
 /**
- * ⛔ A non-member may only request to join and query node addresses. It may be unauthenticated (see
+ * Throws unless a caller that isn't connected as a cluster member may use this method.
+ *
+ * ⛔ Such a caller may only request to join and query node addresses. It may be unauthenticated (see
  * `rejectionOfUnknownNode()` in membership/peer_acceptance.ts) or hold only a join token. By
  * forging a member's Raft message it could overwrite the log, and with a forged rollback counter it
  * could lock that member out permanently.
  *
- * ⛔ A member must not join, because joining reveals the cluster secret and the request may be
- * relayed by an attacker. A one-shot connection does not name its target node, so any process at
- * the address could relay the handshake.
+ * ⛔ A caller that already belongs to a cluster must not join, because the response reveals the
+ * cluster secret. The handshake of a one-shot connection doesn't name its target node. An attacker
+ * who receives such a connection from a member could therefore relay the handshake to this node,
+ * and request to join in that member's name.
  */
 function authorizeNonMember(
   { clusterId, nodeId }: Caller,

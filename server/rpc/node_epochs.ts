@@ -32,8 +32,10 @@ export interface PastNodeEpochs {
 /** The initial value for a data directory without recorded epochs. */
 export const NO_PAST_NODE_EPOCHS: PastNodeEpochs = { confirmed: null, pending: [] };
 /**
- * Maximum number of pending epochs, so that they fit in a handshake. An epoch that may have been
- * registered is never dropped. Instead, further starts get an epoch without a number.
+ * Maximum number of pending epochs, so that they fit in a handshake. A node epoch (the id of one
+ * start) is *pending* until the node has seen it registered in metadata. None may be dropped to
+ * make room: if it was in fact registered, the data directory would look rolled back. Further
+ * starts instead get an epoch without a sequence number, which the rollback check ignores.
  */
 export const PENDING_NODE_EPOCHS_MAX = 40;
 
@@ -59,9 +61,10 @@ export function withPending(past: PastNodeEpochs, nodeEpoch: string): PastNodeEp
 }
 
 /**
- * Returns the epochs to persist after `nodeEpoch` has appeared in metadata. `nodeEpoch` is either
- * pending or a later epoch without a number. From then on, earlier epochs are recognized by their
- * numbers.
+ * Returns the epochs to store in the data directory once the node has seen `nodeEpoch` registered
+ * in metadata. That epoch becomes the confirmed one, and earlier pending epochs are dropped,
+ * because their lower sequence numbers now show that they are older. If `nodeEpoch` has no sequence
+ * number, the last pending epoch is confirmed in its place.
  */
 export function withConfirmed(
   { confirmed, pending }: PastNodeEpochs,
@@ -74,8 +77,10 @@ export function withConfirmed(
 }
 
 /**
- * Whether a node's data directory was rolled back. `registered` is the node's epoch in the local
- * metadata. That metadata may be stale, so the epoch may predate those recorded in the directory.
+ * Whether a connecting node's data directory was rolled back to an earlier state. `registered` is
+ * the last start of that node (its node epoch) that local metadata knows. If the directory has no
+ * record of that start, it was rolled back. The exception is a start before the directory's
+ * confirmed epoch, which only means that local metadata is stale.
  */
 export function isRolledBackCopy(
   registered: string,

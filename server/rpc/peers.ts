@@ -320,13 +320,16 @@ export class Peers {
   }
 
   /**
-   * Returns a node's epoch if its port is closed, or `null`. The port is closed if the host has
-   * closed the node's connections and refuses new ones. This suggests that the process has exited,
-   * but does not prove it.
+   * If a node's port is closed, returns the node epoch (the id of the run) that was last connected.
+   * Otherwise returns `null`. The port is closed if the host has closed the node's connections and
+   * refuses new ones. This suggests that the process has exited, but does not prove it.
    *
-   * A refused connection counts only if this process was previously connected to the node, the
-   * attempt started after the last contact, and the node's incoming connection has closed too. A
-   * load balancer may refuse new connections to a healthy node.
+   * A load balancer may refuse new connections to a healthy node. A refused connection therefore
+   * counts only if all of these hold:
+   *
+   * - This process was previously connected to the node.
+   * - The attempt started after the last contact with the node.
+   * - The connection that the node opened to this one has closed too.
    */
   epochIfPortClosed(nodeId: number): string | null {
     const link = this.#links.get(nodeId);
@@ -643,8 +646,9 @@ class PeerLink {
     { memory, timeoutMs }: CallOptions,
   ): Promise<Uint8Array> {
     const { clock, maxBodyBytes = MAX_BODY_BYTES } = this.#options;
-    // The limit applies only while connecting. Once connected, the calls are about to be sent, and
-    // thousands of replication streams start at that time.
+    // Limit the waiting calls only during a connection attempt. Just after it has succeeded, the
+    // waiting calls are about to be sent. Thousands of replication streams start at that moment,
+    // and their calls must not be rejected.
     const isFull = this.#waitingCalls >= MAX_WAITING_CALLS ||
       this.#waitingBytes + body.length > outgoingBytesMax(maxBodyBytes);
     if (isFull && this.#attempt !== null) {

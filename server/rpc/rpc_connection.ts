@@ -39,8 +39,10 @@ export const MAX_CALLS_HANDLED = 16 * 1024;
 /** While more than this many bytes of responses are queued, incoming requests are deferred. */
 const PAUSE_READING_BYTES = 8 * 1024 * 1024;
 /**
- * Size of deferred requests at which reading stops, even for heartbeats. It therefore exceeds the
- * replication bytes that one node has in flight to another (`STREAMED_BYTES_MAX`).
+ * Requests are deferred while the peer isn't reading its responses. At this many deferred bytes,
+ * the node stops reading from the connection, which also blocks heartbeats. The limit exceeds the
+ * replication bytes that one node has in flight to another (`STREAMED_BYTES_MAX`), so replication
+ * alone can't reach it.
  */
 const DEFERRED_BYTES_MAX = 32 * 1024 * 1024;
 /** Approximate memory overhead of a deferred request, in bytes. */
@@ -291,9 +293,10 @@ export class RpcConnection {
   }
 
   /**
-   * Whether to defer requests because the peer is not reading its responses. One-way messages and
-   * pings are never deferred. Otherwise a slow network would cost this node its lease while the
-   * Raft leader's clients read heavily.
+   * Whether to defer incoming requests, because the peer hasn't yet read the responses to earlier
+   * ones. One-way messages, such as Raft's, and pings are never deferred. Otherwise, if the Raft
+   * leader fetched a lot of data from this node over a slow network, this node would miss its
+   * heartbeats and lose its leader lease.
    */
   get #shouldDefer(): boolean {
     if (this.#options.dispatch === undefined) return false;
@@ -388,8 +391,9 @@ export class RpcConnection {
   }
 
   /**
-   * If the queue is full, the response waits, because the peer's clients may legitimately request
-   * that much. Closing the connection instead would leave the outcome of all other calls unknown.
+   * Queues a response for sending. If the send queue is full, the response waits in memory, because
+   * the peer's clients may legitimately request that much. Closing the connection instead would
+   * leave the outcome of all other calls unknown.
    *
    * The waiting responses are bounded, because on a slow network calls time out and are retried
    * while their responses still wait. Excess responses are dropped, as if the network had lost

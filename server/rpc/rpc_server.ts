@@ -95,8 +95,9 @@ export class RpcServer {
   readonly #options: RpcServerOptions;
   readonly #listener: Listener;
   /**
-   * Connections that may be evicted for a new one. One-shot connections are included, because
-   * otherwise any host that may request to join could lock out all nodes.
+   * Connections that may be closed to make room for a new one: those still in the handshake, and
+   * those for a single RPC (one-shot). Any host may open a one-shot connection to request to join.
+   * If those couldn't be closed, such a host could fill all slots and lock out the real nodes.
    */
   readonly #pending = new PendingConnections(MAX_PENDING_CONNECTIONS);
   readonly #open = new Map<RpcConnection, Hello>();
@@ -234,8 +235,9 @@ export class RpcServer {
     const caller: Caller = { ...hello, remote: connection.remote };
     const isStream = hello.purpose === "stream";
     const onContact = () => {
-      // A node without a cluster may have a member's id after losing that member's disk. If it
-      // counted as contact, the member would appear alive and would never be replaced.
+      // Don't count a node that belongs to no cluster as a sign of life. It may be a member that
+      // was restarted with an empty disk, and so still has that member's id. The member would
+      // appear alive, and its replicas would never be replaced.
       if (hello.clusterId === NO_CLUSTER) return;
       this.#options.onContact(
         hello.nodeId,
