@@ -95,8 +95,9 @@ export class Backup {
   /** Local start time of the last verification that found no corruption. */
   #verifiedMs: number | null = null;
   /**
-   * Whether this process saw the prefix before its first claim. If not, the two times above may be
-   * unknown.
+   * Whether this process has seen the backup prefix before the cluster made its first claim, that
+   * is, before any upload. If not, an earlier process may have done backups, so `#backedUpMs` and
+   * `#verifiedMs` may be unknown.
    */
   #wasPrefixEmpty = false;
   /** The backup prefix that the status describes. */
@@ -245,8 +246,9 @@ export class Backup {
   }
 
   /**
-   * Defers an obsolete log's deletion until the cycle ends, unless the disk is full. Returns
-   * whether it did.
+   * Postpones the deletion of an obsolete log until the current backup cycle ends, because the
+   * cycle may still upload from it. Returns whether the deletion was postponed. On a full disk it
+   * never is.
    */
   isDeleteDeferred(name: string): boolean {
     if (this.#pendingDeletes.has(name) || this.context.isDiskFull()) return false;
@@ -325,8 +327,9 @@ export class Backup {
       );
     }
     const isUnshared = responses.some((response) => response?.isUnshared);
-    // ⛔ The nodes share a bucket again, but it lacks the objects that were uploaded to the other
-    // bucket. Appoint a new planner, which verifies and repairs the backup.
+    // ⛔ Some nodes were configured with a different bucket, and now all use the same one again.
+    // That bucket lacks the objects that were uploaded to the other one. Appoint a new planner,
+    // which verifies and repairs the backup.
     if (this.#wasUnshared && !isUnshared) {
       this.#appointment = { node, term, count: count + 1, sweepsAtOnce: true };
     }

@@ -30,8 +30,8 @@ import type { SegmentId } from "./names.ts";
 import type { ObjectBuilder } from "./object_builder.ts";
 
 /**
- * Fixed cost of a range for rate limiting, in bytes. Locating and reading even a small range takes
- * 0.1 ms.
+ * Bytes that the rate limiter counts for each uploaded log range, regardless of its size. Locating
+ * and reading even a small range takes 0.1 ms.
  */
 export const RANGE_COST_BYTES = 16 * 1024;
 
@@ -118,8 +118,8 @@ export interface LogRange extends SegmentId {
 /** A request to upload one object. Only `minutes` and `days` objects have more than one range. */
 export interface UploadJob {
   /**
-   * The prefix that the planner has claimed. It is explicit because the uploader's metadata may be
-   * stale.
+   * The bucket prefix to write under: the one that the planner has claimed. The job names it
+   * because the uploading node's metadata may be stale.
    */
   readonly prefix: string;
   readonly object:
@@ -244,8 +244,8 @@ export interface BackupDeps
 /** Dependencies and settings shared by all backup and tiered storage components of a node. */
 export interface BackupContext extends BackupDeps, BucketBounds {
   /**
-   * The cluster's `backup.interval.ms`. A planner has a copy, and is replaced when the value
-   * changes.
+   * The cluster's `backup.interval.ms`. A planner keeps the value that it started with, so a new
+   * planner replaces it when the setting changes.
    */
   readonly everyMs: number;
   /** The cluster's `backup.retention.ms`. A planner has a copy of it too. */
@@ -262,8 +262,8 @@ export interface PrefixContext extends BackupContext {
 }
 
 /**
- * Whether a call to all nodes waits for this one. An impaired peer would delay each cycle by a
- * timeout.
+ * Whether a request that is sent to all nodes waits for the response of `node`. It doesn't wait for
+ * a peer that is judged impaired, which would delay each backup cycle by a timeout.
  */
 export function isAwaited({ nodeId, rankOf }: BackupDeps, node: number): boolean {
   return node === nodeId || rankOf(node) !== RANK.impaired;

@@ -102,8 +102,8 @@ export class BackupRecords {
   /** The tail chunks of each segment, by {@link segmentSubject}. */
   readonly #chunks: Map<string, TailChunks> = new Map();
   /**
-   * Objects in an archive storage class. They fail a read only if no other object has their
-   * records.
+   * Objects in an archive storage class, such as Glacier, which can't be read at once. Such an
+   * object fails a read only if no other object has its records.
    */
   readonly #archived: Map<string, unknown> = new Map();
   /**

@@ -278,7 +278,8 @@ class BucketLog implements StoredLog {
   }
 
   /**
-   * Records a read in this block, and starts the read-ahead. With `crossesSegments`, the read-ahead
+   * Notes that a consumer has read from this block, and prefetches the following blocks. The more
+   * it has read sequentially, the more is prefetched. With `crossesSegments`, the prefetch
    * continues into the following segments.
    */
   #readAhead(

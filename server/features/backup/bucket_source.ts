@@ -37,8 +37,8 @@ const SPACE_RETRY_MS = 50;
 export interface IndexedObject extends SegmentIndex {
   readonly name: string;
   /**
-   * Cache key of the object's windows. It includes the digest, because an overwritten object may
-   * have other blocks.
+   * Prefix of the cache keys of the object's blocks. It includes the object's digest, because an
+   * object that was overwritten under the same name may have other blocks.
    */
   readonly key: string;
 }

@@ -66,8 +66,9 @@ export class Claims {
     let recorded = this.#recordedNames();
     let listed = await this.#list(recorded);
     if (listed.every((name) => recorded.includes(name))) return listed.length > 0;
-    // The unknown claim may be from another planner of this cluster, so refresh metadata before and
-    // after listing.
+    // The bucket has a claim that the local metadata lacks. Another planner of this cluster may
+    // have made it, so refresh metadata before and after a second listing. Only a claim that is
+    // still unknown then belongs to another cluster.
     await metadata.refresh();
     recorded = this.#recordedNames();
     listed = await this.#list(recorded);
@@ -132,8 +133,8 @@ export class Claims {
   }
 
   /**
-   * Lists the claims from the oldest known one onward. A bucket that denies deletes accumulates
-   * years of claims.
+   * Lists the claim objects in the bucket, starting at the oldest one that metadata still records.
+   * Older ones are skipped, because a bucket that denies deletes accumulates years of claims.
    */
   async #list(recorded: readonly string[]): Promise<string[]> {
     const { prefix, store } = this.#context;
@@ -142,8 +143,8 @@ export class Claims {
       after: recorded[0]?.replace(/-\w+$/, "") ?? claimsPrefix,
     });
     const names = page.objects.map(({ name }) => name);
-    // One page is enough. It is larger than the set of known claims, so a full page always contains
-    // a foreign one.
+    // One page of the listing is enough. A page holds more names than metadata records claims, so a
+    // full page always contains a claim of another cluster.
     if (names.length > 1 || recorded.length === 0) return names;
     // The bucket has lost claims. Another cluster may have written new ones with lower numbers.
     for await (const { name } of listObjects(store, claimsPrefix)) {

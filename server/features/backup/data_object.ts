@@ -120,8 +120,8 @@ export interface SegmentBlock extends Block {
 }
 
 /**
- * A block of a tail object: committed records of a generation 0 log. They are immutable, so chunks
- * may overlap.
+ * A block of a tail object: a range of committed records of an original, uncompacted log
+ * (generation 0). Committed records never change, so two chunks may overlap without conflict.
  */
 export interface Chunk extends Block {
   partition: string;
@@ -185,8 +185,8 @@ export class DataObjectWriter {
   /** Running hash of each block of a segment object. */
   readonly #hashes: Sha256[] = [];
   /**
-   * Encoded index entries of the chunks. Encoding thousands of them at the end would block the
-   * event loop.
+   * The index entries of the chunks so far, already encoded. Encoding thousands of them at once,
+   * when the object ends, would block the event loop.
    */
   readonly #chunks: ByteWriter = new ByteWriter();
   #chunkCount = 0;
@@ -329,8 +329,9 @@ export function chunkIdOf({ count, partition, position, segment, topicEpoch }: C
 }
 
 /**
- * Adds the object name to decoding errors. An object that ends in zeros has an empty index with a
- * valid checksum.
+ * Decodes an object's index, and names the object in the error if that fails. It can fail although
+ * the checksum matched: an object that ends in zeros appears to have an empty index, whose CRC is
+ * 0.
  */
 function decodeIndex<T>(
   field: Field<T>,

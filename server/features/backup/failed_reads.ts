@@ -11,8 +11,8 @@ import type { SegmentTarget } from "../../replication/mod.ts";
 /** Interval between retry passes, in milliseconds. */
 const RETRY_MS = 2000;
 /**
- * Maximum number of segments that are retried. If more fail, the whole bucket is affected, and a
- * sample suffices.
+ * Maximum number of segments whose failed reads are retried. If more segments fail, the whole
+ * bucket is affected, and retrying some of them is enough to see when it recovers.
  */
 const SEGMENTS_MAX = 16;
 /**

@@ -62,8 +62,8 @@ export type BackupCopy = Code.BackupCopy;
 export interface SalvageBackup {
   open(sealed: { partition: PartitionInfo; segment: SegmentInfo }): BackupCopy;
   /**
-   * Returns the segments whose objects this node has failed to read. The Raft leader adds those
-   * that are missing.
+   * Returns the segments whose objects this node has failed to read. On the Raft leader, the result
+   * also has the segments whose objects are missing from the bucket.
    */
   unreadable(): SegmentTarget[];
   onUnreadable(listener: (target: SegmentTarget) => void): void;

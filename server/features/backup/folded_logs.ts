@@ -38,8 +38,9 @@ export class FoldedLogs {
   }
 
   /**
-   * Like `MetadataState.isGone()`, but also resolves folded ranges. ⛔ F2. Returns `null` if the
-   * range's manifest is missing or corrupt. Nothing in such a range may be deleted.
+   * Whether the segment has been deleted or replaced. Unlike `MetadataState.isGone()`, it also
+   * looks inside a folded range, by reading the range's manifest. ⛔ F2. Returns `null` if that
+   * manifest is missing or corrupt. Nothing in such a range may be deleted.
    *
    * @throws {ObjectStoreError} if the bucket is unavailable.
    */
@@ -73,8 +74,9 @@ export class FoldedLogs {
   }
 
   /**
-   * Also tries the current prefix, because an old state may reference a prefix that was copied and
-   * then deleted.
+   * Reads a folded range's manifest, or returns `null` if it is unusable. It tries the prefix that
+   * the range names, and then the current one: old metadata may name a prefix that has since been
+   * copied to the current one and deleted.
    */
   async #load(folded: Folded): Promise<RangeSegments | null> {
     for (const prefix of new Set([folded.range.stored!, this.#source.prefix])) {

@@ -94,8 +94,8 @@ export class Folding {
   }
 
   /**
-   * Encodes the manifest. This is a separate method so that the decoded rows are freed before V8
-   * promotes them.
+   * Encodes the manifest for a run of metadata entries. This is a separate method so that the
+   * decoded segments become garbage when it returns, before V8 moves them to its old generation.
    */
   async #encode(
     partition: PartitionInfo,
@@ -156,8 +156,9 @@ export class Folding {
   }
 
   /**
-   * Evaluates retention with the first entry replaced by `first`. Returns 0 if this node is no
-   * longer the leader.
+   * Applies the topic's retention to the partition as if its first metadata entry were the segments
+   * `first`, and returns the result of `firstRetained`. Returns 0, which deletes nothing, if this
+   * node is no longer the leader.
    */
   #firstRetained(partition: PartitionInfo, first: readonly SegmentInfo[]): number {
     const { clock, segments } = this.#context;
@@ -239,8 +240,9 @@ export class Folding {
 }
 
 /**
- * Returns the oldest run of adjacent entries to fold: one that is long enough, or that fills a
- * manifest.
+ * Returns the oldest sequence of adjacent metadata entries that should be folded into one manifest,
+ * or `null`. A sequence qualifies if it has `foldEntriesMin` entries, or if it has at least two and
+ * the next entry would not fit into the manifest.
  */
 export function nextRunOf(
   entries: readonly SegmentInfo[],

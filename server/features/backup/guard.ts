@@ -52,8 +52,8 @@ const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
 const FULL_ADVICE =
   "If the bucket is full, raise its quota, or lower backup.retention.ms to delete older restore points";
 /**
- * Matches the errors of a full bucket or disk. It only selects the advice, and does not affect the
- * sweep.
+ * Matches the errors of a full bucket or disk. A match only changes the advice for the operator.
+ * Garbage collection doesn't depend on it.
  */
 const FULL_ERROR = /quota|storage ?full|no space|cap exceeded|\b507\b/i;
 const OUTAGE_ADVICE =
@@ -312,8 +312,8 @@ export class BucketGuard {
   }
 
   /**
-   * Returns the prefixes that must exist: the cluster's own if it was used, and any that has
-   * offloaded segments.
+   * Returns the bucket prefixes that must exist: the cluster's own prefix if it has uploaded
+   * anything, and each prefix that holds offloaded segments of this cluster.
    */
   async #neededPrefixes(): Promise<Set<string>> {
     const { metadata } = this.#deps;

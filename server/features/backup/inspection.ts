@@ -147,8 +147,9 @@ export class Inspector {
     await this.#checkFolded(absent, findings);
     await this.#findGaps(point, findings);
     if (findings.gaps.length === 0) return findings;
-    // List the tail objects again immediately. A long sweep keeps replacing them, so a second
-    // inspection would miss different ones.
+    // The gaps may be false: a running sweep replaces tail objects, so the earlier listing may be
+    // stale. List them again right now. Leaving that to a second inspection would not help, because
+    // a long sweep would have replaced other objects by then.
     await this.#addTails(await this.#listTails(new Sample(this.#context, this.#corrupt)));
     findings.gaps.length = 0;
     await this.#findGaps(point, findings);
@@ -341,8 +342,9 @@ export class Inspector {
   }
 
   /**
-   * Reports a conflict if a single-chunk object does not match its name. Restores rely on the name,
-   * so another upload cannot fix the mismatch.
+   * An object under `tail/pieces` holds one range of one segment, and its name states that range.
+   * Reports a conflict with another cluster if the content doesn't match the name. Uploading the
+   * range again would not help, because a restore trusts the name.
    */
   async #validateChunkName(name: string, chunks: readonly Chunk[]): Promise<void> {
     const parsed = parseTailName(name);

@@ -36,8 +36,9 @@ export function isManifestLost(source: Source, folded: Folded): Promise<boolean>
 }
 
 /**
- * Derives the segments from their objects. ⛔ The manifest had their digests, so only an operator
- * may decide to trust them.
+ * Rebuilds the segment list of a folded range from the segments' objects in the bucket. ⛔ The lost
+ * manifest had the only digests of those objects, so tampering can't be detected. Call this only
+ * after an operator has decided to trust them.
  *
  * @throws {ObjectStoreError | MalformedError} also if the objects don't add up to the range.
  */

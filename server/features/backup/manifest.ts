@@ -107,8 +107,8 @@ export function describeMissing(state: MetadataState, name: string): string | nu
 }
 
 /**
- * Returns the segment that a result of {@link describeMissing} names. For a manifest, that is its
- * first segment.
+ * The reverse of {@link describeMissing}: returns the segment that such a description refers to.
+ * For a manifest, it returns the manifest's first segment.
  */
 export function missingSegmentOf(
   { partitions }: MetadataState,
@@ -164,8 +164,8 @@ export class Manifest {
   readonly #rows: number;
 
   /**
-   * U4. Validates the content. A matching digest is not enough, because a restore reads the
-   * expected digest from the bucket too.
+   * Parses and validates a manifest (U4). A matching digest is not enough: a restore reads the
+   * expected digest from the bucket too, so an attacker could have forged both.
    *
    * @throws {MalformedError}
    */
@@ -196,9 +196,10 @@ export class Manifest {
       this.#u32(last, AT.number) === lastNumber && this.#u64(first, AT.baseOffset) === baseOffset &&
       this.#endOf(last) === baseOffset + count!;
     if (!matchesRange) throw invalid("range of segments");
-    // ⛔ M8. A restore shifts the range's seal times in metadata but cannot modify the manifest, so
-    // apply the same shift here. The shift is never negative: moving a future seal time back must
-    // not make the other segments older.
+    // ⛔ M8. A restore moves seal times forward, so that retention doesn't delete the restored data
+    // at once. It changes the range's times in metadata, but cannot modify the manifest. So
+    // compute that shift, and apply it to each segment. The shift is never negative: if a seal
+    // time in the future was moved back, the other segments must not become older.
     const shiftMs = Math.max(
       0,
       range.sealedMs - this.#u64(last, AT.sealedMs),

@@ -53,13 +53,15 @@ export class MetadataLog {
   }
 
   /**
-   * Returns the snapshot for a cycle that started at bucket time `startMs`. It is not newer than
-   * the current state.
+   * Returns the metadata snapshot that the restore point of a backup cycle will reference: the
+   * previous one if it can be reused, or else a new one. `startMs` is the start of the cycle by the
+   * bucket's clock.
    */
   async begin(startMs: number): Promise<Snapshot> {
     const { clock, machine, cycleMsMax } = this.#context;
     const current = this.#snapshot;
-    // ⛔ Reuse only a recently used snapshot. The sweep deletes it with the last restore point that
+    // ⛔ Reuse the snapshot only if a restore point has referenced it recently. Otherwise it may be
+    // gone, because the sweep deletes a snapshot together with the last restore point that
     // references it.
     if (current && current.budgetBytes > 0 && startMs - current.usedMs <= cycleMsMax) {
       return current;

@@ -172,9 +172,10 @@ export function sharedTailName(
 }
 
 /**
- * Returns the name of a copy of a shared tail object with only `count` chunks. The count determines
- * the content. An obsolete chunk stays obsolete, so of any two copies, one is a subset of the
- * other.
+ * Returns the name for a copy of a shared tail object from which the obsolete chunks were removed,
+ * leaving `count` chunks. The count is enough to identify the content. A chunk that is obsolete
+ * stays obsolete, so a later copy is a subset of an earlier one, and two copies with the same count
+ * have the same chunks.
  */
 export function reducedTailName(name: string, count: number): string {
   return `${name.replace(/-r\d+$/, "")}-r${count}`;

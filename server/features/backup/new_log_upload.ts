@@ -46,15 +46,17 @@ export async function uploadNewLog(
     rateLimit: { key: "compaction", bytesPerSecond },
   };
   // ⛔ This node may have the wrong bucket. The object would be marked as uploaded, but no restore
-  // would find it.
+  // ⛔ A live node uses another bucket than this one, and this node's may be the wrong one. The
+  // object would then be marked as uploaded, but no restore would find it.
   const other = unseenNodes().find(isLive);
   if (other !== undefined) {
     throw new UnavailableError(
       `node ${other} uses a different bucket: configure the same bucket on all nodes`,
     );
   }
-  // ⛔ Rule 12 (docs/internals/backup.md). No new claim is needed, because no restore point
-  // references the object before metadata has its SHA-256.
+  // ⛔ Rule 12 (docs/internals/backup.md): check that no clone of this cluster uses the prefix.
+  // Unlike the planner, this upload makes no new claim. A clone's object can't enter the backup,
+  // because no restore point references the object before metadata has its SHA-256.
   await new Claims(context).requirePrefixOwnership();
   let reason = "its replicas are unavailable";
   for (const node of replicas) {

@@ -16,8 +16,8 @@ import { DataObjectWriter, type SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 
 /**
- * Identifies an object's content. `checksum` is the object's last four bytes, which cover all its
- * records.
+ * Identifies an object's content. `checksum` is the object's last four bytes: the CRC of its index.
+ * The index has a checksum of each block, so this value depends on all records.
  */
 export interface Fingerprint {
   lengthBytes: number;

@@ -62,11 +62,9 @@ const UNREACHABLE_CYCLES = 3;
 const FULL_CYCLES = 3;
 /** Maximum time for which nodes defer log deletions for a cycle, in cycle intervals. */
 const DEFERRED_DELETE_CYCLES = 5;
-/**
- * Maximum number of names per list in the status, and of tail objects that a restore point
- * references.
- */
+/** Maximum number of names in each list of the planner's status. */
 const SHOWN_MAX = 10;
+/** Maximum number of tail objects that a restore point names. */
 const TAILS_MAX = 1000;
 const WARNING_INTERVAL_MS = 30_000;
 /** Maximum plausible lead of the bucket's clock over cluster time, in milliseconds. */
@@ -120,14 +118,15 @@ export class Planner {
   /** Like `#currentMs`, but ignoring unresponsive partitions. */
   #plannedMs = -Infinity;
   /**
-   * `#currentMs` according to a previous planner's restore point. A lag above the threshold is
-   * reported only after one interval or a failed cycle, because an idle cluster has an old restore
-   * point but no backup lag.
+   * An estimate of `#currentMs` from the previous planner's last restore point, for use until this
+   * planner has its own value. The status uses it from `reportFromMs` on. If the estimate shows a
+   * lag above the alert threshold, that is one interval later, or after a failed cycle. The delay
+   * avoids a false alert: an idle cluster has an old restore point, but no backup lag.
    */
   #inherited: { currentMs: number; reportFromMs: number } | null = null;
   /**
-   * Raft index of the last command other than a claim. A claim alone does not require a new restore
-   * point.
+   * Raft index of the last metadata command other than a claim (`claims.ts`). A restore point with
+   * older metadata is out of date. Claims don't count, because the backup itself makes them.
    */
   #changedIndex: number;
   #isIdle = true;
@@ -346,8 +345,9 @@ export class Planner {
         if (segment.count !== null && !mayReuseOffsets(segment)) {
           isAhead ||= segment.length! < end.position;
         } else isAhead ||= segment.count === null && segment.number < second.segment;
-        // Skip old segments. The segment object may have been lost after the sweep deleted the
-        // segment's chunks.
+        // Count a segment's tail chunks as uploaded only if it is open or was sealed recently. For
+        // an older segment, the sweep may have deleted the chunks in favor of a segment object that
+        // was lost afterwards.
         const isRecent = segment.count === null || clock.wallMs() - segment.sealedMs < cycleMsMax;
         if (segment.stored === null && isRecent) {
           this.#covered.set(keyOf(name, segment.number), end);
@@ -373,9 +373,10 @@ export class Planner {
   }
 
   /**
-   * Returns the bucket's time. ⛔ Falls back to cluster time if the bucket is far ahead of both that
-   * and the latest restore point. One bad value would otherwise expire all restore points, and date
-   * all later ones in the future.
+   * Returns the time by the bucket's clock. ⛔ Returns the cluster's time instead if the bucket's
+   * clock is more than a day ahead of it, unless the latest restore point is that far ahead too.
+   * One bad value would otherwise expire all restore points, and date all later ones in the
+   * future.
    */
   async #bucketMs(): Promise<number> {
     const { clock, logger, store } = this.#context;
@@ -431,8 +432,9 @@ export class Planner {
   }
 
   /**
-   * Makes all nodes defer log deletions for `ms`. Compaction or retention can remove a segment
-   * within a second, so a busy `$offsets` topic alone would otherwise fail every cycle.
+   * Asks all live nodes not to delete logs for `ms`, so that the segments of this cycle still exist
+   * when they are uploaded. Compaction or retention can remove a segment within a second, so a busy
+   * `$offsets` topic alone would otherwise fail every cycle.
    */
   async #deferDeletes(ms: number): Promise<void> {
     const { call, isLive, metadata } = this.#context;
@@ -467,8 +469,8 @@ export class Planner {
   ): Promise<void> {
     const { clock, prefix, store, writer } = this.#context;
     const { uploader } = this.#deps;
-    // ⛔ M7. Use only the bucket's clock. If it has a resolution of one second, assume the end of
-    // that second.
+    // ⛔ M7. Date the restore point by the bucket's clock, never by this node's. A whole second
+    // suggests that the clock has no finer resolution, so assume the end of that second.
     const reportedMs = await this.#bucketMs();
     const latestMs = reportedMs % 1000 === 0 ? reportedMs + 999 : reportedMs;
     const timeMs = Math.max(latestMs, (this.#newest?.timeMs ?? 0) + 1, this.#triedMs + 1);
@@ -532,8 +534,8 @@ export class Planner {
   }
 
   /**
-   * Uploads the missing data up to the second pass, and returns the partition entries of the
-   * restore point.
+   * Uploads the records that the bucket lacks, up to the end offsets from the survey's second pass.
+   * Returns the partition entries of the restore point.
    */
   async #upload(surveyed: readonly Surveyed[], timeMs: number): Promise<RestorePointPartition[]> {
     const { clock, everyMs, sealedUploadsMax, sharedBytes, silentMs } = this.#context;
@@ -562,12 +564,17 @@ export class Planner {
     this.#backlogBytes = count > uploadsMax ? bytes : 0;
     if (count > uploadsMax) throw new UnavailableError(`${count} segments are awaiting upload`);
     this.#running = planned.flatMap(({ uploads }) => uploads);
-    // An up-to-date backup does not wait for a large topic that was newly included. The first
-    // cycle, and the first one after an outage, wait for all uploads.
+    // Limit the time in which this cycle may start uploads. Otherwise, enabling the backup of a
+    // 1 TB topic would leave all other topics without a new restore point for hours. The small
+    // uploads start first. Partitions whose uploads haven't started by `timeoutMs` are marked
+    // unresponsive in this restore point, and continue in the next cycle.
+    //
+    // The limit applies only if the backup is up to date: by default, it is one minute if the last
+    // successful cycle began less than five minutes ago. The very first cycle, and the first one
+    // after an outage, have no limit and wait for all uploads.
     const waitMs = Math.max(everyMs, silentMs);
-    const timeoutMs = clock.nowMs() - this.#plannedMs < DEFERRED_DELETE_CYCLES * waitMs
-      ? waitMs
-      : Infinity;
+    const isUpToDate = clock.nowMs() - this.#plannedMs < DEFERRED_DELETE_CYCLES * waitMs;
+    const timeoutMs = isUpToDate ? waitMs : Infinity;
     const purpose = { kind: "minutes" as const, timeMs, spreadMs: everyMs / 2, timeoutMs };
     await this.#uploads.run(this.#running, purpose);
     this.#uploads.tails.splice(0, this.#uploads.tails.length - TAILS_MAX);
@@ -585,8 +592,9 @@ export class Planner {
   }
 
   /**
-   * Returns a partition's uploads, or `null` if the bucket is ahead of it. Adds the usable chunks
-   * to `covered`.
+   * Returns the uploads that a partition needs in this cycle. Returns `null` if the bucket has more
+   * of an open segment than this cluster has, which indicates a clone. For each segment that
+   * already has chunks in the bucket, it stores their end in `covered`.
    */
   #plan(partition: Surveyed, covered: Map<string, LogEnd>): Upload[] | null {
     const { info, segments } = partition;
@@ -645,8 +653,9 @@ export class Planner {
       if (now?.topicEpoch !== topicEpoch) return problem;
       failingSinceMs.set(name, this.#failingSinceMs.get(name) ?? clock.nowMs());
       const isDue = failed.isPostponed || clock.nowMs() - failingSinceMs.get(name)! >= silentMs;
-      // ⛔ B3. Compaction of the offsets topic does not wait for uploads. A restore point that ends
-      // in one of its sealed segments could therefore lack keys.
+      // ⛔ B3. Compaction of the offsets topic does not wait for uploads, so it may have removed a
+      // key's old value in favor of one that isn't uploaded. A restore point that ended in a
+      // sealed segment of that topic could have neither value, so fail the cycle instead.
       const losesKeys = name === INTERNAL_OFFSETS_TOPIC && failed.segment.count !== null &&
         partition.info.compaction.generation > 0;
       if (!isDue || losesKeys) return problem;
@@ -682,16 +691,16 @@ export class Planner {
 }
 
 /**
- * The key is unique, because a partition name never reuses a segment number, even after its topic
- * is deleted.
+ * Returns a segment's key in `#covered`. It needs no topic epoch, because a partition name never
+ * reuses a segment number, even after its topic is deleted.
  */
 function keyOf(partition: string, segment: number): string {
   return `${segment} ${partition}`;
 }
 
 /**
- * Returns the segment's end in the restore point. ⛔ Rule 2: survey results and seals cover only
- * committed records.
+ * Returns where the segment ends in the restore point: at the surveyed end if it is the last
+ * segment, and otherwise at its seal. ⛔ Both include only committed records, as rule 2 requires.
  */
 function endIn({ second }: Surveyed, segment: SegmentInfo): LogEnd {
   return segment.number === second.segment ? second : endOf(segment);

@@ -37,17 +37,24 @@ export interface RestorePointPartition {
    */
   readonly firstSegment: number;
   /**
-   * Whether the survey or the upload failed. The partition then ends with its uploaded data,
-   * possibly at a seal.
+   * Whether the partition's leader didn't report its end, or its upload failed. In this restore
+   * point, the partition then ends where its data in the bucket ends, which may be an earlier
+   * segment.
    */
   readonly isUnresponsive: boolean;
 }
 
 /**
- * A restore point. ⛔ When it is written, the bucket contains each partition's segments as of
- * `indexBefore`, in their generation at that time, and generation 0 of later segments up to
- * `second`. Each is a segment object or a set of chunks. The exceptions are segments that were
- * corrupt on all nodes, and empty ones that were dropped when sealed.
+ * A restore point: the end of each partition, and the cluster's metadata, at one time.
+ *
+ * ⛔ When it is written, the bucket contains these records of each partition, as segment objects or
+ * as chunks in tail objects:
+ *
+ * - the segments that existed at Raft index `indexBefore`, in the generation that they had then;
+ * - the later segments in their original form (generation 0), up to the partition's end, `second`.
+ *
+ * The exceptions are segments that were corrupt on all nodes, and empty ones that were dropped when
+ * sealed.
  */
 export interface RestorePoint {
   /**

@@ -5,8 +5,8 @@
  * - **Rate limit.** At full speed, garbage from listing pages would add hundreds of MiB to the
  *   node's memory.
  * - **Retry budget.** A failed scan restarts. Without retries, a scan of 25,000 requests rarely
- *   finishes at an error rate of 1 in 10,000. Successful reads earn retries, so a short scan or an
- *   unreachable bucket still fails fast.
+ *   finishes at an error rate of 1 in 10,000. The number of allowed retries grows with the number
+ *   of successful reads, so a short scan or an unreachable bucket still fails fast.
  *
  * ⛔ Rule 12. Only reads are retried, because each delete needs a conflict check immediately before
  * it is sent.

@@ -24,8 +24,9 @@ import type { BackupContext, LogEnd } from "./backup_calls.ts";
 /** Number of partitions per RPC. Each side then spends about a millisecond on it. */
 const QUERY_BATCH_SIZE = 1024;
 /**
- * Time that each query of the second pass waits for a leader, in milliseconds. It is short, because
- * input that consumers process during the wait is processed again after a restore.
+ * Time that each query of the second pass waits for a partition's leader, in milliseconds. It is
+ * short, because it widens the time between the captured consumer offsets and the captured ends of
+ * the other topics. Whatever consumers process in that time, they process again after a restore.
  */
 const LATER_STEP_MS = 1000;
 /** Backoff before a leader is queried again. */

@@ -156,8 +156,8 @@ export class Sweeper {
   }
 
   /**
-   * Sweeps if the bucket's marker shows that a sweep is due. Returns the next delay, or `null` to
-   * retry.
+   * Runs a sweep if one is due, according to the marker object that the last sweep left in the
+   * bucket. Returns the delay until the next sweep, or `null` to retry.
    */
   async #sweepIfDue(): Promise<number | null> {
     const { prefix, store, sweepEveryMs } = this.#context;
@@ -248,9 +248,9 @@ export class Sweeper {
     { bytes, timeMs }: { bytes: number; timeMs: number },
   ): boolean {
     const { keepMs, pieceBytes, sweepEveryMs } = this.#context;
-    // Skipping the consolidation retains the shared objects for another interval. With a short
-    // backup retention, some of their chunks would expire meanwhile, and each shared object would
-    // have to be rewritten.
+    // If the consolidation is skipped, the chunks stay in shared tail objects until the next sweep.
+    // With a backup retention of less than two sweep intervals, some of them would expire
+    // meanwhile, and each shared object would have to be rewritten without them.
     if (keepMs < 2 * sweepEveryMs || bytes < pieceBytes) return false;
     return Math.abs(timeMs - (segments.at(-2)?.sealedMs ?? -Infinity)) < sweepEveryMs;
   }
@@ -270,8 +270,9 @@ export class Sweeper {
   }
 
   /**
-   * Deletes expired restore points and their snapshots. Returns the oldest metadata of the retained
-   * ones, or `null` if a cycle in progress could have older metadata.
+   * Deletes expired restore points and their snapshots. Returns the oldest metadata that a retained
+   * restore point has, which decides what else is obsolete. Returns `null` if a backup cycle that
+   * is still running could have even older metadata.
    */
   async #expireRestorePoints(nowMs: number): Promise<FoldedLogs | null> {
     const { prefix, keepMs, cycleMsMax, metadata, store } = this.#context;
@@ -279,8 +280,9 @@ export class Sweeper {
     await metadata.refresh();
     await this.#throwIfCancelled();
     const restorePoints = await listRestorePoints(store, prefix);
-    // ⛔ M5. Any cycle that can still write a restore point started after this limit. The last use
-    // of that cycle's snapshot was also after the limit.
+    // ⛔ M5. A backup cycle times out after `cycleMsMax`, and reuses a snapshot only if that was
+    // used at most `cycleMsMax` before its start. So the limit is at least twice that time ago: no
+    // running cycle can need a snapshot that was last used before it.
     const limitMs = nowMs - Math.max(keepMs, cycleMsMax) - cycleMsMax;
     // Retain the restore point that `--at` selects for the oldest retained time.
     const first = restorePoints.findLastIndex(({ timeMs }) => timeMs <= limitMs);
@@ -312,8 +314,8 @@ export class Sweeper {
         ),
       );
       if (state !== null) return new FoldedLogs(this.#context, state);
-      // Do not go past this restore point. Only it proves that no cycle in progress has older
-      // metadata.
+      // Give up if the last restore point before `limitMs` is unreadable. A later one may have
+      // newer metadata than a running cycle, so objects that this cycle needs would look obsolete.
       if (name === restorePoints[first]!.name) break;
     }
     return null;
@@ -356,8 +358,9 @@ export class Sweeper {
           continue;
         }
         if (this.#isOpen(chunk)) return;
-        // ⛔ After a recovery with data loss, older restore points may contain more of a segment
-        // than its object.
+        // ⛔ The segment object replaces this chunk only if it is long enough. A recovery with data
+        // loss can seal a segment below what was already uploaded, and older restore points then
+        // need more of the segment than its object has.
         const sealedLength = oldest &&
           segmentWith(oldest.state, { ...chunk, generation: 0 })?.length;
         const neededLength = Math.min(chunk.position + chunk.count, sealedLength ?? Infinity);
@@ -444,8 +447,8 @@ export class Sweeper {
     items: Iterable<T> | AsyncIterable<T>,
     visit: (item: T) => Promise<void> | void,
   ): Promise<void> {
-    // Flush after a failure too, so that a persistently failing object does not block the deletes
-    // before it.
+    // Send the buffered deletes even if an item fails. Otherwise one object that always fails would
+    // keep the objects before it from ever being deleted.
     await forEachConcurrently(items, async (item) => {
       await this.#throwIfCancelled();
       await visit(item);
@@ -460,8 +463,9 @@ export class Sweeper {
 }
 
 /**
- * It doesn't compare with the current metadata, because a forged restore point could then stop the
- * node.
+ * Asserts that the metadata of the oldest retained restore point doesn't need a segment that is
+ * about to be deleted. It doesn't also check the current metadata: a forged restore point could
+ * contradict that, fail the assertion, and so stop the node.
  */
 function assertObsolete(oldest: MetadataState, id: SegmentId): void {
   const partition = oldest.partitions.get(id.partition);

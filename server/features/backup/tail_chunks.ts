@@ -7,6 +7,17 @@
 
 import type { Block } from "./data_object.ts";
 
+/** The index of each field in a row. In the row of a span without a block, `lengthBytes` is 0. */
+const FIELD = {
+  rank: 0,
+  from: 1,
+  to: 2,
+  offset: 3,
+  messageCount: 4,
+  at: 5,
+  lengthBytes: 6,
+  checksum: 7,
+} as const;
 /** Number of fields per row. */
 const ROW = 8;
 
@@ -34,37 +45,38 @@ export class TailChunks {
       this.#numbers = grown;
     }
     const { at = 0, checksum = 0, messageCount = 0, lengthBytes = 0, offset = 0 } = block ?? {};
+    // In the order of `FIELD`.
     const row = [rank, from, to, offset, messageCount, at, lengthBytes, checksum];
     this.#numbers.set(row, this.#length++ * ROW);
   }
 
   rankOf(row: number): number {
-    return this.#numbers[row * ROW]!;
+    return this.#numbers[row * ROW + FIELD.rank]!;
   }
 
   fromOf(row: number): number {
-    return this.#numbers[row * ROW + 1]!;
+    return this.#numbers[row * ROW + FIELD.from]!;
   }
 
   toOf(row: number): number {
-    return this.#numbers[row * ROW + 2]!;
+    return this.#numbers[row * ROW + FIELD.to]!;
   }
 
   spanOf(row: number): Span {
     const of = (field: number) => this.#numbers[row * ROW + field]!;
-    const from = of(1);
-    const to = of(2);
-    const block = of(6) === 0 ? null : {
+    const from = of(FIELD.from);
+    const to = of(FIELD.to);
+    const block = of(FIELD.lengthBytes) === 0 ? null : {
       position: from,
       count: to - from,
-      offset: of(3),
-      messageCount: of(4),
-      at: of(5),
-      lengthBytes: of(6),
-      checksum: of(7),
+      offset: of(FIELD.offset),
+      messageCount: of(FIELD.messageCount),
+      at: of(FIELD.at),
+      lengthBytes: of(FIELD.lengthBytes),
+      checksum: of(FIELD.checksum),
       timestampMsMax: -1,
     };
-    return { rank: of(0), from, to, block };
+    return { rank: of(FIELD.rank), from, to, block };
   }
 
   /** Returns the rows of usable objects, sorted by start position. */

@@ -10,8 +10,8 @@ import { segmentSubject } from "../../common/mod.ts";
 import type { ChunkId } from "./names.ts";
 
 /**
- * Positions of one segment. A partition name never reuses a segment number, so the topic epoch is
- * not needed.
+ * A range of positions in one segment. The topic epoch is not needed to identify the segment,
+ * because a partition name never reuses a segment number.
  */
 type SegmentRange = Omit<ChunkId, "topicEpoch">;
 type Range = [from: number, to: number];

@@ -70,8 +70,8 @@ async function* bodyOf(
       writer.add(records);
       writer.endChunk(run[index]!);
     }
-    // Concatenate, because each yield is a message to the bucket worker and a run can have
-    // thousands of chunks.
+    // Yield the blocks of one read together. Each yield is a message to the bucket's worker thread,
+    // and one read can have thousands of chunks.
     yield concatBytes(blocks.map(({ bytes }) => bytes));
   }
   yield writer.end();

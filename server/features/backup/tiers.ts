@@ -66,13 +66,15 @@ export class Tiers {
   readonly #context: BackupContext;
   readonly #passes: readonly Pass[];
   /**
-   * The prefix known to contain all objects. Only a restore or a move invalidates that, and both
-   * change the prefix.
+   * A prefix that is known to contain all of the cluster's objects, so that nothing is left to copy
+   * from older prefixes. Only a restore or a move of the backup leaves objects elsewhere, and both
+   * change the current prefix, so this value needs no reset.
    */
   #completePrefix: string | null = null;
   /**
-   * Progress of each range being copied, by manifest name: the number of the first uncopied
-   * segment. There is no entry until the manifest copy has been attempted.
+   * Progress of each folded range that is being copied to the current prefix, by manifest name: the
+   * number of its first uncopied segment. A range has no entry until the copy of its manifest has
+   * been attempted.
    */
   readonly #copiedBefore: Map<string, number> = new Map();
   /** The attempts that have compared their object with the replicas. Only assertions read it. */
@@ -276,8 +278,8 @@ export class Tiers {
       this.#completePrefix = own;
       this.#copiedBefore.clear();
     }
-    // Copy the manifests first. Segments take days, and a running old cluster deletes the manifests
-    // that it replaces.
+    // Copy all manifests before any segment. Copying the segments can take days. If the old cluster
+    // still runs, it may meanwhile replace a manifest with a larger one, and delete it.
     const untried = found.filter(({ partition, segment: range }) =>
       isFolded(range) && !this.#copiedBefore.has(manifestObjectOf({ partition, range }, own).name)
     );
@@ -361,8 +363,9 @@ export class Tiers {
     const copy = store.copy(segmentObjectName(stored!, id), name);
     const isCopied = await unlessUnusable(copy.then(() => true));
     const { digest } = await verifiedIndex(this.#context, { name, sha256 }).catch(async (error) => {
-      // Otherwise a later upload would take this copy for the object of another cluster, and stop
-      // the backup.
+      // The copy doesn't have the digest that metadata expects, so delete it. Otherwise a later
+      // upload of this segment would find it, take it for another cluster's object, and stop the
+      // backup.
       if (isCopied && error instanceof ReplacedObjectError) await store.delete(name);
       throw error;
     });
@@ -388,8 +391,9 @@ function subjectOf({ partition, segment }: Due): string {
 }
 
 /**
- * Whether to upload the object again. A replaced object needs an operator, as another cluster may
- * have written it.
+ * Whether this error from checking a segment's object means that the segment should be uploaded
+ * again. That is not so if the object has other content than was uploaded: another cluster may have
+ * written it, so an operator must decide.
  */
 function needsUpload(error: unknown): boolean {
   return isUnusable(error) && !(error instanceof ReplacedObjectError);

@@ -51,8 +51,8 @@ type Write = (target: ObjectTarget, fingerprint: Fingerprint) => Promise<void>;
 interface Attempt {
   readonly failures: UploadResult["failures"];
   /**
-   * Whether the main thread reads all records through the log store, so that the store records any
-   * corruption.
+   * Whether the main thread reads the records through the log store, instead of the worker reading
+   * the data files directly. Only the log store records the corruption that it finds.
    */
   readonly usesLogStore: boolean;
 }
@@ -131,11 +131,13 @@ export class Uploader {
   }
 
   /**
-   * ⛔ A name always has the same content. If the object exists or the response is lost, the upload
-   * succeeds only if the content matches. `checksFirst` checks before writing, for object stores
-   * that ignore `isCreateOnly`.
+   * Writes an object, unless it already exists with the same content. ⛔ A name always has the same
+   * content. So if the object exists or the response is lost, the upload succeeds only if the
+   * stored content matches the local data. With `checksFirst`, it looks for the object before
+   * writing, for object stores that ignore `isCreateOnly`.
    *
-   * ⛔ Returns the fingerprint of the local data. A digest read from the bucket would prove nothing.
+   * ⛔ Returns the fingerprint of the local data, never that of the stored object. Later checks
+   * compare the bucket with it, so one that came from the bucket would prove nothing.
    */
   async #putOnce(
     name: string,
@@ -176,8 +178,9 @@ export class Uploader {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
       const found = { lengthBytes, checksum: getU32(bytes, 0) };
-      // Read all blocks. The trailer does not reveal corrupt blocks, and a repair uploads under the
-      // same name.
+      // Verify every block of an existing `tail/pieces` object. Its last bytes don't reveal a
+      // corrupt block. A repair uploads under the same name, and would otherwise keep the corrupt
+      // object.
       if (parseTailName(name)?.kind === "pieces") {
         for (const chunk of await readTailIndex(this.#context, name)) {
           await readBlocks(this.#context, name, [chunk]);

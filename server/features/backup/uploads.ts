@@ -38,9 +38,9 @@ const JOBS_MAX = 4;
  */
 const BUFFER_BYTES = 16 * 1024 * 1024;
 /**
- * Size at which a chunk gets its own object in the daily consolidation, in bytes. This costs one
- * request per day. A shared `days` object is long-lived, and is copied whenever one of its chunks
- * is deleted (`tail_erasure.ts`).
+ * When the daily sweep consolidates tail chunks, a chunk of at least this many bytes gets its own
+ * object, at the cost of one request per day. Smaller chunks share a `days` object. Large ones are
+ * kept out of it, because it is copied whenever one of its chunks is deleted (`tail_erasure.ts`).
  */
 const DAY_CHUNK_BYTES = 1024 * 1024;
 /**
@@ -60,8 +60,8 @@ const AVOIDED_CYCLES = 5;
 const PASS_SEGMENTS_MAX = 20_000;
 const COMMAND_SEGMENTS_MAX = 500;
 /**
- * Maximum doublings of the backoff after rejected uploads: up to 15 cycles for a segment, and 7 for
- * a pass.
+ * How often the delay after a rejected upload may double. One rejected segment waits up to 15
+ * backup cycles. The pass that uploads all sealed segments waits up to 7.
  */
 const DOUBLINGS_MAX = { segment: 4, pass: 3 } as const;
 /**
@@ -246,8 +246,9 @@ export class Uploads {
     for (const { error, range } of rejected) this.#job.failed(error, segmentSubject(range));
     for (const upload of failed) {
       const { error, range, rank, reason } = upload;
-      // An upload that was not sent gets no backoff. If it was rejected earlier, it keeps that
-      // error.
+      // `error` is `null` if the upload was never sent. Report that with `reason`, which causes no
+      // backoff. But if the segment was rejected in an earlier pass, keep that error, unless the
+      // segment is now lost.
       const isNewFailure = rank < RANK_REJECTED || this.isLost(upload);
       if (error === null && isNewFailure) this.#job.failed(reason, segmentSubject(range));
     }
@@ -255,9 +256,14 @@ export class Uploads {
   }
 
   /**
-   * Filters out the uploads in backoff, and ranks the rest. Rejected segments come last, preceded
-   * by the other segments of their topics. A node's pass stops at its first failure, so they would
-   * otherwise block newer segments.
+   * Returns the uploads that are not in backoff, and sets the order in which they run:
+   *
+   * 1. segments of topics without a rejected upload;
+   * 2. other segments of the topics with a rejected upload;
+   * 3. the segments whose upload was rejected before.
+   *
+   * A node stops at its first failed upload. In any other order, one segment that is always
+   * rejected would block all newer ones.
    */
   #selectDue(uploads: readonly Upload[]): Upload[] {
     const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.segment };
@@ -277,8 +283,9 @@ export class Uploads {
   }
 
   /**
-   * Chooses the replica to upload from. Within a rank, the leader is preferred: its page cache has
-   * the data.
+   * Chooses the live replica to upload from. Healthy nodes come first (`rankOf`). Among equally
+   * healthy ones, it avoids a node whose upload has failed recently, and prefers the leader, whose
+   * page cache has the data.
    */
   #replicaFor(segment: SegmentInfo, except: readonly number[]): number | undefined {
     const { clock, everyMs, isLive, rankOf } = this.#context;
@@ -331,9 +338,10 @@ export class Uploads {
   }
 
   /**
-   * Groups uploads into objects. Compacted topics share objects only with each other. Their
-   * segments are often replaced before they have an object, and their chunks then remain for as
-   * long as their restore points.
+   * Groups uploads into objects. Chunks of compacted topics share objects only with each other.
+   * Compaction often replaces a segment before it gets a segment object, so its chunks are needed
+   * until their restore points expire. One such chunk would keep a whole shared object for that
+   * long.
    */
   *#grouped(uploads: readonly Upload[], { kind }: Purpose): Generator<Upload[]> {
     const { sharedBytes } = this.#context;
@@ -432,8 +440,8 @@ export class Uploads {
     } catch (error) {
       this.#job.failed(error, RECORDING);
     }
-    // Clear them after a failure too. The command may still be applied, and the object may later be
-    // found missing.
+    // Forget these uploads even if the command has failed. It may still be applied. If the object
+    // is later found missing, a remembered upload would keep it from being uploaded again.
     for (const { segment } of uploads) this.#uploaded.delete(segment);
   }
 

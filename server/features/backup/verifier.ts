@@ -24,8 +24,8 @@ import type { Uploads } from "./uploads.ts";
 /** Minimum interval between verifications, in backup cycles. The maximum is the sweep interval. */
 const INTERVAL_CYCLES_MIN = 10;
 /**
- * Budget per backup cycle. The interval grows with a verification's cost to keep the average below
- * it.
+ * Average number of bucket requests per backup cycle that verification may use. After a
+ * verification of 1,000 requests, for example, the next one waits for at least 40 cycles.
  */
 const REQUESTS_PER_CYCLE = 25;
 const BYTES_PER_CYCLE = 1024 * 1024;
@@ -98,8 +98,10 @@ export class Verifier {
   }
 
   /**
-   * ⛔ An inspection checks the segments of the current metadata. An earlier restore point may also
-   * need a segment that compaction or retention has removed since, and its object may be missing.
+   * Marks the backup as verified once a restore point includes the metadata that the last
+   * successful inspection has used. ⛔ An older restore point may also need a segment that
+   * compaction or retention has removed since. The inspection didn't check that segment, so its
+   * object may be missing.
    */
   #maybeMarkVerified(): void {
     if (this.#pending === null || this.#point!.indexBefore < this.#pending.index) return;
@@ -201,8 +203,9 @@ export class Verifier {
   }
 
   /**
-   * Uploads the gaps, and marks the affected segments as not uploaded so that the next cycle
-   * uploads them.
+   * Repairs the bucket from local replicas. Ranges that the tail objects lack (`gaps`) are uploaded
+   * now. Segments whose object is unusable (`stored`) are marked as not uploaded, so that the next
+   * cycle uploads them.
    */
   async #repair({ gaps, stored }: Findings): Promise<void> {
     const { everyMs, metadata } = this.#context;

@@ -65,9 +65,9 @@ function reasonOf(cause: Error): string {
 }
 
 /**
- * Runs `work` on the content of a restore point. That content is untrusted input to most of the
- * server's decoders, so an error that would indicate a bug on a node indicates a corrupt restore
- * point here.
+ * Runs `work`, which decodes the content of a restore point, and reports its errors as a corrupt
+ * restore point. That content is untrusted, but it passes through the server's ordinary decoders.
+ * An error that would mean a bug on a running node means bad input here.
  *
  * @throws {CorruptRestorePointError} or any error of `work` that is unrelated to content, such as a
  * disk error.
@@ -199,8 +199,9 @@ export class Backup {
             : `. An earlier prefix covers that time: --cluster ${other.prefix}`),
       );
     }
-    // ⛔ Rule 12. A closed prefix may contain the history of a test clone, or a history that was
-    // rolled back.
+    // ⛔ Rule 12. A prefix is closed when two clusters have used it, or the backup has moved away.
+    // Its latest restore points may be those of a test clone, or of a history that was rolled
+    // back.
     if (this.#isClosed && atMs === undefined) {
       throw new RestoreError(
         `backup ${this.clusterId} no longer receives uploads: its cluster was cloned, or its backup has moved to a new prefix. ` +
@@ -208,8 +209,10 @@ export class Backup {
           `To use the latest restore point anyway, pass --at ${isoText(found.timeMs)}`,
       );
     }
-    // The original prefix may be obsolete without having been closed yet. Any other open prefix is
-    // the current one, so newer data elsewhere belongs to a clone.
+    // Another prefix of this cluster may have a later restore point for the requested time. Refer
+    // the operator to it only if this prefix may be obsolete: it is closed, or it is the original
+    // prefix, which is closed only some time after a move. Any other open prefix is the current
+    // one, so newer data elsewhere belongs to a clone.
     const mayBeObsolete = this.#isClosed || this.clusterId === idOf(this);
     if (mayBeObsolete && other !== undefined && other.timeMs > found.timeMs) {
       throw new RestoreError(

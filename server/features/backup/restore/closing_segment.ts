@@ -84,12 +84,12 @@ export function encodeClosing(
 }
 
 /**
- * Returns the queue state with all acquired messages released. Delayed messages keep their due
- * times.
+ * Returns a partition's queue state record for the restored cluster. All leases are released, so
+ * those messages are delivered again. Delayed messages keep their due times.
  *
- * @param options.atEnd Queues that start at the high watermark. One that is not in the record
- * starts at `endOffset`. Starting it at the restored end would skip the messages that arrived
- * during the backup cycle.
+ * @param options.atEnd Ids of the queues that were created to receive only new messages. If one has
+ *   no state in the record yet, it starts at `endOffset`. Starting it at the end of the restored
+ *   partition would skip the messages that arrived during the backup cycle.
  */
 export function restoredQueues(
   record: Uint8Array,

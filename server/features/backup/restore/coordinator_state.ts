@@ -116,8 +116,9 @@ export class CoordinatorState {
   }
 
   /**
-   * Whether a transaction that is open in a partition has committed. It is always the last one of
-   * its id.
+   * Whether a transaction that has no marker in some partition was committed. The offsets topic
+   * shows only the latest transaction of each transactional id. That suffices, because a
+   * transaction that is still open in a partition is the latest one of its id.
    */
   isCommitted(transaction: TransactionNumber): boolean {
     if (this.#learned.has(transaction)) return true;

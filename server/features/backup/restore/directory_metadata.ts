@@ -23,8 +23,8 @@ import { parseSegmentLogName } from "../../../replication/segment/mod.ts";
 import { offsetsTopicSettingsOf } from "../../groups/offsets/mod.ts";
 
 /**
- * Queue ids that are skipped for lost commands. A reused id would inherit the acknowledgements of
- * another queue.
+ * Number of queue ids to skip if Raft entries are lost. Those entries may have created queues, and
+ * a new queue with the same id would inherit their acknowledgements.
  */
 const SKIPPED_QUEUE_IDS = 100_000;
 /** ⛔ The default retention must not delete from a topic whose own settings are lost. */
@@ -71,8 +71,9 @@ export interface DirectoryMetadata {
 }
 
 /**
- * Applies every readable command of the newest Raft log. ⛔ That includes those beyond the stored
- * commit index: it lags, and the lost nodes may have committed them. None of them was reported as
+ * Rebuilds metadata by applying every readable command of the newest Raft log. ⛔ That includes the
+ * commands beyond the stored commit index. The stored index lags, so the lost nodes may have
+ * committed them. Applying one that wasn't committed is safe, because no client was told that it
  * failed.
  */
 export async function readDirectoryMetadata(
@@ -179,8 +180,9 @@ export function replayRemains(
     // converted ACLs.
     const isDoubtful = hasGap && command.kind === "raiseFormat";
     if (isDoubtful && hasOlderAclChange(entries.slice(count), command.format)) continue;
-    // ⛔ The gap may hide a finalization. A later one must not convert the newer ACLs of `*` to
-    // public ones.
+    // ⛔ The lost Raft entries may have finalized an upgrade, so use the highest format that any
+    // command has shown. Otherwise a later finalization would convert the ACLs again, and make
+    // those that were since granted to `*` public.
     if (hasGap) state.format = format;
     state.apply(hasGap ? afterGap(command) : command, []);
     // After a gap, a registration may pass for the first one, which would finalize an upgrade.
@@ -200,8 +202,9 @@ function hasOlderAclChange(entries: RaftLogRemains["entries"], format: number): 
 }
 
 /**
- * A queue that follows a gap has a new id and no state. It must not start at the end, past its
- * pending messages.
+ * Adapts a command that follows lost Raft entries. A queue that is created there gets another id
+ * than it had, so its stored state isn't found. It starts at the first message, because starting at
+ * the end would skip its pending messages.
  */
 function afterGap(command: Command): Command {
   return command.kind === "createQueue" ? { ...command, fromMs: command.fromMs ?? 0 } : command;

@@ -47,8 +47,8 @@ export class DirectoryPartition {
   /** Size of the records to copy, in bytes. */
   bytes = 0;
   /**
-   * The metadata as it was read. Both passes must salvage from the same facts, so it is never
-   * modified.
+   * The partition's metadata as it was read. It is never modified, because the restore salvages
+   * each damaged segment twice, to plan and to copy, and both must find the same loss.
    */
   readonly #original: PartitionInfo;
   readonly #source: DirectorySource;
@@ -228,8 +228,9 @@ export class DirectoryPartition {
   }
 
   /**
-   * Returns the offsets up to the last segment in the bucket whose outcome may depend on this later
-   * segment.
+   * Segments that stay in the bucket are not read. A transaction that began in them may have been
+   * aborted in the given later segment, or still be open there. Returns the range of offsets in the
+   * bucket that such transactions may cover, or `null` if there is none.
    */
   #unreadRangeOf({ number }: SegmentInfo): { first: number; last: number } | null {
     const { aborted, firstUnstableOffset, producersSegment } = this.#original;
@@ -253,8 +254,8 @@ export class DirectoryPartition {
     );
     const partition = { ...this.#original, segments };
     if (!hasSeal) {
-      // ⛔ Without a seal, any transaction may be aborted or open, and the segment may have had any
-      // state.
+      // ⛔ The metadata of this segment's seal is lost. Assume the worst: any transaction may be
+      // aborted or open, and the segment may have the latest producer and queue state.
       partition.aborted = [{ segment: number, abortedFrom: 0, endOffset: Infinity }];
       partition.firstUnstableOffset = 0;
       partition.producersSegment = number;

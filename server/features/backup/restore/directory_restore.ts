@@ -218,8 +218,9 @@ function lastActivityOf(partitions: readonly PlannedPartition[], wallMs: number)
 }
 
 /**
- * ⛔ A cluster that may have had users never comes up open. Returns whether {@link LOCK_USER} was
- * needed.
+ * ⛔ Keeps authentication enabled if the cluster may have had users, but the restored metadata has
+ * none. It then adds {@link LOCK_USER}, who has no password. Otherwise anybody could access the
+ * restored cluster. Returns whether it added that user.
  */
 function maybeLock(
   { isDamaged, state, survivors }: DirectoryMetadata,

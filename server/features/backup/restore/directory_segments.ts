@@ -128,8 +128,9 @@ async function baseOffsetOf(logs: readonly LogRemains[], crc32c: Crc32c): Promis
 }
 
 /**
- * Makes a segment end where the next one begins. A replica may be longer or shorter than its lost
- * seal.
+ * Sets a segment's length so that it ends at `endOffset`, where the next segment begins. If the
+ * seal is lost, the local replica doesn't show the length: it may be longer or shorter than the
+ * sealed segment was.
  */
 async function endAt(found: FoundSegment, endOffset: number): Promise<void> {
   const { logs, segment } = found;

@@ -1,9 +1,11 @@
 /**
- * A commit marker in one partition decides a transaction in all. The offsets topic isn't enough: it
- * may lag, have a hole, or already show the producer's next transaction.
+ * Finds out which unfinished transactions were committed, for a restore from data directories. If a
+ * transaction has a commit marker in one partition, it counts as committed in all partitions. The
+ * offsets topic alone can't tell: its replica may lag, have a hole, or already show the producer's
+ * next transaction.
  *
- * The first pass of a restore finds the transactions without a marker, and the second pass finds
- * their commits.
+ * The first pass of a restore finds the transactions that lack a marker in some partition. The
+ * second pass looks for their commit markers in the other partitions.
  *
  * @module
  */

@@ -128,8 +128,8 @@ export async function* inBatches(
 }
 
 /**
- * Yields all segments that the backup must contain. Segments with their own metadata entry form one
- * batch, because they share tail objects.
+ * Yields all segments that the backup must contain, in batches. The segments outside folded ranges
+ * form a single batch, because their records may be in the same tail objects.
  */
 export function expectedBatchesOf(plan: RestorePlan): AsyncGenerator<SegmentToRestore[]> {
   const rank = ({ segment }: SegmentToRestore) => Number(isFolded(segment));

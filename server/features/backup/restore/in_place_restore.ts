@@ -31,11 +31,12 @@ import type { RestorePlan } from "./plan.ts";
 const WAIT_MS_MAX = 3_600_000;
 
 /**
- * Returns a plan that downloads only the segments from each partition's first pass onward, and
- * those without an object.
+ * Returns a plan that leaves sealed segments in the bucket instead of downloading them. It still
+ * downloads the internal topics, the segments without an object, and each partition's newest
+ * segments: from the one that was open when the backup cycle first queried the partition.
  *
- * ⛔ Trust only the listing. An object that metadata marks as `stored` may have expired. The restore
- * must then use tail chunks, or report a hole.
+ * ⛔ An object counts as present only if the bucket lists it. One that metadata marks as `stored`
+ * may have expired. The restore must then use tail chunks, or report a hole.
  *
  * @throws {ObjectStoreError}
  */
@@ -70,9 +71,10 @@ export async function planInPlace(plan: RestorePlan): Promise<RestorePlan> {
 }
 
 /**
- * Returns the ranges that stay folded. A range with a missing object is unfolded, so that only that
- * segment becomes a hole. Beyond {@link UNFOLDED_MAX}, such ranges stay folded, and the new
- * cluster's verification reports them.
+ * Returns the folded ranges that stay in the bucket as one metadata entry. A range with a missing
+ * object is instead unfolded into its segments, so that only the missing segment becomes a hole.
+ * After {@link UNFOLDED_MAX} segments, such ranges stay folded too, and the new cluster's
+ * verification reports them.
  */
 async function rangesLeftInBucket(
   plan: RestorePlan,

@@ -30,8 +30,9 @@ type Finding = "complete" | "incomplete" | "tooOld";
  * none, or if the selected one lacks only data that the cluster had already lost. Reads only
  * listings and indexes.
  *
- * A lost object affects every restore point after its upload, so this is an exponential search. It
- * checks at most 28 of a week's 10,000 restore points.
+ * A lost object affects every restore point after its upload, so the incomplete ones are all at the
+ * end. The search steps back by 1, 2, 4, … restore points, and then bisects. It checks at most 28
+ * of a week's 10,000 restore points.
  *
  * @throws {ObjectStoreError}
  */

@@ -25,8 +25,9 @@ export interface RestoredQueue {
 }
 
 /**
- * Returns the shared cursor and the queues as of the survey's first pass (rule M1 in
- * docs/internals/backup.md).
+ * Returns a partition's shared cursor (the read position of `GET`) and the state of its queues.
+ * Both are from the backup cycle's first query of the partition, so they are never ahead of the
+ * restored output of their consumers (rule M1 in docs/internals/backup.md).
  *
  * @param options.stateBytesMax Size of a queue's state above which it rewinds to its oldest pending
  * message.
@@ -49,8 +50,9 @@ export async function readCursorAndQueues(
   }
   const record = joinBytes(chain);
   isLost ||= record[0] === LOST_QUEUES;
-  // ⛔ With records missing, a queue without state may have a backlog. It then starts at the first
-  // message.
+  // ⛔ A queue that was created for new messages only, and has no stored state, normally starts at
+  // the end. But if the backup lacks records, its state may be among them, and it may have a
+  // backlog. It then starts at the first message.
   const atEnd = all.filter(({ fromMs, partitions }) =>
     last.isComplete && fromMs === null && info.index < partitions
   ).map(({ id }) => id);
@@ -77,8 +79,9 @@ export async function readCursorAndQueues(
 }
 
 /**
- * Returns a segment's last cursor and last chain of queue state records before position `end`, or
- * before a gap.
+ * Reads a segment's control records up to position `end`, or up to the first record that the backup
+ * lacks. Returns the last shared cursor, and the latest queue state as a `chain` of records, each
+ * of which has the changes since the previous one.
  */
 async function scanControls(
   { records }: RestorePlan,

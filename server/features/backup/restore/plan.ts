@@ -40,18 +40,20 @@ import { BackupRecords, type Wanted } from "../backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
 /**
- * Rule 8. Leader epochs are segment numbers, so a restore advances them by this amount. Otherwise a
- * client that has seen leader epoch 58 would ignore metadata with epoch 57, and keep connecting to
- * the old leader.
+ * Number of segment numbers that a restore skips in each partition (rule 8). A segment's number is
+ * also its Kafka leader epoch, and the old cluster may have gone on after the restore point.
+ * Without the skip, a client that has seen leader epoch 58 would ignore restored metadata with
+ * epoch 57, and keep connecting to the old leader.
  */
 export const SKIPPED_SEGMENTS = 1000;
 
 /** The restore plan for one partition. */
 export interface PlannedPartition {
   /**
-   * The partition's metadata before the first pass, plus the segments created since. All segments
-   * are sealed. The last one ends at the restore point, and lacks the fields that are derived from
-   * its records. `cursor` and `queuesSegment` are as of the start of segment `first.segment`.
+   * The partition's metadata at the start of the backup cycle, plus the segments created during it.
+   * All segments are sealed here. The last one is cut off at the restore point, and lacks the
+   * fields that are derived from its records. `cursor` and `queuesSegment` have the values from the
+   * start of segment `first.segment`.
    */
   readonly info: PartitionInfo;
   /** The offset after its last message. */
@@ -235,8 +237,8 @@ function keyOf(partition: string, segment: number): string {
 }
 
 /**
- * Replays the cycle's commands, which advances `state` from before the first pass to after the
- * second pass.
+ * Applies the metadata commands that were committed during the backup cycle. That advances `state`
+ * from before the cycle's first query of end offsets to after its last one.
  */
 function replayCycle(state: MetadataState, { commands, indexBefore }: RestorePoint): CycleMetadata {
   const cycle: CycleMetadata = { before: new Map(), seals: new Map() };
@@ -421,8 +423,9 @@ function truncateAt(planned: Omit<PlannedPartition, "nextSegment">, end: Surveye
   const { info, info: { segments } } = planned;
   segments.length = segments.findIndex(({ number }) => number === end.segment) + 1;
   const last = segments.at(-1)!;
-  // Don't set the flag for an unresponsive partition. It may lack older messages too, which is
-  // reportable data loss.
+  // `isTruncatedByRestore` keeps the cut from being reported as data loss. Don't set it for a
+  // partition that was unresponsive during the backup. That one may lack older messages too, which
+  // must be reported.
   if (!last.mayHaveLost && planned.status === "whole") last.isTruncatedByRestore = true;
   Object.assign(last, { count: end.offset, length: end.position, mayHaveLost: true });
   planned.endOffset = last.baseOffset + end.offset;
@@ -470,8 +473,9 @@ async function truncateUnknownCommits(
     const { first } = planned;
     return wantedOf(planned).filter(({ id }) => id.segment >= first.segment).map((wanted) => {
       const position = wanted.id.segment === first.segment ? first.position : 0;
-      // `step` is set while the previous record commits an unknown transaction. `cut` is set when
-      // its marker follows.
+      // A commit is two records: a control record, and then the marker. `step` is the location of
+      // the previous record if that commits a transaction unknown to the offsets topic. When the
+      // marker follows, `step` becomes `cut`, where the partition is truncated.
       return {
         ...wanted,
         position,

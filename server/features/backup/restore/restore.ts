@@ -218,8 +218,9 @@ export async function requireEmpty(disk: Disk): Promise<string | undefined> {
 }
 
 /**
- * Deletes all logs except complete ones of these partitions. Segments from the first pass onward
- * are always reread.
+ * Deletes the logs that an interrupted restore has left, except complete segments, which need no
+ * second download. A partition's newest segments, from `first.segment` on, are always deleted and
+ * read again.
  */
 async function deleteUnfinished(
   store: LogStore,

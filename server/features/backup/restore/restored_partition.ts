@@ -2,7 +2,8 @@
  * Builds one partition of the new cluster from its downloaded segments.
  *
  * ```text
- * … 56 │ 57, truncated at the restore point │ 1057: producers, transaction markers, queues │ 1058, open
+ * … 56 │ 57, truncated at the restore point │ 1057: producers, transaction markers, queues │ 1058,
+ * open
  * ```
  *
  * Missing data at the start of the partition is omitted. Elsewhere it becomes a *hole*: a segment
@@ -121,8 +122,9 @@ export class RestoredPartition {
   }
 
   /**
-   * Turns incomplete segments into holes. The readable parts of the last segment are salvaged,
-   * because it may span days and many objects.
+   * Turns each segment that the backup has only in part into a hole: a segment without data. The
+   * last segment is an exception. It may span days and many objects, so its readable parts are
+   * kept.
    */
   async markHoles(plan: RestorePlan): Promise<void> {
     const { logs } = this.#deps;
@@ -316,9 +318,13 @@ export class RestoredPartition {
   }
 
   /**
-   * Returns the newest log below segment `before` that has a record of this kind, `null` if none
-   * exists, or `"lost"`. `inMetadata` is the segment named in metadata, which may be beyond the end
-   * of an unresponsive partition.
+   * Finds the newest segment below number `before` that has a producer table (`tableAt`) or queue
+   * state (`queuesAt`). Returns `null` if there is no such state, and `"lost"` if there was but it
+   * can't be read.
+   *
+   * `inMetadata` is the segment that has the state according to metadata. If the partition was
+   * unresponsive during the backup, that segment may not be restored, and the earlier segments are
+   * searched instead.
    */
   async #findLast(
     kind: "tableAt" | "queuesAt",
@@ -401,8 +407,8 @@ function referencedLog(
 }
 
 /**
- * Sets `stateBytes`, the size of obsolete queue state. No seal has recorded it for the truncated
- * last segment.
+ * Sets the segment's `stateBytes` if it consists mostly of queue state, so that compaction later
+ * rewrites it. A seal normally records that, but the last restored segment was cut off, not sealed.
  */
 function setStateBytes(segment: SegmentInfo, control: Control | null): void {
   const { extraBytes = 0, queuesAt = null } = control ?? {};
