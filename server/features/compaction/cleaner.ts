@@ -84,8 +84,9 @@ export type CleanerThread =
   & { close?: () => void };
 
 /**
- * Cleans one run at a time. ⛔ Pass only committed messages, because an aborted one would replace a
- * key's value.
+ * Indexes and filters the records of one compaction run at a time. ⛔ Pass it only committed
+ * messages. An aborted one would count as its key's latest value, and the real value would be
+ * removed.
  */
 export class Cleaner {
   #keys = new KeyMap(0);
@@ -100,8 +101,8 @@ export class Cleaner {
   }
 
   /**
-   * The first pass. Call it in offset order. Batches are indexed whole, so the last may exceed the
-   * memory limit.
+   * The first pass: records the latest offset of each key. Call it in offset order. It never stops
+   * inside a batch, so the last batch may take the key map over its memory limit.
    */
   index({ bytes, firstOffset }: StoredRecords): IndexResult {
     const records = new RecordReader(bytes);
@@ -137,9 +138,9 @@ export class Cleaner {
   }
 
   /**
-   * The second pass. Removes superseded messages, and tombstones below `purgeBefore`. A transaction
-   * marker is kept only at `lastOffset`, where no record follows it. For `joinsBatches`, see
-   * {@link mergeBatches}.
+   * The second pass: removes each message whose key has a later one, and the tombstones below
+   * offset `purgeBefore`. It also removes transaction markers, except one at `lastOffset`, which
+   * consumers need to reach the end of the partition. For `joinsBatches`, see {@link mergeBatches}.
    */
   clean(
     { bytes, end, firstOffset, joinsBatches, lastOffset, purgeBefore }: StoredRecords & {
@@ -182,9 +183,10 @@ export class Cleaner {
       if (kept === null) continue;
       addGap(out, { gap, timestampMs });
       timestampMs = Math.max(timestampMs, maxTimestampOf(kept.bytes));
-      // Reads assign the offset again. A salvage needs the stored one to place a batch of a corrupt
-      // frame. ⛔ MR4. An epoch below -1 is a mirror's, which needs it to detect a truncation of its
-      // source.
+      // Store the batch's new base offset. Reads don't need it, but a salvage uses it to place a
+      // batch that it recovers from a corrupt frame. ⛔ MR4. Keep a leader epoch below -1. A mirror
+      // stores its source's epoch in that way, and needs it to detect that the source was
+      // truncated.
       const { leaderEpoch } = decodeBatchHeader(kept.bytes);
       assignBatch(kept.bytes, {
         baseOffset: offset + kept.start,
@@ -214,9 +216,10 @@ export class Cleaner {
 }
 
 /**
- * Merges the messages into a few uncompressed batches. In the offsets topic, usually one message
- * per batch survives, and its batch header and gap record would be larger than the message.
- * `timestampMs` is the largest earlier timestamp.
+ * Repacks the retained messages into a few uncompressed batches. This is for the offsets topic,
+ * where compaction usually leaves one message of each batch. A batch header and a gap record for
+ * each would be larger than the messages. `timestampMs` is the largest timestamp before these
+ * records.
  */
 function mergeBatches(
   { bytes }: RecordBatch,

@@ -146,8 +146,8 @@ export class Compactor {
   }
 
   /**
-   * Called when a log of the partition was deleted or replaced. It may have caused the last run's
-   * failure.
+   * Called when a log of the partition was deleted or replaced. Forgets a failure of the
+   * partition's last compaction run, because that log may have been the cause.
    */
   logRemoved(name: string): void {
     this.#job.forget(name);

@@ -38,8 +38,9 @@ export function compactionFeature(
       return settings.get("compactionBytesPerSecond");
     },
   });
-  // Neither a setting nor a bucket outage may block compaction of the offsets topic. The topic
-  // would grow, and each new coordinator would take longer to load it.
+  // The offsets topic has its own compactor, because neither a setting nor a bucket outage may
+  // block its compaction. The topic would grow, and each new coordinator would take longer to load
+  // it.
   const offsets = new Compactor({
     ...deps,
     jobName: "offset-compaction",

@@ -17,8 +17,8 @@ import {
 import type { CompactionNeeds } from "./context.ts";
 
 /**
- * Number of bytes after which new data is replicated, so that replication follows the run's rate
- * limit.
+ * A compacted log is copied to its other replicas each time it has grown by this many bytes. The
+ * copying thus proceeds at the compaction's rate limit, instead of in one burst at the end.
  */
 const REPLICATION_STEP_BYTES = 2 * 1024 * 1024;
 /**
@@ -26,8 +26,8 @@ const REPLICATION_STEP_BYTES = 2 * 1024 * 1024;
  */
 const FREE_SPACE_BYTES_MIN = 256 * 1024 * 1024;
 /**
- * Minimum for the offsets topic. Its compacted segments are small, and without compaction it would
- * fill the disk.
+ * Free disk space, in bytes, that compaction of the offsets topic needs. It is lower than for other
+ * topics: its compacted segments are small, and without compaction the topic would fill the disk.
  */
 const INTERNAL_FREE_SPACE_BYTES_MIN = 8 * 1024 * 1024;
 
@@ -88,8 +88,9 @@ export class NewLog {
     target: SegmentTarget,
     options: { durability: FsyncPolicy | null; others: readonly number[]; copiesNeeded: number },
   ) {
-    // ⛔ A salvage and a compaction on one node can send equal `beginRewrite` commands. Metadata
-    // takes the second one for a retry, so both get the generation.
+    // ⛔ Fail if the log already exists. A salvage and a compaction on one node can send equal
+    // `beginRewrite` commands. Metadata takes the second for a retry of the first, so both get the
+    // same generation, and would write to the same log.
     if (context.store.get(logNameOf(target)) !== undefined) {
       throw new UnavailableError(
         `another rewrite of segment ${target.segment} of ${target.partition} is in progress`,

@@ -106,16 +106,16 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const oldBefore = lastOld === undefined ? 0 : endOf(lastOld);
   const readBefore = readableEndOf(partition, view, oldBefore);
   const unstored = firstUnstoredOf(partition, view);
-  // The last readable offset must not become a gap. A consumer would stop before it and never reach
-  // the end.
+  // Compaction must keep the record at the last readable offset. A Kafka consumer advances only by
+  // the batches that it receives, so without that record it would never reach the end.
   const lastOffset = lastStableOffset - 1;
   const cleanableEnd = cleanableEndOf(partition, view, oldBefore);
   const cleanable = sealed.filter((segment) => endOf(segment) <= cleanableEnd);
   const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
   const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
   const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));
-  // A tombstone's age counts from the first run that cleaned past it, because older values existed
-  // until then.
+  // A tombstone's age counts from the first run that compacted the log beyond it, not from its
+  // timestamp. Until that run, consumers could still read the key's older values.
   const dates = compaction.tombstones.filter(({ before }) => before <= cleanBefore)
     .map(({ before, ms }) => ({ before: Math.min(before, lastOffset), ms }));
   const purgeBefore = dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))?.before ?? 0;
@@ -124,8 +124,8 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     endOf(segment) >
       (endOf(segment) <= cleanBefore ? compaction.cleanedBefore : compaction.readBefore);
   const isDue = (dirtyRatio > 0 && dirtyRatio >= dirtyRatioMin) || sealed.some(isOverdue) ||
-    // A run only for tombstones reads the whole partition, so wait twice as long to remove more of
-    // them at once.
+    // A run is also due just to remove expired tombstones. It reads the whole partition, so wait
+    // for twice the tombstones' retention, to remove more of them at once.
     dates.some(({ before, ms }) =>
       before > compaction.purgedBefore && isOlder(ms, 2 * tombstoneMs)
     );
@@ -169,8 +169,9 @@ export function cleanableEndOf(partition: PartitionInfo, view: PlanView, endMax:
   const { highWatermark, lastStableOffset } = view;
   const lastOffset = lastStableOffset - 1;
   const readBefore = readableEndOf(partition, view, endMax);
-  // If a transaction is open, the last readable offset may be an aborted record. Compaction would
-  // turn it into a gap, so exclude its segment.
+  // If a transaction is open, the record just before it is the last readable one, and may be an
+  // aborted message. Compaction would remove that, and consumers would never reach the last stable
+  // offset. So exclude its segment.
   return Math.min(readBefore, lastStableOffset < highWatermark ? lastOffset : lastStableOffset);
 }
 

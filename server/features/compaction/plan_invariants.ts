@@ -12,8 +12,8 @@ import { isHole, type PartitionInfo, type SegmentInfo } from "../../metadata/mod
 import { endOf, type Plan } from "./plan.ts";
 
 /**
- * Asserts that a run may execute the plan. Call it in the turn of the planning, because the
- * partition changes.
+ * Asserts that a compaction run may execute the plan. Call it right after planning, without an
+ * `await` in between, because the partition's metadata keeps changing.
  */
 export function assertSafePlan(
   { cleanBefore, purgeBefore, readBefore, stateOnly }: Plan,

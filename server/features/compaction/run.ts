@@ -157,8 +157,9 @@ export class CompactionRun {
   }
 
   /**
-   * ⛔ Copies the producer and queue state first. It is stored in control records, which compaction
-   * removes. Without the producer state, a retried batch would be stored twice.
+   * ⛔ Copies the producer and queue state to the open segment, before the sealed segments are
+   * compacted. That state is stored in control records, which compaction removes. Without the
+   * producer state, a retried batch would be stored twice.
    */
   async #copyState(): Promise<void> {
     const { producersSegment, queuesSegment } = this.#partition;

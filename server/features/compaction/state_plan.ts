@@ -19,8 +19,8 @@ import {
 import { cleanableEndOf, endOf, type Plan, type PlanView } from "./plan.ts";
 
 /**
- * Ratio of obsolete to live queue state at which a run is due. The run must first copy the live
- * state.
+ * A run is due when the obsolete queue state is this many times as large as the live state. Each
+ * run must first copy the live state, so an earlier run would write much to free little.
  */
 const OBSOLETE_RATIO_MIN = 3;
 
@@ -49,8 +49,8 @@ export function statePlanOf(partition: PartitionInfo, view: StatePlanView): Stat
   );
   const obsoleteBytes = bloated.reduce((sum, { stateBytes }) => sum + stateBytes!, 0);
   if (obsoleteBytes === 0 || obsoleteBytes < OBSOLETE_RATIO_MIN * (liveBytes ?? 0)) return null;
-  // A merged segment has the seal time of its last input, which would delay time-based deletion of
-  // earlier messages.
+  // Don't merge segments if the topic has time-based retention. A merged segment has the seal time
+  // of its last input, so its earlier messages would be deleted late.
   const merges = !isCompacted(partition.topic) && retentionOf(partition.topic).ms === null;
   const groups = groupsOf(partition, { bloated: new Set(bloated), merges });
   // Wait until the leader has unfolded the range.

@@ -1,6 +1,6 @@
 /**
- * The assertion for groups, queues and transactions. Requests run their code, so it must not stop a
- * node.
+ * The assertion for the code of groups, queues and transactions. Client requests run that code, so
+ * a failed assertion there must not stop the node. Otherwise a client could trigger a crash.
  *
  * @module
  */

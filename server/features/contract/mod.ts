@@ -151,8 +151,9 @@ export interface FeatureBroker {
 /** The changes to mirrored topics, which clients can't make. */
 export interface MirroredTopics {
   /**
-   * Creates a copy, or adds partitions to one that has `from`. Does nothing if its count is
-   * different.
+   * Creates the local copy of a mirrored topic, or adds partitions to an existing copy. `from` is
+   * the number of partitions that the copy is expected to have. If it has another number, nothing
+   * changes.
    */
   addMirrored(
     topic: string,

@@ -1,6 +1,9 @@
 /**
- * Follows the source's ACLs until the first promotion, and compares them with this cluster's
- * afterwards (MR15, MR16).
+ * Until the first promotion, keeps the ACLs that were copied from the source equal to the source's.
+ * Afterwards it only reports the differences (MR15 and MR16 in docs/internals/mirror.md).
+ *
+ * A *withdrawn* ACL was copied from the source and is still in effect here, but the source no
+ * longer grants it. It *opens* a topic if it gives a user access that the source refuses.
  *
  * @module
  */
@@ -77,8 +80,8 @@ interface Difference extends Grant {
 }
 
 /**
- * One reading of a source's ACLs. The Raft leader runs it periodically, and each caller that
- * creates a copy.
+ * The source's ACLs as read at one time, and their comparison with this cluster's. The Raft leader
+ * reads them periodically. So does any code that is about to create the copy of a topic.
  */
 export class AclSync {
   readonly #context: MirrorContext;
@@ -123,8 +126,9 @@ export class AclSync {
   }
 
   /**
-   * ⛔ MR16. Returns the reason for each topic that a withdrawn ACL would open. Their copies must
-   * not begin.
+   * ⛔ MR16. Finds the topics whose copies must not be created yet. An ACL that the source has
+   * withdrawn is still in effect here, and would give a user access that the source refuses.
+   * Returns the reason for each such topic.
    */
   async exposed(
     topics: readonly string[],
@@ -148,8 +152,11 @@ export class AclSync {
   }
 
   /**
-   * Returns the changes that keep withdrawn ACLs from opening these new topics. Each ACL is
-   * replaced with one for every existing topic that it covers, so no running client loses access.
+   * Returns the ACL changes that make it safe to copy the topics `added`. They concern ACLs that
+   * the source has withdrawn, but that are still in effect here and would cover a new topic. Each
+   * is replaced with one ACL for every existing topic that it covers, so no running client loses
+   * access. For example, the prefix `orders` becomes `orders-eu` and `orders-us`, and so doesn't
+   * cover the new topic `orders-secret`.
    */
   async narrowings(added: readonly string[]): Promise<Narrowing[]> {
     const { clock: { scheduler }, metadata } = this.#context;
@@ -186,8 +193,9 @@ export class AclSync {
   }
 
   /**
-   * Returns the withdrawn ACLs that allow reading these topics. A right to write may only be fenced
-   * for the switch.
+   * Describes the ACLs that let a user read these topics here, although the source has withdrawn
+   * them. Rights to write are ignored: an operator may have revoked them in the source only to stop
+   * the producers for the migration.
    */
   async readersOf(topics: readonly string[]): Promise<string[]> {
     const texts: string[] = [];
@@ -347,8 +355,9 @@ export class AclSync {
   }
 
   /**
-   * A revoked pattern is replaced first: on the promoted topics, and on the copies where the source
-   * still grants it.
+   * Returns the commands with which an operator resolves a difference between the ACLs. Before an
+   * ACL for a pattern is revoked, they grant it by name for the topics that must stay accessible:
+   * the promoted ones, and the copies for which the source still grants it.
    */
   #adviceFor({ acl, type, user }: Difference): string {
     // ⛔ The CLI would take such a name for a prefix.

@@ -56,7 +56,8 @@ export function addressOf(
 }
 
 /**
- * Returns a mirror's copies. An excluded one is read-only too, but no longer follows the source.
+ * Returns the local topics that a mirror has created. `excluded` are those that its spec now
+ * excludes. They stay read-only, but receive no more records from the source.
  */
 export function copiesOf(
   state: MetadataState,
@@ -84,8 +85,8 @@ export function partitionsOf(
 }
 
 /**
- * Whether the source has deleted and re-created a topic. An old source has no ids, and gets them by
- * an upgrade.
+ * Whether the source has deleted and re-created a topic, which changes the topic's id. An empty id
+ * proves nothing: Kafka before 2.8 has no topic ids, and assigns them when it is upgraded.
  */
 export function isRecreated({ sourceId }: { sourceId: string }, { id }: SourceTopic): boolean {
   return sourceId !== "" && id !== "" && id !== sourceId;
@@ -110,8 +111,9 @@ export function explain(error: string): string {
 }
 
 /**
- * Ends a sentence with all names, which may be a stranger's input. Only a view shortens it
- * (`shortenList`).
+ * Returns `sentence`, followed by a colon and all names. The names may come from the source, so
+ * each is limited in length and loses its control characters. The list is complete, and is
+ * shortened only for display (`shortenList`).
  */
 export function listing(
   sentence: string,

@@ -8,10 +8,13 @@
  * | messages in format v0 or v1 | a batch with the same messages and codec |
  * | an aborted batch, a marker, or nothing | a gap record |
  *
- * A gap at the end closes with a marker, because a Kafka consumer advances only by batches. A fetch
- * sends it only if the consumer needs it to reach the end (MR13). The leader epoch field of a
- * stored batch has -2 minus the source's epoch. No other writer stores a value below -1, and reads
- * overwrite it.
+ * A gap record stands for offsets without a message. If the converted records end in one, the last
+ * offset gets a transaction marker instead, because a Kafka consumer advances only by batches. See
+ * "Gap markers" in docs/internals/mirror.md.
+ *
+ * A stored batch keeps the source's leader epoch in its own epoch field, as -2 minus that epoch: 5
+ * is stored as -7. No other writer stores a value below -1, and consumers never see it, because
+ * reads overwrite the field.
  *
  * @module
  */
@@ -99,8 +102,8 @@ export class CopiedRecords {
   }
 
   /**
-   * Adds a partition's batches, and modifies their bytes. It ends before an unreadable one, unless
-   * told to skip those.
+   * Converts the batches that were fetched for one partition, and modifies their bytes in place. It
+   * stops before the first unreadable batch, unless `skipsUnreadable` is set.
    *
    * @throws {MalformedError} if no Kafka broker would send this.
    */
@@ -127,8 +130,8 @@ export class CopiedRecords {
         if (!(error instanceof RecordBatchError)) throw error;
         this.unreadable ??= `the batch at offset ${offset} can't be copied: ${error.message}`;
         if (!skipsUnreadable) return;
-        // Skip one offset, because the batch's length may be corrupt too. The gap before the next
-        // batch covers the rest.
+        // Skip only the first offset of the unreadable batch, because its offset count may be
+        // corrupt too. Its other offsets become a gap when the next batch is added.
         this.skipTo(Math.max(offset, this.end.offset) + 1);
       }
     }
@@ -178,7 +181,11 @@ export class CopiedRecords {
     this.#deps.out.addBatch(kept.bytes, { messages: kept.end - kept.start, timestampMs });
   }
 
-  /** Returns a batch that starts and ends with a new message (C11), or `null` if there is none. */
+  /**
+   * Returns the part of a batch that isn't copied yet, as a batch whose first and last offsets have
+   * a message (rule C11 in docs/internals/compaction.md). Returns `null` if no such message is
+   * left.
+   */
   async #messagesOf(batch: Uint8Array, { baseOffset, lastOffsetDelta, recordCount }: BatchHeader) {
     const { batchBytesMax, crc32c, decompression } = this.#deps;
     const first = this.end.offset - baseOffset;
@@ -257,8 +264,9 @@ export function* wholeBatchesIn(records: Uint8Array): Generator<Uint8Array> {
 }
 
 /**
- * Like {@link wholeBatchesIn}, but converts old formats. A message that has a `problem` is yielded
- * as it is.
+ * Yields the complete batches of a fetch response, with messages in Kafka's old formats (v0 and v1)
+ * converted to batches. A message that can't be converted is yielded unchanged, with the error as
+ * `problem`.
  */
 export async function* currentBatchesIn(
   records: Uint8Array,

@@ -1,6 +1,7 @@
 /**
- * One node's part of a mirror. A partition is copied by the leader of its open segment, so the work
- * is spread, moves and fails over as leadership does, and no append is forwarded.
+ * One node's part of a mirror. Each partition is copied by the node that leads its open segment.
+ * The work is therefore spread over the nodes as leadership is, and moves with it after a rollover
+ * or a failure. No append is forwarded to another node.
  *
  * @module
  */
@@ -21,8 +22,8 @@ import { sleep } from "../../../world/mod.ts";
  */
 const METADATA_MS = { min: 100, failing: 2000, max: 10_000 } as const;
 /**
- * Maximum number of concurrent passes that read the ends of copies. One slow read doesn't delay
- * later partitions.
+ * Maximum number of concurrent tasks that read the last records of the local partitions, to find
+ * where copying resumes. With several tasks, one slow read doesn't delay the other partitions.
  */
 const LOADS_MAX = 4;
 
@@ -39,8 +40,8 @@ export interface CopyReport {
   /** The high watermark. */
   readonly offset: number;
   /**
-   * When the copy was last known to be a part of the source's log, relative to the request. It may
-   * be negative.
+   * When the source last confirmed that the copy matches its log, in milliseconds after this report
+   * was requested. It is negative if that was before the request, and `null` if it never happened.
    */
   readonly verifiedAfterMs: number | null;
   /** Whether it is neither stopped nor failing. */
@@ -126,8 +127,9 @@ export class Copier {
   }
 
   /**
-   * ⛔ MR8. Reports all copies. It first waits briefly for the source to accept a fetch that is sent
-   * after this call.
+   * Returns the state of each partition that this node copies. ⛔ MR8. It first waits briefly until
+   * the source has accepted a fetch that was sent after this call. That shows that the copy still
+   * matched the source's log when the caller read the source's committed offsets.
    */
   async verify(compared: readonly string[]): Promise<CopyReport[]> {
     const { clock } = this.#deps.context;

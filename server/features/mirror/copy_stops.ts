@@ -20,8 +20,9 @@ import type { MirrorContext } from "./context.ts";
 export type StopState = "running" | "stopped" | "skipping" | "firstCopy";
 
 /**
- * A backlog is copied from its oldest records, which the source's retention deletes next. That
- * needs no operator.
+ * The state in which a new copy skips records that the source has deleted, without an operator. A
+ * new copy starts at the source's oldest records. The source's retention deletes exactly those
+ * next, so such a loss is expected.
  */
 const FIRST_COPY = {
   cause: "deleted",
@@ -45,8 +46,9 @@ export class CopyStops {
   /** ⛔ MR4. A stop that is not in metadata yet. It already applies. */
   #unsaved: MirrorStop | null = null;
   /**
-   * The offset at which the current skip has caught up, or `Infinity`. The skip ends when that
-   * offset is committed.
+   * While the copy may skip lost records: the offset at which it has first reached the source's
+   * end, or `Infinity` until then. The permission to skip ends when the copy has committed that
+   * offset.
    */
   #skipEndOffset = Infinity;
   #isProposing = false;
@@ -75,8 +77,9 @@ export class CopyStops {
   }
 
   /**
-   * ⛔ MR4. A complete skip must end without another fetch, because a pause or an outage may come
-   * first.
+   * Whether the copy has caught up, so that its permission to skip lost records must end. ⛔ MR4.
+   * This must not depend on another fetch. A pause or an outage could come first, and a new loss
+   * during it would be skipped without an operator.
    */
   get #isSkipComplete(): boolean {
     return this.#copy.segment.highWatermark >= this.#skipEndOffset && this.#isSkipping;

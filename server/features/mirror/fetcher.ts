@@ -26,13 +26,13 @@ import type { PartitionCopy } from "./partition_copy.ts";
 import type { OrError, Source, SourcePartition, SourceRecords } from "./source.ts";
 
 /**
- * Duration of a long poll, in milliseconds. A partition that this node takes over waits for its
- * end.
+ * Duration of a long poll at the source, in milliseconds. It is short, because a partition that
+ * this node takes over is fetched only after the current poll has ended.
  */
 const WAIT_MS = 250;
 /**
- * Minimum duration of a round that leaves no backlog, in milliseconds. It bounds the cost of small
- * fetches.
+ * Minimum time from one fetch to the next if the copies have caught up, in milliseconds: `min`,
+ * plus `perPartition` for each partition. It limits the CPU time spent on small fetches.
  */
 const ROUND_MS = { min: 20, perPartition: 0.1 } as const;
 /**
@@ -41,8 +41,9 @@ const ROUND_MS = { min: 20, perPartition: 0.1 } as const;
  */
 const RESPONSE_MAX = { bytes: 8 * 1024 * 1024, fraction: 1 / 8 } as const;
 /**
- * A slow link gets responses of this duration, because all of the broker's partitions and their
- * groups wait for each.
+ * On a slow link, the size of a response is limited so that its transfer takes about `ms`, but not
+ * to less than `bytesMin`. All partitions of that broker, and the copying of their groups' offsets,
+ * wait while one response is in transit.
  */
 const TRANSFER = { ms: 2000, bytesMin: 64 * 1024 } as const;
 /** Maximum number of partitions in a fetch. Further ones take turns. */
@@ -316,8 +317,9 @@ export class Fetcher {
 }
 
 /**
- * A broker may cut off any batch but the first of its response (KIP-74). Otherwise a copy would
- * never advance.
+ * Throws if a fetch response has records, but not one complete batch. A broker may cut off any
+ * batch except the first of its response (KIP-74). With a broker that cuts off the first one too,
+ * the copy would repeat the fetch forever.
  */
 function requireWholeBatch(results: readonly OrError<SourceRecords>[]): void {
   const all = results.flatMap((each) =>
@@ -334,8 +336,8 @@ function canFetch({ pendingAppends, phase, segment }: PartitionCopy): boolean {
 }
 
 /**
- * Whether a response still applies. The source's leader may have changed, or an append may have
- * failed.
+ * Whether the response to this request may still be appended. It may not if the partition's leader
+ * in the source has changed since the request, or if an append has failed.
  */
 function isCurrent({ copy, from, source }: Requested): boolean {
   return copy.source === source && copy.end === from;

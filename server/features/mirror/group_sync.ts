@@ -28,8 +28,8 @@ const GROUPS_PER_STEP = 2000;
 const RESET = "walrus cli groups reset GROUP TOPIC --to TARGET";
 
 /**
- * How a group's offsets here can differ from its final ones in the source. An obstacle prevents an
- * orderly promotion.
+ * The ways in which a group's offsets in this cluster can differ from its final ones in the source.
+ * A finding with `isObstacle` prevents a promotion, unless that is forced.
  */
 export const GROUP_FINDINGS = {
   missing: {
@@ -68,8 +68,9 @@ export const GROUP_FINDINGS = {
 } as const;
 
 /**
- * ⛔ MR11. What to report if the source may omit groups from its list. They would skip their unread
- * messages here.
+ * ⛔ MR11. What a promotion reports if the mirror's user may lack the right to see all of the
+ * source's groups. The offsets of a hidden group are not copied, so after the promotion it would
+ * skip its unread messages.
  */
 export const HIDDEN_GROUPS = {
   all: null,
@@ -136,8 +137,9 @@ export class GroupSync {
   }
 
   /**
-   * Finds the groups that still consume the topics. Applications may share a group id, so it asks
-   * for the members.
+   * Finds the groups that still consume the mirrored topics in the source. It asks which topics
+   * their members consume, because an active group may belong to another application with the same
+   * group id.
    */
   async findConsumers(): Promise<void> {
     await forEachConcurrently([...this.#unread], async ([group, topics]) => {
@@ -147,9 +149,10 @@ export class GroupSync {
   }
 
   /**
-   * Renews the copied offsets, and raises those that the copy's start has passed. It needs no
-   * source. Returns the groups, and the partitions in which they may have an offset that was not
-   * copied.
+   * Maintains the offsets that were already copied, without contacting the source. It renews them,
+   * and raises any that is now below the copy's log start offset. Returns the groups with copied
+   * offsets, and descriptions of the partitions for which the source may have an offset that was
+   * not copied.
    */
   async keepValid(): Promise<{ groups: string[]; uncovered: string[] }> {
     const groups = await this.#groupsWithCopies();
@@ -185,7 +188,9 @@ export class GroupSync {
 
   async #copy(some: readonly SourceGroup[]): Promise<void> {
     const { context: { clock, groups: { calls } }, nodes, spec } = this.#session;
-    // ⛔ MR8. In this order: the offsets refer to the log that the source had when they were read.
+    // ⛔ MR8. Read the source's committed offsets first, and verify the copies afterwards. An
+    // offset refers to the log that the source had when it was read. An earlier verification would
+    // miss a truncation in between.
     const groups = await this.#read(some);
     this.#copies = await nodes.copies({ mirror: spec.name, compared: [] });
     await calls.committedOffsets.refresh();
@@ -258,14 +263,17 @@ export class GroupSync {
   }
 
   /**
-   * ⛔ MR8. Returns the offset that is closest to the source's, and makes no consumer skip a record.
+   * Returns the committed offset to store for a group: as close to the source's as is safe. ⛔ MR8.
+   * No consumer may skip a record. So the offset never passes the end of the copy, and advances
+   * only to a value that was read before the copy was last verified against the source.
    */
   #safeOffset(
     read: ReadCommit,
     { groupId, info, old }: { groupId: string; info: PartitionInfo; old: number | undefined },
   ): number | null {
-    // A rewind needs no verification. Nor does the copy's start, which keeps a consumer from
-    // resetting to the end.
+    // Two values are safe without verifying the copy. One is an offset at or below the stored one,
+    // which can only repeat messages. The other is 0 for a group without a stored offset, which
+    // keeps its consumers from resetting to the end.
     const unverified = Math.min(read.offset ?? Infinity, old ?? 0);
     const copy = this.#copyOf(info);
     if (copy === undefined || (read.offset === unverified && unverified <= copy.offset)) {

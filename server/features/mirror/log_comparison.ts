@@ -13,8 +13,8 @@ import type { MirrorContext } from "./context.ts";
 import { currentBatchesIn } from "./copied_records.ts";
 
 /**
- * Maximum number of compared messages, from the end of the last batch. Thousands of partitions may
- * hold theirs.
+ * Maximum number of messages at the end of a copy's last batch that are compared with the source.
+ * It is small, because thousands of partitions may hold the digests of these messages at once.
  */
 const MESSAGES_MAX = 32;
 /** Maximum number of gap records that the search for the last batch passes. */
@@ -30,8 +30,9 @@ export interface LastMessages {
 }
 
 /**
- * ⛔ MR14. Returns the recorded last message of a replaced copy, until the refill at `endOffset` has
- * passed it.
+ * ⛔ MR14. `mirror recopy` empties a copy, and records the digest of its last message in metadata.
+ * Returns that message, so that it can be compared with the source. Returns `null` if none was
+ * recorded, or once the new copy, which ends at `endOffset`, has passed it.
  */
 export function replacedLastMessageOf(info: PartitionInfo, endOffset: number): LastMessages | null {
   const last = info.topic.recopy?.lastMessages[info.index];
@@ -68,8 +69,9 @@ export async function readLastMessages(
 }
 
 /**
- * Returns an offset at which the source has another record, or `null`. Compaction may have removed
- * any message, so a missing one is no difference.
+ * Compares the copy's last messages with the source's. Returns an offset at which they differ, or
+ * `null`. A message that the source lacks is not a difference, because the source may have
+ * compacted it.
  *
  * @param records The source's response to a fetch at or before `last.lastOffset`.
  */
@@ -124,8 +126,8 @@ function digestOf({ bytes, fieldsAt, recordEnd, timestampMs }: BatchReader, crc3
 }
 
 /**
- * Owns the knowledge of whether a copy is a part of the source's log. A `PartitionCopy` appends
- * only while it is.
+ * Tracks whether the last messages of a copy have been compared with the source's, and were equal.
+ * A `PartitionCopy` appends only in the state `matched`.
  *
  * | state | next step |
  * | ----- | --------- |
@@ -174,8 +176,9 @@ export class LogComparison {
   }
 
   /**
-   * An idle partition is compared only when it has new records. On a slow link, each fetch would
-   * repeat its batch.
+   * Requests a new comparison if the source was unobserved for long enough to replace its log, but
+   * only once it has new records (`isBehind`). Comparing an idle partition would waste a slow link,
+   * because each comparison fetches the last batch again.
    */
   onResponse({ isBehind, wasUnobserved }: { isBehind: boolean; wasUnobserved: boolean }): void {
     this.#wasUnobserved ||= wasUnobserved;

@@ -223,8 +223,9 @@ export class MirrorAdmin implements Mirrors {
   }
 
   /**
-   * ⛔ MR14. Consumers may be ahead of a replaced copy. Only a promotion records the end that they
-   * go back to.
+   * Promotes the topics that `mirror recopy` has emptied and the mirror is filling again. ⛔ MR14.
+   * Their consumers may be beyond the end of the new copy. Only a promotion records that end,
+   * which makes the consumers go back to it instead of skipping the next local messages.
    */
   async #promoteRecopied(mirror: string): Promise<void> {
     const { metadata, routes } = this.#context;

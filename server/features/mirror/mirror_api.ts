@@ -112,13 +112,14 @@ export interface Mirrors {
   /** Ends a pause. */
   resume(name: string): Promise<void>;
   /**
-   * Lets the stopped partitions of these topics, or of all, continue without the records that can't
-   * be copied.
+   * Resumes the partitions that have stopped because records can't be copied, and skips those
+   * records. It applies to `topics`, or to all topics of the mirror for `null`.
    */
   skip(name: string, topics: readonly string[] | null): Promise<{ partitions: number }>;
   /**
-   * Empties these copies, and keeps their groups' offsets. Deletes those that are excluded, or gone
-   * in the source.
+   * Empties the copies of these topics, so that the mirror copies them again. Their groups keep
+   * their committed offsets. A topic that the mirror now excludes, or that the source has deleted,
+   * is deleted instead.
    */
   recopy(name: string, topics: readonly string[]): Promise<void>;
   /**

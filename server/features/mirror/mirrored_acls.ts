@@ -41,8 +41,8 @@ const LITERAL = 3;
 const PREFIXED = 4;
 const ALLOW = 3;
 /**
- * Above this number of deny rules for a user, each is taken to cover all. It bounds the
- * comparisons.
+ * If the source has more deny rules than this for one user, each of them is assumed to apply to
+ * everything. That limits the number of comparisons, and can only grant less.
  */
 const DENIES_MAX = 100;
 
@@ -97,8 +97,9 @@ export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
 }
 
 /**
- * Evaluates a source's rules for single topics. A pattern that can't be copied may still apply to
- * most of them.
+ * Evaluates the source's ACLs for one topic at a time. An ACL for a name pattern may be impossible
+ * to copy as a whole, for example because a deny rule overlaps it, and still grant access to most
+ * topics.
  */
 export class SourceRights {
   /** The rules for topics, by the name or prefix in their pattern. */

@@ -34,13 +34,14 @@ import type { SourcePartition, SourceRecords, SourceTopic } from "./source.ts";
  */
 const TRIM_INTERVAL_MS = 5000;
 /**
- * An uninterrupted first copy may take this long, even if `delete.retention.ms` is shorter. The dry
- * run says so.
+ * Time that the uninterrupted first copy of a compacted partition may take without being stopped
+ * for possibly missed tombstones, in milliseconds. It applies if `delete.retention.ms` is shorter.
+ * The dry run names such topics.
  */
 export const FIRST_COPY_MS: number = 3600 * 1000;
 /**
- * Time in which a source can neither remove a tombstone, nor re-create and refill a topic, in
- * milliseconds.
+ * Longest time without a response from the source that is assumed to be harmless, in milliseconds.
+ * It is too short for the source to remove a tombstone, or to re-create and refill a topic.
  */
 const UNOBSERVED_MS_MAX = 1500;
 /** Time for which a response shows the source's current end, in milliseconds. */
@@ -113,11 +114,14 @@ export class PartitionCopy {
   // The results of the phases.
   #end: CopyEnd | null = null;
   #source: SourcePartition | null = null;
-  /** The source's leader epoch in which {@link end} was last found to be a part of its log. */
+  /**
+   * The source's leader epoch in which the source last confirmed that it still has the copied
+   * records up to {@link end}.
+   */
   #validEpoch: number | null = null;
   /**
-   * When the last request was sent whose response showed that the copy is a part of the source's
-   * log.
+   * When the source last confirmed that the copy matches its log. This is the time at which the
+   * confirming request was sent.
    */
   verifiedMs = -Infinity;
 
@@ -135,8 +139,8 @@ export class PartitionCopy {
   /** Number of appends that are not committed yet. */
   pendingAppends = 0;
   /**
-   * When the copy last had its turn. Fetches list the earliest first, so a full response starves no
-   * partition.
+   * When a response last served this partition. A fetch lists the longest-waiting partitions first,
+   * so that none starves if the responses are always full.
    */
   servedMs = 0;
   #trimmedMs = -Infinity;
@@ -232,8 +236,9 @@ export class PartitionCopy {
   }
 
   /**
-   * The offset of the next fetch. A source that is shorter than the copy is asked for the end,
-   * which it must reject.
+   * The offset of the next fetch: the copy's end, or its last message while that is being compared.
+   * If the source's log is shorter than the copy, it is always the copy's end. The source then
+   * rejects the fetch, which reveals the truncation.
    */
   get fetchOffset(): number {
     const { state } = this.comparison;
@@ -261,8 +266,8 @@ export class PartitionCopy {
   }
 
   /**
-   * Saves a changed stop, or reads the end and the last messages from the log. Call it
-   * periodically. It never rejects.
+   * Does the copy's local work: it saves a change between stopped and running to metadata, or reads
+   * the copy's end and last messages from the local log. Call it periodically. It never rejects.
    */
   async maintain(): Promise<void> {
     if (this.#stops.needsSave) return await this.#stops.save();
@@ -392,16 +397,17 @@ export class PartitionCopy {
   }
 
   /**
-   * The end that the source must still have. After `mirror recopy`, it may be beyond the copy's
-   * end.
+   * The offset up to which the source must still have its records, and their leader epoch. It is
+   * normally the copy's end. After `mirror recopy`, it may be the end of the old copy, because
+   * consumers have read that far.
    */
   get #requiredEnd(): ReturnType<typeof requiredEndOf> {
     return requiredEndOf(this.info, this.#end!);
   }
 
   /**
-   * The epoch whose end in the source shows whether it still has all that was copied, or -1 if
-   * there is none.
+   * The source's leader epoch of the last copied records, or -1 if there is none. If that epoch now
+   * ends at a lower offset in the source, the source has truncated its log (KIP-320).
    */
   get epochToValidate(): number {
     const { epoch } = this.#requiredEnd;
@@ -439,8 +445,8 @@ export class PartitionCopy {
   }
 
   /**
-   * Receives the source's range after it has rejected the copy's end. Returns whether to skip to
-   * its start.
+   * Handles `OFFSET_OUT_OF_RANGE` from the source, given the source's current offsets. Returns
+   * whether the copy should skip forward to the source's log start offset.
    */
   onOutOfRange(
     { highWatermark, logStartOffset }: { logStartOffset: number; highWatermark: number },
@@ -539,8 +545,10 @@ export class PartitionCopy {
   }
 
   /**
-   * After an interruption, the source may have removed a tombstone whose key the copy still has.
-   * Reports that as a loss, which may stop the copy. Returns whether to append.
+   * Called when fetched records have missing offsets. If the copy of a compacted topic has lagged
+   * by more than `delete.retention.ms`, the source may have removed a tombstone before it was
+   * copied, and the copy would keep that key forever. Reports this as a loss, which may stop the
+   * copy. Returns whether to append the records.
    */
   #checkTombstoneLoss({ offset, timestampMs }: CopyEnd): boolean {
     const { info } = this;

@@ -210,8 +210,9 @@ interface Selection {
 }
 
 /**
- * ⛔ MR16. An operator who selects further topics also narrows the ACLs for them. All other exposed
- * topics wait.
+ * ⛔ MR16. Handles new topics that a local ACL would make accessible to a user whom the source
+ * refuses. If the operator is just adding them to the mirror's selection, `narrowings` has the ACL
+ * changes that prevent it. Any other such topic is in `exposed`, and is not copied yet.
  */
 async function exposureOf(
   context: MirrorContext,
@@ -242,8 +243,9 @@ async function aclDifferences(
         acl.resource === resource && operationsAllowedBy(acl).includes(operation)
       ),
     );
-  // The mirror's own user reads all topics and describes all groups, so only other operations show
-  // a gap.
+  // Find the topics and groups that no application could use here. The mirror's own user reads all
+  // topics and describes all groups, so those rights alone prove nothing. Also check the rights to
+  // write and to join.
   const isWritable = coverageFor("topic", "write");
   const isReadable = coverageFor("topic", "read");
   const isJoinable = coverageFor("group", "read");
@@ -278,8 +280,8 @@ async function aclDifferences(
 }
 
 /**
- * Returns a test for the names that any of the ACLs matches. It needs one lookup for each length of
- * a prefix.
+ * Returns a function that tells whether any of the ACLs matches a name. It does one lookup for each
+ * distinct prefix length, instead of one comparison for each ACL.
  */
 function coverageOf(acls: readonly AclBinding[]): (name: string) => boolean {
   const literals = new Set(acls.map(({ name }) => name));

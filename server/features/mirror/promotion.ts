@@ -170,8 +170,9 @@ export class Promoter {
   }
 
   /**
-   * ⛔ MR11. Returns whether all copies have the source's ends and last batches. A copy must reach
-   * its end by `untilMs`. Only its comparison may take longer, as on a slow link.
+   * ⛔ MR11. Returns whether each copy ends at the source's offset in `ends`, and has the same last
+   * batch as the source. A copy must reach that offset by `untilMs`. The comparison of the last
+   * batches may take longer, as on a slow link.
    */
   async #compareCopies(ends: ReadonlyMap<string, number>, untilMs: number): Promise<boolean> {
     const { context: { clock }, nodes, spec } = this.#session;
@@ -362,8 +363,9 @@ export class Promoter {
   }
 
   /**
-   * ⛔ MR7. Waits until each segment that was open at the promotion is drained by its leader, or
-   * sealed.
+   * ⛔ MR7. No copied record may become visible after the promotion has returned. So this waits
+   * until each segment that was open at the promotion is sealed, or its leader has applied the
+   * promotion and committed its earlier appends.
    */
   async #drain(topics: readonly string[]): Promise<void> {
     const { context: { clock, metadata, routes }, nodes } = this.#session;

@@ -39,8 +39,8 @@ import {
 import { AclSync } from "./acl_sync.ts";
 
 /**
- * The end of a partition that is still a part of the source's log, or `null` if the source may have
- * other records.
+ * The end of an old copy, if the source still has the same records up to there. Consumers can then
+ * keep their positions. It is `null` if the source may have other records at those offsets.
  */
 type CommonEnd = { offset: number; epoch: number; last?: MessageDigest | undefined } | null;
 
@@ -179,8 +179,8 @@ export class Recopy {
   }
 
   /**
-   * Compares the last messages. Nothing else reveals a replaced log in a source without topic ids
-   * or epochs.
+   * Whether the source may have other records than the copy, judged by the copy's last messages. If
+   * the source has no topic ids or leader epochs, nothing else reveals that its log was replaced.
    */
   async #mayDiffer(
     source: SourcePartition,

@@ -52,8 +52,8 @@ const GROUP_PROBLEMS: Partial<Record<GroupFinding, Omit<MirrorProblem, "names" |
 /** One of the Raft leader's periodic tasks. */
 class Sync {
   /**
-   * The findings of the last complete run. They outlast the source, so that a forced promotion can
-   * name them.
+   * The problems that the last complete run has found. They are kept while the source is
+   * unreachable, so that a forced promotion can name them.
    */
   problems: readonly (MirrorProblem & { forMs?: number })[] = [];
   /** Why the last run was incomplete. */
@@ -70,8 +70,8 @@ class Sync {
 }
 
 /**
- * Owns all that a node runs for one spec of a mirror. The feature replaces it when the spec
- * changes.
+ * Owns everything that one node runs for a mirror. When the mirror's configuration (its spec)
+ * changes, the node replaces this object with a new one.
  */
 export class RunningMirror implements MirrorSession {
   readonly spec: MirrorSpec;

@@ -28,8 +28,8 @@ export interface SourceTopic {
   readonly id: string;
   readonly isInternal: boolean;
   /**
-   * Kafka's name of the error, such as `TOPIC_AUTHORIZATION_FAILED`. All `error` fields below are
-   * the same.
+   * Kafka's name of the error, such as `TOPIC_AUTHORIZATION_FAILED`. The other `error` fields in
+   * this file use the same names.
    */
   readonly error: string | null;
   /** By index. -1 means that there is no leader, or that the source has no epochs. */
@@ -120,8 +120,8 @@ export interface Source {
     which: "logStartOffset" | "lastStableOffset" | "highWatermark",
   ): Promise<OrError<{ offset: number }>[]>;
   /**
-   * Returns the newest epoch up to `epoch`, and its end (KIP-320). Both are -1 if the source
-   * doesn't know.
+   * For each partition, returns the source's newest leader epoch that is at most `epoch`, and the
+   * offset at which it ends (KIP-320). Both are -1 if the source doesn't know.
    */
   epochEnds(
     partitions: readonly { readonly source: SourcePartition; readonly epoch: number }[],

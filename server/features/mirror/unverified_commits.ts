@@ -1,6 +1,8 @@
 /**
- * Holds the source's committed offsets until their partitions are verified (MR8). On a slow link,
- * that takes several passes over the groups.
+ * A committed offset from the source may be stored only after the source has confirmed that the
+ * copy still matches its log (MR8 in docs/internals/mirror.md). On a slow link, that confirmation
+ * arrives several passes over the groups later, when a newer offset has been read. This module
+ * keeps the earlier offsets until then. Otherwise an active group's offset would never be stored.
  *
  * @module
  */
@@ -32,8 +34,9 @@ export class UnverifiedCommits {
   }
 
   /**
-   * Returns the newest commit that was read before the copy was verified: `read`, an earlier one,
-   * or `null`.
+   * Returns the newest committed offset that was read from the source before the copy was last
+   * verified against it. That is `read` itself, an offset from an earlier pass, or `null` if there
+   * is none.
    */
   verified(
     read: ReadCommit,

@@ -1,6 +1,7 @@
 /**
- * Names the groups in a lost range of the offsets topic. Most bytes of a corrupt batch are usually
- * intact. No checksum vouches for them, so they serve only the report.
+ * Finds the consumer groups that had commits in a lost range of the offsets topic. Most bytes of a
+ * corrupt batch are usually intact, so the names can often still be read. No checksum confirms
+ * them, so they are used only in the report for the operator.
  *
  * @module
  */

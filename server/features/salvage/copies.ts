@@ -111,8 +111,8 @@ export class Copies {
   }
 
   /**
-   * Returns the nodes that may have a replica. ⛔ Only an operator's declaration excludes a node
-   * that is down.
+   * Returns the nodes that may have a replica of the segment. ⛔ A node that is down still counts,
+   * until an operator declares it lost.
    */
   holdersOf({ replicas }: SegmentInfo): number[] {
     const { isLive, metadata: { state } } = this.#deps;

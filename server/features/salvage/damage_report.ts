@@ -34,8 +34,8 @@ export interface Loss {
   readonly lostControlCount: number;
   readonly lost: LostRange[];
   /**
-   * ⛔ U3. Whether tail objects may replace the segment's object. Metadata has no digest of them, so
-   * they could be forged.
+   * ⛔ U3. Whether the salvage would take records from tail objects in place of the segment's own
+   * object. Metadata has no digest of tail objects, so they could be forged.
    */
   readonly isUnverified: boolean;
   /** The offsets that a lost segment manifest has listed. Their messages are not lost. */

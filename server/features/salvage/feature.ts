@@ -31,8 +31,8 @@ export interface SalvageFeature
   extends Feature<{ acceptLoss(damage: ReportedDamage): Promise<void> }> {
   readonly report: () => DamagedSegment[];
   /**
-   * Called when a segment may have no complete copy. Examines all such segments, unless `target` is
-   * known as one.
+   * Reports that the segment `target` may have no complete copy. That starts an examination of all
+   * such segments, unless `target` is already known to be one.
    */
   readonly requestPass: (target: SegmentTarget) => void;
   readonly isSalvaging: (partition: string) => boolean;

@@ -1,6 +1,8 @@
 /**
- * Saves the state that a partition's leader still holds in memory from a lost range: the
- * coordinator's table, or the state of queues. Rule D8 is defined in docs/internals/salvage.md.
+ * If a damaged range contained committed offsets or queue state, a running node may still have that
+ * state in memory: the group coordinator in its offset table, or a partition leader in its queues.
+ * This module has them write it to the log again, so that it isn't lost. Rule D8 is defined in
+ * docs/internals/salvage.md.
  *
  * @module
  */
@@ -103,8 +105,9 @@ export class HeldState {
   }
 
   /**
-   * Announces the swap of a segment whose entries are `lost`. If the coordinator holds some of
-   * them, returns the end of the loss, for {@link saveAfterSwap}. Otherwise returns `null`.
+   * Tells the group coordinator that a damaged segment of the offsets topic is about to be replaced
+   * by its salvaged log. If the coordinator's table has read some of the lost records, returns the
+   * offset at which the loss ends, for {@link saveAfterSwap}. Otherwise returns `null`.
    */
   async prepareSwap(swap: SegmentSwap, { lost }: PatchedLog): Promise<number | null> {
     const heldEnd = await callCoordinator(this.#deps.routes, this.endpoints.expectSalvage, [swap]);
@@ -112,8 +115,10 @@ export class HeldState {
   }
 
   /**
-   * Saves a table that ended inside the loss. ⛔ That is unsafe before the swap: the table can't
-   * read the newer intact records, and a newer lost record may still come back.
+   * Has the coordinator write its offset table to the log again, if it had read only a part of the
+   * lost range. ⛔ Call it only after the salvaged log has replaced the damaged one. Until then the
+   * table is stale: it can't read the intact records after the damage, and a newer lost record may
+   * still become readable. Its old values would overwrite those.
    */
   async saveAfterSwap(end: number): Promise<void> {
     const { metadata, routes } = this.#deps;
@@ -125,8 +130,9 @@ export class HeldState {
   }
 
   /**
-   * The table doesn't remember deletions. A lost tombstone matters only if an older record of its
-   * key survives.
+   * Writes lost tombstones again. The coordinator's table doesn't remember deleted keys. But a lost
+   * tombstone matters only if an older record of its key survives, so this checks the keys in all
+   * segments that start before `end`.
    */
   async #saveDeletions(partition: PartitionInfo, end: number): Promise<void> {
     for (const entry of partition.segments.filter(({ baseOffset }) => baseOffset < end)) {
@@ -137,8 +143,9 @@ export class HeldState {
   }
 
   /**
-   * A coordinator that can't load the table hands over to the node that has read the most of the
-   * loss.
+   * Has the coordinator write its entries from before `end` again, and returns whether its table
+   * had them all. If another node's table has read more of the lost range, moves the coordinator to
+   * that node and throws, so that the caller retries there.
    */
   async #handleRewriteEntries(first: number, end: number): Promise<boolean> {
     const { isUsable, metadata: { state }, nodeId, offsetRewriter, peers, segments } = this.#deps;
@@ -172,8 +179,8 @@ export class HeldState {
   }
 
   /**
-   * Sends the keys of a segment's intact records to the coordinator, which deletes those that it
-   * doesn't have.
+   * Sends the keys of a segment's intact records to the coordinator. It writes a tombstone for each
+   * key that its table no longer has.
    */
   async #rewriteTombstones(sealed: Sealed): Promise<void> {
     const { clock, crc32c, routes } = this.#deps;

@@ -27,7 +27,11 @@ import { addGap } from "../compaction/cleaner.ts";
 /** Size at which a chunk of the merged log ends, in bytes. Processing it blocks the main thread. */
 const CHUNK_BYTES = 256 * 1024;
 
-/** Reads one copy of a segment. ⛔ It must throw if it can't tell whether it has a record. */
+/**
+ * Reads the intact records at a position from one copy of a segment. ⛔ It must throw if it can't
+ * tell whether the copy has a record, as after a timeout. Otherwise that record could be declared
+ * lost.
+ */
 export type SegmentCopy = (position: number) => Promise<IntactRecords>;
 
 /** Adjacent partition offsets that no copy has. */
@@ -181,8 +185,8 @@ export class PatchedLog {
         untilMs: null,
       });}
     if (end < count!) return addGap(this.#out, { gap: end - first, timestampMs });
-    // A Kafka consumer advances only by batches. Without this marker, it might never reach the end
-    // of the partition.
+    // The lost range reaches the end of the segment, so its last offset gets a marker. A Kafka
+    // consumer advances only by batches, and might otherwise never reach the end of the partition.
     addGap(this.#out, { gap: end - first - 1, timestampMs });
     const marker = encodeMarker(
       {

@@ -2,7 +2,8 @@
  * Builds the log that replaces a damaged segment.
  *
  * ```text
- * the patched log, with the sealed length │ aborted transactions │ producer table │ queue state │ last control record
+ * the patched log, with the sealed length │ aborted transactions │ producer table │ queue state │
+ * last control record
  * ```
  *
  * Every reader of a sealed segment's state starts at its last control record. That record links
@@ -84,9 +85,9 @@ class QueueChain {
  * Reads all copies of a segment, and passes the new log to `write`. Without `write`, it only
  * determines the loss.
  *
- * @param sealed.unread The offsets in omitted earlier segments whose transactions may be aborted in
- * this one, or open. ⛔ Without a producer snapshot their producers are unknown, so all transactions
- * in that range are hidden.
+ * @param sealed.unread A range of offsets in earlier segments that can't be read. A transaction
+ * that began there may be aborted in this segment, or still open. ⛔ Without a producer snapshot its
+ * producer is unknown, so all transactions in that range are treated as aborted.
  * @throws {Error} if a replica or the bucket doesn't respond.
  */
 export async function rebuildSegment(
@@ -233,8 +234,9 @@ async function replay(
     await write?.(chunk);
     await deps.pause();
   }
-  // A recovery that couldn't read the last control record has assumed that the segment contains
-  // both kinds of state.
+  // Metadata may name this segment for producer or queue state that it never had: a recovery that
+  // can't read the last control record assumes both. So take any missing state from earlier
+  // segments.
   await maybeInherit();
   if (needs.queuesAt && queues.parts.length === 0) {
     queues = (await replayEarlier(deps, sealed, "queuesAt"))?.queues ?? queues;
@@ -250,8 +252,8 @@ async function replay(
 }
 
 /**
- * Replays the newest earlier segment with this kind of state. Returns `null` if that segment no
- * longer exists.
+ * Finds the newest earlier segment that has this kind of state (producers or queues), and replays
+ * it. Returns `null` if that segment no longer exists.
  */
 async function replayEarlier(
   deps: RebuildDeps,
@@ -261,8 +263,8 @@ async function replayEarlier(
   for (const entry of partition.segments.filter(({ number }) => number < later.number).reverse()) {
     for (const segment of [...await segmentsIn(deps, { partition, entry })].reverse()) {
       if (segment.number >= later.number) continue;
-      // ⛔ Don't pass a segment whose control records are gone. They may have ended an older table's
-      // transactions.
+      // ⛔ Stop searching at a segment whose control records are gone. They may have ended
+      // transactions that an older producer table still shows as open.
       if (!hasControlRecords(segment) || isHole(segment)) return null;
       const sealed = { partition, segment };
       if (segment.length === segment.count || !await deps.copies.mayHaveState(sealed, kind)) {

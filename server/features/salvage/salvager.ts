@@ -40,8 +40,8 @@ const PASS_MS = 1000;
 /** Backoff after a failure. An attempt may read a whole segment. */
 const BACKOFF = { stepMs: PASS_MS, doublingsMax: 6 };
 /**
- * Time after which a segment is examined again, in milliseconds. It doubles. A disk or an object
- * may have come back.
+ * Time after which a damaged segment is examined again, in milliseconds. It doubles from `min` to
+ * `max`. A disk or a bucket object may have become readable in the meantime.
  */
 const EXAMINE_EVERY_MS = { min: 30_000, max: 3_600_000 };
 /** Interval at which a disk that fails all reads is tried again, in milliseconds. */
@@ -65,8 +65,8 @@ interface Suspect {
   /** See {@link Salvager.producersOf}. */
   producers: Uint8Array | null;
   /**
-   * The result of {@link HeldState.prepareSwap}. While it is set, the suspect outlasts the swap,
-   * and is reported.
+   * The result of {@link HeldState.prepareSwap}. If it is set, the coordinator must still write its
+   * table again after the segment is replaced. Until then, the segment stays in the damage report.
    */
   unsavedEnd: number | null;
 }
@@ -161,9 +161,10 @@ export class Salvager {
   }
 
   /**
-   * Returns the encoded producer table of a segment that waits for an operator, if no transaction
-   * is in doubt. Producers can then continue. That skips no message, and a retried batch is stored
-   * again only if the original is lost.
+   * Returns the rebuilt producer table of a damaged segment whose loss an operator has not accepted
+   * yet. With it, the partition accepts appends in the meantime. That skips no message, and a
+   * retried batch is stored again only if the original is lost. Returns `null` if the outcome of a
+   * transaction may be lost.
    */
   producersOf(target: SegmentTarget): Uint8Array | null {
     return this.#suspects.get(logNameOf(target))?.producers ?? null;
@@ -235,7 +236,8 @@ export class Salvager {
     const { clock, isLive, nodeId } = this.#deps;
     const sealed = await this.#find(suspect.target);
     if (sealed === null) return dismiss(suspect);
-    // ⛔ D1. A node that is down may have the records. The first holder acts for all of them.
+    // ⛔ D1. Examine the segment only while all nodes with a replica are live, because a node that
+    // is down may have the missing records. Only the first of those nodes examines it.
     const holders = this.#copies.holdersOf(sealed.segment);
     if ((holders[0] ?? nodeId) !== nodeId || !holders.every(isLive)) return dismiss(suspect);
     const conditions = await this.#copies.conditionsOf(sealed);
@@ -266,8 +268,8 @@ export class Salvager {
   }
 
   /**
-   * D8. Completes the salvage of a segment whose loss the coordinator holds in part. Returns
-   * whether it did.
+   * D8. If the segment has been replaced and the coordinator still has some of its lost records in
+   * memory, has the coordinator write them again. Returns whether that has completed the salvage.
    */
   async #maybeSaveAfterSwap(suspect: Suspect): Promise<boolean> {
     const { target, unsavedEnd } = suspect;
@@ -278,8 +280,9 @@ export class Salvager {
   }
 
   /**
-   * Returns whether the suspect starts a folded range whose manifest is lost. Unfolds it once that
-   * is accepted.
+   * Handles a suspect that is the first segment of a folded range. If the range's manifest is lost,
+   * it reports that, and rebuilds the segment list once an operator has accepted. Returns whether
+   * the manifest is the problem.
    */
   async #advanceManifest(suspect: Suspect): Promise<boolean> {
     const { backup, metadata } = this.#deps;
@@ -305,8 +308,10 @@ export class Salvager {
   }
 
   /**
-   * D3. Whether the replicas are merely short, and the topic acknowledges records before they are
-   * synced. ⛔ Call it after the replicas were read, because only a read finds corruption.
+   * D3. Whether the loss is one that the topic's `fsync` setting permits, and so needs no
+   * operator. That is so if the topic acknowledges records before they are synced, and the
+   * replicas are too short but not corrupt. ⛔ Call it after the replicas were read, because only a
+   * read finds corruption.
    */
   async #lacksOnlyUnsynced(sealed: Sealed): Promise<boolean> {
     const { partition: { topic }, segment: { generation, replicas } } = sealed;
@@ -337,8 +342,9 @@ export class Salvager {
   }
 
   /**
-   * Reads all copies, and writes them to `log`. ⛔ D7. Returns `null` if a disk fails before or
-   * after that.
+   * Reads all copies of the segment to determine the loss, and writes the merged records to `log`,
+   * if given. ⛔ D7. Returns `null` if a replica's whole disk is unreadable before or after that,
+   * because its records may not be lost.
    */
   async #examine(suspect: Suspect, sealed: Sealed, log?: NewLog): Promise<Examined | null> {
     const before = await this.#copies.readFaultsOf(sealed);

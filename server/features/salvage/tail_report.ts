@@ -1,6 +1,6 @@
 /**
- * Describes the committed messages that a seal lacks, and that this node has kept
- * (`kept_tails.ts`).
+ * Describes committed messages that lie beyond the sealed end of their segment, as after a recovery
+ * with data loss. This node has kept them aside (`kept_tails.ts`).
  *
  * @module
  */

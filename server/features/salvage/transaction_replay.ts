@@ -33,7 +33,8 @@ interface Doubt extends AbortedRange, ProducerTransaction {
 }
 
 /**
- * What metadata says about the end of a segment. A recovery may have estimated the offsets too low.
+ * What metadata says about the transactions at the end of a segment. If a recovery has sealed the
+ * segment, these offsets may be estimates that are too low.
  */
 export interface SealedTransactions {
   /** See `AbortedIn`. `null` if no transaction was aborted in the segment. */
@@ -41,8 +42,8 @@ export interface SealedTransactions {
   /** The exact value at the end of the segment, or `undefined` if it is unknown. */
   readonly firstUnstableOffset: number | null | undefined;
   /**
-   * A transaction that began before this offset is neither aborted in this or a later segment, nor
-   * still open.
+   * Every transaction that began before this offset, and had not ended before this segment, has
+   * committed: it was not aborted in this or a later segment, and is not open.
    */
   readonly committedBefore: number;
 }
@@ -97,7 +98,9 @@ export class TransactionReplay {
   }
 
   /**
-   * Ends the replay. `aborted` includes `hidden`, and is ordered by the last offset.
+   * Ends the replay. In the result, `hidden` has the transactions that count as aborted because
+   * their outcome is lost. `aborted` has those and the really aborted ones, ordered by their last
+   * offset.
    *
    * @param options.mayLackHidden Whether the list of the transactions that an earlier salvage has
    * hidden may be lost.

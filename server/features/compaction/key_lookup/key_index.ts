@@ -2,13 +2,14 @@
  * The key index of one partition: the offset of each key's latest message. It reads the partition
  * once, and then updates incrementally.
  *
- * An entry is only a hint, because compaction may have removed a tombstone before the index read
- * it. Compaction removes a value before its tombstone, so a gap at the indexed offset means that
- * the key is deleted.
+ * An entry may be out of date: compaction may have removed the key's tombstone before the index
+ * read it. Compaction removes a value before its tombstone. So if an up-to-date index points to an
+ * offset that no longer has a message, the key is deleted.
  *
- * An open transaction does not block the index, because messages above the last stable offset are
- * also acknowledged. The index reads them uncommitted, and keeps each transaction's keys separate
- * until its marker arrives. It reads them again once they are stable.
+ * The index also reads beyond the last stable offset. Otherwise one open transaction would hide all
+ * later messages, although they are acknowledged. In that part of the log, it keeps each
+ * transaction's keys separate until the transaction's marker arrives. It reads the part again once
+ * the last stable offset has passed it.
  *
  * @module
  */
@@ -145,12 +146,12 @@ export class KeyIndex {
   }
 
   /**
-   * Indexes the next unstable messages. `end` must be at least the last stable offset, and below
-   * the high watermark.
+   * Indexes the next messages beyond the last stable offset. `end` must be at least the last stable
+   * offset, and below the high watermark.
    *
    * @param isUncompacted Whether no compaction has started since the caller read the last stable
-   * offset. If one has, an abort marker may be missing, and its messages would be committed with
-   * the producer's next transaction.
+   * offset. A compaction may have removed an abort marker. The index would then take the aborted
+   * messages for a part of the producer's next transaction.
    */
   async readUnstable(isUncompacted: () => boolean): Promise<void> {
     const offset = this.end;

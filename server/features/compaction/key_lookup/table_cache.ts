@@ -22,7 +22,8 @@ const OVER_LIMIT_BACKOFF_MS = 600_000;
 /** Time for which a table that exceeds its user's fair share is not rebuilt, in milliseconds. */
 const OVER_SHARE_BACKOFF_MS = 60_000;
 /**
- * Maximum number of users that share the cost of a table. Tokens can have any number of principals.
+ * Maximum number of users among whom the memory of one topic's key indexes is divided. The limit is
+ * needed because tokens can name any number of users.
  */
 const USERS_MAX = 1000;
 

@@ -38,9 +38,10 @@ const READS_MAX = 16;
 const UPDATE_WAIT_MS_MAX = 10_000;
 
 /**
- * The header of a tombstone that copies a deletion to another partition. Its value is the
- * original's partition. A copy applies only to its own partition, so that it never shadows a later
- * write, regardless of timestamps.
+ * A deletion is copied to each partition that contains the key. This header marks such a copied
+ * tombstone, and its value is the partition of the original tombstone. A copy deletes the key only
+ * in its own partition. So it never hides a later write to another partition, whatever the
+ * timestamps are.
  */
 export const TOMBSTONE_COPY_HEADER = "__tombstone.copy.of";
 
@@ -268,8 +269,9 @@ export class Tables implements TableApi {
     const places = await table.locationsOf(key, scan);
     const newest = await newestOf(places);
     if (newest !== null && "gone" in newest) {
-      // Update the index before dropping the key. Compaction may have removed the message in favor
-      // of a newer one.
+      // The indexed message is gone. That doesn't yet mean that the key is deleted, because
+      // compaction may have removed the message in favor of a newer one. So update the index before
+      // dropping the key.
       const current = await this.#updatedTable(table.name, table.users);
       if (current === table) newest.gone.index.forget(key, newest.gone.place);
       return await this.#lookup(current, key, scan);
@@ -338,8 +340,8 @@ export class Tables implements TableApi {
     await forEachConcurrently(indexes, async (index) => {
       if (scheduler.isTimeUp) await scheduler.nextAfter(indexes.length);
       const generationOf = () => routes.partitionNow(index.partition)?.compaction.generation;
-      // Repeat if compaction has started meanwhile. It may have removed a value whose successor is
-      // beyond this end.
+      // Read the partition again if a compaction has started during the read. It may have removed a
+      // key's value in favor of a newer one beyond `end`, and the index would have neither.
       let generation: number | undefined = -1;
       while (generation !== generationOf()) {
         generation = generationOf();
@@ -368,8 +370,8 @@ export class Tables implements TableApi {
 }
 
 /**
- * Reads the latest of a key's messages. Returns `gone` with the location if an indexed message was
- * removed.
+ * Reads the newest of a key's messages, given their locations in the partitions. If compaction has
+ * removed one of them since it was indexed, returns that location as `gone`.
  */
 async function newestOf(places: readonly Found[]): Promise<TableRow | { gone: Found } | null> {
   if (places.length === 1 && places[0]!.place.isTombstone) return null;
