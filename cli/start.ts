@@ -38,8 +38,9 @@ export async function start(
     return 0;
   }
   if (args[0] === "serve") maybeRestartWithV8Flags();
-  // ⛔ A compiled program can't tell whether the store is loaded. It must empty the store before
-  // any imported module can use TLS. Otherwise a public CA could vouch for a node.
+  // ⛔ Empty the runtime's store of public root CAs. Otherwise a certificate from a public CA would
+  // be accepted as a node's. A compiled program can't tell whether the store is already loaded, so
+  // it must do this before any imported module can use TLS.
   if (Deno.build.standalone) emptyRootStore();
   const { runProgram } = await import("./program.ts");
   // In a checkout, that import may have needed the public CAs to download all dependencies.

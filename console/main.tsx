@@ -47,7 +47,8 @@ function Console(): JSX.Element {
     cluster.refresh();
   };
   const { expiresAt, method, signOnUrl = null } = session.value ?? {};
-  // Repeat a sign-on that has expired. One that ends earlier was a logout, possibly in another tab.
+  // If a single sign-on session has reached its expiry time, sign on again automatically. If it
+  // ends before that time, the user has logged out, possibly in another tab, and stays logged out.
   const isSignedOn = method === "sign-on" && cluster.error?.status !== 401;
   const signOnEndMs = isSignedOn ? Date.parse(expiresAt!) : Infinity;
   const lastEndMs = useRef(Infinity);

@@ -1,5 +1,6 @@
 /**
- * Lets a load outlive its token. A node closes a connection when the token of its login expires.
+ * Lets a benchmark run for longer than its login token is valid. A node closes a connection when
+ * the token of its login expires, so the benchmark must move to a new connection first.
  *
  * @module
  */

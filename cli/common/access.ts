@@ -22,8 +22,8 @@ export interface AccessFlags {
   addr?: readonly (Address | string)[];
   tlsCa?: string;
   /**
-   * ⛔ Not `--tls-cert`: in a node's environment, `WALRUS_TLS_CERT` is the node's certificate, which
-   * is no login.
+   * The path of the client's certificate. ⛔ The flag is not named `--tls-cert`. On a node's host,
+   * `WALRUS_TLS_CERT` names the node's own certificate, which must not be used to log in.
    */
   clientCert?: string;
   clientKey?: string;
@@ -110,9 +110,10 @@ export function hasLogin(flags: AccessFlags): boolean {
 }
 
 /**
- * Locates the saved login. ⛔ It is bound to the addresses and the CA, so that its token reaches no
- * other server and never loses TLS. It is also bound to the client certificate's path, because it
- * would override any certificate's principal.
+ * Locates the token that `walrus cli login` has saved for these connection flags. ⛔ Each
+ * combination of addresses and CA has its own, so a token is never sent to another server, or
+ * without TLS. The path of the client certificate counts too: a saved token would otherwise
+ * override the user that the certificate names.
  */
 export function savedLoginOf(flags: AccessFlags): SavedLogin | null {
   return SavedLogin.of({

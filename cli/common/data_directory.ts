@@ -57,9 +57,9 @@ export async function prepareDataDirectory(
 }
 
 /**
- * Gives the node's files that root has created to the directory's owner, because the node runs as
- * that user. ⛔ Other files keep their owner. A used directory may also contain root's keys or
- * scripts.
+ * After root has run a command in the data directory, changes the owner of the node's files to the
+ * directory's owner, because the node runs as that user. ⛔ Other files keep their owner: the
+ * directory may also contain root's keys or scripts.
  */
 export async function chownToDirectoryOwner(dataDir: string): Promise<void> {
   if (Deno.uid() !== 0) return;
@@ -78,8 +78,9 @@ function isNodeFile(name: string): boolean {
 }
 
 /**
- * Returns an unrelated file in a directory that no node has used yet. A used directory may contain
- * other files. Its lock file may be missing, because some backup tools skip empty files.
+ * Returns a file that doesn't belong to Walrus, if the directory has one and no node has used it
+ * yet. A directory that a node has used may contain any files. The lock file alone can't show such
+ * use, because some backup tools skip empty files.
  */
 async function findUnexpectedFile(
   dataDir: string,
@@ -121,8 +122,9 @@ async function findUnmounted(
 }
 
 /**
- * A nested Btrfs subvolume, such as `@/var` below the root `@`, looks like a directory that is
- * bound onto itself.
+ * Whether the Btrfs subvolume that this `fstab` entry names is mounted. It needs its own check,
+ * because in `mountinfo` a nested subvolume, such as `@/var` below the root `@`, looks like a bind
+ * mount of a directory onto itself.
  */
 function isMountedSubvolume(
   [, point = "", , options = ""]: readonly string[],

@@ -8,8 +8,9 @@
 export const DATA_DIR_DEFAULT = "./data";
 
 /**
- * The image names its volume in this variable. It doesn't set `WALRUS_DATA_DIR`, because a node
- * could not tell that from the user's choice.
+ * The environment variable in which the container image names its volume, the default data
+ * directory there. The image doesn't set `WALRUS_DATA_DIR`, because a node could not tell that
+ * default from a directory that the user has chosen.
  */
 export const IMAGE_VOLUME_VARIABLE = "WALRUS_IMAGE_VOLUME";
 

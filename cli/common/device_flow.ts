@@ -20,7 +20,8 @@ import { sendHttpRequest } from "../../world/real/http_client.ts";
 import { FailureError } from "./exit.ts";
 
 /**
- * The timeout is below the default of `--timeout`, so that a command can still use its old token.
+ * Limits for each request to the identity provider. The timeout is below the default of
+ * `--timeout`, so that a command whose token refresh hangs still has time to try its old token.
  */
 const LIMITS = { bytesMax: 512 * 1024, timeoutMs: 8000 };
 /** The default polling interval, and its increase after `slow_down` (RFC 8628, section 3.5). */

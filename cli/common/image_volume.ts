@@ -16,8 +16,9 @@ import { DATA_DIR_DEFAULT, IMAGE_VOLUME_VARIABLE } from "./default_data_dir.ts";
 import { FailureError } from "./exit.ts";
 
 /**
- * Validates the directory of a command without `--data-dir`. Does nothing outside the image.
- * ⛔ A node must not start empty while the directory that an older image used has its data.
+ * Validates the data directory of a command that runs in the container image without `--data-dir`.
+ * Does nothing outside the image. ⛔ Images up to 0.4.0 chose another directory. A node must not
+ * start empty while that directory has its data.
  *
  * @param variable The value of `WALRUS_DATA_DIR`, if the command uses it.
  * @throws {FailureError} if the user must name the directory.
@@ -38,7 +39,8 @@ export function validateImageDataDir(
         `To start empty, run serve --data-dir ${variable}.`,
     );
   }
-  // The image has no ./data, so an empty one is a mount that was probably meant for the data.
+  // The container image has no ./data of its own. If an empty one exists, the user has mounted it,
+  // probably for the node's data.
   const isUnusedMount = isEmptyDirectory(former) && !hasNode(volume);
   if (!isUnusedMount && !hasNode(former)) return;
   throw new FailureError(

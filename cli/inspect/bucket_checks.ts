@@ -247,8 +247,8 @@ class BucketChecks {
   }
 
   /**
-   * Each object has its own prefix, so both the object listing and the prefix listing need a second
-   * page.
+   * Checks that listings continue beyond their first page. Each test object has its own prefix, so
+   * both the object listing and the prefix listing need a second page.
    */
   async #checkPaging(): ReturnType<Check> {
     if (!this.#canDelete) {

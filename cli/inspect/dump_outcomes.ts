@@ -57,8 +57,9 @@ export class Outcomes {
   #lastHiddenOffset = -1;
 
   /**
-   * Called for each control record in the first pass. After data loss, a commit may exclude earlier
-   * batches.
+   * Called for each control record in the first pass. After data loss, the control record of a
+   * commit may list earlier batches of the producer that stay aborted. This notes where they end,
+   * for the marker that follows.
    */
   visitControl(payload: Uint8Array): void {
     this.#lastHiddenOffset = decodeStep(payload)?.aborts?.ranges.at(-1)?.last ?? -1;

@@ -9,8 +9,8 @@
  * | 3. Move the old files to `.old-TIME`, and rename `.restore-new` to `.restore-ready`. | As before. |
  * | 4. Move the new files in, with the identity files last. | As before, with step 4. |
  *
- * ⛔ The mark is `unfit`, not `restoring`: a restore from a bucket would overwrite a directory with
- * the latter.
+ * ⛔ Step 2 marks the directory as `unfit`, not as `restoring`. A restore from a bucket overwrites a
+ * directory that is marked `restoring`, and would destroy the node's old files.
  *
  * @module
  */

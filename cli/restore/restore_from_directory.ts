@@ -35,8 +35,9 @@ import { freeSpaceOf } from "./restore_into_directory.ts";
 import { oldFilesDirectoryAt, shellWord } from "./start_remedy.ts";
 
 /**
- * The estimate of the new store's size: a factor for frames and preallocation, plus the journal and
- * the reserve.
+ * The restored directory is estimated to need this many times the size of its records, for frame
+ * headers and preallocation. {@link SPACE_BYTES_MIN} is added for the journal and the reserved
+ * space.
  */
 const SPACE_FACTOR = 1.15;
 const SPACE_BYTES_MIN = 64e6;

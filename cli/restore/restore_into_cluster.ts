@@ -125,8 +125,8 @@ async function sendAll(
     if (batch.count > 0) await post(position.partition, position.offset, batch.bytes);
     batch.clear();
   };
-  // Keep the import alive, because scanning for transaction markers can be slow. The next request
-  // reports any failure.
+  // Send requests periodically, so that the node doesn't abandon the import during a slow scan for
+  // transaction markers. Their errors are ignored, because the next real request reports them.
   const timer = setInterval(
     () => post(0, plan.partitions[0]!.endOffset).catch(() => {}),
     KEEP_ALIVE_MS,

@@ -28,10 +28,11 @@ export function consumersText({ coordinator, partitions, state }: RestorePlan): 
 }
 
 /**
- * Passes the consumers of each partition to `send`. Returns lines about what could not be restored
- * exactly.
+ * Passes each partition's consumer state (committed offsets, queues and the shared cursor) to
+ * `send`. Returns lines about what could not be restored exactly.
  *
- * @param options.isSameTopic Whether the import has the original's cluster and name.
+ * @param options.isSameTopic Whether the topic is restored into its original cluster, under its
+ * original name.
  */
 export async function sendConsumers(
   plan: RestorePlan,

@@ -20,8 +20,9 @@ export interface RefusedNode {
 }
 
 /**
- * Replaces the advice for an unusable directory if the node is the only one. Returns other errors
- * unchanged.
+ * If a node can't start because its data directory is unusable, the error advises replacing the
+ * node. For the only node of a cluster, this returns an error with the steps to rebuild it instead.
+ * Other errors are returned unchanged.
  */
 export function withSingleNodeRemedy(error: unknown, node: RefusedNode): unknown {
   const { clusterId, oldFilesDirectory, peers, unfit } = node.identity;
@@ -81,8 +82,9 @@ function stepsOf(
 }
 
 /**
- * Names the subdirectory for a node's old files. A mount point can't be renamed, and the node
- * ignores hidden names.
+ * Returns the name of the hidden subdirectory into which a restore moves a node's old files.
+ * Renaming the data directory itself would fail if it is a mount point. A node ignores hidden
+ * names.
  */
 export function oldFilesDirectoryAt(wallMs: number): string {
   return `.old-${new Date(wallMs).toISOString().replace(/[-:.]/g, "")}`;

@@ -116,8 +116,9 @@ function mustListBackups(store: ReadOnlyStore): ReturnType<typeof listBackups> {
 }
 
 /**
- * ⛔ The flag may be left over from an earlier restore. Obeying it would drop everything written
- * since then.
+ * Throws if the bucket has a newer backup, of another cluster, than the one that `--bootstrap`
+ * selects. ⛔ The flag may be left over from an earlier restore, which created that other cluster.
+ * Obeying it would drop everything written since then.
  */
 function requireNewest(
   { backup: { clusterId } }: RestorePlan,

@@ -103,8 +103,9 @@ export function chainExpiryMs(chain: string, authorities: readonly string[]): nu
 }
 
 /**
- * Splits the file of `--tls-client-ca`. ⛔ The TLS library lets each of its certificates sign
- * others. So a client whose own certificate is listed could log in as anyone.
+ * Splits the file of `--tls-client-ca` into certificates, and checks that they are CAs. ⛔ The TLS
+ * library trusts each certificate in the file to sign others. If a client's own certificate were
+ * listed, that client could issue itself a certificate for any user.
  *
  * @throws {FailureError}
  */

@@ -231,8 +231,8 @@ function issuerOf(
       ...all(scopeList).length > 0 ? all(scopeList) : scopeList.default.split(","),
     ]),
   ].join(" ");
-  // Nothing is fetched from such an issuer, so it is only a name. That of AD FS begins with
-  // `http:`.
+  // If the issuer's keys are configured and no client id is, nothing is fetched from the issuer's
+  // URL. The URL is then only a name in tokens, and may begin with `http:`, as that of AD FS does.
   const isOnlyName = one(keys) !== undefined && (clientId ?? cliClientId) === undefined &&
     isSecureUrl(url.replace(/^http:/, "https:"));
   return {

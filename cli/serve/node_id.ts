@@ -9,9 +9,9 @@ import { UsageError } from "../common/mod.ts";
 import type { ServePlan } from "./serve_options.ts";
 
 /**
- * Returns the id in the flags, or else the one in the data directory. A new node keeps the default.
- * ⛔ A node that should join gets no default. It could bootstrap a second cluster, and acknowledge
- * messages there.
+ * Returns the node id from the flags, or else the one in the data directory, or else the default. ⛔
+ * A new node that should join a cluster must be given an id. With the default id, it could
+ * bootstrap a second cluster, and acknowledge messages there.
  *
  * @param stored The directory's identity, or `null` if the directory is new.
  * @throws {UsageError} if the operator must choose.

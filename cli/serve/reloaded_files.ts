@@ -55,8 +55,8 @@ export class FileChanges {
   }
 
   /**
-   * Returns true once for each change, when the files are as at the previous call. That skips
-   * half-written files.
+   * Checks whether the files have changed. Returns true once for each change, but only when they
+   * are the same in two consecutive calls, so that a half-written file isn't loaded.
    */
   async poll(): Promise<boolean> {
     const previous = this.#seen;
@@ -69,8 +69,8 @@ export class FileChanges {
   }
 
   /**
-   * Reports the last change again later. A valid file can fail to load, for example without a free
-   * descriptor.
+   * Makes {@link poll} report the last change again after a while. Even a valid file can fail to
+   * load, for example if the process has no free file descriptor.
    */
   retryLater(): void {
     this.#pollsUntilRetry = RETRY_POLLS;

@@ -251,7 +251,8 @@ async function serveFrom(
     plan = { ...plan, config: { ...plan.config, nodeId } };
     logger.log("info", `Walrus ${VERSION}`, { node: nodeId, dataDir: resolve(dataDir) });
     if (traceDirectory !== null) world.segmentEvents = openTraceFile(traceDirectory, nodeId);
-    // On a busy host, peers would take this pause for a failure if it came with the first request.
+    // A node with peers loads its HTTP code now, instead of at the first request. Loading blocks
+    // the event loop, and on a busy host the peers would take that pause for a failure.
     const peers = [...membersOf(plan.config), ...identity?.peers ?? []];
     if (peers.length > 0) await loadHttpCode();
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
@@ -268,8 +269,8 @@ async function serveFrom(
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
       ...createOwnerToken(dataDir, logger),
     };
-    // Listen only now. Otherwise a waiting CLI would connect with the previous token, and its login
-    // would fail.
+    // Open the owner socket only after the new owner token is written. Otherwise a waiting CLI
+    // would connect with the previous token, and its login would fail.
     ownerListener = await openOwnerSocket(dataDir, logger);
     if (ownerListener !== null) world.ownerListener = ownerListener;
     const node = await startNode(config, world, { signal: signals.stop }).catch((error) => {

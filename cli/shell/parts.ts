@@ -202,8 +202,8 @@ export async function requireConfirmation(
   { confirm }: ShellDeps,
   { question, cancelMessage = "Nothing was changed.", yes }: YesFlag & {
     /**
-     * A function is called only if the user can be asked. It returns `null` if there is nothing to
-     * confirm.
+     * The question to ask. If it is a function, it is called only if the user can be asked, and
+     * returns `null` if there is nothing to confirm.
      */
     question: string | (() => Promise<string | null> | string | null);
     cancelMessage?: string;

@@ -10,8 +10,8 @@ import { FailureError } from "../common/mod.ts";
 import { consecutiveRanges } from "./show.ts";
 
 /**
- * Maximum number of messages in flight. With more, their state would survive young collections and
- * cost more CPU.
+ * Maximum number of unacknowledged messages. With more, the objects for each message would live
+ * long enough to survive V8's young-generation collections, which costs more CPU.
  */
 export const IN_FLIGHT_MAX = 2048;
 /**

@@ -67,8 +67,8 @@ function parseTarget(text: string): Target {
 }
 
 /**
- * ⛔ Deletes exactly what it has shown, also if more messages arrive or the topic is re-created
- * meanwhile.
+ * Shows which messages a trim would delete, and deletes them after a confirmation. ⛔ It deletes
+ * exactly those, even if more messages arrive or the topic is re-created meanwhile.
  */
 async function trimWithPreview(
   client: WalrusClient,

@@ -163,8 +163,9 @@ function addCommand(deps: ShellDeps): Command {
           `User ${name} already exists. To change the password, run: ${deps.prefix}users password ${name}`,
         );
       }
-      // ⛔ Advise from the cluster's state. With a cluster password, a grant to `anonymous` would
-      // open the cluster.
+      // ⛔ Ask the node whether the cluster is open, before giving advice about it. A cluster with a
+      // cluster password isn't open, and following the advice to grant rights to `anonymous` would
+      // open it.
       const { hasClientCa, isClusterOpen } = await client.http<Session>("GET /v1/session");
       if (hasClientCa && users.some((user) => user.name === name) && !flags.yes) {
         throw new FailureError(

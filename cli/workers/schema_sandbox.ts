@@ -99,8 +99,9 @@ export class SchemaSandbox {
 }
 
 /**
- * Waits for a line. It counts checks instead of time, so that a stall of the node doesn't exceed
- * the limit.
+ * Waits for a line from the child process, and fails if the child exceeds its memory or `limitMs`.
+ * It measures the time by counting timer ticks, not by the clock, so that a stall of the node
+ * itself isn't blamed on the child.
  */
 async function readLine({ lines, process }: Child, limitMs: number): Promise<string> {
   const { promise: exceeded, reject } = Promise.withResolvers<never>();

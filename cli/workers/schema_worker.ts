@@ -13,13 +13,13 @@ import { forbidOpeningFiles } from "../process/open_file_limit.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
 /**
- * Time after which a request ends the process, in milliseconds. It matters only if the node has
- * died meanwhile.
+ * If one request runs for this many milliseconds, the process ends itself. The node normally kills
+ * it much earlier, so this matters only if the node has died meanwhile.
  */
 const ORPHAN_MS = 30_000;
 /**
- * Growth of the heap and its buffers that starts a collection, in bytes. The compiled form can't
- * limit the heap.
+ * The process collects garbage when its heap and buffers have grown by this many bytes. It must do
+ * that itself, because the compiled executable can't set a heap limit for it.
  */
 const GROWTH_BYTES_MAX = 16 * 1024 * 1024;
 

@@ -58,8 +58,8 @@ export class History {
   }
 
   /**
-   * Returns the samples of a series, with the nodes' samples wherever the console has none of its
-   * own.
+   * Returns the samples that the console has taken of a series. Times without such a sample are
+   * filled from `trend`, the history that the nodes have recorded.
    */
   withTrend(name: string, trend: readonly Sample[]): readonly Sample[] {
     const own = this.samplesOf(name);

@@ -9,8 +9,8 @@ import { type Cluster, type History, HistoryContext, type Node } from "../api/mo
 import type { Line } from "../ui/mod.ts";
 
 /**
- * Records each new cluster snapshot. It runs during rendering, not in an effect, so the same render
- * charts it.
+ * Adds each new cluster status to the time series. It does so during rendering, not in an effect,
+ * so that the charts of the same render already show the new sample.
  */
 export function useClusterHistory(cluster: Cluster | null): void {
   const history = useContext(HistoryContext);

@@ -79,8 +79,8 @@ function MirrorSection({ error, mirror }: { error: Error | null; mirror: Mirror 
 }
 
 /**
- * Returns the state, or the time left. That follows from the lag's decrease, because the source may
- * keep growing.
+ * Returns a mirror's state as text, or the estimated time until it has caught up. The estimate uses
+ * the rate at which the lag shrinks, not the copy rate, because the source may keep growing.
  */
 function useOutlook(mirror: Mirror): string {
   const samples = useRef<{ atMs: number; lag: number }[]>([]).current;

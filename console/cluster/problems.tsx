@@ -27,8 +27,8 @@ export function isDiskLow({ disk }: Node): boolean {
 }
 
 /**
- * Returns the problems, worst first. Adds low disk space, which must not fail `check` and block a
- * restart.
+ * Returns the cluster's problems, worst first, and adds low disk space. The server doesn't list
+ * that as a problem, because it would fail `walrus cli check`, and so block a rolling restart.
  */
 export function allProblems({ nodes, problems }: Cluster): ClusterProblem[] {
   const disks = nodes.filter((node) => isDiskLow(node) && !node.isDiskFull).map((

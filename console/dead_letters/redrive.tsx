@@ -63,8 +63,10 @@ export function RedriveButtons(
   };
   if (page.error !== null) return <Notice isWarning>Cannot redrive: {page.error.message}</Notice>;
   if (page.value === null) return null;
-  // ⛔ The route takes an offset in the queue's current dead-letter topic. In another topic, it
-  // means another message. Any producer can forge the headers that name the queue.
+  // ⛔ Offer a redrive only if this topic is the queue's current dead-letter topic. The redrive
+  // request names just an offset in that topic, so from any other topic it would redrive a
+  // different message. The message's headers don't prove its origin, because any producer can
+  // forge them.
   const isCurrent = page.value.topic === topic;
   const deadLetter = isCurrent &&
     page.value.deadLetters.find((each) => each.deadLetterOffset === offset);

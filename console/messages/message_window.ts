@@ -24,7 +24,10 @@ const CHARACTERS_MAX = 50_000_000;
 const PAGE_MESSAGES = 200;
 /** The API's maximum number of messages per request. */
 const PAGE_MESSAGES_MAX = 1000;
-/** Scan time of a search's requests. It starts short, so that the first matches appear at once. */
+/**
+ * Time for which the node may scan in each request of a search. It starts short, so that the first
+ * matches appear at once, and grows with each further request.
+ */
 const SCAN_TIME = new Backoff({ minMs: 100, maxMs: 1000 });
 
 /** The initial position of a view. */
@@ -187,8 +190,9 @@ export class MessageWindow {
     const page = await this.#read(this.#pathOf("newer", { limit: 1 }), {
       signal,
     }).catch(() => null);
-    // Ignore the page if the window has advanced meanwhile. `page.before` can't show that, because
-    // it may differ from `after` just by listing newly added partitions.
+    // Ignore the response if newer messages were loaded during the request. Compare `after` with
+    // its earlier value for that, not with `page.before`, which also differs if the topic has
+    // merely gained partitions.
     if (page === null || after !== this.after) return;
     if (page.messages.length === 0 && !page.trimmed?.length) return;
     this.hasNew = true;

@@ -103,8 +103,8 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
     // In live mode the feed delivers the message, so loading it would duplicate it.
     if (!isLive) void window.loadNew();
   };
-  // A link to a message selects its partition and offset. A search from there must cover the entire
-  // topic.
+  // If the page was opened by a link to one message, the view is limited to that message's
+  // partition and offset. A search drops both limits, so that it covers the entire topic.
   const search = (change: Partial<View>) =>
     show({ ...opensFirst && { partition: null, start: { at: "newest" } }, ...change });
   const setDisplay = (next: Display) =>
@@ -274,9 +274,9 @@ function useTabVisibility(isLive: boolean): { isHidden: boolean; resumeCount: nu
 }
 
 /**
- * Opens a window for the view, and checks for new messages when the topic's end offset advances. A
- * live window starts at the newest messages, because millions may have arrived while the tab was
- * hidden.
+ * Creates the {@link MessageWindow} that loads the view's messages, and checks for new messages
+ * when the topic's end offset advances. A live view starts at the newest messages, because millions
+ * may have arrived while the tab was hidden.
  */
 function useMessageWindow(
   view: View,
@@ -295,8 +295,8 @@ function useMessageWindow(
   useEffect(() => {
     window.checkForNew();
   }, [window, topic.appended]);
-  // A new topic snapshot shows that the node is reachable again. After a laptop wakes, the first
-  // load often fails.
+  // Retry a load that failed because the node was unreachable, as often happens after a laptop
+  // wakes. A new value of `topic` comes from a successful poll, so the node is reachable again.
   useEffect(() => {
     if (/^(unreachable|unavailable)$/.test(window.error?.code ?? "")) void window.retry();
   }, [topic]);

@@ -37,8 +37,8 @@ export interface ProduceDialogProps {
   /** The message to resend, or `null` for a new message. */
   original: Message | null;
   /**
-   * A message of the topic. A new message gets a schema for the parts in which this one has a
-   * schema.
+   * An existing message of the topic. If its key or value has a schema, the new message's key or
+   * value gets a schema too.
    */
   sample: Message | undefined;
   onClose: () => void;

@@ -13,7 +13,10 @@ import { objectOf, truncateText } from "./values.ts";
 
 const REFRESH_MS = 30_000;
 
-/** A row of a message's facts. It opens the schema, and says why the part was not decoded. */
+/**
+ * A row in a message's details, with a button that shows the schema of its key or value. If that
+ * key or value could not be decoded, the row also says why.
+ */
 export function SchemaLink(
   { decoded, name, topic }: { decoded: DecodedParts["key"]; name: string; topic: string },
 ): JSX.Element | null {

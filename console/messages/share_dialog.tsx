@@ -22,8 +22,8 @@ export function ShareDialog({ commandsOf, link, onClose, title }: {
   const session = usePolled<Session>(apiPath(["session"]), REFRESH_MS);
   const cluster = usePolled<Cluster>(apiPath(["cluster"]), REFRESH_MS);
   const pageUrl = location.origin + location.pathname;
-  // A user who may not describe the cluster gets the console's address, which is the node's unless
-  // there is a proxy.
+  // The commands need the node's address. If the user may not describe the cluster, use the
+  // console's own address instead. The two are equal unless a proxy is in between.
   const broker = cluster.value?.nodes.find(({ id }) => id === cluster.value!.servedBy)?.address ??
     location.host;
   const commands = session.value && (cluster.value ?? cluster.error) &&

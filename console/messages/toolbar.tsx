@@ -94,8 +94,8 @@ function TimeField(
   { onChange, time }: { time: string; onChange: (time: string) => void },
 ): JSX.Element {
   /**
-   * The input's text, and the time last reported for it. Setting any other text would discard
-   * partial input.
+   * The text in the input, and the time that was last passed to `onChange` for it. The input keeps
+   * showing this text, because rewriting it would discard a half-typed date.
    */
   const [draft, setDraft] = useState({ text: "", time: "" });
   const change = (text: string) => {

@@ -54,8 +54,8 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
   const select = (selection: Partial<ListSelection>) =>
     go(linkTo([path], { search, sort, ...selection }), { replaceHistory: true });
   /**
-   * A column is sortable if an order has its name. The menu also offers the columns that a phone
-   * hides.
+   * Renders a column heading. It sorts the list if `source.orders` has an order with the column's
+   * name. The sort menu also offers the columns that are hidden on a phone.
    */
   const heading = (head: string, kind?: string) => {
     const order = head === "Name" ? "" : head.toLowerCase();
