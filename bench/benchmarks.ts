@@ -28,6 +28,12 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     program: new URL("peers/storage.ts", import.meta.url),
     hasDir: true,
   },
+  "compare-original": {
+    summary:
+      "the library compared with the original Walrus and RocksDB, in the original's workload",
+    program: new URL("peers/original_tables.ts", import.meta.url),
+    hasDir: true,
+  },
   "compare-sqlite": {
     summary: "the library compared with SQLite, one synced append at a time",
     program: new URL("peers/sqlite.ts", import.meta.url),

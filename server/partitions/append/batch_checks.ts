@@ -1,34 +1,34 @@
 /**
- * Validates record batches against their topic's settings. Implausible timestamps, such as
- * microseconds, are rejected, because one message with a future timestamp would match every later
- * lookup by time.
+ * Validates record batches against their topic's rules (topic_rules.ts). It decides which batches
+ * must be parsed for that, and keeps their decompression from blocking the event loop.
  *
  * @module
  */
 
-import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
-import type { Clock } from "../../../world/mod.ts";
-import {
-  type BufferLease,
-  explicitValueOf,
-  type SettingValues,
-  valueOf,
-} from "../../common/mod.ts";
+import type { Crc32c } from "../../../storage/mod.ts";
+import { type Clock, NO_ITEMS } from "../../../world/mod.ts";
+import type { BufferLease } from "../../common/mod.ts";
 import {
   codecOf,
   type DecompressionBudget,
   firstTimestampOf,
   hasExactMaxTimestamp,
   maxTimestampOf,
-  RecordBatchError,
   recordBytesMaxOf,
   type RecordSummary,
   setMaxTimestamp,
   validateBatchRecords,
   validateInSteps,
 } from "../../records/mod.ts";
-import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
+import { hasAppendTime, type TopicInfo } from "../../metadata/mod.ts";
 import type { ReadBuffers } from "../cache/mod.ts";
+import {
+  type MessageSummary,
+  rulesNeedRecords,
+  type RuleTime,
+  ruleTimeOf,
+  ruleViolationOf,
+} from "./topic_rules.ts";
 
 /**
  * The bytes that a connection decompresses before it yields. The target takes about half a
@@ -51,13 +51,8 @@ export class BatchChecks {
   /** The bytes decompressed since the connection last yielded. */
   #sliceBytes = 0;
   #lastChargeMs = -Infinity;
-  readonly #clock: Pick<Clock, "wallMs">;
+  readonly #time: RuleTime;
   readonly #decompression: DecompressionBudget;
-  /**
-   * The last reading of the wall clock. A timestamp that is not too far ahead of this reading is
-   * not too far ahead of the current time either, so most batches need no new reading.
-   */
-  #lastWallMs = 0;
   readonly #buffers: Pick<ReadBuffers, "pool">;
   readonly #crc32c: Crc32c;
   /**
@@ -77,7 +72,7 @@ export class BatchChecks {
   ) {
     this.#buffers = deps.buffers;
     this.#crc32c = deps.crc32c;
-    this.#clock = deps.clock;
+    this.#time = ruleTimeOf(deps.clock);
     this.#decompression = deps.decompression;
   }
 
@@ -92,16 +87,18 @@ export class BatchChecks {
    */
   maybeCheck(batch: Uint8Array, topic: TopicInfo): boolean {
     const { settings } = topic;
-    const batchBytesMax = explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings);
-    if (batchBytesMax !== null && batch.length > batchBytesMax) {
-      const text =
-        `record batch of ${batch.length} bytes exceeds the topic's max.message.bytes of ${batchBytesMax}`;
-      throw new TooLargeError(text);
+    const isRequired = rulesNeedRecords(settings) ||
+      (!hasAppendTime(settings) && this.#mayHaveWrongTimestamp(batch));
+    if (isRequired) {
+      // Don't decompress a batch that its size already rules out.
+      const unread = {
+        batchBytes: batch.length,
+        keyless: NO_ITEMS,
+        oldestMs: null,
+        newestMs: null,
+      };
+      this.#mustObey(topic, unread);
     }
-    const needsTimestamps = !hasAppendTime(settings) &&
-      (valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings) < Infinity ||
-        this.#mayHaveWrongTimestamp(batch));
-    const isRequired = isCompacted(topic) || needsTimestamps;
     const isCharged = isRequired && codecOf(batch) !== "none";
     if (isCharged && !this.#fitsSlice(batch)) return false;
     const summary = validateBatchRecords(batch, this.#decompression, { isRequired });
@@ -155,24 +152,22 @@ export class BatchChecks {
 
   /** @param summary `null` if the records were not read. */
   #checkRecords(batch: Uint8Array, topic: TopicInfo, summary: RecordSummary | null): void {
-    const { settings } = topic;
-    if (summary !== null && summary.keyless.length > 0 && isCompacted(topic)) {
-      const text = "a topic with cleanup.policy=compact does not accept messages without a key";
-      throw new RecordBatchError("INVALID_RECORD", text, summary.keyless);
-    }
-    if (hasAppendTime(settings)) return;
-    if (summary !== null && summary.timestampMsMax !== maxTimestampOf(batch)) {
+    const isHeaderWrong = summary !== null && summary.timestampMsMax !== maxTimestampOf(batch);
+    if (isHeaderWrong && !hasAppendTime(topic.settings)) {
       this.#hadWrongHeader = true;
       setMaxTimestamp(batch, summary.timestampMsMax, this.#crc32c);
     }
-    const afterMs = valueOf(TOPIC_SETTINGS.timestampAfterMsMax, settings);
-    const beforeMs = valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings);
-    const newestMs = maxTimestampOf(batch);
-    if (newestMs <= this.#lastWallMs + afterMs && beforeMs === Infinity) return;
-    const nowMs = Math.round(this.#clock.wallMs());
-    this.#lastWallMs = nowMs;
-    validateTimestamp(newestMs, { nowMs, settings });
-    validateTimestamp(Math.min(summary?.timestampMsMin ?? nowMs, nowMs), { nowMs, settings });
+    this.#mustObey(topic, {
+      batchBytes: batch.length,
+      keyless: summary?.keyless ?? NO_ITEMS,
+      oldestMs: summary?.timestampMsMin ?? null,
+      newestMs: maxTimestampOf(batch),
+    });
+  }
+
+  #mustObey(topic: TopicInfo, messages: MessageSummary): void {
+    const error = ruleViolationOf(messages, { topic, time: this.#time });
+    if (error !== null) throw error;
   }
 
   /**
@@ -186,21 +181,4 @@ export class BatchChecks {
     if (codecOf(batch) === "none") return !hasExactMaxTimestamp(batch);
     return this.#hadWrongHeader || maxTimestampOf(batch) < firstTimestampOf(batch);
   }
-}
-
-/**
- * Checks a message's timestamp, in Unix milliseconds, against a topic's limits.
- * @throws {RecordBatchError}
- */
-export function validateTimestamp(
-  timeMs: number,
-  { nowMs, settings }: { nowMs: number; settings: SettingValues },
-): void {
-  const { timestampAfterMsMax: after, timestampBeforeMsMax: before } = TOPIC_SETTINGS;
-  const limit = timeMs > nowMs ? "after" : "before";
-  const ms = valueOf({ after, before }[limit], settings);
-  if (timeMs < 0 || Math.abs(timeMs - nowMs) <= ms || hasAppendTime(settings)) return;
-  const text = `timestamp ${timeMs} is more than ${ms} ms ${limit} the current time ${nowMs}: ` +
-    `use Unix time in milliseconds, or raise the topic's message.timestamp.${limit}.max.ms`;
-  throw new RecordBatchError("INVALID_TIMESTAMP", text);
 }

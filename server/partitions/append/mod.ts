@@ -24,8 +24,8 @@
 
 export { Flow } from "../../replication/mod.ts";
 export { Accumulator } from "./accumulator.ts";
-export { validateTimestamp } from "./batch_checks.ts";
 export { type AppendSender, ConnectionAppends, type OrderedAppends } from "./connection_appends.ts";
 export { serveAppends } from "./forward.ts";
 export type { BatchWaiter } from "./pending_append.ts";
-export { PutProducer, type PutWaiter, ValueTooLargeError } from "./put_producer.ts";
+export { PutProducer, type PutWaiter, RejectedValuesError } from "./put_producer.ts";
+export { ruleViolationOf } from "./topic_rules.ts";

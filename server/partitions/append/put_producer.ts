@@ -10,31 +10,26 @@
  * @module
  */
 
-import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
+import type { Crc32c } from "../../../storage/mod.ts";
 import { type Clock, listOf, ShortLivedMap } from "../../../world/mod.ts";
 import { explicitValueOf, RejectedError } from "../../common/mod.ts";
 import { singleValueBatchBytes, ValueBatches } from "../../records/mod.ts";
-import { isCompacted, type PartitionInfo, TOPIC_SETTINGS } from "../../metadata/mod.ts";
+import { type PartitionInfo, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { type Accumulator, APPEND_TARGET_BYTES } from "./accumulator.ts";
 import type { BatchWaiter } from "./pending_append.ts";
 import type { Flow } from "../../replication/mod.ts";
+import { type RuleTime, ruleTimeOf, ruleViolationOf } from "./topic_rules.ts";
 
 /** Approximate encoding overhead per record. */
 const RECORD_OVERHEAD_BYTES = 8;
+/** The index of the only message in a batch. A `PUT` value has no key. */
+const KEYLESS = [0];
 
-/**
- * A `PUT` value doesn't fit into a batch of the topic's `max.message.bytes`. No value of its call
- * was appended.
- */
-export class ValueTooLargeError extends TooLargeError {
-  /** @param batchBytesMax The topic's `max.message.bytes`. */
-  constructor(readonly batchBytesMax: number) {
-    super(`the message's record batch exceeds the topic's max.message.bytes of ${batchBytesMax}`);
-  }
-
-  /** Whether this value is one of those that are too large. */
-  appliesTo(value: Uint8Array): boolean {
-    return singleValueBatchBytes(value.length) > this.batchBytesMax;
+/** Some `PUT` values break a rule of their topic. No value of their call was appended. */
+export class RejectedValuesError extends RejectedError {
+  /** @param errorOf Returns the error of one value, or `null` if it may be appended. */
+  constructor(cause: Error, readonly errorOf: (value: Uint8Array) => Error | null) {
+    super(cause.message, { cause });
   }
 }
 
@@ -65,6 +60,7 @@ class Puts implements BatchWaiter {
 export class PutProducer {
   readonly #accumulator: Accumulator;
   readonly #clock: Clock;
+  readonly #time: RuleTime;
   readonly #encoder: ValueBatches;
   /** The values that the next flush encodes. */
   #ready: Puts[] = listOf();
@@ -74,27 +70,30 @@ export class PutProducer {
   constructor(accumulator: Accumulator, deps: { clock: Clock; crc32c: Crc32c }) {
     this.#accumulator = accumulator;
     this.#clock = deps.clock;
+    this.#time = ruleTimeOf(deps.clock);
     this.#encoder = new ValueBatches(deps);
   }
 
   /**
    * Appends one or more values atomically and in order. Their bytes must not change until the
-   * waiter is called. If a value is too large, returns the error, and never calls the waiter.
+   * waiter is called. If a value breaks a rule of the topic, returns the error, and never calls
+   * the waiter.
    */
   put(
     partition: PartitionInfo,
     values: readonly Uint8Array[],
     waiter: PutWaiter,
-  ): ValueTooLargeError | null {
+  ): RejectedValuesError | null {
     let lengthBytes = 0;
     let largestBytes = 0;
     for (const { length } of values) {
       lengthBytes += length + RECORD_OVERHEAD_BYTES;
       largestBytes = Math.max(largestBytes, length);
     }
-    const batchBytesMax = batchBytesMaxOf(partition);
-    if (singleValueBatchBytes(largestBytes) > batchBytesMax) {
-      return new ValueTooLargeError(batchBytesMax);
+    // The values differ only in their size, so the largest one stands for all.
+    const error = this.#violationOf(partition, largestBytes);
+    if (error !== null) {
+      return new RejectedValuesError(error, ({ length }) => this.#violationOf(partition, length));
     }
     let puts = this.#open.get(partition);
     if (
@@ -109,6 +108,13 @@ export class PutProducer {
     puts.lengthBytes += lengthBytes;
     for (const value of values) puts.values.push(value);
     return null;
+  }
+
+  /** Checks a value as a batch of its own. The encoder splits batches to fit the topic's limit. */
+  #violationOf({ topic }: PartitionInfo, valueBytes: number): Error | null {
+    const batchBytes = singleValueBatchBytes(valueBytes);
+    const messages = { batchBytes, keyless: KEYLESS, oldestMs: null, newestMs: null };
+    return ruleViolationOf(messages, { topic, time: this.#time });
   }
 
   readonly #flush = (): void => {
@@ -127,10 +133,6 @@ export class PutProducer {
 
   #produce(puts: Puts, nowMs: number): void {
     const { name, topic } = puts.partition;
-    if (isCompacted(topic)) {
-      const advice = "send messages with a key, using HTTP or a Kafka client";
-      throw new RejectedError(`${name} is compacted: ${advice}`);
-    }
     // Use one append for all batches. Separate appends could be reordered at a segment roll.
     const append = this.#accumulator.join(name, {
       flow: puts.flow,
@@ -139,15 +141,11 @@ export class PutProducer {
     });
     append.isShared ||= puts.waiters.length > 1;
     append.addValues(puts.values, {
-      batchBytesMax: batchBytesMaxOf(puts.partition),
+      batchBytesMax: explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, topic.settings) ?? Infinity,
       encoder: this.#encoder,
       nowMs,
       waiter: puts,
     });
     puts.values.length = 0; // release the views before the commit
   }
-}
-
-function batchBytesMaxOf({ topic }: PartitionInfo): number {
-  return explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, topic.settings) ?? Infinity;
 }

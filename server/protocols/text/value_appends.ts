@@ -6,7 +6,7 @@
 
 import type { ResponseWriter } from "../../../client/wire/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { ValueTooLargeError } from "../../partitions/mod.ts";
+import { RejectedValuesError } from "../../partitions/mod.ts";
 import type { ClientConnection } from "../mod.ts";
 import { errorText } from "./error_text.ts";
 
@@ -19,8 +19,8 @@ const BYTES_MAX = 4 * 1024 * 1024;
  */
 interface PartitionValues {
   readonly values: Uint8Array[];
-  /** The error of the values that exceed the topic's limit. */
-  tooLarge: ValueTooLargeError | null;
+  /** The error of the values that break a rule of the topic. */
+  rejected: RejectedValuesError | null;
   /** The error of the other values. */
   failure: { error: unknown } | null;
   /** Number of values whose response is written. */
@@ -50,7 +50,7 @@ export class ValueAppends {
   add(partition: string, value: Uint8Array): void {
     let target = this.#partitions.get(partition);
     if (target === undefined) {
-      target = { values: [], tooLarge: null, failure: null, answered: 0 };
+      target = { values: [], rejected: null, failure: null, answered: 0 };
       this.#partitions.set(
         partition,
         target,
@@ -77,20 +77,21 @@ export class ValueAppends {
       partitions,
       ([partition, target]) =>
         broker.put(partition, target.values, { flow }).catch((error) => {
-          if (!(error instanceof ValueTooLargeError)) throw error;
+          if (!(error instanceof RejectedValuesError)) throw error;
           // An oversized value must not fail the requests beside it.
-          target.tooLarge = error;
-          const others = target.values.filter((value) => !error.appliesTo(value));
+          target.rejected = error;
+          const others = target.values.filter((value) => error.errorOf(value) === null);
           return others.length === 0 ? null : broker.put(partition, others, { flow });
         }).catch((error) => target.failure = { error }),
     ));
-    for (const { failure, tooLarge } of partitions.values()) {
-      if (failure || tooLarge) meter.onError(errorText(failure?.error ?? tooLarge));
+    for (const { failure, rejected } of partitions.values()) {
+      if (failure || rejected) meter.onError(errorText(failure?.error ?? rejected!.cause));
     }
     for (const target of requests) {
-      const { failure, tooLarge, values } = target;
+      const { failure, rejected, values } = target;
       const value = values[target.answered++]!;
-      if (tooLarge?.appliesTo(value)) writer.error(errorText(tooLarge));
+      const violation = rejected?.errorOf(value);
+      if (violation) writer.error(errorText(violation));
       else if (failure === null) writer.ok();
       else writer.error(errorText(failure.error));
     }

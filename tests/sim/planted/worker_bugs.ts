@@ -46,7 +46,7 @@ export const PLANTED_WORKER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "result was lost",
     {
       file: WORKER,
-      from: "    if (taken.isLastAttempt) return result.then(remove);\n",
+      from: "      if (taken.isLastAttempt) lastResults.push(result);\n",
       to: "",
     },
   ),

@@ -19,13 +19,8 @@ import {
   RecordBatchError,
   setSequenceHint,
 } from "../../../records/mod.ts";
-import {
-  isCompacted,
-  parsePartitionName,
-  partitionName,
-  TOPIC_SETTINGS,
-} from "../../../metadata/mod.ts";
-import { type OrderedAppends, validateTimestamp } from "../../../partitions/mod.ts";
+import { parsePartitionName, partitionName, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
+import { type OrderedAppends, ruleViolationOf } from "../../../partitions/mod.ts";
 import { problemWithHeaders } from "../../../features/queues/mod.ts";
 import { HttpError, invalidRequest, problemOf, withDetail } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";
@@ -131,8 +126,8 @@ interface MessagesRequest {
 }
 
 /**
- * Checks timestamps and keys. Each partition checks them too, but by then the others may have
- * stored their messages.
+ * Checks timestamps and keys against the topic's rules. Each partition checks them too, but by then
+ * the others may have stored their messages.
  *
  * @throws {HttpError | RecordBatchError}
  */
@@ -140,22 +135,22 @@ async function validateForTopic(
   broker: Broker,
   { messages, timestampMs: nowMs, topic }: MessagesRequest,
 ): Promise<void> {
-  const keyless = messages.findIndex(({ key }) => key === null);
-  const hasMixedKeys = keyless >= 0 && messages.some(({ key }) => key !== null);
+  const hasMixedKeys = messages.some(({ key }) => (key === null) !== (messages[0]!.key === null));
+  // Otherwise all partitions come to the same verdict.
   if (!hasMixedKeys && messages.every(({ timestampMs }) => timestampMs === undefined)) return;
   const { settings = {} } = await broker.describeTopic(topic) ?? {};
-  if (hasMixedKeys && isCompacted({ settings })) {
-    const text = `message ${
-      keyless + 1
-    } has no key, but the topic is compacted. Nothing was stored`;
-    throw new RecordBatchError("INVALID_RECORD", text);
-  }
-  for (const [index, { timestampMs = nowMs }] of messages.entries()) {
-    try {
-      validateTimestamp(timestampMs, { nowMs, settings });
-    } catch (error) {
-      throw invalidRequest(`message ${index + 1}: ${(error as Error).message}. Nothing was stored`);
-    }
+  const context = { topic: { name: topic, settings }, time: { lastMs: nowMs, nowMs: () => nowMs } };
+  for (const [index, { key, timestampMs = nowMs }] of messages.entries()) {
+    const error = ruleViolationOf({
+      batchBytes: 0, // not known before the messages are routed and encoded
+      keyless: key === null ? [index] : [],
+      oldestMs: timestampMs,
+      newestMs: timestampMs,
+    }, context);
+    if (error === null) continue;
+    const text = `message ${index + 1}: ${error.message}. Nothing was stored`;
+    const isInvalidRecord = error instanceof RecordBatchError && error.code === "INVALID_RECORD";
+    throw isInvalidRecord ? new RecordBatchError(error.code, text) : invalidRequest(text);
   }
 }
 
