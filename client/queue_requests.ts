@@ -83,6 +83,11 @@ export class QueueRequests {
     return this.#transport.send(`POST ${this.path}/acquire?limit=${count}&${this.#query}`);
   }
 
+  /** Returns the number of jobs that are due, and that no worker has acquired. */
+  async countAvailable(): Promise<number> {
+    return (await this.#transport.send<{ available: number }>(`GET ${this.path}`)).available;
+  }
+
   /** Acknowledges jobs or renews their leases. Idempotent. Returns one result per job, in order. */
   async update(
     jobs: readonly AcquiredJob[],

@@ -120,6 +120,13 @@ export class QueueWorker {
   /** After a stop, this timer ends the wait for held jobs and overdue handlers. */
   #grace: Timer | null = null;
   #hasNeededGrace = false;
+  /**
+   * Whether only `follow: false` has stopped the worker. Nobody waits for a quick stop then, so each
+   * result restarts the grace. RxJS may need minutes for the jobs that it holds.
+   */
+  #isGraceRenewable = false;
+  /** The last time at which the worker received jobs, or a held job got its result. */
+  #progressMs = 0;
   /** Why the loop has exited, if it was by `break` or an exception. */
   #exit: JobFailure | null = null;
   #hasWarnedOfLateAccept = false;
@@ -164,7 +171,7 @@ export class QueueWorker {
       onRejected: (error) => this.#fail(error),
     });
     const { signal } = options;
-    const stop = () => this.stop();
+    const stop = () => this.#interrupt();
     this.drained = new Promise((resolve) =>
       this.#onDrained = () => {
         signal?.removeEventListener("abort", stop);
@@ -275,6 +282,12 @@ export class QueueWorker {
     this.#resume();
   }
 
+  /** Stops the worker for `signal` or `close()`, which limit the time for held jobs. */
+  #interrupt(): void {
+    this.#isGraceRenewable = false;
+    this.stop();
+  }
+
   /** Stops the worker because the program has left the loop. That fails the held jobs too. */
   exit(failure: JobFailure): void {
     if (!this.#isStopping) this.#exit = failure;
@@ -312,7 +325,7 @@ export class QueueWorker {
    */
   close(): Promise<void> {
     const { drainMs = DRAIN_MS_DEFAULT } = this.#options;
-    this.stop();
+    this.#interrupt();
     // A program that closes after it has left its loop gives no more results.
     if (this.#exit !== null) this.#endGrace();
     return new Promise((resolve) => {
@@ -439,9 +452,12 @@ export class QueueWorker {
       const prefetchCount = this.#maxAttempts > 1 ? this.#prefetch.count : 0;
       const count = Math.min(this.#wantedCount + prefetchCount, REQUEST_JOBS_MAX);
       if (this.#isStopping || count === 0) return;
+      const hadJobs = this.#hasJobs;
       const response = await this.#deps.requests.acquire(count);
       this.#receive(response);
-      if (response.jobs.length === 0 && this.#options.follow === false) this.#onEmpty();
+      if (response.jobs.length === 0 && this.#options.follow === false) {
+        await this.#onEmpty(hadJobs);
+      }
     } catch (error) {
       if (error instanceof UnknownTopicError && isStarting) {
         error.message = `Waiting until topic ${this.#deps.topic} exists.`;
@@ -450,10 +466,38 @@ export class QueueWorker {
     }
   }
 
+  /** Whether the program has jobs that it has not finished. */
+  get #hasJobs(): boolean {
+    return this.#running.size > 0 || this.#held.size > 0;
+  }
+
   /** With `follow: false`, the worker stops. A batch that is filling is processed first. */
-  #onEmpty(): void {
-    if (this.#batch !== null && this.#batch.jobs.length > 0) this.#batch.stopWaiting();
-    else this.stop();
+  async #onEmpty(hadJobs: boolean): Promise<void> {
+    if (this.#batch !== null && this.#batch.jobs.length > 0) return this.#batch.stopWaiting();
+    if ((hadJobs || this.#hasJobs) && await this.#mustAwaitLeases()) return;
+    if (this.#isStopping) return;
+    this.#isGraceRenewable = true;
+    this.stop();
+  }
+
+  /**
+   * A response is also empty if the queue is at its limit of leases. For example, RxJS takes 2,000
+   * of 6,000 jobs at once, and gets no more until it finishes one. The worker then continues, unless
+   * the program gives no result for `drainMs`: it may be waiting for the end of the loop.
+   */
+  async #mustAwaitLeases(): Promise<boolean> {
+    if (this.#isStopping) return false;
+    const available = await this.#deps.requests.countAvailable();
+    if (available === 0) return false;
+    const { drainMs = DRAIN_MS_DEFAULT } = this.#options;
+    const isStalled = this.#running.size === 0 && this.#held.size > 0 &&
+      this.#deps.clock.nowMs() - this.#progressMs >= drainMs;
+    if (!isStalled) return true;
+    const message = `The worker of ${this.#deps.topic} stops although ${available} jobs are ` +
+      `available, because the program holds ${this.#held.size} without a result. ` +
+      "Give results earlier, or raise share.partition.max.record.locks.";
+    this.#errors.report(new ClientError(message));
+    return false;
   }
 
   async #initialize(): Promise<void> {
@@ -489,6 +533,7 @@ export class QueueWorker {
     };
     this.#errors.phase = "running";
     this.#maxAttempts = maxAttempts;
+    if (jobs.length > 0) this.#progressMs = delivery.receivedMs;
     const all = jobs.map((json) => new AcquiredJob(json, delivery));
     // There are more final attempts than idle handlers only if `share.delivery.count.limit` was
     // just lowered.
@@ -507,7 +552,12 @@ export class QueueWorker {
     const running = this.#held.get(taken);
     if (running === undefined) return;
     this.#held.delete(taken);
-    this.#watchdog.delete(running, this.#deps.clock.nowMs() - running.startedMs);
+    this.#progressMs = this.#deps.clock.nowMs();
+    this.#watchdog.delete(running, this.#progressMs - running.startedMs);
+    if (!this.#isGraceRenewable) return;
+    this.#grace?.cancel();
+    this.#grace = null;
+    if (this.#held.size > 0) this.#maybeStartGrace();
   }
 
   #reportLateResult(taken: AcquiredJob, result: JobResult): void {

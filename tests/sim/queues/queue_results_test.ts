@@ -153,3 +153,43 @@ Deno.test("With follow: false, batches() yields a batch that is filling, and end
   assert.deepEqual(await numbers(), EMPTY);
   finish();
 });
+
+const FEW_LEASES = { settings: { "share.partition.max.record.locks": 100 } };
+
+Deno.test("With follow: false, the limit of leases doesn't end a worker that has jobs", async () => {
+  const { errors, finish, numbers, pause, put, queue, run } = await withJobs(250, FEW_LEASES);
+  await run(queue({ follow: false }).each(() => pause(5000), { concurrency: 300 }));
+  assert.deepEqual(await numbers(), EMPTY);
+  await run(put(250));
+  const results: Promise<boolean>[] = [];
+  await run((async () => {
+    for await (const job of queue({ follow: false, autoAccept: false })) {
+      results.push(pause(5000).then(job.accept));
+    }
+  })());
+  assert.deepEqual(await run(Promise.all(results)), Array(250).fill(true));
+  assert.deepEqual([await numbers(), errors], [EMPTY, []]);
+  finish();
+});
+
+Deno.test("With follow: false, a program that holds all leases learns of the other jobs", async () => {
+  const { errors, finish, queue, run } = await withJobs(250, FEW_LEASES);
+  const jobs = await run(Array.fromAsync(queue({ follow: false, autoAccept: false })));
+  await run(Promise.all(jobs.map((job) => job.accept())));
+  assert.equal(errors.length, 1);
+  assert.match(errors[0]!.message, /150 jobs are available, because the program holds 100/);
+  finish();
+});
+
+Deno.test("After follow: false, each result restarts the time for the others, until close()", async () => {
+  const { client, errors, finish, pause, queue, run } = await withJobs(6);
+  const jobs = await run(Array.fromAsync(queue({ follow: false, autoAccept: false })));
+  const results: boolean[] = [];
+  for (const [at, job] of jobs.entries()) {
+    if (at === 3) client.close();
+    results.push(await run(pause(20_000).then(job.accept)));
+  }
+  assert.deepEqual(results, [true, true, true, true, false, false]);
+  assert.deepEqual(errors.map(({ outcome }) => outcome), ["failed", "ignored", "ignored"]);
+  finish();
+});
