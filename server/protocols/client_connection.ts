@@ -472,7 +472,15 @@ export class ClientConnection implements Connection {
     if (this.#unchargedBytes === 0) return;
     const user = this.#sender;
     if (user !== null) this.#quota!.quotas.received(user, this.#unchargedBytes);
+    // A client could otherwise evade its quota by making the node write before the login: with
+    // `Expect: 100-continue`, or with a pipelined request that needs no login.
+    else if (this.isThrottledBySession) return;
     this.#unchargedBytes = 0;
+  }
+
+  /** Forgets the bytes of an HTTP request without a login, so that the next user doesn't pay. */
+  discardAnonymousBytes(): void {
+    if (this.#sender === null) this.#unchargedBytes = 0;
   }
 
   /** The user to charge for the current bytes, or `null`. */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Agent, type IncomingMessage, request } from "node:http";
+import { createConnection } from "node:net";
 import { text } from "node:stream/consumers";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
@@ -71,6 +72,30 @@ Deno.test("Users that share a proxy's connections", (t) =>
       }
       // 12 kB at 2 kB/s, less the burst and the last request.
       assert(performance.now() - startMs > 2500, "the quota was not applied");
+    });
+
+    await t.step("pay also if the node writes before their login", async () => {
+      const login = `Authorization: Basic ${btoa(`light:${PASSWORD}`)}\r\n`;
+      const produce = (header: string) =>
+        `${PRODUCE} HTTP/1.1\r\nHost: localhost\r\n${login}${header}Content-Type: text/plain\r\n` +
+        `Content-Length: 3000\r\n\r\n${"x".repeat(3000)}`;
+      const ready = "GET /ready HTTP/1.1\r\nHost: localhost\r\n\r\n";
+      for (const requests of [produce("Expect: 100-continue\r\n"), ready + produce("")]) {
+        const socket = createConnection(clientPorts[0]!, "127.0.0.1").setEncoding("utf8");
+        const chunks = socket[Symbol.asyncIterator]();
+        const send = async (text: string) => {
+          socket.write(text);
+          let received = "";
+          while (!received.includes('"offset"')) {
+            received += (await chunks.next()).value ?? assert.fail("closed");
+          }
+        };
+        await send(produce(""));
+        const startMs = performance.now();
+        for (let round = 0; round < 3; round++) await send(requests);
+        socket.destroy();
+        assert(performance.now() - startMs > 2500, "the quota was not applied");
+      }
     });
 
     await t.step("own no idle connection, but one for each request in flight", async () => {

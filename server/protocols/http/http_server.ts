@@ -140,6 +140,7 @@ export class HttpServer implements SessionServer {
     if (!incoming.complete || session.finishing.aborted || isTemporary) {
       outgoing.shouldKeepAlive = false;
     }
+    session.onResponse();
     const { status } = response;
     const fields = fieldsOf(response);
     // `node:http` would read the real clock, so a simulation could not be replayed.

@@ -215,6 +215,15 @@ export class HttpSession implements Session {
   }
 
   /**
+   * Called before a response is sent. If another request has already arrived, the uncharged bytes
+   * include that one's, and remain for its user. Proxies don't pipeline requests.
+   */
+  onResponse(): void {
+    const isPipelined = this.#open.size > 1 || this.stream.readableLength > 0;
+    if (!isPipelined) this.client.connection.discardAnonymousBytes();
+  }
+
+  /**
    * An idle connection gets a 503 before it closes. A request may be on its way, and a bare close
    * would leave its outcome unknown.
    */
