@@ -58,7 +58,7 @@ Deno.test("Documents name only files and folders that exist", async () => {
   const gone: string[] = [];
   for (const [path, text] of PAGES) {
     const saved = blocksOf(text).filter(({ kind }) => kind === "file").map(({ detail }) => detail);
-    for (const [, name] of text.matchAll(/`([a-z_.]+\/[\w./-]*?(?:\/|\.[a-z]{2,4}))`/g)) {
+    for (const [, name] of text.matchAll(/`([a-z_.]+\/[\w./-]*?(?:\/|\.[a-z]{1,4}))`/g)) {
       if (/^(data|dist)\//.test(name!)) continue; // created by the document's commands
       if (saved.some((file) => file.endsWith(name!))) continue; // the reader creates it
       const isThere = await Deno.stat(`${ROOT}${name}`).then(() => true, () => false);
@@ -71,13 +71,43 @@ Deno.test("Documents name only files and folders that exist", async () => {
 Deno.test("Documents name only functions and classes that the file before them has", async () => {
   const wrong: string[] = [];
   for (const [path, text] of PAGES) {
-    for (const [, file, name] of text.matchAll(/`([\w/]+\.ts)`\s`([\w.]+)`/g)) {
+    for (const [, file, name] of text.matchAll(/`([\w/]+\.ts)`\s+`([\w.]+)`/g)) {
       const code = await Deno.readTextFile(`${ROOT}${file}`).catch(() => "");
       const isThere = name!.split(".").every((word) => new RegExp(`\\b${word}\\b`).test(code));
       if (!isThere) wrong.push(`${path}: ${file} ${name}`);
     }
   }
   assert.deepEqual(wrong, []);
+});
+
+/** The map of the original's design. Its line breaks are spaces, because test names wrap. */
+const DESIGN_MAP = PAGES.get("docs/internals/original-design.md")!.replaceAll(/\s+/g, " ");
+
+Deno.test("original-design.md quotes only the full names of tests that exist", async () => {
+  // Every quotation must have the form: "name" in `file`.
+  const quotations = [...DESIGN_MAP.matchAll(/"([^"]+)"(?: in `([\w/]+_test\.ts)`)?/g)];
+  assert.ok(quotations.length > 0);
+  const wrong: string[] = [];
+  for (const [quotation, name, file] of quotations) {
+    const code = file ? await Deno.readTextFile(`${ROOT}${file}`) : "";
+    const names = [...code.matchAll(/\btest\w*\(\s*"([^"]+)"/g)].map((match) => match[1]);
+    if (!names.includes(name)) wrong.push(quotation);
+  }
+  assert.deepEqual(wrong, []);
+});
+
+Deno.test("original-design.md names only TLA+ properties that exist, and models that check them", async () => {
+  const section = DESIGN_MAP.split(" ## ").find((text) => text.startsWith("The eight TLA+"))!;
+  const spec = await Deno.readTextFile(`${ROOT}spec/WalrusProperties.tla`);
+  for (const [, property] of section.matchAll(/`([A-Z][a-z]\w+)`/g)) {
+    assert.ok(spec.includes(`\n${property} ==`), `${property} is not defined`);
+  }
+  const rows = [...section.matchAll(/\| `(\w+)` \|[^|]+\| `([\w/]+\.cfg)` \|/g)];
+  assert.equal(rows.length, 8);
+  for (const [, property, model] of rows) {
+    const words = (await Deno.readTextFile(`${ROOT}${model}`)).split(/\s+/);
+    assert.ok(words.includes(property!), `${model} does not check ${property}`);
+  }
 });
 
 Deno.test("Links between documents lead somewhere", async () => {
