@@ -9,7 +9,6 @@ import { HttpConnection } from "../../../client/http_connection.ts";
 import { WalrusClient } from "../../../client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
-import { type Build, CURRENT_BUILD } from "../build.ts";
 import { connectTo, encodeHttpRequest } from "../clients/http_client.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
 import { CLIENT_PORT } from "../machine.ts";
@@ -88,15 +87,11 @@ function assignShares(senders: readonly Sender[]): void {
 /** Runs one seed, and returns the disk's rate and the producers. */
 export async function runFairShares(
   seed: number,
-  build: Build = CURRENT_BUILD,
 ): Promise<{ capacity: number; senders: Sender[] }> {
   const random = new SeededRandom(`shares ${seed}`);
   const capacity = random.between(4e6, 15e6);
   const disk = { diskBytesPerSecond: [capacity], flushMs: random.between(1, 5) };
-  const cluster = await startCluster({ ...drawOverloadCase(seed), ...disk }, {
-    build,
-    onLine() {},
-  });
+  const cluster = await startCluster({ ...drawOverloadCase(seed), ...disk });
   const { clock } = cluster;
   const senders = drawSenders(random, capacity);
   for (const [at, sender] of senders.entries()) {

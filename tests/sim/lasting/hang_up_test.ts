@@ -1,14 +1,13 @@
 import assert from "node:assert/strict";
 import { KafkaConnection } from "../../../server/protocols/kafka/client/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
-import { CURRENT_BUILD } from "../build.ts";
 import { connectTo, encodeHttpRequest, sendHttp } from "../clients/http_client.ts";
 import { connectProducer, drawOverloadCase, startCluster } from "./overload.ts";
 
 for (const [sender, count] of [["acks=-1", 0], ["acks=0", 1], ["HTTP", 0]] as const) {
   Deno.test(`A waiting append is ${count ? "kept" : "dropped"} after a hang-up: ${sender}`, async () => {
     const spec = { ...drawOverloadCase(1), diskBytesPerSecond: [2e6], flushMs: 1 };
-    const cluster = await startCluster(spec, { build: CURRENT_BUILD, onLine() {} });
+    const cluster = await startCluster(spec);
     const { clock } = cluster;
     const batchOf = (bytes: number) => keyedBatch([{ key: "k", value: "v".repeat(bytes) }]);
     const bulk = [];

@@ -9,7 +9,6 @@ import { openSegmentOf, partitionName } from "../../../server/metadata/mod.ts";
 import { KafkaConnection } from "../../../server/protocols/kafka/client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
-import { type Build, CURRENT_BUILD } from "../build.ts";
 import { type DirectedCluster, directedCluster } from "../directed_cluster.ts";
 import { CLIENT_PORT } from "../machine.ts";
 import { SeededRandom } from "../world/mod.ts";
@@ -82,14 +81,13 @@ export function drawOverloadCase(seed: number): OverloadCase {
 /** Starts the nodes of a case, with the topics `bulk` and `light`. */
 export async function startCluster(
   spec: OverloadCase,
-  { build, onLine }: { build: Build; onLine: (line: string) => void },
+  onLine: (line: string) => void = () => {},
 ): Promise<DirectedCluster> {
   const nodes = spec.diskBytesPerSecond.length;
   // A commit has two steps.
   const diskLatencyMs = { min: 0.45 * spec.flushMs, max: 0.5 * spec.flushMs };
   const cluster = directedCluster(`overload ${spec.seed}`, { nodes, diskLatencyMs, onLine });
   Object.assign(cluster.shape, SHAPE, { replicationFactor: nodes, maxSegmentBytes: 32e6 });
-  for (const machine of cluster.machines) machine.build = build;
   await cluster.start();
   for (const topic of ["bulk", "light"]) {
     await cluster.administer((broker) =>
@@ -134,7 +132,6 @@ export async function connectProducer(
 /** Runs one case. */
 export async function runOverloadCase(
   spec: OverloadCase,
-  build: Build = CURRENT_BUILD,
 ): Promise<OverloadResult> {
   const { batchBytes, diskBytesPerSecond: disks, producers } = spec;
   const problems = new Set<string>();
@@ -144,7 +141,7 @@ export async function runOverloadCase(
       problems.add(line);
     }
   };
-  const cluster = await startCluster(spec, { build, onLine });
+  const cluster = await startCluster(spec, onLine);
   problems.clear(); // each start warns that the cluster has no users
   const { clock } = cluster;
   // Each byte leaves its entry node on both links. A higher rate lasts only while a follower lags.

@@ -1,6 +1,6 @@
 /**
  * A simulation in which one node stays slow. The seed draws the speed and the load from wide
- * ranges. Each partition must reach half of the rate that it has after that node is switched off.
+ * ranges. It compares each partition's rate with its rate after that node is switched off.
  *
  * @module
  */
@@ -8,6 +8,7 @@
 import assert from "node:assert/strict";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import { sleep } from "../../../world/mod.ts";
+import { print } from "../../../world/real/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { type Build, CURRENT_BUILD } from "../build.ts";
 import { type DirectedCluster, directedCluster } from "../directed_cluster.ts";
@@ -194,9 +195,14 @@ export class LoadedCluster {
   }
 }
 
-/** Runs one case. @throws {AssertionError} */
-export async function runRateCase(spec: RateCase, build?: Build): Promise<void> {
-  const loaded = await LoadedCluster.start(spec, build);
+/**
+ * Runs one case. Each rate must reach `fractionMin` of its value without the slow node. Prints the
+ * lowest fraction.
+ *
+ * @throws {AssertionError}
+ */
+export async function runRateCase(spec: RateCase, fractionMin = 0.5): Promise<void> {
+  const loaded = await LoadedCluster.start(spec);
   const { administer, bucket, machines } = loaded.cluster;
   const { raftLeader } = await administer((broker) => broker.status());
   const sick = spec.isRaftLeader ? machines[raftLeader! - 1]! : loaded.leader;
@@ -213,11 +219,13 @@ export async function runRateCase(spec: RateCase, build?: Build): Promise<void> 
   const whileOff = await loaded.rates(OFF);
   loaded.finish();
   const context = `node ${sick.nodeId} is sick, and [${impaired.map(({ node }) => node)}] impaired`;
+  const fractions = [...whileOff].map(([name, offRate]) => whileSick.get(name)! / offRate);
+  print(`${Math.min(...fractions).toFixed(2)} of the rate without the slow node`);
   for (const [name, offRate] of whileOff) {
     const rate = whileSick.get(name)!;
     assert.ok(offRate > 0, `${context}: ${name} is stuck without it`);
     assert.ok(
-      rate >= offRate / 2,
+      rate >= fractionMin * offRate,
       `${context}: ${name} has ${rate.toFixed(1)} messages a second, but ${offRate} without it`,
     );
   }

@@ -7,7 +7,6 @@
 
 import { sleep } from "../../../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
-import type { Build } from "../build.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
 import type { Machine } from "../machine.ts";
@@ -61,12 +60,11 @@ const busyMoment: Event = async ({ clock }, { machine }) => {
  */
 export async function runUnevenCase(
   seed: number,
-  build?: Build,
 ): Promise<{ blames: string[]; yields: string[] }> {
   const random = new SeededRandom(`uneven ${seed}`);
   const between = (min: number, max: number) => min * (max / min) ** (random.nextU32() / 2 ** 32);
   const loadBytesPerSecond = Math.round(between(3e3, 2e5));
-  const loaded = await LoadedCluster.start({ ...drawRateCase(seed), loadBytesPerSecond }, build);
+  const loaded = await LoadedCluster.start({ ...drawRateCase(seed), loadBytesPerSecond });
   const { cluster, cluster: { clock, machines, network } } = loaded;
   const distancesMs = new Map(machines.map(({ host }) => [host, between(0.1, 50)]));
   // A simulated link has only one bottleneck, so it must be at the same end of all links.

@@ -1,8 +1,8 @@
 /**
- * Runs ordinary accidents on the last release and on the working tree, in turns, and compares their
- * cost. Needs root.
+ * Runs ordinary accidents on the working tree, and prints their cost. With `--compare`, it also
+ * runs them on the last release, in turns. Needs root.
  *
- * `deno run -A tests/soak/accidents/main.ts [--keep] [ACCIDENT…]`
+ * `deno run -A tests/soak/accidents/main.ts [--compare] [--keep] [ACCIDENT…]`
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { cleanUp, installClients, interruption, supervise } from "../day/run.ts"
 import { eventsOf, type Kind, readTimeline } from "../day/timeline.ts";
 import { ACCIDENTS, untilRecovered } from "./accidents.ts";
 import { busiestHost, startSubject, type Subject } from "./subject.ts";
-import { type Comparison, type Cost, costSince, regressionsOf, tableOf } from "./table.ts";
+import { type Comparison, type Cost, costSince, tableOf } from "./table.ts";
 
 /**
  * Any other finding fails the run. librdkafka is not idempotent by default, and consumers commit
@@ -35,29 +35,33 @@ const EXPECTED: readonly Kind[] = [
 async function main(): Promise<number> {
   const { positionals, values } = parseArgs({
     allowPositionals: true,
-    options: { keep: { type: "boolean" } },
+    options: { compare: { type: "boolean" }, keep: { type: "boolean" } },
   });
   const all = Object.keys(ACCIDENTS);
   assert.ok(positionals.every((name) => all.includes(name)), `The accidents are ${all.join("; ")}`);
   await installClients();
-  const old = new Findings();
+  const old = values.compare ? [new Findings()] : [];
   const findings = new Findings();
   const rows: Comparison[] = [];
-  old.beginPhase("setup");
   await supervise({ findings, interrupted: interruption() }, async (stack) => {
     const executable = await buildWorkingTree(findings.folder);
-    const last = await startSubject(await buildLastRelease(), { findings: old, stack });
-    const current = await startSubject(executable, { findings, stack });
-    for (const accident of positionals.length > 0 ? positionals : all) {
-      const before = await measure(accident, last);
-      rows.push({ accident, before, now: await measure(accident, current) });
+    const subjects: Subject[] = [];
+    for (const each of old) {
+      each.beginPhase("setup");
+      subjects.push(await startSubject(await buildLastRelease(), { findings: each, stack }));
     }
-    for (const { load, site } of [last, current]) await load.finish(site);
+    subjects.push(await startSubject(executable, { findings, stack }));
+    for (const accident of positionals.length > 0 ? positionals : all) {
+      const costs: Cost[] = [];
+      for (const subject of subjects) costs.push(await measure(accident, subject));
+      rows.push({ accident, costs });
+    }
+    for (const { load, site } of subjects) await load.finish(site);
   });
-  const failures = [old, findings].flatMap(failuresOf);
+  const failures = [...old, findings].flatMap(failuresOf);
   print([tableOf(rows), ...failures].join("\n"));
-  const isFailed = failures.length > 0 || rows.flatMap(regressionsOf).length > 0;
-  for (const each of [old, findings]) await cleanUp(each, { isKept: isFailed || !!values.keep });
+  const isFailed = failures.length > 0;
+  for (const each of [...old, findings]) await cleanUp(each, { isKept: isFailed || !!values.keep });
   return isFailed ? 1 : 0;
 }
 

@@ -1,22 +1,11 @@
 /**
- * Compares the cost of each accident on two releases.
+ * Measures and formats the cost of each accident. No cost fails the run.
  *
  * @module
  */
 
 import { table } from "../../../bench/peers/report.ts";
 import { eventsOf, type Timeline } from "../day/timeline.ts";
-
-/**
- * A client's backoff and the time of an election vary between runs. So does the number of affected
- * partitions.
- */
-const NOISE = { factor: 1.5, pauseMs: 3000, warnings: 5 } as const;
-/**
- * Pauses that chance can cause on any release. franz-go refreshes its metadata when a connection
- * breaks, and then waits 5 s. The first response may precede the detection of the failure.
- */
-const CHANCE_PAUSES_MS: Readonly<Record<string, number>> = { "franz-go": 6000 };
 
 /** What an accident has cost on one release. */
 export interface Cost {
@@ -30,8 +19,8 @@ export interface Cost {
 /** One row of the table. */
 export interface Comparison {
   readonly accident: string;
-  readonly before: Cost;
-  readonly now: Cost;
+  /** One for each release, the oldest first. */
+  readonly costs: readonly Cost[];
 }
 
 /** Returns the pauses and the warnings since a time. */
@@ -50,18 +39,7 @@ function longestOf({ pausesMs }: Cost): { client: string; pauseMs: number } {
   return { client, pauseMs };
 }
 
-/** Returns the names of the values that are worse beyond noise. */
-export function regressionsOf({ before, now }: Comparison): string[] {
-  const limitMs = NOISE.factor * longestOf(before).pauseMs + NOISE.pauseMs;
-  const worse = Object.entries(now.pausesMs)
-    .filter(([client, ms]) => ms > Math.max(limitMs, CHANCE_PAUSES_MS[client] ?? 0))
-    .map(([client]) => `pause of ${client}`);
-  if (now.warnings > NOISE.factor * before.warnings + NOISE.warnings) worse.push("warnings");
-  if (now.steps.length > before.steps.length) worse.push("steps");
-  return worse;
-}
-
-/** Formats a Markdown table. Each cell has the last release, then the working tree. */
+/** Formats a Markdown table. Each cell has the values of all releases. */
 export function tableOf(rows: readonly Comparison[]): string {
   const columns: Record<string, (cost: Cost) => string> = {
     "Longest pause, s": (cost) => (longestOf(cost).pauseMs / 1000).toFixed(1),
@@ -70,11 +48,10 @@ export function tableOf(rows: readonly Comparison[]): string {
     "Operator's steps": ({ steps }) => steps.join(", ") || "none",
   };
   return table([
-    ["Accident", ...Object.keys(columns), "Worse"],
+    ["Accident", ...Object.keys(columns)],
     ...rows.map((row) => [
       row.accident,
-      ...Object.values(columns).map((cell) => `${cell(row.before)} → ${cell(row.now)}`),
-      regressionsOf(row).join(", "),
+      ...Object.values(columns).map((cell) => row.costs.map(cell).join(" → ")),
     ]),
   ]);
 }

@@ -14,7 +14,7 @@ const TEXT_LENGTH_MAX = 400;
 /** Returns the failures of a run, and the text of its report. */
 export function reportOn(folder: string): { failures: Finding[]; text: string } {
   const timeline = readTimeline(folder);
-  const { coverage, failures, listed, trends, withinBudget } = judge(timeline, [
+  const { coverage, failures, listed, overBudget, trends, withinBudget } = judge(timeline, [
     ...readRecording(),
     ...EARLIER,
   ]);
@@ -22,6 +22,7 @@ export function reportOn(folder: string): { failures: Finding[]; text: string } 
   const sections = {
     "Log lines that don't fail the day": byPhase(listed, phases),
     "Within the budgets": withinBudget.map(describe).sort(),
+    "Over the budgets, without failing the day": overBudget.map(describe).sort(),
     "Time in windows": [...coverage].map(([client, share]) =>
       `${client}: ${Math.round(100 * share)}%`
     ).sort(),

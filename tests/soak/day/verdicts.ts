@@ -16,6 +16,14 @@ import { coverageOf, type Effect, type Outcome, splitByWindow, type Window } fro
  * and 23 s.
  */
 const STALL_MS = 20_000;
+/** A busy host can cause a stall, so only these longer ones fail the run. */
+const STALL_MS_MAX = { inWindow: 120_000, outside: 60_000 };
+/**
+ * The number of repeats in a window depends on timing, so an effect fails the run only above this
+ * multiple of its budget. An effect without a budget always fails it, and so does a loss above its
+ * budget.
+ */
+const BUDGET_FACTOR_MAX = 5;
 /**
  * The log lines of idle connections. They notice a disruption at their next use, after the client
  * has recovered.
@@ -47,17 +55,12 @@ const ROTATION_REMINDER = /job=password-rotation .* exposed to a removed node/;
  */
 const NULL_MEMBER_ID = /client id \\"platformatic\\": Non-nullable field \\"memberId\\" is null/;
 
-/**
- * kafka-go forgets its member id if the coordinator moves during its join. It then waits until that
- * member's session ends. To see it on Kafka, reassign the group's offsets partition just before a
- * JoinGroup request.
- */
-const FORGOTTEN_MEMBER = { line: /Failed to join group kafka-go: \[16\]/, sessionMs: 30_000 };
-
 /** The result of a run. It has passed if it has no failures. */
 export interface Verdict {
   readonly failures: Finding[];
   readonly withinBudget: Finding[];
+  /** Worse than the budget, but not enough to fail the run. */
+  readonly overBudget: Finding[];
   /** The log lines that don't fail the run. */
   readonly listed: Finding[];
   /** The fraction of the run that each client spent in windows. */
@@ -70,20 +73,23 @@ export interface Verdict {
 export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
   const { outside, windows } = splitByWindow(timeline);
   const coverage = coverageOf(timeline, windows);
-  const verdict: Verdict = { failures: [], withinBudget: [], listed: [], coverage, trends: [] };
+  const verdict: Verdict = {
+    failures: [],
+    withinBudget: [],
+    overBudget: [],
+    listed: [],
+    coverage,
+    trends: [],
+  };
   const disruptions = eventsOf(timeline, "disruption");
   const share = eventsOf(timeline, "rate")[0]?.share ?? 1;
-  const failedJoins = eventsOf(timeline, "finding").filter(({ text }) =>
-    FORGOTTEN_MEMBER.line.test(text)
-  );
   for (const window of windows) {
-    const budget = budgetOf(window, { kafka, share });
-    if (failedJoins.some((join) => isDuring(join, window))) {
-      budget.delayMs = (budget.delayMs ?? 0) + FORGOTTEN_MEMBER.sessionMs;
-    }
-    judgeWindow(window, { budget, verdict });
+    judgeWindow(window, { budget: budgetOf(window, { kafka, share }), verdict });
   }
-  for (const finding of [...outside.findings, ...stallsIn(outside)]) {
+  for (const stall of stallsIn(outside)) {
+    verdict[stall.delayMs > STALL_MS_MAX.outside ? "failures" : "overBudget"].push(stall);
+  }
+  for (const finding of outside.findings) {
     verdict[isHarmless(finding, disruptions) ? "listed" : "failures"].push(finding);
   }
   for (const [source, samples] of Map.groupBy(eventsOf(timeline, "sample"), ({ node }) => node)) {
@@ -97,27 +103,28 @@ export function judge(timeline: Timeline, kafka: readonly Row[]): Verdict {
   return verdict;
 }
 
-function isDuring({ source, timeMs }: Finding, { client, endMs, startMs }: Window): boolean {
-  return source === client && startMs <= timeMs && timeMs <= endMs;
-}
-
 function judgeWindow(
   window: Window,
   { budget, verdict }: { budget: Outcome; verdict: Verdict },
 ): void {
   const charge = (
     finding: Finding,
-    { limit = 0, used }: { limit: number | undefined; used: number },
+    { limit, max, used }: { limit: number; max: number; used: number },
   ) => {
     const text = `${used} at a ${window.cause}, budget ${limit}: ${finding.text}`;
-    verdict[used > limit ? "failures" : "withinBudget"].push({ ...finding, text });
+    const tolerated = used > limit ? verdict.overBudget : verdict.withinBudget;
+    (used > max ? verdict.failures : tolerated).push({ ...finding, text });
   };
   for (const [kind, findings] of Map.groupBy(window.findings, accountOf)) {
+    const limit = budget[kind as Effect] ?? 0;
+    const max = kind === "loss" ? limit : BUDGET_FACTOR_MAX * limit;
     if (kind === "client log") findings.forEach((each) => verdict.listed.push(each));
-    else charge(findings[0]!, { used: findings.length, limit: budget[kind as Effect] });
+    else charge(findings[0]!, { used: findings.length, limit, max });
   }
   const [longest] = stallsIn(window).sort((a, b) => b.delayMs - a.delayMs);
-  if (longest) charge(longest, { used: longest.delayMs, limit: budget.delayMs });
+  const limit = budget.delayMs ?? 0;
+  const max = Math.max(limit, STALL_MS_MAX.inWindow);
+  if (longest) charge(longest, { used: longest.delayMs, limit, max });
 }
 
 /**

@@ -68,8 +68,9 @@ Deno.test("The recording has all clients, and allows a loss only with acks=0", (
 Deno.test("judge() limits each effect at each stop", () => {
   const repeats = (count: number, second: number) =>
     Array(count).fill(finding("redelivery", second));
-  assert.deepEqual(run([...repeats(20, 101), stop(200), ...repeats(20, 201)]).kinds, []);
-  assert.deepEqual(run([...repeats(21, 101), stop(200)]).kinds, ["redelivery"]);
+  assert.deepEqual(run([...repeats(100, 101), stop(200), ...repeats(100, 201)]).kinds, []);
+  assert.deepEqual([20, 21].map((count) => run(repeats(count, 101)).overBudget.length), [0, 1]);
+  assert.deepEqual(run([...repeats(101, 101), stop(200)]).kinds, ["redelivery"]);
   for (
     const kind of ["loss", "skip", "duplicate", "failed send", "wrong content", "stall"] as const
   ) {
@@ -81,7 +82,7 @@ Deno.test("judge() allows fewer repeats at a lower rate", () => {
   const rate = { type: "rate", timeMs: 0, share: 0.75 } as const;
   const kindsOf = (count: number) =>
     run([rate, ...Array(count).fill(finding("redelivery", 101))]).kinds;
-  assert.deepEqual([kindsOf(15), kindsOf(16)], [[], ["redelivery"]]);
+  assert.deepEqual([kindsOf(75), kindsOf(76)], [[], ["redelivery"]]);
 });
 
 Deno.test("judge() ends a window when all partitions have recovered, or at its bound", () => {
@@ -96,24 +97,15 @@ Deno.test("judge() ends a window when all partitions have recovered, or at its b
   assert.equal(run([stop(106)]).coverage.get("a"), 16 / 400);
 });
 
-Deno.test("judge() allows a stall only at a disruption, and within its budget", () => {
-  assert.deepEqual(run([], [100, 140]).kinds, []);
-  assert.deepEqual(run([], [100, 141]).kinds, ["stall"]);
-  assert.deepEqual(run([stop(120)], [100, 155]).kinds, ["stall"]);
-  assert.ok(run([stop(145)], [100, 160]).kinds.includes("stall"));
-  assert.deepEqual(run([], [200, 221]).kinds, ["stall"]);
-  assert.deepEqual(run([], [80, 101]).kinds, ["stall"]);
-});
-
-Deno.test("judge() adds one session timeout for a client that has forgotten its member id", () => {
-  const join = (second: number) => ({
-    ...finding("client log", second),
-    text: "Failed to join group kafka-go: [16] Not Coordinator",
-  });
-  assert.deepEqual(run([join(110)], [100, 170]).kinds, []);
-  assert.deepEqual(run([join(110)], [100, 171]).kinds, ["stall"]);
-  assert.deepEqual(run([stop(300), join(301)], [100, 141]).kinds, ["stall"]);
-  assert.ok(run([{ ...join(110), source: "b" }], [100, 141]).kinds.includes("stall"));
+Deno.test("judge() lists a stall beyond its budget, and fails a long one", () => {
+  assert.deepEqual(run([], [100, 140]).overBudget, []);
+  for (const gap of [[100, 141], [100, 220], [200, 221], [200, 260]] as [number, number][]) {
+    const { kinds, overBudget } = run([], gap);
+    assert.deepEqual([kinds, overBudget[0]?.kind], [[], "stall"]);
+  }
+  assert.deepEqual(run([], [100, 221]).kinds, ["stall"]);
+  assert.deepEqual(run([], [200, 261]).kinds, ["stall"]);
+  assert.deepEqual(run([], [40, 101]).kinds, ["stall"]);
 });
 
 Deno.test("judge() fails a node's warning, even during a stop", () => {

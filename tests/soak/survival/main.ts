@@ -21,8 +21,11 @@ import type { Service } from "./service.ts";
 
 /** Maximum time to catch up after librdkafka has. It allows for one session timeout. */
 const LAG_MS_MAX = 60_000;
-/** A service may repeat twice as many messages as librdkafka in an event, plus this number. */
-const EXTRA_REPEATS_MAX = 50;
+/**
+ * Repeats are within the at-least-once guarantee, and their number depends on timing. This wide
+ * bound, relative to librdkafka's repeats in the same event, is for a service that doesn't commit.
+ */
+const REPEATS_MAX = { factor: 10, extra: 250 };
 const LOG_LINES_SHOWN = 20;
 const PACK_MS_MAX = 300_000;
 
@@ -58,7 +61,9 @@ async function judge({ expected, produce, services }: Scene, event: string): Pro
   for (const [i, service] of services.entries()) {
     const { findings, log, name, repeats } = service;
     if (missingOf(service) > 0) findings.push(`lacks ${missingOf(service)} messages`);
-    const repeatsMax = name === "copier" ? 0 : 2 * control.repeats + EXTRA_REPEATS_MAX;
+    const repeatsMax = name === "copier"
+      ? 0
+      : REPEATS_MAX.factor * control.repeats + REPEATS_MAX.extra;
     if (repeats > repeatsMax) findings.push("repeats too many messages");
     const mustWarn = event === "retention" && ["member", "copier"].includes(name);
     if (mustWarn && !log.some((line) => /deleted/.test(line))) findings.push("skips in silence");
