@@ -3,13 +3,20 @@ import { testThatNeeds } from "../tests/helpers/world/mod.ts";
 import { run } from "./tools.ts";
 
 const test = testThatNeeds("bash");
-const notesOf = (version: string) =>
-  run("bash", { args: ["packaging/release_notes.sh", version], timeoutMs: 60_000 });
+const notesOf = (version: string, env: Record<string, string> = {}) =>
+  run("bash", { args: ["packaging/release_notes.sh", version], env, timeoutMs: 60_000 });
 
 test("The release notes have only their version's section of the changelog", async () => {
   const { stdout } = await notesOf("0.2.0");
   assert.match(stdout, /^### Migration from Kafka$/m);
   assert.doesNotMatch(stdout, /^## |^### (Faults of 0.2.0|Libraries)$/m);
+});
+
+test("The release notes link to the recorded test results of their tag", async () => {
+  const env = { GITHUB_SERVER_URL: "https://example.com", GITHUB_REPOSITORY: "a/b" };
+  const { stdout } = await notesOf("0.2.0", env);
+  const link = "(https://example.com/a/b/blob/v0.2.0/docs/internals/testing.md#recorded-results)";
+  assert.ok(stdout.includes(link));
 });
 
 test("A version without a section in the changelog can't be published", async () => {
