@@ -121,8 +121,8 @@ export class QueueWorker {
   #grace: Timer | null = null;
   #hasNeededGrace = false;
   /**
-   * Whether only `follow: false` has stopped the worker. Nobody waits for a quick stop then, so each
-   * result restarts the grace. RxJS may need minutes for the jobs that it holds.
+   * Whether only `follow: false` has stopped the worker. Nobody waits for a quick stop then, so
+   * each result restarts the grace. RxJS may need minutes for the jobs that it holds.
    */
   #isGraceRenewable = false;
   /** The last time at which the worker received jobs, or a held job got its result. */
@@ -483,8 +483,8 @@ export class QueueWorker {
 
   /**
    * A response is also empty if the queue is at its limit of leases. For example, RxJS takes 2,000
-   * of 6,000 jobs at once, and gets no more until it finishes one. The worker then continues, unless
-   * the program gives no result for `drainMs`: it may be waiting for the end of the loop.
+   * of 6,000 jobs at once, and gets no more until it finishes one. The worker then continues,
+   * unless the program gives no result for `drainMs`: it may be waiting for the end of the loop.
    */
   async #mustAwaitLeases(): Promise<boolean> {
     if (this.#isStopping) return false;

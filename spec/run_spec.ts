@@ -116,7 +116,8 @@ function optionOf(args: string[], name: string): number | null {
   return given === undefined ? null : Number(given.slice(name.length + 3));
 }
 
-async function missingPrerequisite(jar: string | undefined): Promise<string | null> {
+/** Returns why TLC can't run with this jar, or `null`. */
+export async function missingPrerequisite(jar: string | undefined): Promise<string | null> {
   if (!jar) return "TLA2TOOLS_JAR is not set to the path of the TLA+ tools jar";
   try {
     await Deno.stat(jar);

@@ -5,12 +5,14 @@
  * | --------- | ------- |
  * | `SUITE` | runs a suite of `runner/gate.ts` |
  * | `nightly [PART…]` | runs these parts of `runner/nightly.ts`, or all of them |
+ * | `nightly --record [PART…]` | also records each outcome: see `runner/records.ts` |
+ * | `nightly --table` | only regenerates the table of records, after a change of the parts |
  * | `nightly --list` | lists the parts |
  * | `--results FILE` | also writes the results as JSON |
  *
  * It prints one line per step, then the skipped and failed tests, and finally the totals. Each
  * step's output is written to `.cache/tests/SUITE/`. A test that fails once fails the run: nothing
- * is retried.
+ * is retried. The exit code is 1 after a failure, and otherwise 3 if a nightly part was not run.
  *
  * @module
  */
@@ -21,7 +23,9 @@ import { parseArgs } from "node:util";
 import { whyUnsupportedDeno, whyUnsupportedSystem } from "../cli/process/prerequisites.ts";
 import { SUITES } from "./runner/gate.ts";
 import { PARTS } from "./runner/nightly.ts";
+import { NightlyRun } from "./runner/nightly_run.ts";
 import type { Phase } from "./runner/phases.ts";
+import { writeRecords } from "./runner/records.ts";
 import {
   countsOf,
   describeResults,
@@ -37,6 +41,7 @@ import { TestRun } from "./runner/test_run.ts";
  * minutes.
  */
 const GATE_MINUTES_MAX = 80;
+const EXIT_NOT_RUN = 3;
 
 const unsupported = whyUnsupportedDeno(Deno.version.deno) ?? whyUnsupportedSystem(Deno.build.os);
 if (unsupported !== null) {
@@ -46,8 +51,15 @@ if (unsupported !== null) {
 
 const { positionals: [suite = "", ...parts], values } = parseArgs({
   allowPositionals: true,
-  options: { list: { type: "boolean" }, results: { type: "string" } },
+  options: {
+    list: { type: "boolean" },
+    record: { type: "boolean" },
+    results: { type: "string" },
+    table: { type: "boolean" },
+  },
 });
+// CI's log files are not accessible, and the gate prints the output of the tasks that it calls.
+const showsOutput = Deno.env.has("CI") || suite === "gate" || values.results !== undefined;
 const stop: Readonly<AbortController> = new AbortController();
 Deno.addSignalListener("SIGINT", () => stop.abort("SIGINT"));
 Deno.addSignalListener("SIGTERM", () => stop.abort("SIGTERM"));
@@ -55,7 +67,8 @@ Deno.addSignalListener("SIGTERM", () => stop.abort("SIGTERM"));
 if (suite === "nightly") {
   const unknown = parts.find((part) => !Object.hasOwn(PARTS, part));
   if (values.list || unknown !== undefined) listParts(unknown);
-  await finish(await runNightly(parts.length > 0 ? parts : Object.keys(PARTS)));
+  if (values.table) writeRecords({});
+  else await runNightly(parts.length > 0 ? parts : Object.keys(PARTS));
 } else if (suite === "gate") {
   const reason = `the gate timed out after ${GATE_MINUTES_MAX} minutes`;
   setTimeout(() => stop.abort(reason), GATE_MINUTES_MAX * 60_000);
@@ -69,26 +82,22 @@ if (suite === "nightly") {
 }
 
 async function run(name: string, phases: readonly Phase[]): Promise<TestResult[]> {
-  // CI's log files are not accessible, and the gate prints the output of the tasks that it calls.
-  const showsOutput = Deno.env.has("CI") || suite === "gate" || values.results !== undefined;
   const testRun = new TestRun({ logs: `.cache/tests/${name}`, showsOutput, signal: stop.signal });
   return await testRun.run(phases);
 }
 
-async function runNightly(names: readonly string[]): Promise<TestResult[]> {
-  const seed = Deno.env.get("WALRUS_TEST_SEED") ?? `${Math.floor(Math.random() * 1e8)}`;
-  const chosenEffort = Deno.env.get("WALRUS_TEST_EFFORT");
-  const results: TestResult[] = [];
+async function runNightly(names: readonly string[]): Promise<never> {
+  const nightly = new NightlyRun({ showsOutput, signal: stop.signal });
+  const notRun = new Set(names);
   for (const name of names) {
-    const { allowsSkips, effort = 1, phases, prepare } = PARTS[name]!;
-    Deno.env.set("WALRUS_TEST_SEED", seed);
-    Deno.env.set("WALRUS_TEST_EFFORT", chosenEffort ?? `${effort}`);
-    console.log(`== WALRUS_TEST_SEED=${seed} deno task nightly ${name}`);
-    prepare?.();
-    const ofPart = await run(`nightly/${name}`, phases());
-    results.push(...allowsSkips ? ofPart : failUnexpectedSkips(ofPart));
+    const record = await nightly.runPart(name);
+    // An interrupted part keeps its earlier record.
+    if (stop.signal.aborted) break;
+    if (values.record) writeRecords({ [name]: record });
+    if (record.outcome !== "not run") notRun.delete(name);
   }
-  return results;
+  if (notRun.size > 0) console.log(`\nParts that were not run: ${[...notRun].join(", ")}`);
+  return await finish(nightly.results, notRun.size > 0 ? EXIT_NOT_RUN : 0);
 }
 
 function listParts(unknown: string | undefined): never {
@@ -99,8 +108,8 @@ function listParts(unknown: string | undefined): never {
   Deno.exit(unknown === undefined ? 0 : 2);
 }
 
-/** Prints the summary, and exits with 1 if a test failed. */
-async function finish(results: readonly TestResult[]): Promise<never> {
+/** Prints the summary, and exits with 1 if a test failed, or else with `code`. */
+async function finish(results: readonly TestResult[], code = 0): Promise<never> {
   if (values.results !== undefined) {
     await Deno.writeTextFile(values.results, JSON.stringify(results));
   }
@@ -109,5 +118,5 @@ async function finish(results: readonly TestResult[]): Promise<never> {
     console.log(countsOf(results, ["skipped", "not run"]));
     console.log(countsOf(results, ["passed", "failed"]));
   } else console.log(totalOf(results));
-  Deno.exit(withStatus(results, "failed").length === 0 ? 0 : 1);
+  Deno.exit(withStatus(results, "failed").length === 0 ? code : 1);
 }

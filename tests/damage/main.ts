@@ -7,6 +7,7 @@
  * | flag | default | meaning |
  * | ---- | ------- | ------- |
  * | `--cases` | `1..200` | a case number, or a range |
+ * | `--minutes` | none | starts cases for this long, and ignores the end of the range |
  * | `--kind` | all | a regular expression; skips the cases of other kinds |
  * | `--seed` | `WALRUS_TEST_SEED` | selects the faults |
  * | `--jobs` | 3 | the number of concurrent cases |
@@ -154,6 +155,7 @@ async function main(): Promise<number> {
     options: {
       cases: { type: "string", default: "1..200" },
       cluster: { type: "boolean" },
+      minutes: { type: "string" },
       kind: { type: "string", default: "" },
       seed: { type: "string", default: `${firstTestSeed()}` },
       jobs: { type: "string", default: "3" },
@@ -166,13 +168,16 @@ async function main(): Promise<number> {
   const run = flags.cluster ? clusterRunner(flags.seed) : await singleNodeRunner(folder, flags);
   const results: Result[] = [];
   let next = first;
+  const endMs = performance.now() + 60_000 * Number(flags.minutes);
+  const hasNext = () => flags.minutes === undefined ? next <= last : performance.now() < endMs;
   await Promise.all(Array.from({ length: Number(flags.jobs) }, async () => {
-    while (next <= last) {
+    while (hasNext()) {
       const result = await run(next++);
       if (result !== null) results.push(result);
     }
   }));
   printCounts(results);
+  console.log(`Covered ${results.length} cases on ${flags.cluster ? "three nodes" : "one node"}`);
   if (results.length === 0 || results.some(({ outcome }) => outcome === "failed")) return 1;
   if (flags.folder === undefined) rmSync(folder, { recursive: true });
   return 0;

@@ -3,6 +3,7 @@ import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { normalizePath, readSourceTree } from "../lint_rules/mod.ts";
 import { DOCUMENTED_STEPS } from "../runner/gate.ts";
+import { PARTS } from "../runner/nightly.ts";
 import { blocksOf } from "./doc_blocks.ts";
 import { GUIDE_SESSIONS, KAFKA_PAGES, SESSIONS } from "./sessions.ts";
 
@@ -52,6 +53,16 @@ Deno.test("The gate runs the commands that documents mark with `run-by:`", () =>
       }
     }
   }
+});
+
+Deno.test("Documents name only nightly parts that exist", () => {
+  const texts = TEXTS.entries().filter(([path]) => path !== "CHANGELOG.md").toArray();
+  const gone = texts.flatMap(([path, text]) =>
+    [...text.matchAll(/deno task nightly ([a-z][a-z\d -]*)|nightly part\s+`(.+?)`/g)]
+      .flatMap(([, names, name]) => (names ?? name!).trim().split(" "))
+      .filter((name) => !Object.hasOwn(PARTS, name)).map((name) => `${path}: ${name}`)
+  );
+  assert.deepEqual(gone, []);
 });
 
 Deno.test("Documents name only files and folders that exist", async () => {

@@ -3,7 +3,7 @@
  * retention. Each uses a new name for every run. No request may fail, and all sizes must be flat
  * after the first expiry.
  *
- * `deno task nightly month` runs it.
+ * `deno task test:month` runs it, and so does the nightly part `crash-steps`.
  *
  * @module
  */

@@ -1,11 +1,13 @@
 /**
- * The parts of `deno task nightly`: all tests that the gate omits. Each part takes at most 15
- * minutes on two cores.
+ * The parts of `deno task nightly`: all tests that the gate omits. A part fails only on a fault.
+ * It prints rates and durations, and bounds them only widely, to detect starvation and stalls.
  *
  * @module
  */
 
 import { existsSync } from "node:fs";
+import { missingPrerequisite } from "../../spec/run_spec.ts";
+import { whyNotInstalled } from "../helpers/world/skippable.ts";
 import { PLANTED_BUGS } from "../sim/planted/bugs.ts";
 import { CRASH_SCENARIOS } from "../sim/seeded/crash_steps.ts";
 import { EXECUTABLE_STEPS } from "./gate.ts";
@@ -19,6 +21,7 @@ import {
   taskStep,
   unitPhase,
 } from "./phases.ts";
+import type { Search } from "./search.ts";
 import { ROOT, type Step } from "./step.ts";
 import { clusterFiles, PLANTED_BUGS_FILE, simulationFiles, unitFiles } from "./test_files.ts";
 import { realLogFiles } from "../helpers/real_logs.ts";
@@ -27,35 +30,53 @@ import { realLogFiles } from "../helpers/real_logs.ts";
 export interface Part {
   /** What the part tests, and so which changes need it. */
   readonly summary: string;
-  readonly phases: () => Phase[];
-  /** The default of `WALRUS_TEST_EFFORT`. Default: 1. */
+  /** The expected duration on two cores. It is not a measurement: `records.ts` has those. */
+  readonly estimatedMinutes: number;
+  /** `effort` is 1 in a full run. It multiplies the time budgets of programs that search. */
+  readonly phases: (effort: number) => Phase[];
+  /** They run one after the other, after the phases. */
+  readonly searches?: readonly Search[];
+  /** Multiplies `WALRUS_TEST_EFFORT` for the part's tests. Default: 1. */
   readonly effort?: number;
-  /** Whether tests may be skipped for any reason. */
-  readonly allowsSkips?: boolean;
+  /** Returns why this host can't run the part, or `null`. It is for steps that can't skip. */
+  readonly whyNot?: () => Promise<string | null> | string | null;
+  /** Whether skipping tests is the purpose of the part. */
+  readonly expectsSkips?: boolean;
   readonly prepare?: () => void;
 }
+
+/** The longest that a part should take on two cores, so that it can run alone. */
+export const PART_MINUTES_MAX = 20;
 
 /** A directory that contains only `deno`. */
 const ONLY_DENO = `${ROOT}.cache/only-deno`;
 /** The planted bugs are divided among this many parts. */
 const BUG_PARTS = 2;
-/** The simulations that other parts than `seeds` run, with a higher effort. */
+/** The simulations that other parts than `seeds` run. */
 const LASTING_FAULTS = "tests/sim/lasting/lasting_faults_test.ts";
 const SLOW_NODES = "tests/sim/lasting/rates_test.ts";
 const UNEVEN = "tests/sim/lasting/uneven_test.ts";
 const OVERLOAD = "tests/sim/lasting/overload_test.ts";
 const CRASH_STEPS = "tests/sim/seeded/crash_steps_test.ts";
 const MIXED_BUILDS = "tests/sim/operations/mixed_builds_test.ts";
+/** `nightly_run.ts` omits these steps if an earlier part has built the same source. */
+const COMPILE = taskStep("compile", "exit code");
+const RELEASE = taskStep("release", "exit code");
+/** The programs that build and run the clients of `tests/soak/day/`. */
+const CLIENT_PROGRAMS = ["go", "java", "kcat", "mvn", "node", "python3"];
+const CONTAINER_PROGRAMS = ["buildah", "crun", "mmdebstrap", "umoci"];
 
 /** All parts, by name. */
 export const PARTS: Readonly<Record<string, Part>> = {
   properties: {
     summary: "the unit tests, with new seeds",
+    estimatedMinutes: 5,
     phases: () => [unitPhase(unitFiles())],
     effort: 5,
   },
   seeds: {
-    summary: "the simulations, with new and more seeds",
+    summary: "the simulations with new seeds, and a search of random faults",
+    estimatedMinutes: 14,
     phases: () => [
       simulationPhase(
         simulationFiles().filter((file) =>
@@ -63,105 +84,121 @@ export const PARTS: Readonly<Record<string, Part>> = {
         ),
       ),
     ],
-    effort: 3,
+    searches: [{
+      name: "random faults",
+      minutes: 4,
+      seedsPerStep: 10,
+      stepOf: (seeds) =>
+        taskStep(`sim --seeds ${seeds[0]}..${seeds.at(-1)} --workers 1`, "exit code"),
+    }],
   },
   "crash-steps": {
-    summary: "a kill and a power loss at every step of the simulated crash scenarios",
-    phases: () => [onAllCpus(...Object.keys(CRASH_SCENARIOS).map(allCrashesStep))],
-  },
-  rates: {
-    summary: "500 simulations of a slow link or disk, which must leave half of the rate",
-    phases: () => [onAllCpus(...shardsOf(SLOW_NODES))],
-    effort: 63,
-  },
-  uneven: {
-    summary: "300 simulations of healthy, uneven clusters, in which no node may be blamed",
-    phases: () => [onAllCpus(...shardsOf(UNEVEN))],
-    effort: 75,
-  },
-  overload: {
-    summary: "60 simulations of ten times the load that a cluster can take",
-    phases: () => [onAllCpus(...shardsOf(OVERLOAD))],
-    effort: 20,
-  },
-  lasting: {
-    ...filePart("about 150 simulations of network and disk faults that never end", [
-      LASTING_FAULTS,
-    ]),
-    effort: 8,
-  },
-  ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
-  failover: filePart("kills, pauses, restarts and network partitions of real nodes", [
-    ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),
-    ...clusterFiles("accept_loss", "metrics", "client_kills", "groups", "client_members"),
-  ]),
-  disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
-    ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk", "quorum_lost"),
-    ...clusterFiles("rolled_back_directory", "trim", "erasure", "deletion_preview", "segment_cost"),
-    ...clusterFiles("principal_memory"),
-  ]),
-  damage: sweepPart("200 damages of one real node, and the remedies that it prints", []),
-  "damage-cluster": sweepPart("100 damages of one of three real nodes, while another is behind", [
-    "--cluster",
-    "--cases=1..100",
-  ]),
-  month: {
-    summary: "30 simulated days of applications that use a new name for each run",
+    summary: "a crash at every step of the simulated scenarios, and 30 simulated days",
+    estimatedMinutes: 11,
     phases: () => [
-      oneByOne(taskStep("test:month", "exit code")),
+      onAllCpus(
+        taskStep("test:month", "exit code"),
+        ...Object.keys(CRASH_SCENARIOS).map(allCrashesStep),
+      ),
     ],
   },
-  features: filePart("transactions, queues, backups and tiered storage on real nodes", [
-    ...clusterFiles("transaction_kills", "http_transactions", "hanging_transactions"),
-    ...clusterFiles("queue_kills", "delays"),
-    ...clusterFiles(
-      "restore",
-      "tiered_storage",
-      "backup_misconfiguration",
-      "check_bucket",
-      "bootstrap_restore",
+  lasting: {
+    summary: "searches of faults that never end, slow nodes, uneven clusters and overload",
+    estimatedMinutes: 14,
+    phases: () => [],
+    searches: [
+      { name: "lasting faults", minutes: 3, seedsPerStep: 1, stepOf: seededTests(LASTING_FAULTS) },
+      { name: "slow nodes", minutes: 3, seedsPerStep: 4, stepOf: seededTests(SLOW_NODES) },
+      { name: "uneven clusters", minutes: 3, seedsPerStep: 5, stepOf: seededTests(UNEVEN) },
+      { name: "overload", minutes: 3, seedsPerStep: 2, stepOf: seededTests(OVERLOAD) },
+    ],
+  },
+  ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
+  failover: {
+    summary: "kills, pauses, restarts and network partitions of real nodes",
+    estimatedMinutes: 6,
+    phases: files(
+      ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),
+      ...clusterFiles("accept_loss", "metrics", "client_kills", "groups", "client_members"),
     ),
-  ]),
-  mirror: filePart(
-    "a mirror of Kafka, with kills and a switch-over",
-    clusterFiles("mirror_kafka", "mirror_old_kafka", "mirror_gaps", "mirror_switch"),
-  ),
+  },
+  disks: {
+    summary: "power cuts, and full, corrupt, missing or rolled-back disks",
+    estimatedMinutes: 6,
+    phases: files(
+      ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk", "quorum_lost"),
+      ...clusterFiles("rolled_back_directory", "trim", "erasure", "deletion_preview"),
+      ...clusterFiles("segment_cost", "principal_memory"),
+    ),
+  },
+  damage: {
+    summary: "searches of damage to a single real node, and to one of three",
+    estimatedMinutes: 10,
+    phases: (effort) => [oneByOne(
+      programStep("tests/damage/main.ts", `--minutes=${5 * effort}`),
+      programStep("tests/damage/main.ts", "--cluster", `--minutes=${3 * effort}`),
+    )],
+  },
+  features: {
+    summary: "transactions, queues, backups, tiered storage and mirrors on real nodes",
+    estimatedMinutes: 12,
+    phases: files(
+      ...clusterFiles("transaction_kills", "http_transactions", "hanging_transactions"),
+      ...clusterFiles("queue_kills", "delays", "restore", "tiered_storage"),
+      ...clusterFiles("backup_misconfiguration", "check_bucket", "bootstrap_restore"),
+      ...clusterFiles("mirror_kafka", "mirror_old_kafka", "mirror_gaps", "mirror_switch"),
+    ),
+  },
   upgrades: {
-    ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
-      ...clusterFiles("format_upgrade", "expired_version"),
-      MIXED_BUILDS,
-    ]),
+    summary: "upgrades to a newer format, on real nodes and in the simulation",
+    estimatedMinutes: 5,
+    phases: files(...clusterFiles("format_upgrade", "expired_version"), MIXED_BUILDS),
     effort: 20,
   },
-  protocols: filePart("ports, logins, proxies, bad clients and Prometheus", [
-    ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
-    ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
-    ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus", "client_tokens"),
-    ...clusterFiles("leaked_disk", "client_proxy"),
-  ]),
-  schemas: filePart("decoding and encoding with a schema registry", [
-    ...clusterFiles("schemas"),
-    "tests/console/schemas_test.ts",
-  ]),
-  console: filePart("tasks in the web console, with a real browser", [
-    "tests/console/console_test.ts",
-    "tests/console/topics_test.ts",
-    "tests/console/consumers_test.ts",
-    "tests/console/proxy_test.ts",
-    "tests/console/sign_on_test.ts",
-    "tests/console/keycloak_test.ts",
-    "tests/console/cluster_test.ts",
-    "tests/console/worker_test.ts",
-    "tests/console/mirror_test.ts",
-    "tests/console/messages_test.ts",
-  ]),
-  docs: filePart("the commands in all documents", [
-    "tests/docs/docs_test.ts",
-    "tests/docs/guides_test.ts",
-    "tests/docs/quickstart_test.ts",
-  ]),
+  protocols: {
+    summary: "ports, proxies, bad clients, Prometheus, and logins of all kinds",
+    estimatedMinutes: 9,
+    phases: () => [oneByOne(
+      ...[
+        ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
+        ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
+        ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus", "client_tokens"),
+        ...clusterFiles("leaked_disk", "client_proxy"),
+        "tests/conformance/certificates/principals_test.ts",
+        "tests/release/service_account_test.ts",
+      ].map(fileStep),
+      ...kafkaSteps("tokens"),
+    )],
+  },
+  console: {
+    summary: "tasks in the web console with a real browser, and a schema registry",
+    estimatedMinutes: 6,
+    phases: files(
+      ...["console", "topics", "consumers", "proxy", "sign_on", "keycloak", "cluster", "worker"]
+        .concat("mirror", "messages", "schemas").map((name) => `tests/console/${name}_test.ts`),
+      ...clusterFiles("schemas"),
+    ),
+  },
+  docs: {
+    summary: "the commands in all documents, and the guides on frameworks and generated clients",
+    estimatedMinutes: 14,
+    phases: files(
+      ...["docs", "guides", "quickstart"].map((name) => `tests/docs/${name}_test.ts`),
+      ...["frameworks", "generated_clients"].map((name) => `tests/npm/${name}_test.ts`),
+    ),
+  },
+  npm: {
+    summary: "the npm packages, installed in an empty project",
+    estimatedMinutes: 5,
+    phases: files(
+      ...clusterFiles("test_launcher"),
+      ...["heap", "library", "module_systems", "newcomer", "packages"]
+        .map((name) => `tests/npm/${name}_test.ts`),
+    ),
+  },
   executable: {
     summary: "the executable, the demo and the benchmark tool",
+    estimatedMinutes: 6,
     phases: () => [oneByOne(
       ...EXECUTABLE_STEPS,
       demoStep("demo", {}),
@@ -172,123 +209,84 @@ export const PARTS: Readonly<Record<string, Part>> = {
       ...["packaging/executable_test.ts", ...clusterFiles("compare")].map(fileStep),
     )],
   },
-  release: {
-    summary: "the archives, packages and container image of a release",
-    phases: () => [oneByOne(
-      taskStep("release", "exit code"),
-      ...["archives", "packages", "image", "reproducible"].map((name) =>
-        fileStep(`tests/release/${name}_test.ts`)
-      ),
-    )],
-  },
-  dockerfile: {
-    summary: "the Dockerfile's downloads, with buildah and a minimal stand-in for the base image",
-    phases: () => [oneByOne(fileStep("tests/release/dockerfile_test.ts"))],
-  },
-  docker: {
-    ...filePart("the image and the Compose files on Docker", ["tests/engines/docker_test.ts"]),
-    allowsSkips: true,
-  },
-  kubernetes: {
-    ...filePart("the chart on Kubernetes, with an upgrade under load", [
-      "tests/engines/kubernetes_test.ts",
-    ]),
-    allowsSkips: true,
-  },
-  systemd: {
-    summary: "the emergency procedures, on three hosts with systemd and the .deb",
-    phases:
-      () => [oneByOne(taskStep("release", "exit code"), fileStep("tests/release/systemd_test.ts"))],
-  },
-  helm: {
-    summary: "the Helm chart on a real API server, and its pods and restores in containers",
-    phases: () => [oneByOne(
-      taskStep("release", "exit code"),
-      ...["chart", "chart_certificates", "chart_pods"].map((name) =>
-        fileStep(`tests/release/${name}_test.ts`)
-      ),
-    )],
-  },
   soak: {
     summary: "the executable under load and kills, with flat memory, descriptors and disk",
-    phases: () => [oneByOne(taskStep("compile", "exit code"), {
+    estimatedMinutes: 14,
+    phases: () => [oneByOne(COMPILE, {
       ...fileStep("tests/soak/soak_test.ts"),
       environment: { WALRUS_EXECUTABLE: "dist/walrus" },
     })],
   },
+  release: {
+    summary: "the archives, packages and container image of a release",
+    estimatedMinutes: 14,
+    whyNot: () => whyNotRoot() ?? whyNotInstalled(...CONTAINER_PROGRAMS),
+    phases:
+      () => [oneByOne(RELEASE, ...releaseSteps("archives", "packages", "image", "reproducible"))],
+  },
+  deployment: {
+    summary: "the .deb with systemd, the Helm chart, the Dockerfile and the GitHub workflows",
+    estimatedMinutes: 12,
+    whyNot: () => whyNotRoot() ?? whyNotInstalled(...CONTAINER_PROGRAMS, "go"),
+    phases: () => [oneByOne(
+      taskStep("lint:workflows", "exit code"),
+      RELEASE,
+      ...releaseSteps("systemd", "chart", "chart_certificates", "chart_pods", "dockerfile"),
+    )],
+  },
+  engines: {
+    summary: "the image and the Compose files on Docker, and the chart on Kubernetes",
+    estimatedMinutes: 14,
+    phases: files("tests/engines/docker_test.ts", "tests/engines/kubernetes_test.ts"),
+  },
   day: {
     summary: "all Kafka clients with default settings, through upgrades and other planned work",
-    phases: () => [oneByOne({
-      name: "ordinary day",
-      args: ["run", "-A", "tests/soak/day/main.ts"],
-      report: "exit code",
-    })],
+    estimatedMinutes: 15,
+    whyNot: () => whyNotInstalled(...CLIENT_PROGRAMS),
+    phases: () => [oneByOne(programStep("tests/soak/day/main.ts"))],
   },
   "day-bugs": {
     summary: "three planted bugs that the ordinary day must detect",
-    phases: () => [oneByOne({
-      name: "planted bugs of the ordinary day",
-      args: ["run", "-A", "tests/soak/day/planted.ts"],
-      report: "exit code",
-    })],
+    estimatedMinutes: 9,
+    whyNot: () => whyNotInstalled(...CLIENT_PROGRAMS),
+    phases: () => [oneByOne(programStep("tests/soak/day/planted.ts"))],
   },
   accidents: {
-    summary: "kills, power losses and other ordinary accidents, compared with the last release",
-    phases: () => [oneByOne({
-      name: "ordinary accidents",
-      args: ["run", "-A", "tests/soak/accidents/main.ts"],
-      report: "exit code",
-    })],
-  },
-  survival: {
-    summary: "the packed client beside librdkafka, through outages, quotas and other events",
-    phases: () => [oneByOne({
-      name: "client survival",
-      args: ["run", "-A", "tests/soak/survival/main.ts"],
-      report: "exit code",
-    })],
-  },
-  "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
-  "kafka-differential": {
-    summary: "generated requests to Kafka and to Walrus, whose responses must be equal",
-    phases: () => [oneByOne(taskStep("test:differential", "exit code"))],
-  },
-  "kafka-group-migration": filePart(
-    "real clients that roll to the consumer group protocol and back",
-    clusterFiles("group_migration"),
-  ),
-  "kafka-hostile": kafkaPart(["hostile"]),
-  tokens: {
-    summary: "logins with the tokens of a real OpenID provider and of a Kubernetes API server",
+    summary: "Kafka's clients and the packed client, through kills, outages and full disks",
+    estimatedMinutes: 16,
+    whyNot: () => whyNotRoot() ?? whyNotInstalled(...CLIENT_PROGRAMS),
     phases: () => [oneByOne(
-      taskStep("test:kafka tokens"),
-      fileStep("tests/release/service_account_test.ts"),
+      programStep("tests/soak/accidents/main.ts"),
+      programStep("tests/soak/survival/main.ts"),
     )],
   },
-  certificates: filePart("logins with the same client certificates on Kafka and on Walrus", [
-    "tests/conformance/certificates/principals_test.ts",
-  ]),
-  "kafka-franz-go": kafkaPart(["franz-go"]),
-  "kafka-librdkafka": kafkaPart(["librdkafka"]),
-  "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
-  npm: filePart("the npm packages, installed in an empty project", [
-    ...clusterFiles("test_launcher"),
-    "tests/npm/heap_test.ts",
-    "tests/npm/library_test.ts",
-    "tests/npm/module_systems_test.ts",
-    "tests/npm/newcomer_test.ts",
-    "tests/npm/packages_test.ts",
-  ]),
-  frameworks: filePart("the guides on frameworks, tracing and generated clients", [
-    "tests/npm/frameworks_test.ts",
-    "tests/npm/generated_clients_test.ts",
-  ]),
-  workflows: {
-    summary: "actionlint on the GitHub workflows",
-    phases: () => [oneByOne(taskStep("lint:workflows", "exit code"))],
+  "kafka-clients": {
+    summary: "scenarios with Kafka's clients, also hostile ones and a change of group protocol",
+    estimatedMinutes: 15,
+    phases: () => [oneByOne(
+      ...kafkaSteps("clients", "compacted", "logins", "transactions", "zones-3", "hostile"),
+      ...clusterFiles("group_migration").map(fileStep),
+    )],
+  },
+  "kafka-suites": {
+    summary: "the test suites of franz-go and librdkafka, and Kafka's own tools",
+    estimatedMinutes: 16,
+    phases: () => [oneByOne(
+      ...kafkaSteps("franz-go", "librdkafka"),
+      ...kafkaSteps("configs", "defaults", "workers", "streams", "perf", "zones-6"),
+    )],
+  },
+  "kafka-differential": {
+    summary: "a search of requests to which Kafka and Walrus respond differently",
+    estimatedMinutes: 9,
+    whyNot: () => whyNotInstalled("java", "mvn"),
+    phases: (effort) => [
+      oneByOne(taskStep(`test:differential --seconds=${480 * effort}`, "exit code")),
+    ],
   },
   "only-deno": {
     summary: "the tests on a host without the native shim or any other program",
+    estimatedMinutes: 9,
     prepare: hideOtherPrograms,
     // Tests look for the Kafka clients and S3 servers in `CACHE`.
     phases: () => [oneByOne(
@@ -297,46 +295,45 @@ export const PARTS: Readonly<Record<string, Part>> = {
         environment: { PATH: ONLY_DENO, CACHE: `${ONLY_DENO}/cache` },
       })),
     )],
-    allowsSkips: true,
+    expectsSkips: true,
   },
-  "tlc-replication": modelPart("spec/Walrus.tla", ["replication"]),
-  "tlc-features": modelPart("the other TLA+ modules", [
-    "bucket",
-    "claims",
-    "mirror",
-    "compaction",
-    "high_watermark",
-    "queue",
-    "queue_log",
-    "transactions",
-  ]),
+  tlc: {
+    summary: "TLC on all TLA+ models, except the large ones",
+    estimatedMinutes: 10,
+    whyNot: () => missingPrerequisite(Deno.env.get("TLA2TOOLS_JAR")),
+    phases: () => [oneByOne(taskStep("spec --jobs=2", "exit code"))],
+  },
 };
 
-function filePart(summary: string, files: readonly string[]): Part {
-  return { summary, phases: () => [oneByOne(...files.map(fileStep))] };
+function files(...paths: string[]): Part["phases"] {
+  return () => [oneByOne(...paths.map(fileStep))];
 }
 
-/** Splits a file's tests by the last digit of their seed, so that no step reaches its timeout. */
-function shardsOf(file: string): Step[] {
-  return [/[0-2]$/, /[3-5]$/, /[6-8]$/, /[^0-8]$/].map((names, i) => ({
-    ...filteredStep(file, names),
-    name: `${file}, shard ${i + 1}`,
-  }));
+function programStep(...args: string[]): Step {
+  return { name: args.join(" "), args: ["run", "-A", ...args], report: "exit code" };
 }
 
-function sweepPart(summary: string, flags: readonly string[]): Part {
-  const args = ["run", "-A", "tests/damage/main.ts", ...flags];
-  return { summary, phases: () => [oneByOne({ name: "damage sweep", args, report: "exit code" })] };
+function kafkaSteps(...suites: string[]): Step[] {
+  return suites.map((suite) => taskStep(`test:kafka ${suite}`));
 }
 
-function kafkaPart(suites: readonly string[]): Part {
-  const steps = suites.map((suite) => taskStep(`test:kafka ${suite}`));
-  return { summary: `Kafka suites: ${suites.join(", ")}`, phases: () => [oneByOne(...steps)] };
+function releaseSteps(...names: string[]): Step[] {
+  return names.map((name) => fileStep(`tests/release/${name}_test.ts`));
 }
 
-function modelPart(what: string, folders: readonly string[]): Part {
-  const steps = folders.map((folder) => taskStep(`spec --jobs=2 ${folder}`, "exit code"));
-  return { summary: `TLC on the models of ${what}`, phases: () => [oneByOne(...steps)] };
+/**
+ * Selects the tests of a file whose names end with one of the seeds. The gate runs its other tests.
+ * With an effort of N, each call of `testSeeds()` returns at least N seeds.
+ */
+function seededTests(file: string): Search["stepOf"] {
+  return (seeds) => ({
+    ...filteredStep(file, new RegExp(`seed (${seeds.join("|")})$`)),
+    environment: { WALRUS_TEST_SEED: `${seeds[0]}`, WALRUS_TEST_EFFORT: `${seeds.length}` },
+  });
+}
+
+function whyNotRoot(): string | null {
+  return Deno.uid() === 0 ? null : "it needs root";
 }
 
 function allCrashesStep(scenario: string): Step {
@@ -357,6 +354,7 @@ function bugPart(part: number): Part {
   });
   return {
     summary: `the search for planted bugs, ${part + 1} of ${BUG_PARTS}`,
+    estimatedMinutes: 12,
     phases: () => [onAllCpus(shardStep(2 * part), shardStep(2 * part + 1))],
   };
 }

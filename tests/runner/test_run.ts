@@ -6,7 +6,6 @@
 
 // deno-lint-ignore-file no-console
 
-import type { Phase } from "./phases.ts";
 import { shorten, type TestResult, withStatus } from "./results.ts";
 import { ROOT, runStep, type Step } from "./step.ts";
 
@@ -48,12 +47,15 @@ export class TestRun {
     for (const { name } of Deno.readDirSync(folder)) Deno.removeSync(`${folder}/${name}`);
   }
 
-  /** Runs the phases in order, and returns the results of all steps. */
-  async run(phases: readonly Phase[]): Promise<TestResult[]> {
+  /**
+   * Runs the phases in order, and returns the results of all steps. It takes a step only when a
+   * worker is free, so a search can decide by the time whether there is another one.
+   */
+  async run(phases: readonly { steps: Iterable<Step>; workers: number }[]): Promise<TestResult[]> {
     const results: TestResult[] = [];
     const timer = setInterval(() => this.#maybeShowProgress(), PROGRESS_MS / 4);
     for (const { steps, workers } of phases) {
-      const waiting = steps.values();
+      const waiting = Iterator.from(steps);
       await Promise.all(Array.from({ length: workers }, async () => {
         for (const step of waiting) results.push(...await this.#runStep(step));
       }));

@@ -172,10 +172,9 @@ await withCluster(WALRUS_SETTINGS, async ({ clientPorts, nodes, restart }) => {
     console.log(`${counts.intended.get(each) ?? 0}\tlisted: ${each.request}`);
   }
   console.log(
-    `Seeds ${firstTestSeed()} to ${
-      seed - 1
-    }: ${counts.requests} requests, ${counts.restarts} restarts, ${reported.size} kinds of unlisted differences`,
+    `${counts.restarts} restarts, ${reported.size} kinds of unlisted differences`,
   );
+  console.log(`Covered ${seed - firstTestSeed()} seeds, with ${counts.requests} requests`);
 }, {
   nodes: NODES,
   access: { password: PASSWORD },
