@@ -312,10 +312,10 @@ Deno.test("GroupCoordinator rejects only the out-of-range offset of a commit", a
   assert.equal(await pair.clock.settle(pair.committed(1)), 7);
 });
 
-Deno.test("GroupCoordinator treats a negative offset as a deletion, for KafkaJS", async () => {
+Deno.test("GroupCoordinator treats a negative offset other than -2 as a deletion, for KafkaJS", async () => {
   const pair = new Pair();
-  await pair.clock.settle(pair.commit(1, 7));
-  for (const none of [-1, -2]) {
+  for (const none of [-1, -3]) {
+    await pair.clock.settle(pair.commit(1, 7));
     assert.deepEqual(await pair.clock.settle(pair.commit(1, none)), [null]);
     assert.equal(await pair.clock.settle(pair.committed(1)), undefined);
   }

@@ -5,10 +5,10 @@
  */
 
 import { OffsetOutOfRangeError } from "../../common/mod.ts";
-import type { CommitMetadata, OffsetCommit } from "./offsets/mod.ts";
+import { type CommitMetadata, EARLIEST_COMMIT, type OffsetCommit } from "./offsets/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { GroupError } from "./group_error.ts";
-import { defaultCommitEpochOf } from "../../metadata/mod.ts";
+import { defaultCommitEpochOf, logStartOffsetOf } from "../../metadata/mod.ts";
 
 /** Maximum length of the metadata string of a commit, in characters. This is Kafka's default. */
 export const METADATA_CHARS_MAX = 4096;
@@ -17,7 +17,7 @@ export const METADATA_CHARS_MAX = 4096;
 export const DELETED = { offset: null, commitMetadata: null } as const;
 
 /** An offset to be committed. */
-export interface OffsetToCommit extends Omit<CommitMetadata, "committedMs"> {
+export interface OffsetToCommit extends Omit<CommitMetadata, "committedMs" | "isEarliest"> {
   readonly partition: string;
   readonly offset: number;
   /** If set, the commit is rejected when the topic has a different id. */
@@ -55,10 +55,14 @@ export async function commitOf(
     throw new GroupError("metadataTooLarge", text);
   }
   const commit = { groupId, partition: { topicEpoch, name } };
-  // Accept a negative offset as "no offset". KafkaJS commits such an offset after an out-of-range
-  // error, and crashes if the commit fails.
-  if (offset < 0) return { ...commit, ...DELETED };
+  // KafkaJS commits -2 or -1 to reset a group, and after an out-of-range error. OffsetFetch returns
+  // -1 for a deleted offset, so its consumers see no difference.
+  if (offset < 0 && offset !== EARLIEST_COMMIT) return { ...commit, ...DELETED };
   const epoch = leaderEpoch < 0 ? defaultCommitEpochOf(info) : leaderEpoch;
   const commitMetadata = { leaderEpoch: epoch, metadata, committedMs };
+  if (offset === EARLIEST_COMMIT) {
+    const earliest = { ...commitMetadata, isEarliest: true } as const;
+    return { ...commit, offset: logStartOffsetOf(info), commitMetadata: earliest };
+  }
   return { ...commit, offset, commitMetadata: isPermanent ? null : commitMetadata };
 }

@@ -37,7 +37,9 @@ export class SkippedRecords {
       const info = routes.partitionNow(partition.name);
       if (info === undefined || offset === null) return [];
       const startOffset = logStartOffsetOf(info);
-      const committed = committedOffsets.table.offsetOf(partition, group)?.offset ?? startOffset;
+      const stored = committedOffsets.table.offsetOf(partition, group);
+      if (stored === undefined || stored.commitMetadata?.isEarliest) return [];
+      const committed = stored.offset;
       // A consumer that commits an offset below the log start offset has read the records before
       // it.
       if (committed >= startOffset || offset < startOffset) return [];

@@ -354,8 +354,10 @@ export class TransactionCoordinator implements TransactionApi {
     const names = offsets.map(({ partition }) => partition);
     const positions = await this.#deps.committedOffsets.fetchOffsets(groupId, names);
     for (const { from, partition } of offsets) {
-      const offset = positions.get(partition)?.offset ?? null;
+      const { commitMetadata, offset = null } = positions.get(partition) ?? {};
       if (offset === from) continue;
+      // The start of the log may have advanced since the client read it as the committed offset.
+      if (commitMetadata?.isEarliest && (from ?? Infinity) < offset!) continue;
       throw new OffsetMismatchError(
         `group ${groupId} has committed ${offset === null ? "no offset" : `offset ${offset}`} in ` +
           `${partition}, expected ${from ?? "none"}: resume from the committed offset`,

@@ -77,12 +77,15 @@ export interface CommittedGroupOffset {
 /**
  * Translates a commit of an earlier leader epoch to the current one. Offsets beyond the end of that
  * epoch were lost and may be reused, so the offset is lowered to that end. librdkafka doesn't
- * validate a committed offset itself.
+ * validate a committed offset itself. A commit of the log's start becomes the log start offset.
  */
 export function inCurrentEpoch(
   partition: PartitionInfo,
   stored: CommittedGroupOffset & { readonly partition?: PartitionIdentity },
 ): CommittedGroupOffset {
+  if (stored.commitMetadata?.isEarliest) {
+    return { offset: logStartOffsetOf(partition), commitMetadata: stored.commitMetadata };
+  }
   if (partition.topic.firstTopicEpoch !== undefined) {
     return afterRecopy(partition, { partition, ...stored });
   }

@@ -11,7 +11,7 @@
  *
  * | bytes | value |
  * | ----- | ----- |
- * | 1 | flags. 1: has commit metadata; 2: has `storedAt`; 4: copied by a mirror |
+ * | 1 | flags. 1: has commit metadata; 2: has `storedAt`; 4: copied by a mirror; 8: see {@link CommitMetadata.isEarliest} |
  * | 4, n | owner: the user whose memory quota the group is charged to; empty if unchanged |
  * | 8 | committed offset: the offset of the next message to read |
  * | 8 | only with flag 2: see {@link OffsetCommit.storedAt} |
@@ -49,6 +49,10 @@ const ILLEGIBLE = /[\p{Cc}\uFFFD]/u;
 const HAS_COMMIT_METADATA = 1;
 const IS_FROM_TRANSACTION = 2;
 const IS_MIRRORED = 4;
+const IS_EARLIEST = 8;
+
+/** The committed offset by which Kafka clients mean the start of the log. */
+export const EARLIEST_COMMIT = -2;
 
 /**
  * Identifies a partition. The topic epoch distinguishes it from a partition of a re-created topic.
@@ -67,6 +71,14 @@ export interface CommitMetadata {
   readonly metadata: string;
   /** Whether a mirror has copied the offset from its source. */
   readonly isMirrored?: true;
+  /**
+   * Whether the client has committed {@link EARLIEST_COMMIT}. Only Kafka clients get that value
+   * back. All other readers get the current log start offset from `inCurrentEpoch()`.
+   *
+   * The record's offset is the log start offset at the time of the commit. A node of 0.5.0 ignores
+   * this flag, so it also rewinds the group.
+   */
+  readonly isEarliest?: true;
 }
 
 /** Identifies the committed offset of one group in one partition. */
@@ -116,7 +128,8 @@ export function encodeOffsetValue(
   if (offset === null) return null;
   const flags = (commitMetadata === null ? 0 : HAS_COMMIT_METADATA) |
     (storedAt === undefined ? 0 : IS_FROM_TRANSACTION) |
-    (commitMetadata?.isMirrored ? IS_MIRRORED : 0);
+    (commitMetadata?.isMirrored ? IS_MIRRORED : 0) |
+    (commitMetadata?.isEarliest ? IS_EARLIEST : 0);
   const writer = new ByteWriter().u8(flags).string(owner).u64(offset);
   if (storedAt !== undefined) writer.u64(storedAt);
   if (commitMetadata !== null) {
@@ -189,6 +202,7 @@ export function decodeOffsetRecord({ key, value }: Pick<Message, "key" | "value"
       committedMs: reader!.u64(),
       metadata: reader!.string(APPEND_BYTES_MAX),
       ...(flags & IS_MIRRORED) !== 0 && { isMirrored: true },
+      ...(flags & IS_EARLIEST) !== 0 && { isEarliest: true },
     },
   };
 }

@@ -25,6 +25,7 @@ const steps = fc.array(
     name: fc.constantFrom("a", "b"),
     offset: fc.option(fc.nat(100), { freq: 4 }),
     metadata: fc.option(fc.constantFrom("", "é".repeat(100))),
+    flags: fc.constantFrom({}, { isEarliest: true } as const, { isMirrored: true } as const),
     owner: fc.constantFrom(...OWNERS),
   }),
   { maxLength: 40, size: "max" },
@@ -38,8 +39,10 @@ function written(steps: Steps): { log: KeyedMessage[]; expected: Map<string, unk
   const deps = { storedBefore: () => -1, isNew: () => true, storageQuotas };
   const append = new OffsetAppend(0, { deps, quotaOwner: "" });
   const expected = new Map<string, unknown>();
-  for (const { metadata, name, offset, owner, partition } of steps) {
-    const commitMetadata = metadata === null ? null : { leaderEpoch: -1, committedMs: 5, metadata };
+  for (const { flags, metadata, name, offset, owner, partition } of steps) {
+    const commitMetadata = metadata === null
+      ? null
+      : { leaderEpoch: -1, committedMs: 5, metadata, ...flags };
     if (partition === null) {
       append.saveId(name, offset === null ? null : new Uint8Array(40).with(-1, offset));
     } else append.commit({ partition, groupId: name, offset, commitMetadata }, owner);

@@ -261,6 +261,7 @@ export class OffsetWriter {
     }
     if (
       current.commitMetadata.isMirrored ||
+      current.commitMetadata.isEarliest !== commitMetadata.isEarliest ||
       current.commitMetadata.metadata !== commitMetadata.metadata ||
       current.commitMetadata.leaderEpoch !== commitMetadata.leaderEpoch
     ) {

@@ -7,7 +7,7 @@
  * | 4 | size of its records on disk |
  * | 4, 4n | the partitions, as their numbers in this process |
  * | 8, 8, 8 | for each partition: the offset, `storedAt` and `writtenMs` … |
- * | 1, 4, 8, 4, n | … and, if it has commit metadata, the leader epoch plus 1, the commit time and the string |
+ * | 1, 4, 8, 4, n, 1, 1 | … and, if it has commit metadata, the leader epoch plus 1, the commit time, the string, `isMirrored` and `isEarliest` |
  *
  * @module
  */
@@ -111,9 +111,8 @@ export class StoredGroup implements GroupSize {
       writer.u64(offset).u64(storedAt).u64(writtenMs).bool(commitMetadata !== null);
       if (commitMetadata === null) continue;
       const { committedMs, leaderEpoch, metadata } = commitMetadata;
-      writer.u32(leaderEpoch + 1).u64(committedMs).string(metadata).bool(
-        commitMetadata.isMirrored ?? false,
-      );
+      writer.u32(leaderEpoch + 1).u64(committedMs).string(metadata);
+      writer.bool(commitMetadata.isMirrored ?? false).bool(commitMetadata.isEarliest ?? false);
     }
   }
 
@@ -154,6 +153,7 @@ export class StoredGroup implements GroupSize {
         committedMs: reader.u64(),
         metadata: reader.string(SPILLED_BYTES_MAX),
         ...reader.bool() && { isMirrored: true as const },
+        ...reader.bool() && { isEarliest: true as const },
       };
       records.set(partition, {
         partition,

@@ -12,6 +12,7 @@
 import { concatBytes, runSync } from "../../../../world/mod.ts";
 import {
   decodeOffsetRecord,
+  EARLIEST_COMMIT,
   GROUP_STATE,
   type OffsetCommit,
 } from "../../../features/groups/offsets/mod.ts";
@@ -108,7 +109,9 @@ function fieldsOf(
     const { index: partition, topic } = parsePartitionName(name);
     const commit = commitMetadata ?? { leaderEpoch: -1, metadata: "", committedMs: timestampMs };
     const key = OFFSET_KEY(writer, { group, topic, partition });
-    return [key, offset === null ? null : OFFSET_VALUE(writer, { offset, ...commit })];
+    if (offset === null) return [key, null];
+    const committed = commitMetadata?.isEarliest ? EARLIEST_COMMIT : offset;
+    return [key, OFFSET_VALUE(writer, { offset: committed, ...commit })];
   }
   const key = GROUP_KEY(writer, { group });
   if (commitMetadata === null) return [key, null];

@@ -5,7 +5,10 @@
  */
 
 import { UnstableOffsetCommitError } from "../../../common/mod.ts";
-import type { CommittedGroupOffset } from "../../../features/groups/offsets/mod.ts";
+import {
+  type CommittedGroupOffset,
+  EARLIEST_COMMIT,
+} from "../../../features/groups/offsets/mod.ts";
 import type { MemberOfGeneration } from "../../../features/groups/mod.ts";
 import { parsePartitionName } from "../../../metadata/mod.ts";
 import { api, type Call, codeOf, ERROR_CODES, mapDistinct, optional } from "./api.ts";
@@ -125,7 +128,7 @@ function offsetFields(found: CommittedGroupOffset | Error | undefined) {
   const isError = found instanceof Error;
   const { commitMetadata = null, offset = -1 } = isError ? {} : found ?? {};
   return {
-    committedOffset: offset,
+    committedOffset: commitMetadata?.isEarliest ? EARLIEST_COMMIT : offset,
     committedLeaderEpoch: commitMetadata?.leaderEpoch ?? -1,
     metadata: commitMetadata?.metadata ?? "",
     errorCode: isError ? codeOf(found, "positions") : ERROR_CODES.NONE,

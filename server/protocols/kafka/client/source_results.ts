@@ -4,6 +4,7 @@
  * @module
  */
 
+import { EARLIEST_COMMIT } from "../../../features/groups/offsets/mod.ts";
 import type {
   OrError,
   SourceCommit,
@@ -126,7 +127,10 @@ export function commitsOf(
       if (errorCode === ERROR_CODES.UNSTABLE_OFFSET_COMMIT) isStable = false;
       else if (errorCode !== ERROR_CODES.NONE) return { error: errorName(errorCode) };
       else if (!Number.isSafeInteger(offset) || index < 0) return INVALID_OFFSET;
-      else if (offset >= 0) commits.push({ topic, index, offset, metadata: metadata ?? "" });
+      else if (offset >= 0 || offset === EARLIEST_COMMIT) {
+        // The mirror raises 0 to the start of its copy.
+        commits.push({ topic, index, offset: Math.max(0, offset), metadata: metadata ?? "" });
+      }
     }
   }
   return { error: null, commits, isStable };
