@@ -75,8 +75,17 @@ export class UnsupportedRequestError extends Error {
 
   /** @param api `null` if the API key is unknown. */
   constructor(readonly header: RequestHeader, readonly api: ApiName | null) {
-    const others = api === null ? "" : ` (supported: ${APIS[api].versions.join(" to ")})`;
-    super(`Version ${header.version} of API ${api ?? header.apiKey} is not supported${others}.`);
+    super(
+      api === null
+        ? `The API with key ${header.apiKey} is not supported in any version.`
+        : `Version ${header.version} of API ${api} is not supported ` +
+          `(supported: ${APIS[api].versions.join(" to ")}).`,
+    );
+  }
+
+  /** Whether only newer versions of the API are supported. */
+  get isTooOld(): boolean {
+    return this.api !== null && this.header.version < APIS[this.api].versions[0];
   }
 
   /** Whether the frame looks like a Kafka request. */

@@ -204,7 +204,10 @@ Deno.test("decodeRequest() reports the unsupported API and version", () => {
   const newer = { api: "ApiVersions", header: { apiKey: 18, version: 99, correlationId: 7 } };
   assert.throws(() => decodeRequest(header), newer);
   header[1] = 127;
-  assert.throws(() => decodeRequest(header), { api: null, message: /API 127 is not supported/ });
+  assert.throws(() => decodeRequest(header), {
+    api: null,
+    message: /API with key 127 is not supported/,
+  });
 });
 
 Deno.test("decodeRequest() skips unknown tagged fields", () => {

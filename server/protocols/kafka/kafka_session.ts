@@ -584,7 +584,7 @@ export class KafkaSession implements Session {
             "the frame is not a Kafka request: if it is a SASL token, send it in a SaslAuthenticate request",
           );
         }
-        const hint = isUnsupported ? VERSION_HINT : "";
+        const hint = isUnsupported && error.isTooOld ? VERSION_HINT : "";
         const client = clientIdIn(frame);
         throw new DisconnectError(`client id "${client}": ${(error as Error).message}${hint}`);
       }

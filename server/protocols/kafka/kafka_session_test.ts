@@ -335,6 +335,18 @@ Deno.test("KafkaSession reports which client is too old and how to fix it", asyn
   );
 });
 
+Deno.test("KafkaSession blames an old version only if a newer one is supported", async () => {
+  const cases = [
+    [[0, 43, 0, 2], /The API with key 43 is not supported in any version\.$/], // ElectLeaders
+    [[0, 0, 0, 30], /Version 30 of API Produce is not supported \(supported: 3 to 12\)\.$/],
+  ] as const;
+  for (const [keyAndVersion, reason] of cases) {
+    const client = new TestClient(new MemoryBroker());
+    await assert.rejects(client.exchange(Uint8Array.of(...keyAndVersion, 0, 0, 0, 7, 0, 0)));
+    await assert.rejects(client.ended, reason);
+  }
+});
+
 Deno.test("KafkaSession reports no part of a SASL token that arrives in place of a request", async () => {
   for (const user of ["alice", "A", ""]) {
     const reasons = [];
