@@ -199,10 +199,10 @@ export interface Broker {
    */
   offsetForLeaderEpoch(partition: string, leaderEpoch: number): Promise<EpochEnd>;
   /**
-   * Rejects a leader epoch that is not the current one. Returns
-   * `undefined` instead of a promise if local metadata has the epoch.
+   * Rejects a leader epoch that is neither negative nor the current one. Returns the current epoch,
+   * without a promise if local metadata suffices.
    */
-  checkLeaderEpoch(partition: string, leaderEpoch: number): Promise<void> | undefined;
+  checkLeaderEpoch(partition: string, leaderEpoch: number): Promise<number> | number;
 
   // Topic administration
 

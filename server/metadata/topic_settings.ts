@@ -234,7 +234,7 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
   },
   maxMessageBytes: {
     name: "max.message.bytes",
-    type: byteCount(1, 2 ** 31 - 1),
+    type: byteCount(0, 2 ** 31 - 1),
     description:
       "Maximum size of a record batch. The node's socket.request.max.bytes is the default, and always applies.",
     clusterDefault: "message.max.bytes",

@@ -18,8 +18,8 @@ import { findHighWatermark } from "./leader_reads.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it
- * is the current one.
+ * Validates a client's leader epoch, unless it is negative, and returns the current one. It is
+ * synchronous in the common case that local metadata has the partition and the epoch is valid.
  *
  * @throws {FencedLeaderEpochError | UnknownLeaderEpochError | UnknownTopicError}
  */
@@ -27,11 +27,15 @@ export function checkLeaderEpoch(
   routes: Routes,
   partition: string,
   leaderEpoch: number,
-): Promise<void> | undefined {
+): Promise<number> | number {
   const info = routes.partitionNow(partition);
-  if (info !== undefined && leaderEpochOf(info) === leaderEpoch) return undefined;
-  return partitionAtLeast(routes, partition, leaderEpoch)
-    .then((found) => requireLeaderEpoch(partition, { leaderEpoch, current: leaderEpochOf(found) }));
+  const known = info && leaderEpochOf(info);
+  if (known !== undefined && (known === leaderEpoch || leaderEpoch < 0)) return known;
+  return partitionAtLeast(routes, partition, leaderEpoch).then((found) => {
+    const current = leaderEpochOf(found);
+    if (leaderEpoch >= 0) requireLeaderEpoch(partition, { leaderEpoch, current });
+    return current;
+  });
 }
 
 /**

@@ -27,12 +27,18 @@ const RECREATED: Command[] = [
 ];
 
 Deno.test("checkLeaderEpoch() rejects an epoch from before the topic was recreated", async () => {
-  await assert.rejects(checkLeaderEpoch(routesWith(RECREATED), "t", 1)!, FencedLeaderEpochError);
+  await assert.rejects(
+    async () => await checkLeaderEpoch(routesWith(RECREATED), "t", 1),
+    FencedLeaderEpochError,
+  );
 });
 
 Deno.test("checkLeaderEpoch() refreshes metadata before it rejects an epoch", async () => {
   await checkLeaderEpoch(routesWith(RECREATED.slice(0, 1), RECREATED.slice(1)), "t", 2);
-  await assert.rejects(checkLeaderEpoch(routesWith(RECREATED), "t", 3)!, UnknownLeaderEpochError);
+  await assert.rejects(
+    async () => await checkLeaderEpoch(routesWith(RECREATED), "t", 3),
+    UnknownLeaderEpochError,
+  );
 });
 
 /** Seals a segment of a failed leader with `count` messages. */
@@ -55,15 +61,19 @@ async function endOf(commands: Command[], epoch: number): Promise<number[]> {
 
 Deno.test("A rollover or a failover without data loss doesn't end the leader epoch", async () => {
   const commands = [creation([1]), sealing(1, 5), ...failover(2, 3, false)];
-  assert.equal(checkLeaderEpoch(routesWith(commands), "t", 1), undefined);
+  assert.equal(checkLeaderEpoch(routesWith(commands), "t", 1), 1);
   assert.deepEqual(await endOf(commands, 1), [1, 1000]);
   assert.deepEqual(await endOf(commands, 2), [-1, -1]);
 });
 
 Deno.test("A seal with possible data loss ends the leader epoch at the sealed offset", async () => {
   const commands = [creation([1]), sealing(1, 5), ...failover(2, 3, true), ...failover(3, 2, true)];
-  await assert.rejects(checkLeaderEpoch(routesWith(commands), "t", 3)!, FencedLeaderEpochError);
-  assert.equal(checkLeaderEpoch(routesWith(commands), "t", 4), undefined);
+  await assert.rejects(
+    async () => await checkLeaderEpoch(routesWith(commands), "t", 3),
+    FencedLeaderEpochError,
+  );
+  assert.equal(checkLeaderEpoch(routesWith(commands), "t", 4), 4);
+  assert.equal(checkLeaderEpoch(routesWith(commands), "t", -1), 4);
   assert.deepEqual(await endOf(commands, 1), [1, 8]);
   assert.deepEqual(await endOf(commands, 2), [1, 8], "an epoch that a restore has dropped");
   assert.deepEqual(await endOf(commands, 3), [3, 10]);

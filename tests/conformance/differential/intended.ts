@@ -112,13 +112,6 @@ export const INTENDED: readonly Intended[] = [
     keepsState: true,
   },
   {
-    request: "ListOffsets without a leader epoch",
-    kafka: "Returns an epoch",
-    walrus: "Returns -1",
-    reason: "Such a client doesn't validate its position.",
-    matches: like(/ListOffsets leaderEpoch: set, -1/, sends(/"currentLeaderEpoch":(-1|0)/)),
-  },
-  {
     request: "ListOffsets by time, near a transaction marker",
     kafka: "May return the marker",
     walrus: "Returns only messages",
@@ -175,13 +168,6 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/DescribeConfigs value: .*/, after(/delete, compact[^]*"configOperation":[23]/)),
   },
   {
-    request: "`max.message.bytes=0`",
-    kafka: "Accepts it",
-    walrus: "`INVALID_CONFIG`",
-    reason: "No batch would fit.",
-    matches: like(/\w+ error: NONE, INVALID_CONFIG/, sends(/"max.message.bytes","value":"0"/)),
-  },
-  {
     request: "A segment limit or a duration of 0 or -1",
     kafka: "`INVALID_CONFIG`",
     walrus: "May accept it",
@@ -200,23 +186,6 @@ export const INTENDED: readonly Intended[] = [
       /DeleteTopics responses: .*/,
       ({ request }) => new Set(request.topics?.map(({ name }: Body) => name === null)).size > 1,
     ),
-  },
-  {
-    request: "APPEND of an empty value to a list",
-    kafka: "`INVALID_CONFIG`",
-    walrus: "Changes nothing",
-    reason: "An empty value is an empty list.",
-    matches: like(
-      /IncrementalAlterConfigs error: INVALID_CONFIG, NONE/,
-      sends(/"value":"","configOperation":2/),
-    ),
-  },
-  {
-    request: "DescribeConfigs: the type of a 32-bit setting",
-    kafka: "`INT`",
-    walrus: "`LONG`",
-    reason: "All integer settings have one type.",
-    matches: like(/DescribeConfigs configType: 3, 5/),
   },
   {
     request: "DescribeTopicPartitions: a topic with an error",
@@ -249,23 +218,23 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "A commit of a negative offset",
+    request: "A commit of a negative offset other than -2",
     kafka: "Stores it",
     walrus: "Deletes the committed offset",
-    reason: "Consumers treat both as no offset.",
+    reason: "OffsetFetch then returns -1, so a consumer starts at the same position.",
     matches: either(
       like(
         /OffsetFetch (committed\w+: .*, -1|metadata: note, )/,
-        ({ kafkaItem }) => kafkaItem.committedOffset < 0,
+        ({ kafkaItem }) => kafkaItem.committedOffset < 0 && kafkaItem.committedOffset !== -2,
       ),
-      like(/OffsetFetch (topics|partitions): (?!.*committedOffset:\d).*, absent/),
+      like(/OffsetFetch (topics|partitions): (?!.*committedOffset:(\d|-2)).*, absent/),
     ),
   },
   {
     request: "A group that has no offsets, and never had members",
     kafka: "Exists until the next cleanup",
     walrus: "Doesn't exist",
-    reason: "Rejected requests leave no state.",
+    reason: "Kafka's cleanup also deletes it, so no client can rely on it.",
     matches: like(
       /(DeleteGroups|OffsetDelete) error: NONE, GROUP_ID_NOT_FOUND|DescribeGroups groupState: Empty, Dead|ListGroups groups: .*protocolType:,.*, absent/,
     ),
@@ -432,7 +401,7 @@ export const INTENDED: readonly Intended[] = [
     request: "A KIP-848 heartbeat for a classic group, with the instance id of a classic member",
     kafka: "`GROUP_ID_NOT_FOUND`",
     walrus: "`FENCED_INSTANCE_ID`",
-    reason: "Both end the client. This error names the cause.",
+    reason: "Both are fatal in Java and librdkafka. This error names the cause.",
     matches: like(
       /ConsumerGroupHeartbeat error: GROUP_ID_NOT_FOUND, FENCED_INSTANCE_ID/,
       sends(/"instanceId":"/),
@@ -458,13 +427,14 @@ export const INTENDED: readonly Intended[] = [
       /^JoinGroup .*UNKNOWN_MEMBER_ID/.test(summary) && known.get("is empty consumer group"),
   },
   {
-    request: "DescribeGroups during a rebalance",
-    kafka: "Has the previous assignments",
-    walrus: "Has none",
-    reason: "They are being revoked.",
+    request: "DescribeGroups during a rebalance that follows an interrupted one, or a conversion",
+    kafka: "Has no assignments, or the target assignments",
+    walrus: "Has the members' last assignments",
+    reason: "A cooperative member may still consume those partitions.",
     matches: like(
-      /DescribeGroups memberAssignment: ([\da-f]+|{.*}), /,
-      ({ kafkaItem }) => kafkaItem.memberMetadata === "",
+      /DescribeGroups memberAssignment: .*/,
+      ({ kafka, kafkaItem, known }) =>
+        kafkaItem.memberMetadata === "" && (kafka === "" || known.has("converted")),
     ),
   },
   {
@@ -554,7 +524,7 @@ export const INTENDED: readonly Intended[] = [
     request: "EndTxn commits with the epoch before an abort",
     kafka: "`INVALID_TXN_STATE`",
     walrus: "`PRODUCER_FENCED`",
-    reason: "That epoch has ended. Both errors are fatal.",
+    reason: "After a transaction timeout, Kafka Streams recovers only from this error.",
     matches: like(/EndTxn error: INVALID_TXN_STATE, PRODUCER_FENCED/, sends(/"committed":true/)),
   },
   {
@@ -608,10 +578,7 @@ export const INTENDED: readonly Intended[] = [
       /Produce error: OUT_OF_ORDER_SEQUENCE_NUMBER, NONE/,
       either(
         after(/^Produce .*<id>.*epoch:1,[^]*^Produce/m),
-        after(/^(?:(?!Produce .*<id>).*\n)*Produce .*<id>.*sequence:1.*\n$/),
-        after(
-          /^Produce .*<id>[^]*^AddPartitionsToTxn(?:(?!^Produce)[^])*^Produce .*sequence:1.*\n(?![^])/m,
-        ),
+        ({ known }) => !known.has("has stored batch"),
       ),
     ),
   },

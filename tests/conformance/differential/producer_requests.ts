@@ -83,6 +83,7 @@ function produce(
     ...options,
     learn(known, { responses }) {
       if (responses[0].partitionResponses[0].errorCode !== 0) return;
+      known.set("has stored batch", true);
       known.set("sequence", Math.max(known.get("sequence"), known.get("sent sequence") + 1));
     },
   });

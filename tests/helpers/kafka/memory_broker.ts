@@ -230,8 +230,8 @@ export class MemoryBroker implements Partial<Broker> {
     return { offset: Math.max(first, found.firstOffset), timestampMs: found.timestampMs };
   }
 
-  checkLeaderEpoch(partition: string, leaderEpoch: number): Promise<void> | undefined {
-    if (leaderEpoch <= EPOCH) return undefined;
+  checkLeaderEpoch(partition: string, leaderEpoch: number): Promise<number> | number {
+    if (leaderEpoch <= EPOCH) return EPOCH;
     return Promise.reject(new UnknownLeaderEpochError(`${partition} has no epoch ${leaderEpoch}`));
   }
 

@@ -120,6 +120,7 @@ function changeAll(
     const outcome = await outcomeOf(async () => {
       mustBeUnique(resource);
       configs.forEach(uniqueAmong(configs, ({ name }) => `setting ${name}`));
+      configs.forEach(requireValue); // Kafka reports a null before any invalid setting
       if (resourceType === RESOURCE.broker) {
         const node = nodeOf(resourceName);
         const changes = Object.fromEntries(changesTo(await broker.nodeSettings(node)));
@@ -139,14 +140,19 @@ function changeAll(
   });
 }
 
-/** Returns the value after a change, or `null` for the default. */
-function changedValue(
-  { configOperation, name, value }: ConfigChange,
-  settings: readonly DescribedSetting[],
-): string | null {
+/** Returns the value in a change, or `null` if it deletes the setting. */
+function requireValue({ configOperation, name, value }: ConfigChange): string | null {
   if (configOperation === OPERATION.delete) return null;
   // ⛔ An accidental null must not reset a retention.
   if (value === null) throw invalidRequest(`the value of ${name} is null: omit or DELETE it`);
+  return value;
+}
+
+/** Returns the value after a change, or `null` for the default. */
+function changedValue(change: ConfigChange, settings: readonly DescribedSetting[]): string | null {
+  const { configOperation, name } = change;
+  const value = requireValue(change);
+  if (value === null) return null;
   if (THROTTLE.test(name) && value !== "") {
     throw new KafkaError(
       "INVALID_CONFIG",
@@ -160,6 +166,9 @@ function changedValue(
   }
   const tokens = value.split(",");
   const elements = current.synonyms[0]!.value.split(",");
+  if (configOperation === OPERATION.append && value === "" && elements[0] !== "") {
+    throw new KafkaError("INVALID_CONFIG", `cannot APPEND an empty value to ${name}`);
+  }
   const changed = configOperation === OPERATION.append
     ? [...new Set([...elements, ...tokens])]
     : elements.filter((element) => !tokens.includes(element));

@@ -136,8 +136,10 @@ export function checkEpoch(
   { broker }: Call,
   partition: string,
   leaderEpoch: number,
-): Promise<void> | undefined {
-  return leaderEpoch <= 0 ? undefined : broker.checkLeaderEpoch(partition, leaderEpoch);
+): Promise<unknown> | undefined {
+  if (leaderEpoch <= 0) return undefined;
+  const current = broker.checkLeaderEpoch(partition, leaderEpoch);
+  return typeof current === "number" ? undefined : current;
 }
 
 /** Default concurrency within a request, so that one slow item doesn't block the others. */

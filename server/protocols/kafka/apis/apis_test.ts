@@ -527,3 +527,9 @@ Deno.test("DescribeTopicPartitions returns each partition once, for any page siz
     assert.equal(seen.join(" "), "a0 a1 a2 b? c0 c1");
   }
 });
+
+Deno.test("DeleteGroups deletes a group that is listed twice only once", async () => {
+  const client = new TestClient(new MemoryBroker());
+  const { results } = await client.ask("DeleteGroups", 2, { groupsNames: ["g", "h", "g"] });
+  assert.deepEqual(results.map(({ groupId }) => groupId), ["g", "h"]);
+});

@@ -6,7 +6,7 @@
 
 import type { Broker } from "../../../broker/mod.ts";
 import { GroupError } from "../../../features/groups/mod.ts";
-import { api, mapAll, outcomeOf } from "./api.ts";
+import { api, mapDistinct, outcomeOf } from "./api.ts";
 
 /** All versions have the same fields. */
 export const DeleteGroups = api({
@@ -19,9 +19,14 @@ export const DeleteGroups = api({
     results: [{ groupId: "string", errorCode: "int16" }],
   },
 }, async ({ groupsNames }, { broker, budgets }) => ({
-  results: await mapAll(groupsNames, budgets.scheduler, async (groupId) => (
-    { groupId, ...await outcomeOf(() => deleteOne(broker, groupId), "group") }
-  )),
+  results: await mapDistinct(
+    groupsNames,
+    budgets.scheduler,
+    (groupId) => groupId,
+    async (groupId) => (
+      { groupId, ...await outcomeOf(() => deleteOne(broker, groupId), "group") }
+    ),
+  ),
 }));
 
 /** Deletes one group. An empty share group exists only as the queues with its name. */

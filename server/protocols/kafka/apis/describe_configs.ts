@@ -23,7 +23,49 @@ import { findTopic, isInternalTopic, validateTopicName } from "./names.ts";
 export const RESOURCE = { topic: 2, broker: 4, group: 32 } as const;
 
 /** Kafka's config value types. */
-const CONFIG_TYPE = { boolean: 1, string: 2, long: 5, double: 6, list: 7 } as const;
+const CONFIG_TYPE = {
+  boolean: 1,
+  string: 2,
+  int: 3,
+  short: 4,
+  long: 5,
+  double: 6,
+  list: 7,
+} as const;
+/** The integer settings whose type in Kafka is not `long`. */
+const KAFKA_TYPES: ReadonlyMap<string, keyof typeof CONFIG_TYPE> = new Map([
+  ["log.cleaner.io.max.bytes.per.second", "double"],
+  ["offsets.topic.replication.factor", "short"],
+  ["transaction.state.log.replication.factor", "short"],
+  ...[
+    "compression.gzip.level",
+    "compression.lz4.level",
+    "compression.zstd.level",
+    "consumer.heartbeat.interval.ms",
+    "consumer.session.timeout.ms",
+    "default.replication.factor",
+    "group.initial.rebalance.delay.ms",
+    "index.interval.bytes",
+    "log.segment.bytes",
+    "max.decompressed.message.bytes",
+    "max.message.bytes",
+    "message.max.bytes",
+    "min.insync.replicas",
+    "num.partitions",
+    "offsets.retention.minutes",
+    "segment.bytes",
+    "segment.index.bytes",
+    "share.assignment.interval.ms",
+    "share.delivery.count.limit",
+    "share.heartbeat.interval.ms",
+    "share.partition.max.record.locks",
+    "share.record.lock.duration.ms",
+    "share.session.timeout.ms",
+    "socket.request.max.bytes",
+    "transaction.max.timeout.ms",
+    "transactional.id.expiration.ms",
+  ].map((name) => [name, "int"] as const),
+]);
 /** Kafka's config sources. */
 const CONFIG_SOURCE = { topic: 1, node: 2, cluster: 3, static: 4, default: 5, group: 8 } as const;
 
@@ -78,7 +120,7 @@ export const DescribeConfigs = api({
             synonyms: (includeSynonyms ? synonyms : []).map(({ source, value }) => (
               { name: setting.name, value, source: CONFIG_SOURCE[source] }
             )),
-            configType: CONFIG_TYPE[setting.type.name],
+            configType: CONFIG_TYPE[KAFKA_TYPES.get(setting.name) ?? setting.type.name],
             documentation: includeDocumentation ? setting.description : null,
           })),
         };

@@ -61,7 +61,7 @@ export const DescribeGroups = api({
       return { groupState: "Dead", protocolType: "", protocolData: "", members: [] };
     }
     const { members, protocol, protocolType, state } = group;
-    // The protocol, member metadata and assignments are stale during a rebalance.
+    // During a rebalance, Kafka omits the protocol and the metadata, but not the old assignments.
     const ifStable = <T>(value: T, fallback: T) => state === "stable" ? value : fallback;
     return {
       groupState: GROUP_STATES[state],
@@ -72,7 +72,7 @@ export const DescribeGroups = api({
         memberId: id,
         groupInstanceId: instanceId,
         memberMetadata: Uint8Array.fromBase64(ifStable(metadata, "")),
-        memberAssignment: Uint8Array.fromBase64(ifStable(assignment, "")),
+        memberAssignment: Uint8Array.fromBase64(assignment),
       })),
     };
   });

@@ -6,7 +6,7 @@
  */
 
 import type { LeadershipCheck } from "../../../replication/mod.ts";
-import { api, type Call, checkEpoch, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
+import { api, type Call, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
 import { READ_COMMITTED } from "./fetch_schema.ts";
 import { readablePartitionOf } from "./names.ts";
 
@@ -77,20 +77,22 @@ interface RequestedPartition {
 }
 
 /**
- * ⛔ Returns the offset with its leader epoch, if the client uses epochs. Otherwise a consumer that
- * has not received a message yet would have nothing to validate after a restore.
+ * ⛔ Returns the offset with its leader epoch. Otherwise a consumer that has not received a message
+ * yet would have nothing to validate after a restore. Admin clients send no epoch, but they also
+ * pass the result on to consumers and commits.
  */
 async function findPosition(
   topic: string,
   requested: RequestedPartition,
   call: Call,
 ): Promise<{ offset?: number; timestamp?: number; leaderEpoch?: number }> {
-  const { currentLeaderEpoch: leaderEpoch, partitionIndex } = requested;
-  const name = readablePartitionOf(topic, partitionIndex);
-  await checkEpoch(call, name, leaderEpoch);
+  const name = readablePartitionOf(topic, requested.partitionIndex);
+  const claimed = requested.currentLeaderEpoch || -1; // see `checkEpoch()`
+  const before = await call.broker.checkLeaderEpoch(name, claimed);
   const found = await findOffset(name, requested, call);
-  await checkEpoch(call, name, leaderEpoch); // it may have ended during the lookup
-  return (found.offset ?? -1) < 0 ? found : { ...found, leaderEpoch: leaderEpoch || -1 };
+  // If the epoch has ended during the lookup, the offset may belong to either one.
+  const leaderEpoch = await call.broker.checkLeaderEpoch(name, claimed);
+  return (found.offset ?? -1) < 0 || leaderEpoch !== before ? found : { ...found, leaderEpoch };
 }
 
 async function findOffset(
