@@ -317,9 +317,16 @@ export const INTENDED: readonly Intended[] = [
     kafka: "May keep it for that member",
     walrus: "Assigns it to its next owner",
     reason: "The member no longer consumes it.",
-    matches: like(
-      /ConsumerGroupHeartbeat assignment: null, \{error:NONE,assigned:1\}/,
-      after(/"instanceId":"static","memberEpoch":-2/),
+    matches: either(
+      like(
+        /ConsumerGroupHeartbeat assignment: null, \{error:NONE,assigned:1\}/,
+        after(/"instanceId":"static","memberEpoch":-2/),
+      ),
+      // A classic member must rejoin to receive the partition.
+      inMixedGroup(
+        /Heartbeat error: NONE, REBALANCE_IN_PROGRESS/,
+        ({ known }) => known.get("stopped while revoking"),
+      ),
     ),
   },
   {

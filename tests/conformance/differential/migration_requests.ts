@@ -88,8 +88,16 @@ const LEAVE: Options = {
   },
 };
 const HEARTBEAT: Options = {
-  learn(known, { assignment, errorCode, memberEpoch }, { instanceId }) {
+  learn(known, { assignment, errorCode, memberEpoch }, { instanceId, topicPartitions }) {
     if (errorCode !== 0) return;
+    known.set("stopped while revoking", memberEpoch === -2 && known.get("is revoking"));
+    const countOf = (topics: Body) => topics?.[0]?.partitions.length ?? 0;
+    known.set(
+      "is revoking",
+      // While a member is stopped, it can't revoke what a new member should get.
+      memberEpoch === -2 ||
+        assignment !== null && countOf(assignment.topicPartitions) < countOf(topicPartitions),
+    );
     // Kafka computes no assignment when a static member leaves temporarily.
     if (memberEpoch !== -2) known.delete("left since heartbeat");
     const isUnsynced = ["joined", "downgraded"].includes(known.get("classic state"));
