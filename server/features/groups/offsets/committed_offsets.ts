@@ -80,11 +80,16 @@ export interface CommittedGroupOffset {
  * A new epoch can follow a loss of messages, whose offsets are then reused. For example, a group
  * has committed 120, but its epoch ended at 100. Resuming at 120 would skip 20 new messages, so
  * this function returns 100. librdkafka doesn't make this check itself.
+ *
+ * A commit of the log's start (-2 in Kafka's protocol) is returned as the current log start offset.
  */
 export function inCurrentEpoch(
   partition: PartitionInfo,
   stored: CommittedGroupOffset & { readonly partition?: PartitionIdentity },
 ): CommittedGroupOffset {
+  if (stored.commitMetadata?.isEarliest) {
+    return { offset: logStartOffsetOf(partition), commitMetadata: stored.commitMetadata };
+  }
   if (partition.topic.firstTopicEpoch !== undefined) {
     return afterRecopy(partition, { partition, ...stored });
   }
