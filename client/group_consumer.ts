@@ -197,12 +197,14 @@ export class GroupConsumer {
   }
 
   /**
-   * Called after the event loop was blocked, so that no heartbeats were sent. If a handler has run
-   * since the previous block, the loop yields nothing more until a new heartbeat has succeeded. The
-   * next handler may block too, and then needs the whole session timeout to stay in the group.
+   * Called after a stall of the event loop, during which no heartbeats were sent.
    *
-   * If no handler has run, other code has blocked, and the loop doesn't wait. Such code could block
-   * again during each heartbeat, and the loop would never continue.
+   * If a message handler has run since the previous stall, it may be the cause, and the next one
+   * may stall too. So the consumer delivers no more messages until a new heartbeat has succeeded.
+   * The next handler then has the whole session timeout.
+   *
+   * Otherwise, other code caused the stall, and the consumer doesn't wait. That code could stall
+   * every heartbeat, and no message would ever be delivered.
    */
   #onBlock(): void {
     if (this.#hasHandled) this.#membership?.refresh();

@@ -121,8 +121,8 @@ export class QueueWorker {
   #grace: Timer | null = null;
   #hasNeededGrace = false;
   /**
-   * Whether only `follow: false` has stopped the worker. Nobody waits for a quick stop then, so each
-   * result restarts the grace. RxJS may need minutes for the jobs that it holds.
+   * Whether only `follow: false` has stopped the worker. Nobody waits for a quick stop then, so
+   * each result restarts the grace. RxJS may need minutes for the jobs that it holds.
    */
   #isGraceRenewable = false;
   /** The last time at which the worker received jobs, or a held job got its result. */
@@ -483,8 +483,8 @@ export class QueueWorker {
 
   /**
    * A response is also empty if the queue is at its limit of leases. For example, RxJS takes 2,000
-   * of 6,000 jobs at once, and gets no more until it finishes one. The worker then continues, unless
-   * the program gives no result for `drainMs`: it may be waiting for the end of the loop.
+   * of 6,000 jobs at once, and gets no more until it finishes one. The worker then continues,
+   * unless the program gives no result for `drainMs`: it may be waiting for the end of the loop.
    */
   async #mustAwaitLeases(): Promise<boolean> {
     if (this.#isStopping) return false;
@@ -571,13 +571,15 @@ export class QueueWorker {
   }
 
   /**
-   * Gives newly acquired retries back to the queue if they can't run now. A job that
-   * `needsIsolation` is on its final attempt, and must run alone: if another job crashed the
-   * process, it would be dead-lettered. So the retries go back in two cases:
+   * Keeps newly acquired retries apart from *isolated* jobs. A job is isolated if it is on its
+   * final attempt after a possible crash (`needsIsolation`). If another job crashed the process
+   * now, the isolated job would be dead-lettered. All `retries` go back to the queue in two cases:
    *
-   * - Such a job is running.
-   * - The retries include such a job, and a running job has started within `ISOLATION_MS_MAX`. The
-   *   worker then also stops acquiring until those running jobs have finished.
+   * - An isolated job is running. They go back with a delay.
+   * - One of them is isolated, and some running jobs started less than `ISOLATION_MS_MAX` ago. The
+   *   worker then also stops acquiring until those have finished, for at most `ISOLATION_MS_MAX`.
+   *
+   * First attempts are not affected.
    */
   #separateRetries(retries: readonly AcquiredJob[]): void {
     if (retries.length === 0) return;

@@ -148,9 +148,9 @@ export function unmapLargeBuffers(): void {
 }
 
 /**
- * Allocates a ballast of `bytes`, runs `work`, and frees the ballast at once. Don't pass a large
- * size during a collection: if V8 finds itself far above its limit while it is marking, it finishes
- * the collection in one long pause.
+ * Runs `work` while holding an unused buffer of `bytes`, which V8 counts as memory pressure. Don't
+ * pass a large size while an incremental collection is running. V8 would be far above its memory
+ * limit, and would finish the collection in one long pause.
  */
 function withBallast(bytes: number, work: () => void): void {
   try {

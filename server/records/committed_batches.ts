@@ -39,8 +39,10 @@ export interface CommittedBatches {
 }
 
 /**
- * Returns the batches without markers, gaps and aborted batches. A batch that fails to decompress
- * is returned as it is, so that the client can report it.
+ * Returns the message batches of a fetch, decompressed. It skips transaction markers, gaps, and the
+ * aborted batches, which the fetch has already blanked. It stops early at `maxBytes`, or when the
+ * decompression budget is spent. A batch that fails to decompress is returned still compressed, so
+ * that the client can report it.
  *
  * @param records The result of a `read_committed` fetch. Its bytes are modified in place.
  */

@@ -373,9 +373,11 @@ class Recovery {
   }
 
   /**
-   * Returns whether recovery must scan the log for frames after its known end. ⛔ It must not if the
-   * log's last extent is of an earlier journal epoch. The current epoch never writes to such an
-   * extent, so any later frame there belongs to a rejected append. Accepting it would hide the
+   * Returns whether recovery must scan the log for frames after its known end.
+   *
+   * ⛔ Never scan an extent of an earlier journal epoch. The store begins a new epoch at each start
+   * and after a rejected write, and then no longer writes to the old extents. So a frame after the
+   * known end of such an extent belongs to a rejected append. Accepting it would hide the
    * acknowledged records that have the same positions in the journal.
    */
   #mayHaveGrown({ extents }: LogImage): boolean {

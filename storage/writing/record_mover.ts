@@ -49,8 +49,9 @@ export class RecordMover {
   }
 
   /**
-   * Starts copying the journaled records of `logs` to their extents, log by log, up to about
-   * `bytesMax`. If that needs new extents, the cycle `next` writes their catalog records.
+   * Starts copying records from the journal to the extents of `logs`, up to about `bytesMax`,
+   * log by log. `next` is the next commit cycle. If the copy allocates extents, that cycle writes
+   * the catalog records that assign them to their logs.
    */
   start(logs: ReadonlySet<LogState>, { bytesMax, next }: { bytesMax: number; next: Cycle }): void {
     assert(!this.isMoving, "a move starts only after the last one has finished");

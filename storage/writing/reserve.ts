@@ -180,10 +180,10 @@ export class Reserve {
   }
 
   /**
-   * Grows the reserve file before `data` is written to the journal, if the store has
-   * `growsWithStore`. A restart must copy all journaled records, so the reserve must cover them.
-   * After a large write, the disk might be too full to grow it. Returns a promise only if there is
-   * work.
+   * Grows the reserve file to cover the journaled records, including `data`, because a restart
+   * needs space to copy them to a new journal. Call it before `data` is written: afterwards, the
+   * disk might be too full. Returns `undefined` if the reserve is large enough, or if the option
+   * `growsWithStore` is off.
    *
    * @throws {DiskError} `NoSpace` if neither the disk nor the data files have the space.
    */

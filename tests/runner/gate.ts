@@ -74,7 +74,7 @@ const SHORT_STEPS = [
 const CLUSTER_FILES = [
   ...clusterFiles("protocol", "real_logs", "rollover", "crash", "shared_cursor", "multi_topic"),
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
-  ...clusterFiles("server_certificates", "cli_login", "sink", "shared_connection"),
+  ...clusterFiles("server_certificates", "cli_login", "sink", "shared_connection", "topic_rules"),
 ];
 
 /** Builds the executable, and tests a cluster of it. */

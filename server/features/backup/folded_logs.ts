@@ -1,8 +1,10 @@
 /**
- * Looks up segments inside folded ranges by reading their manifests. The sweep and the verification
- * use it.
+ * Looks up segments inside folded ranges, for the bucket's garbage collection and verification. A
+ * *folded range* is one metadata entry that replaces those of many offloaded segments. Only its
+ * *manifest*, an object in the bucket, lists these segments.
  *
- * Rule F2 is defined in docs/internals/tiered-storage.md.
+ * ⛔ Nothing in a range may be deleted while its manifest is unreadable (rule F2 in
+ * docs/internals/tiered-storage.md).
  *
  * @module
  */
@@ -74,9 +76,9 @@ export class FoldedLogs {
   }
 
   /**
-   * Reads a folded range's manifest, or returns `null` if it is unusable. It tries the prefix that
-   * the range names, and then the current one: old metadata may name a prefix that has since been
-   * copied to the current one and deleted.
+   * Reads a folded range's manifest, or returns `null` if it is missing, archived or corrupt. It
+   * looks under the bucket prefix that is recorded in the range, and then under the current prefix,
+   * because the objects may have been moved there since.
    */
   async #load(folded: Folded): Promise<RangeSegments | null> {
     for (const prefix of new Set([folded.range.stored!, this.#source.prefix])) {

@@ -5,9 +5,9 @@
  * | objects | what one inspection checks |
  * | ------- | -------------------------- |
  * | the restore point and its snapshot | all bytes |
- * | segments | each is listed, readable and large enough |
- * | folded ranges | all bytes of the manifest, and its segments as above |
- * | tail objects | their indexes cover the other segments without gaps. An unchanged object's index is read only once |
+ * | segment objects | each is in the bucket's listing, readable and large enough |
+ * | folded ranges | all bytes of the manifest, and its segment objects as above |
+ * | tail objects | their indexes (cached) fully cover the segments that have no segment object |
  * | a random sample of data objects | block checksums. For a small backup, the sample covers all objects |
  *
  * @module

@@ -534,7 +534,8 @@ export class Planner {
   }
 
   /**
-   * Uploads the records that the bucket lacks, up to the end offsets from the survey's second pass.
+   * Uploads the records that the bucket lacks, up to the end offsets that this cycle has queried
+   * (`Surveyed.second`, see `survey.ts`).
    * Returns the partition entries of the restore point.
    */
   async #upload(surveyed: readonly Surveyed[], timeMs: number): Promise<RestorePointPartition[]> {

@@ -40,8 +40,9 @@ export interface CopyReport {
   /** The high watermark. */
   readonly offset: number;
   /**
-   * When the source last confirmed that the copy matches its log, in milliseconds after this report
-   * was requested. It is negative if that was before the request, and `null` if it never happened.
+   * When the source last confirmed that the copy matches the source's log, or `null` if it never
+   * has. The time is in milliseconds, relative to when this node received the request for the
+   * report. An earlier confirmation is negative.
    */
   readonly verifiedAfterMs: number | null;
   /** Whether it is neither stopped nor failing. */

@@ -363,9 +363,12 @@ export class Promoter {
   }
 
   /**
-   * ⛔ MR7. No copied record may become visible after the promotion has returned. So this waits
-   * until each segment that was open at the promotion is sealed, or its leader has applied the
-   * promotion and committed its earlier appends.
+   * Waits for the copied records that are still in flight. ⛔ None may become visible after the
+   * promotion has returned (rule MR7 in docs/internals/mirror.md). A partition is done when its
+   * open segment has been sealed, or when its leader has applied the promotion and committed its
+   * earlier appends.
+   *
+   * @throws {UnavailableError} if a partition isn't done within `DRAIN_MS.max`.
    */
   async #drain(topics: readonly string[]): Promise<void> {
     const { context: { clock, metadata, routes }, nodes } = this.#session;

@@ -97,8 +97,8 @@ async function sourcesOf(
     const found = info !== undefined && !isFolded
       ? [info]
       : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
-    // The list of aborted transactions is found from the end of the segment's original log. If the
-    // segment has since been deleted, or compaction has replaced that log, the list can't be read.
+    // A segment's aborted transactions are listed in its control records. Those are gone if the
+    // segment was deleted or compacted after `view` was taken, so the read must fail.
     if (found === null || !found.every(hasControlRecords)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }

@@ -1,8 +1,11 @@
 /**
  * Parses HTTP requests with `node:http` and passes them to the application.
  *
- * The server never listens on a port. `serve` passes it each connection, over any transport (TCP,
- * TLS or a test's). docs/internals/memory.md defines rule Y5.
+ * The `node:http` server never listens on a port. `serve` passes it each connection, which may be
+ * TCP, TLS or a test's transport.
+ *
+ * A request holds its memory until its handler returns, even if the client disconnects (rule Y5 in
+ * docs/internals/memory.md).
  *
  * @module
  */

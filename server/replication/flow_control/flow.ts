@@ -14,11 +14,9 @@ export class Flow {
   isHeavy = false;
   /** Its light appends in flight, in bytes. */
   lightBytes = 0;
-  /**
-   * `heavyMs` is when an append that exceeded this flow's share was last admitted. `slowedMs` is
-   * the same, but only for appends that had to wait first.
-   */
+  /** When an append that exceeded this flow's share was last admitted. */
   heavyMs = -Infinity;
+  /** When an append that exceeded this flow's share was last admitted after waiting in line. */
   slowedMs = -Infinity;
   /**
    * What is known about the client, which decides whether its waiting appends are still stored.

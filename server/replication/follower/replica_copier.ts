@@ -2,9 +2,10 @@
  * Copies missing records from other nodes to the local replicas, and replaces corrupt replicas of
  * sealed segments.
  *
- * ⛔ A corrupt replica is retained until the new copy is complete, durable, and equal to another
- * node's replica. Its intact frames may be the only ones left: the source node may fail during the
- * copy, or have a corrupt frame at another position.
+ * ⛔ A corrupt replica is retained until the new copy is complete, durable and verified. Its intact
+ * frames may be the only ones left: the source node may fail during the copy, or have a corrupt
+ * frame at another position. The new copy is read back, and its digest must equal that of the
+ * source's replica. If that replica is corrupt too, only the frames' checksums are verified.
  *
  * A log can't be renamed. The new copy is therefore written to a separate log (the replacement),
  * and then copied locally to the original name. After a crash, the next process finds the

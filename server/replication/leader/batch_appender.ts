@@ -531,10 +531,10 @@ export class BatchAppender {
   }
 
   /**
-   * Schedules a snapshot of the producer table, so that the table can be evicted later without
-   * losing its tags. A tag records which user owns a producer, and only snapshots store it. After a
-   * reload without tags, the producers added since the last snapshot would all count as one user's.
-   * A user with many producers could then cause those of another user to be evicted.
+   * Schedules a snapshot of the producer table, unless one was written within `TAGS_SAVE_MS_MIN`.
+   * Only snapshots store the *tags*, which record the user that owns each producer. If the table
+   * were dropped from memory without a snapshot, its newer producers would be reloaded untagged,
+   * and count as one user's. One user's many producers could then push out those of another.
    */
   #maybeSaveTags(): void {
     const { clock } = this.#deps;

@@ -7,9 +7,11 @@ import process from "node:process";
 import { Readable, Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Walrus } from "@walrus/walrus";
-import { WalrusClient } from "@walrus/walrus/client";
-import { concatMap, from, mergeMap } from "rxjs";
+
+// Only the test's project has these packages, so the repository's type check must not follow them.
+const [{ Walrus }, { WalrusClient }, { concatMap, from, mergeMap }] = await Promise.all(
+  ["@walrus/walrus", "@walrus/walrus/client", "rxjs"].map((name) => import(name)),
+);
 
 const [address, cases] = [process.argv[2], JSON.parse(process.argv[3])];
 const LAST_ID = 25;
