@@ -90,8 +90,9 @@ export async function buildShim(
     return { ok: false, reason: `failed to build the shim: ${errorMessage(error)}` };
   }
   try {
-    // Preprocess the first source, the only one checked for liburing, so that a missing library
-    // fails before any compilation. This matters because tests open many disks.
+    // Run only the preprocessor on the first source, which includes liburing's header. If liburing
+    // is missing, the build then fails quickly, before any compilation. That matters in tests,
+    // where each disk that is opened tries the build again.
     let output = await runCompiler(command, [...flags, "-E", "-o", "/dev/null", paths[0]!]);
     if (output.success) {
       output = await runCompiler(command, [...flags, "-o", temporary, ...paths, ...LIBRARIES]);

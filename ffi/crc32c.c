@@ -10,8 +10,9 @@
 
 #define POLYNOMIAL 0x82f63b78u
 /*
- * The crc32 instruction has a latency of 3 cycles and a throughput of one per cycle, so we compute three lanes in
- * parallel. To combine them, a lookup table extends one lane's CRC with zero bytes for the length of the next lane.
+ * Bytes per *lane*: one of three adjacent parts of the input, whose CRCs are computed in parallel. The crc32
+ * instruction has a latency of 3 cycles, but one can start in every cycle. To combine two lanes, a lookup table
+ * advances the first CRC as if a lane of zero bytes followed, and the result is XORed with the second.
  */
 #define LANE_LONG 2048
 #define LANE_SHORT 192
@@ -95,8 +96,9 @@ HARDWARE static uint32_t crc_hardware(uint32_t crc, const uint8_t *at, size_t le
 /* Older compilers do not support VPCLMULQDQ. */
 #if defined(__x86_64__) && (__GNUC__ >= 8 || __clang_major__ >= 8)
 /*
- * Large inputs are folded if the CPU can do four carry-less multiplications at once. Multiplying a block by
- * x^(distance to the next block) and adding it to that block preserves the remainder. Folding ends with one block.
+ * Size of the blocks in which large inputs are *folded*, if the CPU can do four carry-less multiplications at once.
+ * Folding multiplies a block, as a polynomial, by x^(its size in bits), and XORs it into the next block. That shortens
+ * the input without changing its CRC, and is repeated until one block is left.
  */
 #define BLOCK_BYTES 256
 #define FOLDED_BYTES_MIN 1024

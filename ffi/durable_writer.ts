@@ -16,9 +16,9 @@ const RUNNING = -(2 ** 31);
 const REFUSED = RUNNING + 1;
 
 /**
- * The state of a write. `done`: it is durable. `refused`: it was not started, because it is empty
- * or the kernel accepted no request. EAGAIN may also indicate a short write. The sync does not run
- * after a failed write.
+ * The state of a write and its sync. `done`: the data is durable. `refused`: the write was not
+ * started, because it is empty or the kernel accepted no request. An object says which step failed.
+ * A short write is reported as EAGAIN. The sync does not run after a failed write.
  */
 export type DurableResult =
   | "running"

@@ -144,8 +144,8 @@ export class NativeConnection implements Connection, DirectConnection {
     const sent = this.#send(bytes as Uint8Array<ArrayBuffer>, 0);
     if (sent < 0) return Promise.reject(this.#errorFrom(sent));
     // Only a connection's first write in an event loop turn resolves immediately. Later ones
-    // resolve in the next turn, so the caller can combine its pending data into one write. It also
-    // keeps a loop that writes to a fast client from starving other clients.
+    // resolve in the next turn, so the caller can combine its pending data into one write. The
+    // delay also keeps a loop that writes to a fast client from starving other clients.
     const { turns } = this.#reactor;
     const isFirst = this.#writeTurn !== turns;
     this.#writeTurn = turns;

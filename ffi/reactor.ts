@@ -42,10 +42,10 @@ const EVENTS_MAX = 256;
 const RUNTIME = 0xffffffff;
 const RUNTIME_THREADS = 0xfffffffe;
 /**
- * Size of the buffer into which the runtime reads from the doorbell socket. It must be 1. After
- * filling the buffer, the runtime reads again and gets EAGAIN. It must then poll its epoll set to
- * receive the next byte, and forcing that poll is the doorbell's purpose. With a larger buffer, it
- * would read the next byte without polling.
+ * Size of the buffer into which Deno reads from the *doorbell*, a socket that we write to in order
+ * to make Deno poll its own epoll set. It must be 1. After filling the buffer, Deno reads again and
+ * gets EAGAIN, so it has to poll for the next byte. With a larger buffer, it would read the next
+ * byte without polling.
  */
 const WAKEUP_BYTES = 1;
 
@@ -84,8 +84,9 @@ const SYMBOLS = {
 type Library = Deno.DynamicLibrary<typeof SYMBOLS>;
 
 /**
- * Called with the ready events when the state of a descriptor changes. Spurious calls are possible,
- * for events of a descriptor that previously had the same slot.
+ * Called with the ready events when the state of a descriptor changes. Spurious calls are possible:
+ * entries in the table of handlers are reused, so a late event of a descriptor that is no longer
+ * watched can reach a new handler.
  */
 export type ReadyHandler = (events: number) => void;
 
@@ -300,9 +301,9 @@ export class Reactor {
 }
 
 /**
- * Finds the runtime's epoll set, which is the one that watches the socket `bell`. Workers have sets
- * of their own. `threads` is the eventfd through which the runtime's threads wake it, or -1.
- * Returns `null` if the set is not found.
+ * Finds the descriptor of the epoll set that Deno uses for this thread, or returns `null`. Each
+ * Worker has its own set, so this looks for the one that watches our socket `bell`. In the result,
+ * `threads` is the eventfd through which Deno's thread pool wakes the event loop, or -1.
  */
 function epollWith(bell: number): { set: number; threads: number } | null {
   try {

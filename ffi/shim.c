@@ -238,8 +238,9 @@ static void run_one(struct ring *ring, double *job, struct chunk *chunk, enum ki
 }
 
 /*
- * Runs some of the first `count` direct writes or syncs in parallel, and returns how many. That is 0 if AIO is
- * unavailable, or if the first chunk needs a bounce buffer.
+ * Runs up to `count` direct writes or syncs in parallel through Linux AIO, waits for them, and returns how many it ran.
+ * It stops before the first chunk that must be copied to aligned memory. It returns 0 if that leaves fewer than two
+ * chunks, or if AIO is unavailable.
  */
 static size_t run_aio(struct ring *ring, double *job, struct chunk *chunks, size_t count, enum kind kind) {
   struct iocb requests[AIO_ENTRIES], *pointers[AIO_ENTRIES];
@@ -299,8 +300,8 @@ static void prepare(struct ring *ring, const struct chunk *chunk, enum kind kind
 }
 
 /*
- * Runs the first `count` chunks, keeping the ring full. After a failure it starts no new chunks, but waits for those in
- * flight, because the kernel still uses their buffers.
+ * Runs the first `count` reads, writes or syncs in `ring->chunks`, with as many in flight as the ring allows. After a
+ * failure it starts no new chunks, but waits for those in flight, because the kernel still uses their buffers.
  */
 static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
   struct io_uring *uring = &ring->uring;

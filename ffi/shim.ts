@@ -113,7 +113,8 @@ export class Shim {
 
   /**
    * Performs the batch's reads on this thread, from the page cache only. Returns true if all reads
-   * completed. Otherwise the caller must refill the batch and pass it to a ring.
+   * completed. Otherwise the caller must add the reads to the batch anew, and run it with a `Ring`,
+   * which can wait for the disk.
    */
   readCached(job: Job): boolean {
     return this.#library.symbols.walrus_read_cached(job.doubles, job.transfers) === job.transfers;

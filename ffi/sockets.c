@@ -170,8 +170,9 @@ EXPORT int32_t walrus_send(int32_t fd, const uint8_t *bytes, uint32_t length) {
 }
 
 /*
- * Calls sendmsg(2) once, allowing up to `unsent_max` unsent bytes. Returns the number of bytes that the kernel accepted,
- * or 0 on error. A later `walrus_send` reports the error.
+ * Sends `parts` with one sendmsg(2). During the call, the socket may buffer `unsent_max` unsent bytes instead of the
+ * default. Returns the number of bytes that the kernel accepted, or 0 on error. A later `walrus_send` reports the
+ * error.
  */
 EXPORT int32_t walrus_send_parts(int32_t fd, struct iovec *parts, uint32_t count, int32_t unsent_max) {
   struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};

@@ -356,8 +356,9 @@ export class WalStore implements LogStore {
   }
 
   /**
-   * Returns the data files, and the owners of their space that the files don't record themselves.
-   * The simulation checks them: see layout/data_files.ts.
+   * Returns the data files, and the byte ranges that belong to the journal, to pending deletions
+   * and to each log, except those in the on-disk index of sealed logs. The files record all other
+   * owners themselves. The simulation uses this to check that each byte has exactly one owner.
    */
   describeSpace(): { files: DataFiles; owners: Map<string, readonly ByteRange[]> } {
     const rangesOf = (extents: readonly Extent[]) => extents.map(({ range }) => range);
@@ -504,9 +505,9 @@ export class WalStore implements LogStore {
       this.#assertWritable(log);
       if (log.changes !== changes) continue;
       if (point.position <= log.start.position) return; // A concurrent trim finished first.
-      // Check that the position is still in the extent that the read found, because a cycle may
-      // have changed the extents meanwhile. A position at the log's written end needs no check. It
-      // may map to a later extent that is allocated but not written yet.
+      // Check that the position is still in the extent that `pointAt` found, because a commit may
+      // have changed the extents meanwhile. Skip the check at the log's written end. There,
+      // `extentAt` may rightly return a later extent, which is allocated but not written yet.
       const isUnchanged = log.extentAt(position) === extentIndex ||
         position === log.extentsWritten.position || position === log.writtenPosition;
       if (isUnchanged) return await this.#trimHead(log, point);
@@ -516,9 +517,9 @@ export class WalStore implements LogStore {
   }
 
   /**
-   * Starts this process's journal epoch. Must be called before the first append. If the disk is
-   * full, the epoch starts with the first append that finds free space. While the disk is full,
-   * reads succeed and appends are rejected.
+   * Prepares the store for appends, and must be called before the first one. It starts a new
+   * journal and writes checkpoints that refer to it. If the disk is full, that is postponed to the
+   * first append that finds free space. Until then, reads succeed and appends are rejected.
    *
    * @throws {DiskError}
    */

@@ -72,9 +72,9 @@ export interface LogStoreOptions {
   /** The host's boot id; see `Log.certain`. Default: unknown. */
   bootId?: string;
   /**
-   * Returns the names of empty logs to create after recovery, as durable flags. Only the first
-   * recovery after a power loss reports that data may be missing. If the process restarts before it
-   * has dealt with that, these logs tell the next one. The caller deletes them once it has
+   * Returns the names of empty logs that the store creates after recovery. The caller uses them as
+   * durable flags for "data may be missing". Only the first recovery after a power loss reports
+   * that, so another restart would otherwise forget it. The caller deletes the logs once it has
    * determined which data may be missing.
    */
   markers?: (report: RecoveryReport) => string[];
@@ -229,10 +229,10 @@ interface DroppableCache {
 }
 
 /**
- * ⛔ Clears the boot id in the checkpoint, and returns the means to drop the page cache. An
- * unchanged boot id tells recovery that the cache still has all unsynced writes. Dropping the cache
- * may lose acknowledged records that were never synced. If this process then crashes, the next one
- * must assume that they are lost.
+ * Returns a function that evicts files from the page cache. ⛔ It first clears the boot id in the
+ * checkpoint, unless recovery already assumes a power loss. An unchanged boot id tells recovery
+ * that the cache still has all unsynced writes. The eviction may lose such writes, so if this
+ * process crashes, the next one must not rely on them.
  */
 async function prepareCacheDrop(
   checkpoint: FoundCheckpoint,
@@ -260,9 +260,9 @@ async function clearBootId(
 }
 
 /**
- * Returns the newest checkpoint file, changed to say that the shutdown was not clean. It is
- * rewritten before this process writes any data. If the process then crashes or a sync fails, the
- * next one runs a full recovery.
+ * Returns the newest checkpoint file, changed to say that the shutdown was not clean. The caller
+ * writes it to disk before any data. If the process then crashes or a sync fails, the next one runs
+ * a full recovery.
  */
 function withoutCleanFlag(
   { file }: FoundCheckpoint,

@@ -126,8 +126,8 @@ export class ColdList {
   }
 
   /**
-   * Appends a batch of records to both files of the cold list. ⛔ A checkpoint may rely on the
-   * records only once both copies are durable.
+   * Appends a batch of records to both copies of the cold list, the on-disk index of sealed logs.
+   * ⛔ A checkpoint may rely on the records only once both copies are durable.
    *
    * @throws {DiskError} The valid part of the list is unchanged after an error.
    */

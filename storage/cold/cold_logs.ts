@@ -47,8 +47,8 @@ const BATCH_BYTES = 1 << 20;
 /** Backoff after a failed rewrite, in milliseconds. Each attempt may copy hundreds of megabytes. */
 const REWRITE_RETRY_MS = 60_000;
 /**
- * A gap at the end of a file counts as small if it is at most the file size divided by this (2 MiB
- * per GiB).
+ * When a sealed log's extent is followed by a small free range at the end of its data file, the
+ * extent absorbs that range. Small means at most the file size divided by this (2 MiB per GiB).
  */
 const FILE_END_DIVISOR = 512;
 /** Number of checkpoints on disk. */
@@ -120,9 +120,9 @@ export class ColdLogs implements ColdStorage {
   }
 
   /**
-   * The state of the cold list, as a checkpoint stores it. ⛔ Its `live` bits are a view, and not a
-   * copy. If a log leaves the list while the checkpoint is being encoded, its bit is therefore
-   * cleared there too.
+   * What a checkpoint stores about the cold list, the on-disk index of sealed logs. `live` has one
+   * bit per record of the list, set while that record is valid. ⛔ It is a view, and not a copy, so
+   * that a checkpoint that is being encoded sees when a log leaves the list.
    */
   get image(): ColdListImage | undefined {
     if (this.#list === null) return undefined;
@@ -160,9 +160,9 @@ export class ColdLogs implements ColdStorage {
         file,
       });
     }
-    // ⛔ After an unclean shutdown, evict the list's files from the page cache, as recovery does for
-    // data files. If a write of the previous process failed, the kernel could otherwise also lose
-    // our next write to the same location.
+    // ⛔ After an unclean shutdown, evict the files of the sealed-log index from the page cache, as
+    // recovery does for data files. If a write of the previous process failed, the kernel could
+    // otherwise also lose our next write to the same location.
     if (!found.isClean) await disk.reload(list.files);
     this.#hasBegun = true;
   }
@@ -384,9 +384,10 @@ export class ColdLogs implements ColdStorage {
   }
 
   /**
-   * Adjusts the extent sizes of a sealed log before it enters the cold list. The unused end of the
-   * last extent is freed. Each extent also absorbs a small free range that follows it. Such a range
-   * is too small for almost any log, and would only take memory in the free list.
+   * Adjusts the extent sizes of a sealed log before it enters the cold list, the on-disk index of
+   * sealed logs. The unused end of the last extent is freed. Each extent also absorbs a small free
+   * range that follows it. Such a range is too small for almost any log, and would only take memory
+   * in the free list.
    */
   #fitExtents(log: LogState): void {
     const { files } = this.#store;

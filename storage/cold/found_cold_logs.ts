@@ -1,8 +1,10 @@
 /**
- * Reads the cold logs of a checkpoint for recovery and verification. Cold logs are sealed logs
- * whose metadata is in a separate index, the cold list. The list is scanned once. For each log,
- * only the image without extents and the space that the extents occupy are retained in memory.
- * docs/internals/cold-logs.md defines rule CL3.
+ * Reads the *cold* logs of a checkpoint, for recovery and verification. These are sealed logs whose
+ * metadata is in a separate index on disk, the cold list. The list is scanned once. To save memory,
+ * each log's list of extents is dropped, and only the space that they occupy is recorded.
+ *
+ * ⛔ Recovery drops a log whose record is corrupt in both copies of the list only after it has read
+ * both completely (rule CL3 in docs/internals/cold-logs.md).
  *
  * @module
  */
@@ -69,9 +71,10 @@ export class FoundColdLogs {
   }
 
   /**
-   * ⛔ CL3. Throws unless recovery may drop the sealed logs whose records in the cold list are
-   * unreadable. Their space would be reused, so the loss must be certain: both copies of the list
-   * were read completely. At most {@link DROPPED_LOGS_MAX} logs may be dropped.
+   * Throws unless recovery can continue with what it read from the cold list, the on-disk index of
+   * sealed logs. At least one of its two copies must exist. Up to {@link DROPPED_LOGS_MAX} logs
+   * with unreadable records may be dropped. ⛔ Their space is then reused, so that is allowed only
+   * if both copies were read completely (rule CL3 in docs/internals/cold-logs.md).
    *
    * @throws {MissingFileError | CorruptColdListError}
    */

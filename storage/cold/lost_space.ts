@@ -1,8 +1,8 @@
 /**
- * Finds the space of deleted logs whose records in the cold list are unreadable
- * (docs/internals/cold-logs.md). Only that record says where a cold log's extents are. But the
- * store knows which space belongs to cold logs as a whole. Subtracting the extents of all readable
- * records leaves the lost space.
+ * Finds the disk space of deleted logs whose records in the cold list, the on-disk index of sealed
+ * logs, are unreadable (docs/internals/cold-logs.md). Only a log's record says where its extents
+ * are. But the store knows which space belongs to the listed logs as a whole. Subtracting the
+ * extents of all readable records leaves the lost space.
  *
  * @module
  */
@@ -16,8 +16,9 @@ import {
 } from "../layout/mod.ts";
 
 /**
- * One search for space that no readable record of the cold list references. `ColdLogs` runs it
- * while it rewrites the list. No log may enter the list during the search.
+ * Finds *lost* space: it belongs to logs in the cold list (the on-disk index of sealed logs), but
+ * no readable record of that list references it. `ColdLogs` runs one such search while it rewrites
+ * the list. No log may enter the list during the search.
  */
 export class LostSpace {
   readonly #files: DataFiles;
@@ -36,8 +37,9 @@ export class LostSpace {
   }
 
   /**
-   * Excludes the extents in a cold log's record from the lost space. ⛔ Call it for every log that
-   * is still in the cold list. Otherwise that log's extents would be freed and overwritten.
+   * Marks the extents in `body`, a log's record in the index of sealed logs, as still in use.
+   * ⛔ Call it for every log that is still in that index. Otherwise the log's extents would count as
+   * lost space, and be freed and overwritten.
    */
   keep(body: Uint8Array): void {
     decodeLogWithoutExtents(body, (fileNumber, start, sizeBytes) => {

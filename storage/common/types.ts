@@ -37,8 +37,9 @@ export interface ReadLimits {
   /** Maximum number of positions. */
   maxRecords?: number;
   /**
-   * Return only complete frames, except at `maxRecords` or the end of the log. The result then ends
-   * on an append boundary, unless `isContinued` is set. The first frame is returned even if it
+   * Return only complete frames (the checksummed units on disk), unless `maxRecords` or the end of
+   * the log cuts one short. The result then ends where an append ended, unless its `isContinued`
+   * says that the append continues in the next frame. The first frame is returned even if it
    * exceeds `maxBytes`.
    */
   wholeFrames?: boolean;
@@ -77,12 +78,11 @@ export interface LocatedFrames {
   readonly fileName: string;
   /** File offset of the extent. */
   readonly start: number;
-  /**
-   * Where a reader starts: the first record of a frame that begins at or before `from`. `location`
-   * is that frame's byte offset in the extent. No frame ends after the byte offset `endLocation`.
-   */
+  /** Where a reader starts: the first record of a frame that begins at or before `from`. */
   readonly at: { position: number; offset: number; payload: number };
+  /** The byte offset of the frame at `at`, within the extent. */
   readonly location: number;
+  /** The byte offset within the extent at which its written frames end. */
   readonly endLocation: number;
   /** The values that every frame must match. See `layout/frame.ts`. */
   readonly logId: number;
@@ -137,8 +137,9 @@ export interface Log {
    * Whether the log is known to have all records that it acknowledged. It is false in two cases:
    *
    * - Corruption or a torn write was detected.
-   * - The shutdown was unclean, in a mode other than `each`. This doesn't apply if the boot id
-   *   shows that only the process crashed, because the page cache then still has all writes.
+   * - The shutdown was unclean, and the fsync policy was not `each`. This doesn't apply if the
+   *   host's boot id is unchanged, so that only the process crashed, because the page cache then
+   *   still has all writes.
    *
    * See "uncertain replica" in docs/internals/failover.md.
    */
@@ -184,8 +185,9 @@ export interface Log {
    */
   readTail(offset: number, limits: TailLimits): ReadResult | null;
   /**
-   * Locates the records from `from` up to `to` or the end of their extent. Returns `null` if the
-   * records are not in an extent yet, in which case the caller must use `read`.
+   * Returns where in a data file the records at the positions `[from, to)` are, so that another
+   * thread can read them. The result covers one extent, so it may end before `to`. Returns `null`
+   * if the record at `from` is not in an extent yet, in which case the caller must use `read`.
    *
    * @throws {OutOfRangeError | CorruptionError}
    */
@@ -217,9 +219,10 @@ export interface Log {
   /** Resolves when all records accepted so far are synced, regardless of the durability mode. */
   sync(): Promise<void>;
   /**
-   * Like `sync`, but also waits until the records are in the log's extents. Records that are only
-   * in the journal are read from a copy in memory. ⛔ So call this before verifying a log that
-   * replaces other data, or the verification would not see the frames that are finally written.
+   * Like `sync`, but also waits until the records have been copied from the journal to their final
+   * place, the log's extents. Until then, reads return a copy in memory. ⛔ So call this before
+   * verifying a log that replaces other data, or the verification would not check what is finally
+   * on disk.
    *
    * @throws {DiskFullError | LogClosedError | StoreFailedError}
    */
@@ -272,9 +275,9 @@ export interface RecoveryReport {
   powerMayHaveFailed: boolean;
   /**
    * Whether recovery knows where each log's synced records ended. If so, it has reported every loss
-   * of such records. If not, the last ones may be missing unnoticed. It is false after a power loss
-   * in a busy store, whose commit record may lag, and after a crash that left no valid commit
-   * record.
+   * of such records. If not, the last ones may be missing unnoticed. The ends come from the *commit
+   * record*, which a busy store syncs only periodically. So this is false after a power loss in a
+   * busy store, and after a crash that left no valid commit record.
    */
   areEndsProven: boolean;
   /** The default durability of the previous process, which may differ from the current one. */
@@ -409,9 +412,9 @@ export interface LogStore {
    */
   erase(onProgress?: () => void): Promise<void>;
   /**
-   * Frees the journal space that still holds records of deleted logs. Usually further appends cause
-   * the checkpoints that free it, but a full disk rejects appends. It does nothing unless there was
-   * a deletion, and never rejects.
+   * Frees the journal space that still holds records of deleted logs. Only checkpoints free it, and
+   * usually appends trigger them. This method is for a full disk, which rejects appends. It does
+   * nothing unless there was a deletion, and never rejects.
    */
   freeJournal(): Promise<void>;
   /** Syncs, writes a checkpoint, marks the shutdown as clean, and unlocks the directory. */

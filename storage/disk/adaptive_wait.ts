@@ -42,8 +42,9 @@ export class AdaptiveWait {
   }
 
   /**
-   * Records a wait, and whether the commit completed during it. Usually returns `null`. When it is
-   * time to yield to the event loop, returns a promise that the commit must also await.
+   * Records that the main thread has blocked on a commit, and whether the commit completed in time.
+   * Usually returns `null`. After `WAITS_PER_TURN_MAX` successful waits in one event loop turn, it
+   * returns a promise for the next turn. The commit must await it, so that other work can run.
    */
   recordWait(hasCompleted: boolean): Promise<void> | null {
     this.#waitedMs = this.#clock.nowMs();

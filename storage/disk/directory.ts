@@ -94,9 +94,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   #failedSync: DiskError | null = null;
   #closed = false;
   /**
-   * SIGXFSZ handler that makes writes beyond `ulimit -f` fail instead of killing the process. Used
-   * only without the shim and libc, because Deno installs it with a delay. Node ignores the signal
-   * by default.
+   * SIGXFSZ handler that makes writes beyond `ulimit -f` fail instead of killing the process. Deno
+   * installs handlers with a delay, so this is used only if neither our native library nor libc can
+   * ignore the signal. Node ignores it by default.
    */
   readonly #onSizeLimit: (() => void) | null = null;
 
@@ -499,8 +499,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
 /**
  * Cleans up after a failed `allocate`: cuts the file back to its former length if it has grown, and
- * sets `sizeBytes` to the actual length. A file that has shrunk stays so. Without this, a retry
- * with a smaller size would leave the file longer than expected, with its footer in the middle.
+ * sets `sizeBytes` to the actual length. Without the cut, a retry with a smaller size would leave
+ * the file longer than expected. Its footer, which must be the last block, would then be in the
+ * middle.
  */
 function rollBack(file: OpenFile, formerBytes: number): void {
   for (let attempt = 0; attempt < ROLLBACK_ATTEMPTS; attempt++) {

@@ -57,8 +57,8 @@ export class DirectoryLock {
 
   /**
    * Throws unless `path` is still the directory that was locked. If it was replaced and another
-   * process uses it, our writes by path would destroy that process's data. The lock file is checked
-   * only if the directory is not locked.
+   * process uses it, our writes by path would destroy that process's data. Where the directory
+   * itself could not be locked, this checks its `LOCK` file instead.
    */
   assertLocked(path: string): void {
     const handle = (this.#directory ?? this.#file)?.statSync();

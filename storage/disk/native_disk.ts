@@ -68,9 +68,11 @@ const COMMITS_EXPECTED_MS = 1000;
  */
 const CACHED_READ_BYTES_MAX = 64 * 1024;
 /**
- * Replaces {@link CACHED_READ_BYTES_MAX} while no other read is in flight, because a thread would
- * then add no parallelism. It also applies to a read that would have to wait for others. Copying
- * this much from the page cache blocks the main thread for at most 0.2 ms.
+ * Reads up to this size are first attempted from the page cache on the main thread, which takes at
+ * most 0.2 ms. This limit replaces the smaller {@link CACHED_READ_BYTES_MAX} in two cases:
+ *
+ * - No other read is in flight, so a thread would add no parallelism.
+ * - Other reads are already waiting for their turn at the disk.
  */
 const SINGLE_READ_BYTES_MAX = 2 * 1024 * 1024;
 /** Maximum number of reads in a batch that is attempted from the page cache. */
@@ -224,10 +226,10 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   /**
    * Writes through the page cache, on another thread.
    *
-   * Must not run concurrently with a commit to the same file, which may use direct I/O. If another
-   * reader, such as a backup, reads the file at that time, one large folio may cover both ranges.
-   * The kernel then cannot invalidate the commit's stale cached bytes, and reports that as a failed
-   * sync (EIO).
+   * Writes to a file that a commit is writing wait for that commit, which may use direct I/O.
+   * Otherwise, if a program such as a backup reads the file, one large page of the cache (a folio)
+   * may cover the ranges of both writes. The kernel then cannot invalidate the commit's stale
+   * cached bytes, and reports that as a failed sync (EIO).
    */
   override async write(writes: readonly DiskWrite[]): Promise<void> {
     this.assertWritable();
@@ -442,9 +444,10 @@ export type InlineOutcome = "done" | "repeat" | { op: "write" | "sync"; errno: n
 export class InlineCommits {
   readonly #writer: Pick<DurableWriter, "fd" | "start" | "result" | "finished" | "close">;
   /**
-   * Decides whether the main thread blocks until a commit completes. It is `null` if a watcher
-   * reports completions to the event loop. Without a watcher, an inline commit is faster than a
-   * threaded one only if the main thread may block.
+   * Decides whether the main thread blocks until an *inline* commit completes: one that it
+   * submitted itself, instead of passing it to another thread. It is `null` if the event loop is
+   * notified of completions. Without such notifications, an inline commit is the faster kind only
+   * if the main thread may block.
    */
   readonly #wait: AdaptiveWait | null;
   readonly #unwatch: (() => void) | undefined;
@@ -510,9 +513,9 @@ export class InlineCommits {
   }
 
   /**
-   * Decides whether an inline commit is done, has failed, or must be repeated on a thread. ⛔ A
-   * failed sync is never repeated. A write is repeated only if its error does not indicate a disk
-   * fault.
+   * Decides whether a commit that the main thread submitted itself is done, has failed, or must be
+   * repeated on another thread. ⛔ A failed sync is never repeated. A write is repeated only if its
+   * error does not indicate a disk fault.
    */
   #outcomeOf(result: Exclude<DurableResult, "running">): InlineOutcome {
     if (result === "done") return result;

@@ -74,11 +74,12 @@ export type CatalogRecord =
     generation: number;
     first: LogPoint;
     /**
-     * The new size of the log's previous extent, which is cut when this one is added. Frames use
-     * `previousUsedBytes` of it. The size is −1 if the log had no extent. During replay, the log
-     * may still have one, which a later trim record removes.
+     * The new size of the log's previous extent, whose unused end is cut off when this one is
+     * added. It is −1 if the log had no extent. Replay may find a previous extent even then, and
+     * leaves it for a later trim record to remove.
      */
     previousBytes: number;
+    /** The bytes of the previous extent that hold frames. */
     previousUsedBytes: number;
     previousLastControl: number;
   }
@@ -93,9 +94,9 @@ export type CatalogRecord =
   }
   | { kind: "headTrimmed"; logId: number; start: LogPoint; extents: number }
   /**
-   * A data record with no payload. It states that the log's extents contain records up to this
-   * position that were never journaled. Data records with a payload have their own codec: see
-   * {@link DataRecords}.
+   * A journal record of the kind `data`, but without a payload. It states that the log has written
+   * records up to `position` directly to its extents, bypassing the journal. Data records with a
+   * payload are decoded into {@link DataRecords} instead.
    */
   | { kind: "data" } & DataFields;
 
@@ -305,9 +306,9 @@ export class CatalogReplay {
   }
 
   /**
-   * Returns the log's image, or `null` if the log was deleted. A journal record can refer to a
-   * deleted log, because the checkpoint may already reflect a deletion that comes later in the
-   * journal.
+   * Returns the log's metadata as replayed so far, or `null` if the log was deleted. A journal
+   * record can refer to a deleted log, because the checkpoint may already reflect a deletion that
+   * comes later in the journal.
    *
    * @throws {MalformedError} if the log never existed.
    */
@@ -328,9 +329,9 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
   const last = log.extents.at(-1);
   if (last !== undefined && record.previousBytes >= 0) {
     last.sizeBytes = record.previousBytes;
-    // Don't overwrite the extent's `usedBytes` yet, because recovery must scan it from the end that
-    // the checkpoint recorded. Keep its final values in `closed`. Replay applies them only if a
-    // later record truncates the log.
+    // Save the previous extent's final values in `closed`, and leave its `usedBytes` as it is.
+    // Recovery starts at `usedBytes` when it scans for frames that are newer than the checkpoint.
+    // Replay applies `closed` only if a later journal record truncates the log.
     last.closed = { usedBytes: record.previousUsedBytes, lastControl: record.previousLastControl };
   }
   // An extent that was never written is dropped.

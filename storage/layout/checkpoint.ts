@@ -249,9 +249,9 @@ export function* encodeInSteps(
     if (log.syncedEnd !== undefined) encodeCommittedEnd(syncedEnds, log.syncedEnd);
     if (++count % logsPerStep === 0) yield;
   }
-  // ⛔ Don't yield between encoding the last log and the bits that say which logs are in the cold
-  // list. A log that left the list in between would be neither among the logs above nor in the
-  // list, and so be lost.
+  // ⛔ Don't yield between encoding the last log and this line. Each log must be either encoded
+  // above, or marked here as being in the cold list, the on-disk index of sealed logs. A log that
+  // left that list during a yield would be in neither place, and be lost.
   COLD_LIST.write(out, image.coldList ?? null);
   out.raw(syncedEnds.view);
   const bytes = out.view;

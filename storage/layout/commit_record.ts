@@ -55,8 +55,9 @@ export interface CommitRecord {
   journalWrittenPosition: number;
   journalSyncedPosition: number;
   /**
-   * The ends of the logs that have written directly to their extents since the older checkpoint. A
-   * log can have two entries: the end of its synced frames, and a later end that is only written.
+   * The ends of the logs that have bypassed the journal, and written directly to their extents,
+   * since the older of the two checkpoints on disk. A log can have two entries: the end of its
+   * synced frames, and a later end that is written but not synced.
    */
   logs: CommittedEnd[];
 }

@@ -230,9 +230,9 @@ export class DataFiles {
 
   /**
    * Enables creating and deleting files. ⛔ Call it only after recovery has found all required files
-   * and all extents have marked their space as allocated. Unused files of another store are left
-   * untouched, because they may be its only copy. Files whose creation was interrupted by a crash
-   * are deleted.
+   * and all extents have marked their space as allocated. It also cleans up unused files: it
+   * deletes those whose creation was interrupted by a crash. Files of another store stay on disk,
+   * because they may be its only copy.
    */
   async allowChanges(disk: Disk, storeId: string): Promise<void> {
     this.#writable = disk;
@@ -334,9 +334,9 @@ export class DataFiles {
   }
 
   /**
-   * Marks a range as *withheld*: it is neither free nor part of a log, but belongs to the reserve
-   * or a background task. `owner` must have just allocated the range, or cut it from an extent. It
-   * later passes the same object to {@link release} or {@link releaseAsHole}.
+   * Marks a range as *withheld*: it is neither free nor part of a log, but belongs to a background
+   * task, or is reserved for a full disk. `owner` must have just allocated the range, or cut it
+   * from an extent. It later passes the same object to {@link release} or {@link releaseAsHole}.
    */
   withhold(range: ByteRange, owner: Withholder): ByteRange {
     assert(!isListed(range), "withheld space is neither free nor part of a cold log");
@@ -424,9 +424,10 @@ export class DataFiles {
   }
 
   /**
-   * Takes the first range in `[from, to)` that consists of whole hole units
-   * ({@link #holeUnitBytes}) out of `source`, which is the file's `free` or `holes`. The caller can
-   * then punch or fill it, because no log gets the range until the caller releases it.
+   * Takes a range of `file` out of `source`, its list of `free` space or of punched `holes`. No log
+   * can then get the range while the caller punches or fills it, until the caller releases it.
+   * Returns the first range in `[from, to)` that consists of whole, aligned units of
+   * {@link #holeUnitBytes}, or `null` if there is none.
    */
   removeUnits(
     file: DataFile,
@@ -481,9 +482,11 @@ export class DataFiles {
   }
 
   /**
-   * Like {@link #fillHoles}, but leaves `fileSpareBytes` free on the disk for checkpoints. To
-   * ensure that, it first fills holes of that size, and punches them again at the end. Otherwise,
-   * on a full disk, small holes could use up the space that the deleted reserve file has freed.
+   * Reallocates punched holes in the data files, like {@link #fillHoles}, but leaves
+   * `fileSpareBytes` free on the disk for checkpoints. To ensure that, it first occupies that much
+   * space by filling other holes, and punches those again at the end. Otherwise, on a full disk,
+   * small holes could use up the space that was reserved for emergencies and has just been
+   * released.
    */
   async #fillHolesWithSpare(length: number): Promise<boolean> {
     const disk = this.#writableDisk;
@@ -542,8 +545,8 @@ export class DataFiles {
   }
 
   /**
-   * Adds free space by filling holes, or else by creating a file that fits an extent of `length`
-   * bytes.
+   * Adds free space by reallocating punched holes in the data files, or else by creating a file
+   * that fits an extent of `length` bytes.
    *
    * @param options.lengthMin Minimum file size if the disk is nearly full. Default: `length`.
    * @param options.mayFillDisk Whether a minimum-size file may use the space left for checkpoints.

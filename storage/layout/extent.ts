@@ -60,8 +60,8 @@ export class FrameIndex {
    */
   readonly #values: number[] = [];
   /**
-   * While sequential reads build the index: the start of the first frame that no read has reached
-   * yet. The index covers only the frames before it. `null` once the index is complete.
+   * How far this index of an extent's frames reaches, while sequential reads are still building it:
+   * the start of the first frame that no read has reached yet. `null` once the index is complete.
    */
   frontier: LogPoint | null = null;
 
@@ -168,9 +168,9 @@ export class Extent implements ExtentFields {
    */
   zeroedBytes: number;
   /**
-   * Offset in the extent up to which this process has written zeroes ahead of the frames.
-   * `zeroedBytes` also counts reused space as written. This field doesn't, because reused space may
-   * have been a punched hole, whose blocks are unwritten again.
+   * Offset in the extent up to which this process has written zeroes ahead of the frames, so that
+   * later syncs are faster. Unlike `zeroedBytes`, it doesn't assume that space reused from another
+   * log has been written before. A hole may have been punched there since.
    */
   prefilledBytes = 0;
 

@@ -174,8 +174,9 @@ export class ExtentCursor {
   }
 
   /**
-   * Loads the remainder of the extent, and finds the next valid frame after the cursor.
-   * `syncedPosition` is the highest synced position that any of the following valid frames records.
+   * Loads the remainder of the extent, and returns the next valid frame after the cursor, or
+   * `null`. Each frame stores how far its log was synced when it was written. `syncedPosition` is
+   * the highest of these positions among all valid frames after the cursor.
    */
   async findAfter(): Promise<
     { location: number; first: LogPoint; syncedPosition: number } | null

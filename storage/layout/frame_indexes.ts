@@ -9,9 +9,9 @@ import type { Extent } from "./extent.ts";
 import type { ExtentImage } from "./store_image.ts";
 
 /**
- * Memory that an extent takes apart from its frame index, as a number of index entries (*points*).
- * It must be counted, because the cache also retains the extents of deleted logs until they are
- * evicted, and small logs have only one point per extent.
+ * Fixed cost of each extent in the cache of frame indexes, whose size is counted in index entries
+ * (*points*). It stands for the memory of the extent object itself. That matters because a small
+ * log has only one point per extent, and the cache keeps even the extents of deleted logs alive.
  */
 export const EXTENT_POINTS = 12;
 
@@ -51,9 +51,9 @@ export class FrameIndexes {
   }
 
   /**
-   * Call when a cold log's extents are evicted from memory. If this extent has a frame index, it is
-   * retained. When the log is loaded again, a read can then use that index instead of scanning the
-   * extent.
+   * Keeps an extent's frame index available after the extent list of its sealed log was evicted
+   * from memory. When the list is loaded from disk again, a read can reuse the index instead of
+   * scanning the extent. Does nothing if the extent has no cached index.
    */
   trackUnloaded(extent: Extent): void {
     if (this.#extents.has(extent)) this.#unloaded.set(keyOf(extent), extent);

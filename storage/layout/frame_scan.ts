@@ -49,8 +49,9 @@ export class FrameScanner {
   }
 
   /**
-   * Validates the bytes at `at`. `extentBytesLeft` is the distance from there to the extent's end;
-   * the window may be shorter. After the verdict "frame", `header` holds the frame's fields.
+   * Checks whether a valid frame starts at index `at` of the loaded bytes. `extentBytesLeft` is the
+   * distance from there to the extent's end, which may be beyond the loaded bytes. After the
+   * verdict "frame", `header` holds the frame's fields.
    */
   validate(at: number, extentBytesLeft: number): FrameVerdict {
     const verdict = this.#check(at, extentBytesLeft);

@@ -43,8 +43,8 @@ export interface StorageLimits {
    */
   frameBytesTarget: number;
   /**
-   * A log writes to its own extents instead of the journal once its data in the cycle, plus its
-   * records that are only in the journal, reach this size. With 0, it always does.
+   * A log writes to its own extents instead of the journal once its data in the current commit,
+   * plus its records that are only in the journal, reach this size. With 0, it always does.
    */
   extentWriteBytesMin: number;
   /**
@@ -65,9 +65,9 @@ export interface StorageLimits {
    */
   singleLogBytesMin: number;
   /**
-   * After a log was read, this many of its writes on the single-log path use the page cache instead
-   * of direct I/O. A consumer that keeps up reads again within that many writes, so its reads never
-   * need the disk.
+   * A log that is the store's only writer normally uses direct I/O. After it was read, this many of
+   * its writes use the page cache instead. A consumer that keeps up reads again within that many
+   * writes, so its reads never need the disk.
    */
   cachedWritesAfterRead: number;
   /**
@@ -92,11 +92,14 @@ export interface StorageLimits {
   /** `backlogged` is true while the uncommitted bytes exceed this. */
   pendingBytesMax: number;
   /**
-   * The next commit cycle usually waits one event loop turn for more appends. It starts at once if
-   * it already has this many bytes. The threshold is higher for cycles that sync, because a sync
-   * costs as much as writing several MiB.
+   * The next commit usually waits one event loop turn for more appends. If it needs no sync, it
+   * starts at once when it has this many bytes.
    */
   cycleBytesMin: number;
+  /**
+   * Replaces `cycleBytesMin` for a commit that syncs. It is higher, because a sync costs as much as
+   * writing several MiB.
+   */
   syncedCycleBytesMin: number;
   /**
    * A cycle with at least this many logs also starts immediately. Its CPU time then roughly equals
@@ -122,12 +125,16 @@ export interface StorageLimits {
   /** Bytes appended between checkpoints. This bounds how much recovery scans. */
   checkpointEveryBytes: number;
   /**
-   * Minimum and maximum of the bytes that are written to the journal between two checkpoints. This
-   * also roughly bounds the journaled records in memory. Within these bounds, the interval grows
-   * with the size of a checkpoint, so that even with many logs, each has much data to copy to its
-   * extents at once.
+   * Minimum of the bytes that are written to the journal between two checkpoints. Above it, the
+   * interval grows with the size of a checkpoint, and so with the number of logs. Each checkpoint
+   * copies the journal's records to their logs' extents, and this keeps the copy for each log
+   * large.
    */
   checkpointEveryJournalBytesMin: number;
+  /**
+   * Maximum of the bytes that are written to the journal between two checkpoints. It also roughly
+   * bounds the memory for records that are only in the journal.
+   */
   checkpointEveryJournalBytes: number;
   /**
    * Number of logs that a checkpoint encodes before yielding. One step takes less than a
@@ -212,9 +219,9 @@ export const DEFAULT_LIMITS: StorageLimits = {
 };
 
 /**
- * Logs with a higher id reject appends as if the disk were full, unless they may use the reserved
- * disk space, like Raft's. Log ids have 32 bits and are never reused. The remaining ids are
- * reserved for internal logs, so that the node can still start, serve reads and be drained.
+ * Logs with a higher id reject appends as if the disk were full, except for internal logs that may
+ * use the reserved disk space, like Raft's. Log ids have 32 bits and are never reused. This leaves
+ * the last ids to the internal logs, so that the node can still start, serve reads and be drained.
  */
 export const WRITABLE_LOG_ID_MAX = 4_000_000_000;
 

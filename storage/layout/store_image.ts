@@ -97,9 +97,9 @@ export interface LogImage {
    */
   knownEnd: LogPoint;
   /**
-   * How far the log's frames were synced when the checkpoint was written. That can be beyond
-   * `knownEnd`, which is as of the checkpoint's start. It may lie in an extent that only the
-   * journal's replay adds.
+   * How far the log's frames were synced when the checkpoint was written. Writes continue during a
+   * checkpoint, so this can be beyond `knownEnd`, the log's end when the checkpoint started. It can
+   * even lie in a newer extent, which recovery learns of only by replaying the journal.
    */
   syncedEnd?: CommittedEnd | undefined;
   extents: ExtentImage[];

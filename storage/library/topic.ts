@@ -192,8 +192,9 @@ export class Topic {
   }
 
   /**
-   * Frees the space before the durable read position. Never rejects: after corruption or on a full
-   * disk, the next attempt retries. If the store has failed, the next append reports it.
+   * Frees the space of the entries that have been consumed, up to the read position that is stored
+   * on disk. Never rejects. After corruption or on a full disk, the next call tries again. If the
+   * store has failed, the next append reports it.
    */
   trim(): Promise<void> {
     return this.#trimming ??= this.#trim().catch(this.#host.failIfBroken).finally(() =>
@@ -320,9 +321,10 @@ export class Topic {
    * ⛔ Moves the read position back if the log has rejected a record that stores it, for example on
    * a full disk. The read that appended this record fails, so its entries must be returned again.
    *
-   * The rejection arrives asynchronously, and other reads and appends may run before it. But the
-   * log rolls back its end at once, so a pending record at or after that end was rejected. A new
-   * append would move the end forward and hide this, so call this method before every append.
+   * The record's promise rejects too late, because other reads and appends may run first. But the
+   * log moves its `endPosition` back at once, so a pending record at or after `endPosition` was
+   * rejected. A new append would move the end forward and hide this, so call this method before
+   * every append.
    */
   #undoRejected(): void {
     const { endPosition } = this.log;

@@ -10,9 +10,9 @@ import { ReadBuilder } from "./read_builder.ts";
 import { type ReadLimits, RecordReader } from "../common/mod.ts";
 
 /**
- * Collects journaled records, starting at a position or offset within the first frame. `validEnd`
- * is the end position of the last frame. Copy the result at once, because the source buffers are
- * reused.
+ * Builds a read result from the in-memory copies of records that are only in the journal. It starts
+ * at the position or offset `at`, which lies in the first of `frames`. `validEnd` is the end
+ * position of the last frame. Copy the result at once, because the source buffers are reused.
  */
 export function collectJournaled(
   frames: JournaledFrames,

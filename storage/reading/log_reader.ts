@@ -1,7 +1,9 @@
 /**
  * Reads records from a log's extents. Locates the extent and the frame, and validates every frame.
  *
- * docs/internals/cold-logs.md defines cold logs, warm logs and rule CL4.
+ * A sealed log is *cold* if its metadata is in a separate index on disk, and not in the checkpoint.
+ * That index doesn't know of newly found corruption, so a read that finds some makes the log *warm*
+ * again (rule CL4 in docs/internals/cold-logs.md).
  *
  * @module
  */
@@ -96,9 +98,10 @@ export class LogReader {
   }
 
   /**
-   * Returns the log point at a position, and its location in the extents. A batch is never split,
-   * so a position inside a batch is rounded down to its start. The caller must discard the result
-   * if the log changed during the call.
+   * Returns the log's position, offset and payload byte count at `position`, and the extent and
+   * byte offset where that is stored. A batch is never split, so a position inside a batch is
+   * rounded down to its start. The caller must discard the result if the log changed during the
+   * call.
    */
   pointAt(
     log: LogState,
@@ -207,7 +210,7 @@ export class LogReader {
       if (all.length <= FRAME_HEADER_BYTES) return { ...NO_CONTENT, first, next, isUnreadable };
       const frame = claimsOfHeader(all, key);
       const bytes = all.subarray(FRAME_HEADER_BYTES);
-      // ⛔ If this frame's checksum is valid although the frame was rejected, it is left over from
+      // ⛔ This frame failed validation. If its checksum is valid nevertheless, it is left over from
       // an earlier use of the space: the disk has lost the write that replaced it. Its bytes are
       // not the log's records, so don't return them.
       const isStale = frame.bodyBytes <= bytes.length &&
@@ -257,9 +260,9 @@ export class LogReader {
 
   /** Returns a frame index that covers the target, and builds it by a scan if necessary. */
   async #ensureIndex(log: LogState, extent: Extent, target: LogTarget): Promise<FrameIndex> {
-    // A consumer with a backlog enters each extent at its start. It needs no scan, because its
-    // reads build the index as they go. That doesn't apply to the last extent, which may still
-    // grow.
+    // Start with an empty frame index, instead of scanning the extent, if the read begins at the
+    // extent's start. A consumer with a backlog reads like that, and its reads build the index as
+    // they go. The log's last extent is excluded, because it may still grow.
     const isAtStart = target.at === extent.first[target.measure];
     if (extent.index === null && isAtStart && extent !== log.extents.at(-1)) {
       extent.index = new FrameIndex();

@@ -23,8 +23,9 @@ export interface LastCommit {
   /** The file that has `record`. */
   fileName: string | null;
   /**
-   * Whether both files have a valid commit record of the checkpoint's journal epoch. If not, the
-   * invalid file may have held a newer record than `record`, so the logs may have been longer.
+   * Whether both copies of the commit record, which stores where the logs end, are valid and belong
+   * to the same journal as the checkpoint. If not, the unusable copy may have been newer than
+   * `record`, so the logs may have been longer.
    */
   isIntact: boolean;
   /** A checkpoint with this sequence was durable. 0 if unknown. */
@@ -56,9 +57,10 @@ export async function readLastCommit(
 }
 
 /**
- * Returns, by log id, the ends that the commit record and the checkpoint have stored beyond each
- * log's known end, highest first. The scan of a log must find frames up to them, or records were
- * lost. Call it after the journal's replay, and before those scans.
+ * Returns, by log id, the ends that a log is known to have reached beyond its `knownEnd`, highest
+ * first. They come from the checkpoint, and from the commit record, which stores the ends at each
+ * commit. If the scan of a log finds no frames up to them, records were lost. Call it after the
+ * journal's replay, and before the logs are scanned.
  */
 export function committedEndsOf(
   logs: readonly LogImage[],

@@ -215,9 +215,9 @@ export async function recover(
     { ...world, cold, files, key, lastCommit },
     report,
   );
-  // ⛔ Retain the journal extents that only the previous checkpoint needs. Don't if recovery has
-  // fallen back to the older checkpoint: the extents before that one were already freed, and may
-  // belong to a log by now.
+  // ⛔ The store keeps two checkpoints. Retain the journal extents that only the older one needs.
+  // The exception is when recovery has fallen back to the older one. The journal extents before its
+  // start were already freed, and may belong to a log by now.
   if (!isFallback) recovery.heldExtents.push(...olderExtents);
   if (report.clean) recovery.requireFilesOf(checkpoint.image.logs);
   const image = report.clean ? checkpoint.image : await recovery.run();

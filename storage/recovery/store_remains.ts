@@ -136,9 +136,10 @@ export class StoreRemains {
   async searchCopiesOf(name: string): Promise<void> {
     const log = this.#found.values().find(({ image }) => image.name === name);
     if (log === undefined) return;
-    // ⛔ Use the journal of an earlier epoch only up to the position where that epoch's extents end.
-    // A crash may have cut off its later records, and the next epoch has then given their positions
-    // to other records.
+    // Each start of the store begins a new journal (an *epoch*). ⛔ Use the copies in an earlier
+    // journal only up to the position where the log's extents of that epoch end. A crash may have
+    // cut off the later records, and the next epoch has then given their positions to other
+    // records.
     const ends = new Map<number, number>();
     for (const run of frameRunsOf(log.image)) {
       const cursor = cursorOfRun(run, this.#deps);

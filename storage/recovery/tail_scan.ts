@@ -158,8 +158,9 @@ export class TailScan {
   }
 
   /**
-   * Scans the frames of one extent. `isCleanEnd` is set if they end normally: either this is the
-   * last extent, or the next extent starts where they end.
+   * Scans the frames of one extent, up to the first invalid one. `isCleanEnd` is set if the next
+   * extent starts where they end. In the last extent, it is set if zeroes follow them, unless those
+   * zeroes could be frames that the disk has lost.
    */
   async #scanExtent(
     index: number,
@@ -253,9 +254,9 @@ export class TailScan {
     extent.usedBytes = next.location;
     copyPoint(this.#at, next.first);
     if (next.first.position <= this.#log.start.position) return; // The range was trimmed.
-    // ⛔ A corrupt range with more positions than offsets had a control record. Point `lastControl`
-    // at the range, so that reading the log's last control record fails instead of returning an
-    // outdated one.
+    // ⛔ Control records take a position but no offset, so a corrupt range with more positions than
+    // offsets had one. Point `lastControl` at the range, so that reading the log's last control
+    // record fails instead of returning an outdated one.
     const hasControl = next.first.position - first.position > next.first.offset - first.offset;
     if (hasControl) extent.lastControl = first.position;
     this.#log.damage.push({

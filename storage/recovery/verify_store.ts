@@ -37,8 +37,9 @@ export interface VerifyWorld {
 export interface BadFrame extends CorruptRange {
   log: string;
   /**
-   * `torn`: an incomplete write at the end of a log, as left by a crash. No acknowledged data is
-   * lost. Corruption of a log's very last frame is indistinguishable from this.
+   * Why the range is unreadable. `corrupt`: stored data was damaged. `torn`: a crash left an
+   * incomplete write at the end of the log, which loses no acknowledged data. Corruption of a log's
+   * very last frame can look the same, and is then reported as `torn`.
    */
   kind: "corrupt" | "torn";
 }

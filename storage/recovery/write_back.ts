@@ -61,9 +61,9 @@ export async function writeBack(
   { reloaded: disk, ...world }: Omit<WriteBackWorld, "disk"> & ReloadedDisk,
 ): Promise<number | null> {
   const rewriter = new WriteBack({ ...world, disk });
-  // ⛔ Process each log's ranges in order. If the kernel has evicted an unsynced frame, it reads as
-  // zeroes. The range before it takes those for the log's end marker, and rewrites them. In log
-  // order, the frame itself is read after that, so its loss is detected.
+  // ⛔ Rewrite each log's ranges in order. A range is rewritten with the zeroes after it, which mark
+  // the log's end. Those zeroes may really be the next frame, which the kernel evicted before it
+  // was synced. Reading that frame afterwards detects the loss.
   const remainingLogs = Map.groupBy(ranges, ({ logId }) => logId).values();
   const runWorker = async () => {
     for (const logRanges of remainingLogs) {

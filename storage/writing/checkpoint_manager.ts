@@ -59,9 +59,9 @@ import type { StoreDeps } from "./store_parts.ts";
  */
 const GROW_AHEAD_FILES_MIN = 4;
 /**
- * A data file that is created in advance should fit this many maximum-size extents, if several logs
- * bypass the journal. Those logs reach the new file one by one. In a large file they stay together
- * for most of the time, so a commit syncs only one file.
+ * Minimum size of a data file that is created in advance, in maximum-size extents. It applies while
+ * several logs write directly to their extents. A commit must sync each file that it writes, and in
+ * a large file, those logs' current extents are together for most of the time.
  */
 const SHARED_FILE_EXTENTS_MIN = 16;
 /**
@@ -72,8 +72,9 @@ const GROW_AHEAD_RETRY_MS = 1000;
 
 /**
  * Bytes that a cycle copies from the journal to the logs' extents, per byte that the previous cycle
- * added to the journal. `old` applies to the records that a checkpoint waits for. `busy` applies
- * otherwise, to logs with much data in the journal.
+ * added to the journal. `old` is the rate while a checkpoint waits for the earlier records to be
+ * copied. `busy` is the rate at other times, when only logs with much data in the journal are
+ * copied.
  */
 const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 4 } as const;
 
@@ -140,22 +141,27 @@ export class CheckpointManager {
    */
   #checkpointTail: Extent | null = null;
   /**
-   * Extents that no log owns, but that must not be overwritten until both checkpoints are of the
-   * current journal epoch. ⛔ There are two kinds:
+   * Extents that no log owns, but that must not be overwritten until both checkpoints on disk refer
+   * to the current journal. The store begins a new journal (an *epoch*) at each start, and after a
+   * rejected write. ⛔ There are two kinds:
    *
    * - Extents that recovery cut off after a torn write. Their frames may be the only evidence of
-   *   that write. After another crash, recovery needs them again to mark the log as uncertain.
+   *   that write. After another crash, recovery needs them again to report that the log may have
+   *   lost records.
    * - The journal of earlier epochs. If the newer checkpoint becomes corrupt, recovery replays it
    *   from the older one.
    */
   readonly #heldExtents: Extent[] = [];
   #active: ActiveCheckpoint | null = null;
   /**
-   * The total bytes written, and those written to the journal, when the last checkpoint started.
-   * The next one is due when either has grown enough. {@link #checkOverdue} also resets
-   * `#journalBytes`.
+   * The total bytes written when the last checkpoint started. The next checkpoint is due when the
+   * total has grown enough.
    */
   #writtenBytes = 0;
+  /**
+   * The bytes written to the journal when the last checkpoint started, or when
+   * {@link #checkOverdue} last reset this. Enough growth also makes a checkpoint due.
+   */
   #journalBytes = 0;
   /** Whether old records are being moved for a skipped checkpoint. See {@link #checkOverdue}. */
   #isOverdue = false;
@@ -271,9 +277,10 @@ export class CheckpointManager {
     this.#seenJournalBytes += newBytes;
     if (this.commit.wasOutOfSpace) this.#isMovingBusy = false;
     if (this.#active === null && this.#isDue()) {
-      // ⛔ The record mover has allocated extents that only the next cycle records in the journal.
-      // Don't start a checkpoint now, because replay would add those extents twice. Don't start
-      // another move either, so that the checkpoint can start after that cycle.
+      // ⛔ Records were just copied from the journal to new extents, and only the next commit writes
+      // the journal entries that allocate those extents. A checkpoint that started now would list
+      // the extents, and replay would add them again. Return without copying more records, so that
+      // the checkpoint can start after that commit.
       if (this.commit.filling.hasNewExtents) return;
       this.#beginCheckpoint();
     }
@@ -486,9 +493,9 @@ export class CheckpointManager {
   }
 
   /**
-   * Starts a journal epoch: picks a random epoch number, starts a new journal, copies all journaled
-   * records into it, and writes both checkpoints. This invalidates all unacknowledged frames of
-   * earlier epochs.
+   * Starts a new journal with a new random id, the *epoch*. Copies the records that are only in the
+   * old journal into it, and writes both checkpoints. Every frame carries its epoch, so recovery
+   * then ignores the unacknowledged frames that were written before.
    *
    * @throws {DiskError} The on-disk state that recovery depends on is unchanged after an error.
    */
@@ -522,10 +529,10 @@ export class CheckpointManager {
         await checkpointWriter.writeBoth(() => this.#image(null));
         this.#freeHeldExtents();
         this.freeReleased(cycle);
-        // ⛔ The two checkpoints above list no journal, so the new journal needs another epoch. With
-        // the same epoch, a crash before its first checkpoint would be fatal: recovery would match
-        // them with the new commit record, find no trace of the journal that this record describes,
-        // and refuse to open the store.
+        // ⛔ Give the new journal an id (epoch) that differs from that of the two checkpoints above,
+        // which list no journal. Otherwise a crash before the next checkpoint would be fatal.
+        // Recovery would find a commit record with the checkpoints' epoch, miss the journal that
+        // this record describes, and refuse to open the store.
         epoch.number = 1 + epoch.number % 0xffffffff;
         await this.#startJournal();
       }
@@ -581,9 +588,9 @@ export class CheckpointManager {
     const isFresh = range.start >= range.file.writtenBytes;
     range.file.writtenBytes = Math.max(range.file.writtenBytes, range.start + range.length);
     journal.startEpoch(emptyExtent(range, epoch, { first: journal.log.laidOut, isFresh }));
-    // Sync zeroes before a checkpoint references the extent. Otherwise, after a crash before the
-    // next write, recovery would mistake stale bytes for a torn journal and mark every log as
-    // uncertain.
+    // Zero the first block of the new journal, and sync it before a checkpoint references the
+    // journal. Otherwise, after a crash before the first append, recovery would mistake old bytes
+    // there for a torn write, and report that every log may have lost records.
     const buffer = disk.newBuffer(DIRECT_BLOCK_BYTES);
     const { file: { disk: file }, start } = range;
     const { length } = buffer;
@@ -626,9 +633,9 @@ export class CheckpointManager {
   }
 
   /**
-   * Writes and syncs `data` to the new journal, and adds the numbers of its in-memory frames to
-   * `copies`. One commit needs contiguous space. If a nearly full disk has only small gaps, this
-   * splits `data` in halves and commits each.
+   * Writes and syncs `data` to the new journal. Each item also gets a copy in memory, whose id is
+   * added to `copies`. One commit needs contiguous space, so if a nearly full disk has only small
+   * free ranges, this splits `data` in halves and commits each.
    */
   async #copy(data: JournalData[], copies: number[]): Promise<void> {
     const { layout, journal } = this.#options;
@@ -650,8 +657,9 @@ export class CheckpointManager {
   }
 
   /**
-   * Returns whether splitting `data` could help. On a full disk, each rejected append retries the
-   * copy, so a copy that can't succeed must not write anything.
+   * Returns whether `data`, which fits into no single free range, might fit if it is split. If not,
+   * the caller gives up before it writes a part. On a full disk, every rejected append would
+   * otherwise repeat those useless writes.
    */
   #mayFitInGaps(data: readonly JournalData[]): boolean {
     const bytes = data.reduce((sum, { parts }) => sum + bodyBytesOf(parts), 0);
@@ -709,9 +717,10 @@ export class CheckpointManager {
     const { mark } = this.#store;
     this.#assertExtentsRecorded();
     mark.finishMoving();
-    // ⛔ Store how far the journal is synced. Only its part after the mark says to which extents the
-    // records have moved. If the disk loses that part, recovery must report corruption, and not
-    // assume a torn write.
+    // ⛔ Store in the checkpoint how far the journal is synced. Since the checkpoint started,
+    // records were copied to new extents, and only the newest part of the journal lists those
+    // extents. If the disk loses that part, recovery must report corruption, and not assume a torn
+    // write.
     active.journal.syncedEnd = mark.syncedEndOf(journal.log);
     active.isWriting = true;
     this.#writing = this.#write(active);

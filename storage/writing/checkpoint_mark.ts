@@ -159,9 +159,9 @@ export class CheckpointMark {
   }
 
   /**
-   * Yields the images of `logs` as of the mark, or their current images if no mark is set. Images
-   * are created lazily, and logs may change in between. ⛔ Encode each image before yielding to the
-   * event loop.
+   * Yields the *image* (extents and ends) of each log as it was at the *mark*, the start of the
+   * checkpoint in progress. Without a mark, it yields the current images. Images are created
+   * lazily, and logs may change in between. ⛔ Encode each image before yielding to the event loop.
    *
    * Logs that were deleted after the mark are omitted, because not all of their records were moved
    * to their extents. Replay ignores their journal records.
@@ -188,8 +188,8 @@ export class CheckpointMark {
   }
 
   /**
-   * Returns where the log's written frames end. Only extents of the current journal epoch count,
-   * and only if the journal has already recorded them. Returns `undefined` if there is none.
+   * Returns where the log's written frames end. It considers only the extents whose allocation the
+   * current journal has already recorded, and returns `undefined` if the log has none.
    *
    * ⛔ The checkpoint stores this end as synced. That is true only if the checkpoint's sync starts
    * after this call. Otherwise a power loss could tear a frame before the end, and recovery would

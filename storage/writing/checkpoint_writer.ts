@@ -95,12 +95,13 @@ export class CheckpointWriter {
   }
 
   /**
-   * Replaces the older checkpoint. With `pauses`, commits continue meanwhile, and a hook syncs the
-   * data. Without, all data that the checkpoint references must already be synced.
+   * Writes the checkpoint that `describe` returns over the older of the two on disk. With `pauses`,
+   * it yields so that commits can continue, and calls `pauses.sync` to sync the data that the
+   * checkpoint references. Without `pauses`, that data must already be synced.
    *
-   * ⛔ `describe` is called only after earlier writes finish, because logs may be created during
-   * those writes. If a checkpoint contained such a log but a stale `nextLogId`, the next process
-   * would reuse the id and lose a log.
+   * ⛔ `describe` is called only after earlier checkpoint writes finish, because logs may be created
+   * during those writes. If a checkpoint contained such a log but a stale `nextLogId`, the next
+   * process would reuse the id and lose a log.
    *
    * @throws {DiskError}
    */
@@ -150,9 +151,9 @@ export class CheckpointWriter {
     const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
     const encodeStep = () => this.#store.failStop.run(() => steps.next());
     let step = encodeStep();
-    // ⛔ Yield only if there are `pauses`. Other checkpoints describe the logs as they are now, and
-    // not as of a mark. Even a microtask between steps could then create a log, which the
-    // checkpoint would list with an outdated `nextLogId`.
+    // ⛔ Yield only if `pauses` is set, because only then are the logs encoded as they were when the
+    // checkpoint started. Without `pauses`, their live state is encoded. Even a microtask between
+    // steps could then create a log, which the checkpoint would list with an outdated `nextLogId`.
     for (; !step.done; step = encodeStep()) if (pauses !== null) await pauses.pause();
     await pauses?.sync();
     const bytes = step.value;

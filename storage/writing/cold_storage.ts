@@ -14,8 +14,9 @@ export interface ColdStorage {
   /** Whether a deleted log's space is still allocated because its cold record was unreadable. */
   readonly hasLostSpace: boolean;
   /**
-   * Updates the cold list before a background checkpoint is encoded. `pause` yields to the event
-   * loop. Returns a promise only if there is work, and never rejects.
+   * Adds newly sealed logs to the cold list (their on-disk index), and rewrites the list if that is
+   * due. Called before a background checkpoint is encoded. `pause` yields to the event loop.
+   * Returns a promise only if there is work, and never rejects.
    */
   beforeCheckpoint(pause: () => Promise<void>): Promise<void> | undefined;
   /**

@@ -30,8 +30,8 @@ const DELAY_MS_MAX = 10;
 /** Fraction of the expected bytes that ends the delay. It is below 1 because batch sizes vary. */
 const TARGET_FRACTION = 7 / 8;
 /**
- * Maximum number of commits that start without a delay, after a delay has timed out. The number
- * doubles with each timeout, up to this limit.
+ * A commit may wait briefly for more appends. If that delay times out, the next commits skip it.
+ * Their number doubles with each timeout, up to this limit.
  */
 const SKIP_COUNT_MAX = 512;
 /**
@@ -47,15 +47,18 @@ const SKIP_COUNT_DECAY = 15 / 16;
  */
 const SLOW_COMMIT_MS = { min: 1, perByte: 1 / 500_000 } as const;
 /**
- * After a slow commit that wrote only to the logs' own extents, the minimum size for a delay
- * shrinks to this fraction. That is 48 KiB by default, so five batches of 16 KiB qualify.
+ * A commit waits for more appends only if it expects at least `delayedCycleBytesMin`. After a slow
+ * commit that bypassed the journal, that threshold shrinks to this fraction. That is 48 KiB by
+ * default, so five batches of 16 KiB qualify.
  */
 const SLOW_COMMIT_FRACTION = 1 / 4;
 /**
- * These replace the two `SKIP_COUNT_` constants after a slow commit. Fewer commits skip the delay
- * then, because a late timer costs little compared with a slow commit.
+ * Replaces {@link SKIP_COUNT_MAX} after a slow commit. When waiting for more appends has timed out,
+ * at most this many commits then start without waiting. It is lower, because a wasted wait costs
+ * little compared with a slow commit.
  */
 const SLOW_SKIP_COUNT_MAX = 32;
+/** Replaces {@link SKIP_COUNT_DECAY} after a slow commit. */
 const SLOW_SKIP_COUNT_DECAY = 3 / 4;
 
 /** A completed commit that synced. */

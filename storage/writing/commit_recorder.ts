@@ -168,9 +168,10 @@ export class CommitRecorder {
   }
 
   /**
-   * Writes the first commit record of a new journal epoch, into one of the two files. ⛔ Call it
-   * before the first checkpoint that lists the epoch's journal. The other file retains the previous
-   * record, so that recovery finds one for either checkpoint.
+   * Writes and syncs the first commit record (the ends of the logs) for a new journal. ⛔ Call it
+   * before the first checkpoint that lists that journal. It overwrites only one of the record's two
+   * files. The other keeps the old journal's record, so that recovery finds a matching one whether
+   * it uses the old or the new checkpoint.
    *
    * @throws {DiskError}
    */

@@ -53,10 +53,10 @@ import type { StoreDeps } from "./store_parts.ts";
 import type { WriteList } from "./write_list.ts";
 
 /**
- * Number of cycles for which logs may still bypass the journal, after a cycle whose busy logs
- * reached `bypassCycleBytesMin`. A producer's requests in flight often arrive as one large cycle
- * and one small one. If the small one used the journal, the large one would have to copy those
- * records to the extents before its own, which writes them twice.
+ * Logs may bypass the journal in a commit whose large appends total `bypassCycleBytesMin`, and in
+ * this many commits after it. A producer's requests often arrive as one large commit and one small
+ * one. If the small one used the journal, the next large one would first have to copy those records
+ * to the log's extents, which writes them twice.
  */
 const BUSY_GRACE_CYCLES = 8;
 
@@ -81,15 +81,16 @@ export class Cycle {
   /** Whether to sync all data written so far, regardless of the logs' durability. */
   mustSync = false;
   /**
-   * Whether `records` has catalog records for extents that the record mover has just allocated. The
-   * logs already have these extents in memory, but the journal doesn't until this cycle commits. ⛔
-   * No checkpoint may start or be written before that. Otherwise recovery would add the extents
-   * twice, or miss them.
+   * Whether `records`, this cycle's metadata entries for the journal, announce extents that were
+   * just allocated for data copied out of the journal. The logs already have these extents in
+   * memory, but the journal doesn't until this cycle commits. ⛔ No checkpoint may start or be
+   * written before that. Otherwise recovery would add the extents twice, or miss them.
    */
   hasNewExtents = false;
   /**
-   * Whether this cycle inherited catalog records from a cycle that ran out of space. Those records
-   * do not trigger a cycle by themselves, which would be a busy loop on a full disk.
+   * Whether this commit cycle has inherited metadata changes (catalog records) from one that ran
+   * out of disk space. They wait until something else starts the cycle. Retrying them at once would
+   * be a busy loop on a full disk.
    */
   hasRejectedRecords = false;
   pendingBytes = 0;
@@ -335,8 +336,8 @@ export class CycleLayout {
   }
 
   /**
-   * Allocates the cycle's frames. Returns `undefined` if that completes synchronously, which is the
-   * common case.
+   * Assigns each frame of a commit cycle its place on disk, in its log's extents or in the journal.
+   * Returns `undefined` if that completes synchronously, which is the common case.
    *
    * @throws {DiskError} `NoSpace` if even the journal has no free space.
    */
@@ -431,8 +432,9 @@ export class CycleLayout {
   }
 
   /**
-   * Allocates extent frames for the journaled records of the logs in `movingToExtents`, and then
-   * lays out the journal. The cycle's new appends are already allocated.
+   * Finishes assigning disk space to a commit cycle, whose new appends are already handled. The
+   * logs in `movingToExtents` get space in their extents for the records that are only in the
+   * journal. Then the journal's own frames get their space.
    */
   async #layOutMoving(cycle: Cycle): Promise<void> {
     for (const log of cycle.movingToExtents) {
@@ -471,10 +473,10 @@ export class CycleLayout {
   }
 
   /**
-   * Undoes the cycle's allocations after it ran out of disk space. If nothing was written and the
-   * logs are exactly as before, returns the cycle's original catalog records, for the next cycle to
-   * write. Otherwise returns `null`. The caller must then start a new journal epoch, which
-   * invalidates any rejected frames on disk.
+   * Undoes a commit cycle's allocations after it ran out of disk space. If nothing was written and
+   * the logs are exactly as before, returns the cycle's original metadata changes, for the next
+   * cycle to write. Otherwise returns `null`. The caller must then start a new journal (an
+   * *epoch*), so that recovery ignores any rejected frames on disk.
    */
   undo(cycle: Cycle, { hasWritten }: { hasWritten: boolean }): CatalogRecord[] | null {
     const isUntouched = !hasWritten && cycle.releases.length === 0 &&

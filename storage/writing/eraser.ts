@@ -205,8 +205,9 @@ export class Eraser {
   }
 
   /**
-   * Forces a checkpoint, because the cold list is updated only with a checkpoint and an idle store
-   * writes none. A failure is reported to the checkpoint observers, not to the caller.
+   * Forces a checkpoint if the cold list, the on-disk index of sealed logs, needs an update. Only
+   * checkpoints update it, and an idle store writes none. A failure is reported to the checkpoint
+   * observers, not to the caller.
    */
   async #checkpointForColdList(): Promise<void> {
     const { checkpoints, cold } = this.#options;
@@ -225,9 +226,9 @@ export class Eraser {
       this.#stop.signal.throwIfAborted();
       await checkpoints.writeNow();
     }
-    // ⛔ Wait until pending deletions have released their space, or this pass would miss it. The
-    // loop above doesn't ensure that: a new journal epoch can write both checkpoints before the
-    // deletion's cycle has ended.
+    // ⛔ Wait until pending deletions have released their space, or it would not be erased now.
+    // Waiting for the two checkpoints above doesn't ensure that. When the store starts a new
+    // journal, it can write both before the deletion's commit has ended.
     if (commit.pendingReleases.length === 0) return;
     await commit.sync();
     await commit.inFlightDone();

@@ -92,17 +92,18 @@ export class ExtentPlacer {
   }
 
   /**
-   * Returns the free ranges that {@link undo} would give back to logs. A *placement* allocates one
-   * log's frames of a cycle. If it adds an extent, it frees the unused end of the previous one.
+   * Returns the free ranges that {@link undo} would give back to logs. When a commit cycle adds an
+   * extent to a log, it frees the unused end of the previous one. If the cycle fails, the log gets
+   * that end back.
    *
-   * ⛔ Only later placements may allocate them, because the same undo frees those first. Any other
-   * owner would share its bytes with a log:
+   * ⛔ Only other logs in the same cycle may allocate these ranges, because the undo frees their new
+   * extents first. Any other owner would share its bytes with a log:
    *
    * 1. Log A gets a new extent, which frees the unused end of its old one.
    * 2. The cycle waits for a new data file, for log B.
-   * 3. An append arrives, and the reserve withholds the first free range: A's old end.
+   * 3. An append arrives, and the store reserves space for a full disk. It takes A's old end.
    * 4. The file doesn't fit on the disk. The undo gives the end back to A.
-   * 5. The reserve later releases its range. Log C gets it, and overwrites A's new records.
+   * 5. The reserved range is later released. Log C gets it, and overwrites A's new records.
    */
   revocableRanges(): ByteRange[] {
     if (this.#isConfirmed) return [];
@@ -118,8 +119,9 @@ export class ExtentPlacer {
 
   /**
    * Allocates frames in a log's extents: first for its records that are only in the journal, then
-   * for its new data. Adds the catalog records of new extents to `records`. Returns false if there
-   * is no space; the log's old and new records then use the journal.
+   * for its new data. For each new extent, it adds the journal entry that announces it to
+   * `options.records`. Returns false if there is no space; the log's old and new records then use
+   * the journal.
    *
    * Returns a promise only in the rare case that it must wait for a new file.
    */
@@ -142,9 +144,10 @@ export class ExtentPlacer {
   }
 
   /**
-   * Undoes the frame allocations of all logs in this cycle. `isUntouched` means that no frame was
-   * written, and that no log has changed since. Only then does each log get back the unused end of
-   * its previous extent ({@link revocableRanges}).
+   * Undoes the frame allocations of all logs in this commit cycle, and frees their new extents.
+   * Adding an extent had cut off the unused end of the log's previous one. The log gets that end
+   * back only with `isUntouched`, which means that no frame was written and no log has changed
+   * since.
    */
   undo({ isUntouched }: { isUntouched: boolean }): void {
     // Undo in reverse order, because a placement may use space that the previous one freed.

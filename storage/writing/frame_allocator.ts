@@ -109,9 +109,9 @@ export class FrameAllocator {
   }
 
   /**
-   * Undoes {@link add} for a log whose frames will not be written. `tail` and `sizeBytes` describe
-   * the log's last extent before that call. `add` has freed the unused end of that extent, and that
-   * space must still be free.
+   * Frees the extents that {@link add} gave to a log whose frames will not be written, and restores
+   * the size of its previous last extent. `tail` and `sizeBytes` are that extent and its former
+   * size. `add` has freed the unused end of that extent, and that space must still be free.
    */
   undo(log: LogState, { tail, sizeBytes }: { tail: Extent | undefined; sizeBytes: number }): void {
     for (const extent of log.rollBack()) this.#store.files.release(extent.range);
@@ -157,10 +157,10 @@ export class FrameAllocator {
   }
 
   /**
-   * Allocates the kind of space that suits the log, or returns `null` to accept any. Small synced
-   * writes are faster in space that was written before (zero_ahead.ts). The journal has many of
-   * them, so it prefers such space, and maximum-size extents leave it to the journal. Smaller
-   * extents have no preference, so that no space is wasted.
+   * Allocates `target` bytes of the kind of space that the log prefers. Returns `null` if there is
+   * none or the log has no preference; the caller then takes any space. The journal prefers space
+   * that was written before, where its small synced writes are faster (zero_ahead.ts). Maximum-size
+   * extents prefer unwritten space, to leave the other kind to the journal.
    */
   #tryPreferred(log: LogState, target: number): ByteRange | null {
     if (log.id === CATALOG_LOG_ID) return this.#store.files.allocateOnly("written", target);

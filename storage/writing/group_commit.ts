@@ -119,8 +119,9 @@ export class GroupCommit {
   /** Detects a cycle that the disk does not complete. `null` while the store is idle. */
   #stallTimer: Timer | null = null;
   /**
-   * Counts the cycles and commit records that have started. If it is unchanged for `stallMs` while
-   * a cycle is in flight, the disk has stalled.
+   * A progress counter, incremented when a commit cycle starts, and when it starts to write its
+   * commit record. If it is unchanged for `stallMs` while a cycle is in flight, the disk has
+   * stalled.
    */
   #steps = 0;
   #drainWaiters: (() => void)[] = [];
@@ -165,8 +166,9 @@ export class GroupCommit {
     return this.#filling.pendingBytes + (this.#inFlight?.pendingBytes ?? 0);
   }
   /**
-   * Whether the store is between two cycles: one has finished its writes and its move, and the next
-   * has not started. No frame is allocated or being written then.
+   * Whether the store is between two cycles: one has finished its writes, including the copying of
+   * older records out of the journal, and the next has not started. No frame is allocated or being
+   * written then.
    */
   get isBetweenCycles(): boolean {
     return this.#inFlight?.isDurable === true && !this.#mover.isMoving;
@@ -246,8 +248,9 @@ export class GroupCommit {
    * Runs `work` at the end of a cycle, when no frame is allocated or in flight. The next cycle
    * waits for it. Only one call may be pending at a time.
    *
-   * @throws {DiskFullError} if a new journal epoch is needed but cannot start. ⛔ `work` must not
-   * run before that epoch starts, because recovery may still need the previous epoch's data.
+   * @throws {DiskFullError} if the store must start a new journal, as after a rejected write, but
+   * has no space for it. ⛔ `work` must not run before then, because recovery may still need the
+   * data that the old journal describes.
    */
   runBetweenCycles<T>(work: () => T | Promise<T>): Promise<T> {
     if (this.failure !== null) return Promise.reject(this.failure);
@@ -486,9 +489,9 @@ export class GroupCommit {
     const { bypassLogBytesMin, cycleBytesMin, syncedCycleBytesMin, cycleLogsMin } =
       this.#store.limits;
     if (dirty.length >= cycleLogsMin) return true;
-    // `busyCount` logs had large appends in this cycle, and sending their responses takes long.
-    // Start the next cycle as soon as it has enough data for them, so that the disk works
-    // meanwhile.
+    // If several logs (`busyCount`) had large appends in the last commit, sending their responses
+    // takes long. So start the next commit early, once it has twice `bypassLogBytesMin` per such
+    // log. The disk then works while the responses are sent.
     const { busyCount } = this.#layout;
     if (busyCount > 1 && pendingBytes >= 2 * busyCount * bypassLogBytesMin) return true;
     return pendingBytes >= (isAnySynced ? syncedCycleBytesMin : cycleBytesMin);
@@ -507,8 +510,9 @@ export class GroupCommit {
   }
 
   /**
-   * Waits until the record mover has copied its records from the journal to their logs' extents.
-   * The copies are not synced yet, so the journal still holds the only durable ones.
+   * Waits for the background copy of records from the journal to their logs' extents, and then
+   * drops those records from memory. The copies are not synced yet, so the journal still holds the
+   * only durable ones.
    */
   async #finishMoving(): Promise<void> {
     try {
@@ -563,9 +567,10 @@ export class GroupCommit {
   }
 
   /**
-   * Returns whether the cycle must write a commit record. A requested sync needs one even if it had
-   * no file to sync, because a checkpoint had just synced them all. That sync still declares the
-   * logs durable, so the commit record must show their ends as synced.
+   * Returns whether the cycle must write a commit record, which stores the ends of the logs. It
+   * must if it wrote data, or if the record is due for a sync. An explicit sync (`mustSync`) also
+   * needs one if it declares more records durable. That holds even if a checkpoint has already
+   * synced their files.
    */
   #needsCommitRecord({ mustSync }: Cycle): boolean {
     if (this.#hasWritten || this.#recorder.isSyncDue) return true;
@@ -711,8 +716,9 @@ export class GroupCommit {
   }
 
   /**
-   * Starts a new journal epoch. After a write runs out of space, rejected frames may be on disk
-   * with valid checksums. The new epoch invalidates them.
+   * Starts a new journal with a new id, the *epoch*. After a write runs out of space, rejected
+   * frames may be on disk with valid checksums. They carry the old epoch, so recovery will ignore
+   * them.
    */
   async #startNewEpoch(cycle: Cycle): Promise<void> {
     // ⛔ The new checkpoints contain these extents. Replaying their records would add them again,

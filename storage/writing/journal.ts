@@ -127,8 +127,9 @@ export class Journal {
   }
 
   /**
-   * Returns the space to reserve for the journal's next extent. Returns 0 if the current extent can
-   * hold the records of `extents` new extents, plus {@link RECORDS_RESERVE_BYTES}.
+   * Returns how much free space to set aside, so that the journal can record the allocation of
+   * `extents` new extents. Returns 0 if those entries fit into the journal's current extent, and
+   * still leave {@link RECORDS_RESERVE_BYTES} for deletions.
    */
   bytesToReserveFor(extents: number): number {
     const { tail } = this.log;
@@ -139,8 +140,9 @@ export class Journal {
   }
 
   /**
-   * Allocates journal frames for a cycle's catalog records, and then for its data. Returns the
-   * number of each data item's copy in memory (journaled_records.ts).
+   * Allocates journal frames for one commit: first for its metadata changes (`records`), then for
+   * its `data`. Each data item also gets a copy in memory (journaled_records.ts). Returns the ids
+   * of those copies.
    *
    * @param options `hasAppends`: whether the cycle has any appends, even to the logs' own extents.
    * Such a cycle must leave {@link RECORDS_RESERVE_BYTES} free at the end of the journal's extent,
@@ -189,8 +191,9 @@ export class Journal {
   }
 
   /**
-   * Adds an extent if the last one cannot hold the frames plus `reserve` bytes. In the result,
-   * `from` is the index of the first frame in the new extent.
+   * Adds an extent to the journal if its last one cannot hold `frames` plus `reserve` bytes.
+   * Returns that extent, with the index `from` of the first frame that goes into it. Returns `null`
+   * if all frames fit.
    */
   #ensureCapacity(
     frames: readonly PlannedFrame[],

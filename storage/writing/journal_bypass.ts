@@ -34,8 +34,9 @@
  */
 const TOLERANCE = 1.15;
 /**
- * Maximum that one slow commit adds to the excess, as a fraction of the limit that ends the bypass.
- * A single stall of the disk therefore can't end it.
+ * Logs stop bypassing the journal when the time that their commits have lost by it adds up to a
+ * limit. One slow commit counts for at most this fraction of the limit, so that a single stall of
+ * the disk can't end the bypass.
  */
 const STEP_FRACTION_MAX = 1 / 4;
 /** Maximum length of a phase, in samples. The load and the disk may have changed by then. */

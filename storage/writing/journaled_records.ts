@@ -182,9 +182,10 @@ export class JournaledRecords {
     this.#marks++;
   }
   /**
-   * Whether any record from before the last {@link markOld} is still only in the journal. A
-   * checkpoint waits until there is none. ⛔ Only the first log is checked, so the logs must stay
-   * ordered by their oldest record.
+   * Whether any *old* record is still only in the journal. Records become old with {@link markOld},
+   * which is called when a checkpoint starts or is overdue. The checkpoint waits until there is
+   * none. ⛔ Only the first log in `#logs` is checked, so that set must stay ordered by each log's
+   * oldest record.
    */
   get hasOld(): boolean {
     if (hasSlowAssertions()) {
@@ -230,9 +231,9 @@ export class JournaledRecords {
   }
 
   /**
-   * Drops the in-memory copies of a log's frames before `position`, which are now in its extents. ⛔
-   * Any remaining frame must be from the last cycle. The log goes to the end of the list of logs,
-   * which {@link hasOld} needs to be ordered by their oldest record.
+   * Drops the in-memory copies of a log's frames before `position`, which are now in its extents.
+   * ⛔ Any remaining frame must be from the latest commit. The log is then moved to the end of
+   * `#logs`, and that set must stay ordered by each log's oldest record, for {@link hasOld}.
    */
   dropBefore(log: LogState, position: number): void {
     let frame = log.lastJournaled;
@@ -256,9 +257,9 @@ export class JournaledRecords {
   }
 
   /**
-   * Appends a frame to the log's list, and returns its size. ⛔ If it is the log's first frame, it
-   * must be from the last cycle, because {@link hasOld} needs the logs to be ordered by their
-   * oldest record.
+   * Adds a frame to the log's list of frames that are only in the journal, and returns its size.
+   * ⛔ If the list was empty, the frame must be from the latest commit. The log is then added at the
+   * end of `#logs`, and that set must stay ordered by each log's oldest record, for {@link hasOld}.
    */
   #link(log: LogState, frame: number): number {
     const { numbers } = this.#blocks[frame >>> ROW_BITS]!;

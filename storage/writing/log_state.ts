@@ -205,7 +205,8 @@ export class LogState {
 
   /**
    * Returns the index of the extent that contains a position or an offset, or -1 if there is none.
-   * If several extents start at the same offset, only the last one contains messages.
+   * An extent with only control records starts at the same offset as the next one. The last such
+   * extent is returned, because it has the message.
    */
   extentAt(at: number, measure: LogTarget["measure"] = "position"): number {
     return bisect(this.extents.length, (index) => this.extents[index]!.first[measure] <= at) - 1;
@@ -238,7 +239,7 @@ export class LogState {
 
   /**
    * Marks all allocated frames as written to the log's extents. The caller then drops the in-memory
-   * copies of those that came from the journal. Records that were appended in the meantime are
+   * copies of those that came from the journal. Records that were appended after the allocation are
    * still only in the journal.
    */
   moveToExtents(isSynced: boolean): void {

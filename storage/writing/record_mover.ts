@@ -62,11 +62,12 @@ export class RecordMover {
   }
 
   /**
-   * Resolves with the logs whose records were moved. They are not synced. Call it exactly once per
-   * {@link start}. The result is valid until the next start.
+   * Waits for the copy from the journal to the logs' extents, and resolves with one entry per log
+   * that was copied. The copies are not synced. Call it exactly once per {@link start}. The result
+   * is valid until the next start.
    *
    * @throws {DiskError} No records were moved. Frames may be on disk, so the caller must start a
-   * new journal epoch.
+   * new journal, which makes recovery ignore them.
    */
   async finish(): Promise<readonly ExtentPlacement[]> {
     assert(this.isMoving, "each move is finished once");
@@ -88,9 +89,9 @@ export class RecordMover {
     { bytesMax, next }: { bytesMax: number; next: Cycle },
   ): Promise<void> {
     this.#placer.begin();
-    // Reserve journal space for the catalog records of the extents that this move adds. The journal
-    // is written in order. If these records didn't fit on a full disk, they would block all later
-    // deletions, which are the only way to free space.
+    // Copying records out of the journal may add extents, and the journal must record each one.
+    // Reserve space for those entries first. The journal is written in order, so entries that don't
+    // fit on a full disk would block all later deletions, which are the only way to free space.
     const logsMax = logs.size;
     const length = this.#journal.bytesToReserveFor(logsMax);
     let reservedRange: ByteRange | null = null;

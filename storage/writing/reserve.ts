@@ -71,8 +71,9 @@ export interface ReserveOptions {
   /** Bounds of the space for journaled records. Default: {@link AHEAD_BYTES}. */
   aheadBytes?: { min: number; max: number };
   /**
-   * For the library, whose store starts small. Halves `bytes` and `aheadBytes.min`, down to an
-   * eighth, while their sum exceeds half of the data files' size.
+   * Whether the reserved space starts small and grows with the store, as in the embedded library.
+   * If set, `bytes` and `aheadBytes.min` are halved, down to an eighth, while their sum exceeds
+   * half of the data files' size.
    */
   growsWithStore?: boolean;
   /**
@@ -106,9 +107,9 @@ export class Reserve {
   #journaledOnlyBytes = 0;
   #checkpointBytes = 0;
   /**
-   * The logs that may use all of the reserve, such as Raft's. The reserve grows with their size,
-   * because Raft's next snapshot is at most as large as its log: the last snapshot plus the later
-   * changes.
+   * The logs, such as Raft's, that may use all of the *reserve*, the space that is set aside for a
+   * full disk. The reserve grows with their size, because Raft's next snapshot is at most as large
+   * as its log: the last snapshot plus the later changes.
    */
   readonly criticalLogs: Set<{ readonly payloadBytes: number }> = new Set();
   /** Whether the file is below its target size for lack of disk space. */
@@ -150,9 +151,9 @@ export class Reserve {
   }
 
   /**
-   * Ensures that the reserve file has its full size. Call it before work that uses disk space and
-   * can be postponed. That work could otherwise consume the released reserve, which checkpoints
-   * need.
+   * Ensures that the *reserve* file, which sets space aside for a full disk, has its full size.
+   * Call it before work that uses disk space and can be postponed. If the file was deleted to make
+   * room for checkpoints, that work could otherwise take the room.
    *
    * @throws {DiskFullError} if the file is missing or undersized, and cannot be restored now.
    */
@@ -229,8 +230,10 @@ export class Reserve {
   }
 
   /**
-   * Returns the size that the reserve file should have without its urgent part. It includes twice
-   * the size of the journaled records, because the file cannot grow once the disk is full.
+   * Returns the size that the reserve file should have, without the extra part for segment recovery
+   * (`urgent`). It is the base size, plus space for a checkpoint and a Raft snapshot, plus space
+   * for a restart to copy the records that are only in the journal. The last part is at least twice
+   * their size, up to `aheadBytes.max`, because the file cannot grow once the disk is full.
    */
   #criticalBytes(): number {
     if (this.#options === null) return 0;
@@ -252,8 +255,9 @@ export class Reserve {
   }
 
   /**
-   * Returns the extra bytes that the reserve needs for writing a checkpoint and a Raft snapshot. It
-   * is 0 while they fit into half of the base size, and otherwise a multiple of `aheadBytes.min`.
+   * Returns the extra bytes that the reserve file needs, so that a restart on a full disk can write
+   * a checkpoint and a Raft snapshot. It is 0 while those fit into half of the file's base size
+   * (`ReserveOptions.bytes`). The excess is rounded up to a multiple of `aheadBytes.min`.
    */
   #startupBytes(): number {
     const { aheadBytes: { min: stepBytes } = AHEAD_BYTES, bytes } = this.#options!;
@@ -264,21 +268,23 @@ export class Reserve {
   }
 
   /**
-   * Returns an error if the batch may not use the remaining space, or `null` if it may be appended.
+   * Returns a `DiskFullError` if appending the batch could use up the space that is reserved for a
+   * full disk. Returns `null` if it may be appended.
    *
-   * @param options.pendingBytes Size of the appends that {@link setJournaledBytes} has not counted.
+   * @param options.pendingBytes Size of the earlier appends that are not yet included in the
+   * journal's size, as last passed to {@link setJournaledBytes}.
    */
   rejection(logName: string, batch: RecordBatch, { pendingBytes = 0 } = {}): Error | null {
     if (this.#options === null || this.#isReserved) return null;
-    // Allow control records, which are small and which consumers depend on: a read advances the
-    // shared cursor, and `read_committed` consumers wait for transaction markers.
+    // Even on a full disk, allow the logs that may use the reserved space, and batches with only
+    // control records. Those are small, and consumers depend on them: a read stores its new
+    // position in one, and `read_committed` consumers wait for transaction markers.
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
     const batchBytes = Math.min(batch.bytes.length, this.#world.limits.extentWriteBytesMin);
     const fits = this.#tryReserveInFiles(pendingBytes + batchBytes);
-    // Try to restore the reserve file. A store with `growsWithStore` tries even if this append
-    // fits, because its data files have little free space. If it tried only when an append no
-    // longer fits, it would reject that append although the disk may have had space for a long
-    // time.
+    // Try to recreate the file that reserves disk space, if this append doesn't fit without it. A
+    // small store (`growsWithStore`) tries even if the append fits, because one soon won't. The
+    // attempt runs in the background, too late for the append that triggers it.
     if (!fits || this.#options.growsWithStore) this.#maybeReserve();
     if (fits) return null;
     if (this.#lastError !== null) {
@@ -303,21 +309,22 @@ export class Reserve {
     // All gaps of a small store are small.
     if (scale < 1) return files.freeBytes >= neededBytes;
     // Count only large free ranges. A large store always has many small ones, but large appends
-    // don't fit into them, and would take the released reserve instead.
+    // don't fit into them, and would instead take the disk space that was reserved for critical
+    // writes.
     return files.hasCapacityFor(neededBytes);
   }
 
   /**
-   * Returns whether free space in the data files can replace the reserve file, if `newBytes` more
-   * enter the journal.
+   * Returns whether the data files have enough free space to stand in for the missing reserve file,
+   * after `newBytes` more enter the journal. That file normally holds the space that a restart
+   * needs on a full disk.
    *
-   * A store with `growsWithStore` also allocates a range (`#heldRange`), into which a restart can
-   * copy the journal. Merely checking for free space is not enough in a small store: one append can
-   * double a log's extents, and so take all of it.
+   * A small store (`growsWithStore`) also allocates a range (`#heldRange`), into which a restart
+   * can copy the journal. Otherwise one append could double a log's extents, and take all free
+   * space.
    *
-   * The range must grow with each append, so each call releases it and allocates a new one. It
-   * avoids free space that an undo of the cycle in flight would return to a log: see
-   * `ExtentPlacer.revocableRanges`.
+   * Each call replaces the range with one of the size now needed. It avoids space that a log would
+   * get back if the commit in flight fails (`ExtentPlacer.revocableRanges`).
    */
   #tryReserveInFiles(newBytes: number): boolean {
     if (!this.#options!.growsWithStore) return this.#hasSpaceInFiles();
@@ -356,9 +363,9 @@ export class Reserve {
   }
 
   /**
-   * Awaits a trim. A trim may need space, because it first copies the log's records from the
-   * journal to its extents. With `growsWithStore`, the reserve can take most of a small disk. If
-   * the trim finds the disk full, this therefore releases the reserve, so that a retry can succeed.
+   * Awaits a trim. In a small store (`growsWithStore`), it releases the reserved disk space if the
+   * trim finds the disk full, so that a retry can succeed. A trim may need space, because it first
+   * copies the log's records from the journal to its extents.
    */
   watchTrim(trim: Promise<void>): Promise<void> {
     return this.#options?.growsWithStore ? this.watch("critical", trim) : trim;

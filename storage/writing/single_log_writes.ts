@@ -18,14 +18,15 @@ import { alignBlock } from "./staging.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
 /**
- * A log on the fast path returns to the journal only when its byte count falls below this fraction
- * of `singleLogBytesMin`. This hysteresis avoids frequent switches, each of which costs an extra
- * write.
+ * A log bypasses the journal once it has written `singleLogBytesMin` as the only writer. Commits
+ * with other logs reduce that count. The log returns to the journal only when the count falls below
+ * this fraction of the threshold, because each switch costs an extra write.
  */
 const EXIT_FRACTION = 1 / 2;
 /**
- * Cap on the bytes that count as written by a single log, as a multiple of `singleLogBytesMin`.
- * Each cycle with other logs halves the count, so the fast path ends after about five such cycles.
+ * Cap on the count of bytes that a log has written as the only writer, as a multiple of
+ * `singleLogBytesMin`. A high count lets the log bypass the journal. Each commit with other logs
+ * halves the count, so about five such commits use up even the highest one.
  */
 const CAP_FACTOR = 16;
 /**
@@ -37,11 +38,9 @@ const ZERO_FILL_FRACTION = 1 / 8;
 /** Detects single-log workloads, and block-aligns their writes. Owned by the cycle layout. */
 export class SingleLogWrites {
   readonly #limits: StorageLimits;
-  /**
-   * The log that has recently been the only writer, and the bytes that it wrote alone. Each cycle
-   * that has another log halves that count.
-   */
+  /** The log that has recently been the only writer. */
   #log: LogState | null = null;
+  /** The bytes that `#log` has written alone. Each commit with another log halves the count. */
   #singleLogBytes = 0;
   /** A copy of the partial block at the end of the last write. */
   readonly #block = new Uint8Array(DIRECT_BLOCK_BYTES);
@@ -76,9 +75,10 @@ export class SingleLogWrites {
   }
 
   /**
-   * Extends a cycle's only write to whole blocks if possible, so that it can use direct I/O. The
-   * writes must end with the log's newest frame, and the zeroes that mark the log's end. ⛔ Their
-   * buffers must hold no other live data, because this overwrites the bytes around the frames.
+   * Pads a commit's write to whole blocks if possible, so that it can use direct I/O. That is done
+   * only if `writes` has one element, and the log was not read recently. `writes` must end with the
+   * log's newest frame, and the zeroes that mark the log's end. ⛔ Their buffers must hold no other
+   * live data, because this overwrites the bytes around the frames.
    */
   widen(log: LogState, writes: readonly DiskWrite[]): void {
     const extent = log.tail!;

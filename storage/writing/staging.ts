@@ -174,9 +174,9 @@ export interface FrameOwner {
    */
   stagedFrames: readonly StagedFrame[];
   /**
-   * Offset within a file block at which the owner's next frame will start, or -1 if its data goes
-   * to the journal. Staged frames get the same block alignment as the file, so that the disk can
-   * write them without a copy.
+   * Offset within a file block at which this log's next frame will start, or -1 if its data goes to
+   * the journal. Frames are buffered in memory at the same offset within a block, so that the disk
+   * can write them without a copy.
    */
   readonly blockOffset: number;
 }

@@ -22,7 +22,9 @@
  * written to bytes 8,192 to 32,768. If the previous run was evicted, the write starts at byte
  * 10,000 instead.
  *
- * docs/internals/storage.md defines rules W1 to W4.
+ * ⛔ A padded write never touches another log's bytes, and frames stay cached until they are
+ * written. Truncated or rejected frames leave the cache, and reads get only frames that are on disk
+ * (rules W1 to W4 in docs/internals/storage.md).
  *
  * @module
  */
@@ -57,8 +59,9 @@ export interface PlacedFrame {
 export interface CachedRun {
   readonly chunk: Chunk;
   /**
-   * Index in the buffer from which the run has the log's bytes. It precedes `start` if the earlier
-   * bytes of the first block could be copied from the previous run.
+   * Index in the buffer of the first byte that matches the log's bytes on disk. Direct I/O writes
+   * whole blocks, so the log's earlier bytes in the first block are copied in front of `start`. If
+   * they were not cached, this equals `start`.
    */
   readonly knownStart: number;
   readonly start: number;
@@ -157,9 +160,10 @@ export class TailCache {
   }
 
   /**
-   * Returns the cached runs of frames that a read from the target needs: the last run that starts
-   * at or before it, and all later ones. Returns `null` if there is no such run. The newest frames
-   * may not be on disk yet, so the caller must stop at the log's written end.
+   * Returns the cached *runs* (groups of consecutive frames) for a read from the position or offset
+   * `at`: the last run that starts at or before `at`, and all later ones. Returns `null` if there
+   * is no such run. The newest frames may not be on disk yet, so the caller must stop at the log's
+   * written end.
    */
   runsFrom(log: LogState, { at, measure }: LogTarget): readonly CachedRun[] | null {
     const runs = this.#runs.get(log);
@@ -208,9 +212,9 @@ export class TailCache {
   }
 
   /**
-   * Pads a finished run with zeroes, and adds its write to the list. `isContinued` means that the
-   * extent's next frames follow in another buffer. The write then omits the last, partial block,
-   * because the next run writes it.
+   * Pads `run`, a group of consecutive frames in one buffer, with zeroes up to a block boundary,
+   * and adds its disk write to `list`. `isContinued` means that the extent's next frames follow in
+   * another buffer. The write then omits the last, partial block, because the next run writes it.
    */
   #write(run: CachedRun, { isContinued, list }: { isContinued: boolean; list: WriteList }): void {
     const { chunk, end, extent, knownStart, origin } = run;

@@ -51,10 +51,10 @@ const ZEROES_PER_BYTE = 16;
 const SMALL_WRITE_FRACTION = 1 / 4;
 
 /**
- * Extends the extent's last write by up to `bytesMax` zeroes if it reaches never-written space. The
- * next small commits then only overwrite blocks, which makes their syncs faster. One larger write
- * is cheaper than a second one for the zeroes. ⛔ Neither the buffer nor the extent may contain live
- * data after the write.
+ * Appends up to `bytesMax` zeroes to a small `write`, if it reaches blocks of the extent that were
+ * never written. The next small commits then only overwrite blocks, which makes their syncs faster.
+ * ⛔ The zeroes overwrite what follows the write, so neither the buffer nor the extent may have live
+ * data there.
  */
 export function zeroAhead(extent: Extent, write: DiskWrite, bytesMax: number): void {
   const { buffer, bufferOffset, fileOffset, length } = write;
