@@ -208,14 +208,15 @@ export class RaftCore {
     const state = this.#state;
     const to = message.from;
     if (isFromLeader(message)) {
-      // The sender is a stale leader, or this node raised its term while it was isolated. Send the
-      // higher term to the leader. Otherwise this node could never rejoin, because nodes that hear
-      // from a leader ignore its vote requests.
+      // The sender leads an older term: it was deposed, or this node raised its term while it was
+      // isolated. The reply carries this node's higher term, so the sender steps down. Otherwise
+      // this node could never rejoin, because nodes that hear from a leader ignore its vote
+      // requests.
       state.send({ type: "AppendReply", to, rejected: true, index: 0, hintIndex: 0, hintTerm: 0 });
     } else if (message.type === "VoteRequest") {
-      // Tell the sender about the higher term. By the time the reply arrives, the sender may itself
-      // be a candidate in that term, and would count a rejected vote against its new election. The
-      // reply is therefore marked as the rejection of a pre-vote, which a candidate ignores.
+      // Tell the sender about this node's higher term, but mark the reply as a rejected *pre-vote*.
+      // By the time it arrives, the sender may be a candidate in that higher term. A candidate
+      // ignores a rejected pre-vote, but would count a rejected real vote against its new election.
       state.send({ type: "VoteReply", to, preVote: true, granted: false });
     } else if (message.type === "ReadReply") {
       // An index that a former leader confirmed as committed is still committed.

@@ -146,10 +146,10 @@ export class DurableRaftLog {
     options: { clock: Clock; logger: Logger },
   ): Promise<{ log: DurableRaftLog; state: RestoredState | null }> {
     const log = store.get(RAFT_LOG_NAME) ?? store.create(RAFT_LOG_NAME, { durability: "each" });
-    // Refuse to start if synced data is corrupt (`damage`). Don't check `log.certain`, which is
-    // also false after a torn last write, as any power loss can leave one. Dropping such a write
-    // lets a group continue after all of its members lost power. ⛔ That is safe only because the
-    // write was never acknowledged, which the store verifies if its `needsProvenEnd` option selects
+    // Refuse to start if synced data is corrupt (`log.damage`). A torn last write is tolerated, so
+    // `log.certain` isn't checked: any power loss can tear a write, and a group must restart even
+    // if all members lost power. ⛔ Dropping the torn write is safe only if it was never
+    // acknowledged. The log store verifies that, provided that its `needsProvenEnd` option selects
     // this log.
     if (log.damage.length > 0) throw corruptLogError();
     const durable = new DurableRaftLog(log, options);
@@ -231,8 +231,9 @@ export class DurableRaftLog {
   #write(pending: PendingWrite): void {
     const start = this.#log.endPosition;
     const attempt = this.#attempt;
-    // If the log has shrunk, earlier writes hit a full disk and their failures have not been
-    // reported yet. Skip this write, or it could become durable without them.
+    // If the log ends earlier than expected, it has discarded earlier writes because the disk was
+    // full, and hasn't reported their failure yet. Skip this write, or it could become durable
+    // without them.
     if (start < this.#endPosition) return;
     // Append all batches without waiting. They become durable in order.
     const appends = pending.batches.map((batch) => this.#log.append(batch));
@@ -258,10 +259,13 @@ export class DurableRaftLog {
   }
 
   /**
-   * Returns the position up to which the log can be trimmed once this write's snapshot is durable.
-   * It is computed when the write is issued, not when it completes. Later writes may replace
-   * entries in `#positions`, and the old entries are still needed if those writes never become
-   * durable.
+   * Returns the log position before which records can be deleted once the snapshot in `pending` is
+   * durable, or 0 if `pending` has no snapshot. It also drops the entries that aren't retained from
+   * `#positions` (the log position of each entry).
+   *
+   * Call it when the write is issued, not when it completes. By then, later writes may have
+   * replaced entries in `#positions`. The replaced entries are still needed if those writes never
+   * become durable.
    */
   #trimPosition(pending: PendingWrite, snapshotPosition: number): number {
     const { snapshot } = pending.persist;
@@ -429,8 +433,9 @@ class DurableReplay {
   #onEntry(entry: Entry, position: number): void {
     const { index } = entry;
     const first = this.#entries[0]?.entry.index;
-    // Remove the entries that the new entry replaces. If the head of the log was trimmed, the new
-    // entry's index can be below that of the first retained entry. It then replaces all entries.
+    // An entry overwrites the entries read so far that have the same or a higher index. If the head
+    // of the log was trimmed, its index can even be below `first`, and it then overwrites all of
+    // them.
     if (first !== undefined) {
       this.#entries.length = Math.min(this.#entries.length, Math.max(0, index - first));
     }

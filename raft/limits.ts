@@ -32,9 +32,10 @@ export interface CoreLimits {
   /** Minimum election timeout. The timeout is randomized up to twice this value. */
   readonly electionTicks: number;
   /**
-   * Extra ticks before a working leader is given up. They are added to a follower's election
-   * timeout while it knows a leader, and to the interval of the leader's own quorum check.
-   * Elections without a known leader, as after a restart, are not delayed.
+   * Extra ticks before a silent leader is considered failed. They lengthen two timeouts: a
+   * follower's election timeout while it knows a leader, and the interval at which the leader
+   * checks that it still reaches a quorum. Elections without a known leader, as after a restart,
+   * are not delayed.
    */
   readonly leaderGraceTicks: number;
   /** Heartbeat interval. */

@@ -50,8 +50,9 @@ export function proposeChange(state: CoreState, change: MembershipChange): Chang
   }
   const next = enterChange(state.config, change);
   if (typeof next === "string") return { ok: false, reason: next, mayRetry: false };
-  // A configuration applies as soon as it is in the log. If a majority of its voters is down, it
-  // can never commit and no leader can be elected, so the change cannot be undone.
+  // Refuse a change of voters unless a quorum of the new configuration has recently responded. A
+  // configuration applies as soon as it is in the log. If a majority of its voters were down,
+  // nothing could commit and no leader could be elected, so the change could not be undone.
   const hasRecentContact = (id: number) =>
     id === state.id || !!state.progress.get(id)?.hasRecentContact;
   if (isJoint(next) && !hasQuorum(next, hasRecentContact)) {

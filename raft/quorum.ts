@@ -17,8 +17,8 @@ export function majorityOf(size: number): number {
 
 /**
  * Returns the largest value that a majority has reached: 5 for `[7, 3, 5]`. Returns `Infinity` for
- * no values, so that an empty half of a configuration has no effect. Does not allocate, because
- * segment leaders call it for every replica response.
+ * no values, so that an empty set of voters doesn't lower the minimum over the old and the new
+ * voters. Does not allocate, because segment leaders call it for every replica response.
  */
 export function majorityValue(values: readonly number[]): number {
   if (values.length === 0) return Infinity;

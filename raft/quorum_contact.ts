@@ -27,10 +27,10 @@ export interface QuorumContactOptions {
 }
 
 /**
- * Timeout for catching up on committed entries after contact with the quorum has resumed, in
- * milliseconds. It is much longer than `contactGapMsMax`, because replies can be slow on congested
- * or distant links. With a shorter timeout, such a node might never catch up, and so never regain
- * its leader lease. A late reply is still valid unless contact was lost again.
+ * Timeout for applying the missed committed entries after contact with the quorum has resumed, in
+ * milliseconds. The node regains its lease (its permission to append to segments) only after that.
+ * The timeout is much longer than `contactGapMsMax`, the silence that counts as lost contact. With
+ * a shorter one, a node on a congested or distant link might time out on every attempt.
  */
 const CATCH_UP_MS = 5000;
 
@@ -93,10 +93,12 @@ export class QuorumContact {
   }
 
   /**
-   * Records contact with the quorum. After a gap in contact, it counts only once this node has
-   * caught up on committed entries. A new term is treated like a gap, because an election can start
-   * without a timeout (`RaftNode.onLeaderDown`). During a network partition of only 100 ms, the
-   * other nodes may thus have elected a leader and taken over this node's segments.
+   * Records contact with the quorum at `atMs`. After a long silence or a change of term, the
+   * contact counts only once this node has applied the committed entries that it missed.
+   *
+   * A new term matters even without a long silence, because an election can start without a timeout
+   * (`RaftNode.onLeaderDown`). Within 100 ms, the other nodes may have elected a leader and taken
+   * over this node's segments.
    */
   #recordContact(atMs: number, term: number): void {
     if (term !== this.#term || atMs - this.#lastContactMs > this.#options.contactGapMsMax) {

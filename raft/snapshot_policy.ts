@@ -1,7 +1,7 @@
 /**
- * Decides when to take a snapshot: after a number of entries or bytes, and only once the log has
- * grown by the size of the last snapshot. Writing snapshots then costs about as much as writing the
- * entries (thesis §5.1.3).
+ * Decides when to take a snapshot: when enough entries or bytes have been logged since the last
+ * one. The log must also have grown by at least the size of the last snapshot. Writing snapshots
+ * then costs about as much as writing the entries (thesis §5.1.3).
  *
  * @module
  */

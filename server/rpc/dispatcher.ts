@@ -92,17 +92,16 @@ export class RpcDispatcher {
 }
 
 /**
- * Throws unless a caller that isn't connected as a cluster member may use this method.
+ * Authorizes a caller that isn't connected as a cluster member. Throws unless the method allows
+ * such callers.
  *
- * ⛔ Such a caller may only request to join and query node addresses. It may be unauthenticated (see
- * `rejectionOfUnknownNode()` in membership/peer_acceptance.ts) or hold only a join token. By
- * forging a member's Raft message it could overwrite the log, and with a forged rollback counter it
- * could lock that member out permanently.
+ * ⛔ They may only request to join and query node addresses, because they may be unauthenticated or
+ * hold only a join token. Otherwise they could forge a member's Raft message and overwrite the log,
+ * or get a member locked out by making its data directory look rolled back.
  *
  * ⛔ A caller that already belongs to a cluster must not join, because the response reveals the
- * cluster secret. The handshake of a one-shot connection doesn't name its target node. An attacker
- * who receives such a connection from a member could therefore relay the handshake to this node,
- * and request to join in that member's name.
+ * cluster secret. The caller could be an attacker who relays a member's handshake to this node.
+ * That works for a connection made for a single RPC, whose handshake doesn't name its target node.
  */
 function authorizeNonMember(
   { clusterId, nodeId }: Caller,

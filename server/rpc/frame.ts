@@ -69,9 +69,11 @@ export interface FrameHeader {
 export type BodyMemory = (frame: FrameHeader, bodyBytes: number) => Uint8Array | null;
 
 /**
- * Writes a frame at `at`, and returns its end position. The caller must ensure that it fits.
+ * Writes a frame into the buffer at `into.at`, and returns its end position. The caller must ensure
+ * that it fits.
  *
- * @param frame `restBytes` is the number of body bytes that are written separately.
+ * @param frame `restBytes` is the number of further body bytes that the caller sends after `body`.
+ * They count toward the length in the header.
  */
 export function writeFrame(
   into: { bytes: Uint8Array; view: DataView; at: number },

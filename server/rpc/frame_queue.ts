@@ -41,8 +41,9 @@ export interface LargeBody {
   /** Called once, when `rest` is no longer needed. */
   readonly release: () => void;
   /**
-   * Number of bytes before `rest` in its buffer that may be overwritten. If the frame header and
-   * `head` fit there, the frame needs only one write and one wakeup of the receiver.
+   * Number of bytes that may be overwritten just before `rest`, in the same buffer. If the frame
+   * header and the body's first bytes (`head`) fit there, they are copied there. The frame then
+   * needs only one write and one wakeup of the receiver.
    */
   readonly headroomBefore?: number | undefined;
 }
@@ -124,7 +125,8 @@ export class FrameQueue {
 
   /**
    * Queues a frame without copying its body. Later frames may overtake it. Returns false if the
-   * queue is full or closed. `release` is called in either case.
+   * queue is full or closed. `body.release` is called once the body is no longer needed, which is
+   * immediately if the result is false.
    */
   pushLarge(header: FrameHeader, body: LargeBody): boolean {
     const { head, rest, release } = body;

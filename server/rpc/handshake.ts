@@ -480,8 +480,10 @@ function sessionOf(
 }
 
 /**
- * ⛔ An attacker at the address of a node that is down could relay the handshake to another node,
- * and impersonate the initiator there. The initiator therefore signs the id of its target.
+ * Returns a rejection if the initiator's `hello` is addressed to another node than this one.
+ * ⛔ Without this check, an attacker at the address of a node that is down could relay a handshake
+ * to this node, and impersonate the initiator here. The attacker can't change `forNode`, because
+ * the initiator's proof covers it.
  */
 function rejectIfMisdirected(
   { forNode }: Hello,
@@ -515,8 +517,10 @@ async function sendRejection(
 }
 
 /**
- * ⛔ An attacker at the old address of a node could relay the entire handshake to the node's new
- * address. All later traffic is therefore authenticated with keys that only the two nodes have.
+ * Returns the connection and the frame reader to use after the handshake. If there is a key and no
+ * TLS, the connection authenticates all traffic, with keys that only the two nodes can derive.
+ * ⛔ Otherwise an attacker at a node's old address could relay the entire handshake to its new
+ * address, and then inject messages.
  */
 function beginSession(
   connection: Connection,

@@ -61,10 +61,11 @@ export function withPending(past: PastNodeEpochs, nodeEpoch: string): PastNodeEp
 }
 
 /**
- * Returns the epochs to store in the data directory once the node has seen `nodeEpoch` registered
- * in metadata. That epoch becomes the confirmed one, and earlier pending epochs are dropped,
- * because their lower sequence numbers now show that they are older. If `nodeEpoch` has no sequence
- * number, the last pending epoch is confirmed in its place.
+ * Returns the updated list of this node's starts (node epochs) to store in the data directory, once
+ * metadata has registered the start `nodeEpoch`. It becomes the `confirmed` one. Earlier `pending`
+ * (not yet seen as registered) epochs are dropped, because their lower sequence numbers show that
+ * they are older. If `nodeEpoch` has no sequence number, the last pending epoch is confirmed
+ * instead.
  */
 export function withConfirmed(
   { confirmed, pending }: PastNodeEpochs,
@@ -77,10 +78,13 @@ export function withConfirmed(
 }
 
 /**
- * Whether a connecting node's data directory was rolled back to an earlier state. `registered` is
- * the last start of that node (its node epoch) that local metadata knows. If the directory has no
- * record of that start, it was rolled back. The exception is a start before the directory's
- * confirmed epoch, which only means that local metadata is stale.
+ * Whether a connecting node's data directory was rolled back to an earlier state. `registered`
+ * identifies the last start of that node that local metadata knows. The directory was rolled back
+ * if it has no record of that start. There are two exceptions:
+ *
+ * - `registered` is older than the last start that the directory knows to be registered
+ *   (`confirmed`). Local metadata is then merely stale.
+ * - `registered` has no sequence number, so it can't be compared.
  */
 export function isRolledBackCopy(
   registered: string,

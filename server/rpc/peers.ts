@@ -53,9 +53,9 @@ const STABLE_MS_MIN = 250;
  */
 const WAKE_FAILURES_MAX = 5;
 /**
- * Backoff for a peer on the same host. Attempts are cheap there, and a node with an empty disk
- * waits only briefly for a connection before it bootstraps a new cluster
- * (`BOOTSTRAP_WAIT_LOOPBACK_MS`).
+ * Reconnect backoff for a peer on the same host. It is short, because attempts are cheap there. The
+ * peer may also be a node with an empty disk, which bootstraps a new cluster unless an existing one
+ * connects to it within `BOOTSTRAP_WAIT_LOOPBACK_MS`.
  */
 const LOOPBACK_BACKOFF = new Backoff({ minMs: 100, maxMs: 200 });
 /**
@@ -74,8 +74,9 @@ const MAX_WAITING_CALLS = 1024;
 /** Options of {@link Peers.send}. */
 export interface SendOptions {
   /**
-   * Whether to use the control connection while it is open. Such messages may be reordered or lost
-   * even if the main connection stays open. Default: false.
+   * Whether to send the message over the peer's control connection (a second connection, for Raft
+   * messages), if that is open. The message may then be reordered or lost even if the main
+   * connection stays open. Default: false.
    */
   readonly isControl?: boolean;
 }
@@ -296,10 +297,12 @@ export class Peers {
   }
 
   /**
-   * Records data from a node on its incoming connection. The address from the node's handshake
-   * takes precedence over the one in metadata, which may be stale. If metadata took precedence,
-   * each metadata update would restore the old addresses. After several nodes changed their
-   * addresses, they could then never register the new ones.
+   * Records that data has arrived from a node. If there is no outgoing connection to the node, it
+   * reconnects now, to `address` if that is given.
+   *
+   * `address` comes from the handshake of the node's incoming connection. It takes precedence over
+   * the address in metadata, which may be stale. Otherwise, after several nodes changed their
+   * addresses, they might never reach each other to register the new ones.
    */
   onContact(nodeId: number, address?: Address): void {
     this.#recordContact(nodeId);
@@ -407,8 +410,9 @@ export class Peers {
 
 /**
  * The outgoing connection to one peer. It connects immediately, and reconnects with exponential
- * backoff until it is closed. After a disconnect, it retries without backoff to detect a closed
- * port. Calls wait in order during a connection attempt, and fail immediately during a backoff.
+ * backoff until it is closed. The first attempt after a disconnect is immediate, because a refusal
+ * quickly shows that the peer's process has exited. Calls wait in order during a connection
+ * attempt, and fail immediately during a backoff.
  */
 class PeerLink {
   readonly nodeId: number;
@@ -434,8 +438,9 @@ class PeerLink {
   #cancelBackoff: AbortController | null = null;
   #lastError = "no connection attempt yet";
   /**
-   * The error that all calls share until the next attempt. Thousands of requests may wait for this
-   * peer, and capturing a stack trace for each would dominate their cost.
+   * The error for calls that fail because the peer is disconnected. One instance is reused until
+   * the next connection attempt, because thousands of calls may fail, and capturing a stack trace
+   * for each would dominate their cost.
    */
   #rejection: PeerUnavailableError | null = null;
   /** The time at which the connection was lost. */
@@ -646,9 +651,10 @@ class PeerLink {
     { memory, timeoutMs }: CallOptions,
   ): Promise<Uint8Array> {
     const { clock, maxBodyBytes = MAX_BODY_BYTES } = this.#options;
-    // Limit the waiting calls only during a connection attempt. Just after it has succeeded, the
-    // waiting calls are about to be sent. Thousands of replication streams start at that moment,
-    // and their calls must not be rejected.
+    // Limit the calls that wait for a connection, but only while the attempt is in progress. Just
+    // after it has succeeded, the earlier calls still count as waiting, although they are about to
+    // be sent. Thousands of replication streams start at that moment, and their calls must not be
+    // rejected.
     const isFull = this.#waitingCalls >= MAX_WAITING_CALLS ||
       this.#waitingBytes + body.length > outgoingBytesMax(maxBodyBytes);
     if (isFull && this.#attempt !== null) {

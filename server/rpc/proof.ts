@@ -97,9 +97,9 @@ export type ProofPurpose =
   | "welcome";
 
 /**
- * Computes a proof over the bodies of the handshake frames so far. For `caller` and `callee`, the
- * result is not sent. It is that side's MAC key for all traffic after the handshake
- * (`authenticated_connection.ts`).
+ * Computes an HMAC over `purpose` and the bodies of the handshake frames so far. Normally it is
+ * sent, to prove knowledge of `key`. For the purposes `caller` and `callee`, it stays secret, and
+ * is that side's MAC key for all traffic after the handshake (`authenticated_connection.ts`).
  */
 export function prove(
   key: Uint8Array,

@@ -39,10 +39,10 @@ export const MAX_CALLS_HANDLED = 16 * 1024;
 /** While more than this many bytes of responses are queued, incoming requests are deferred. */
 const PAUSE_READING_BYTES = 8 * 1024 * 1024;
 /**
- * Requests are deferred while the peer isn't reading its responses. At this many deferred bytes,
- * the node stops reading from the connection, which also blocks heartbeats. The limit exceeds the
- * replication bytes that one node has in flight to another (`STREAMED_BYTES_MAX`), so replication
- * alone can't reach it.
+ * Maximum bytes of incoming requests that are held back unhandled, because the peer isn't reading
+ * its responses. Above it, the node stops reading from the connection, which also blocks
+ * heartbeats. The limit exceeds the replication bytes that one node has in flight to another
+ * (`STREAMED_BYTES_MAX`), so replication alone can't reach it.
  */
 const DEFERRED_BYTES_MAX = 32 * 1024 * 1024;
 /** Approximate memory overhead of a deferred request, in bytes. */
@@ -438,8 +438,9 @@ export class RpcConnection {
 
   #maybePing(): void {
     const nowMs = this.#options.clock.nowMs();
-    // After a local process pause, the input from that period is still unread. A late tick
-    // therefore does not indicate that the peer is down.
+    // If this timer fired late, this process was paused, and hasn't yet read what the peer sent
+    // meanwhile. The peer's silence then doesn't mean that it is down, so don't close the
+    // connection.
     const isLate = nowMs - this.#lastTickMs > 2 * IDLE_PING_MS;
     this.#lastTickMs = nowMs;
     const silentMs = nowMs - this.#lastContactMs;

@@ -161,8 +161,9 @@ export class RpcServer {
   }
 
   /**
-   * Returns whether a new connection can be accepted. At the limit, evicts a pending connection. If
-   * that was a real node's connection, the node reconnects.
+   * Returns whether a new connection can be accepted. At the limit, it makes room by closing a
+   * connection that is still in its handshake or serves a single RPC. If a real node had opened
+   * that connection, the node reconnects.
    */
   #hasCapacity(connection: Connection): boolean {
     const isFull = this.#pending.isFull ||
@@ -271,9 +272,9 @@ export class RpcServer {
       const older = this.#streams.get(hello.nodeId);
       this.#streams.set(hello.nodeId, { nodeEpoch: hello.nodeEpoch, rpc });
       older?.rpc.close(`Node ${hello.nodeId} opened a newer connection.`);
-      // Only persistent connections reset the set of logged failures. In a cluster without
-      // authentication, any host could alternate one-shot connections with failures, and fill the
-      // disk with log lines.
+      // Let failures that were already logged be logged again. Only a node's main connection resets
+      // this set. If single-RPC connections did too, any host could alternate them with failures in
+      // a cluster without authentication, and fill the disk with log lines.
       this.#failuresLogged.clear();
     } else if (hello.purpose === "control") {
       this.#controls.get(hello.nodeId)?.close(`Node ${hello.nodeId} opened a newer connection.`);

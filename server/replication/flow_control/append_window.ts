@@ -36,8 +36,9 @@ type TicketState =
   | { readonly name: "light"; readonly flight: Flight }
   | { readonly name: "heavy"; readonly flight: Flight; readonly link: Link<Ticket> }
   /**
-   * It has been in flight for so long that it probably waits for a quorum or a coordinator. Its
-   * bytes no longer count against the limit, but heavy appends with the same key wait for it.
+   * An admitted append that has taken unusually long, probably because it waits for a quorum or a
+   * coordinator. Its bytes no longer count against the limit. Until it ends, other appends with its
+   * `key` (partition or transaction) stay queued, unless they may bypass the queue.
    */
   | { readonly name: "overdue"; readonly flight: Flight };
 
@@ -67,8 +68,9 @@ export interface Ticket {
 export interface AppendWindowDeps extends DelayLimitDeps {
   readonly clock: Pick<Clock, "after" | "nowMs">;
   /**
-   * When any window of the node last had a light append. All windows use the strict target for a
-   * while after that, because their appends share one disk.
+   * When a connection that stays within its fair share last requested an append, in any of the
+   * node's windows. For `RECENT_MS` after that, all windows aim for the lower (`STRICT`) delay,
+   * because their appends share one disk.
    */
   readonly light: { lastMs: number };
   readonly onWaited: (waitMs: number) => void;
@@ -88,8 +90,9 @@ export class AppendWindow {
   /** The waiting appends by their virtual finish time, in bytes. The next one is last. */
   readonly #queue: Ticket[] = [];
   /**
-   * The number of appends that wait, or have waited and are still in flight. It is 0 if there is no
-   * overload. An empty queue doesn't show that, because one commit can make room for all of it.
+   * The number of appends that are queued, or were queued and are still in flight. 0 means that the
+   * window isn't overloaded. The queue's length can't tell that: even under overload, one commit
+   * can make room for all queued appends.
    */
   #backlog = 0;
   #virtualTime = 0;
@@ -140,9 +143,11 @@ export class AppendWindow {
   }
 
   /**
-   * Returns the virtual time at which a flow's next append starts: the finish of its previous one.
-   * The result is at most `creditBytes` behind the virtual time. Otherwise a flow that was idle for
-   * an hour could send an hour's share ahead of all others.
+   * Returns the fair-queueing start time of a flow's (connection's) next append. Times are
+   * *virtual*: they count the bytes that each flow's share has allowed so far. An append starts
+   * where the flow's previous one finished, but at most `creditBytes` before the current virtual
+   * time. Otherwise a flow that was idle for an hour could send an hour's share ahead of all
+   * others.
    */
   #startOf(flow: Flow): number {
     const creditBytes = flow.isBackground ? 0 : Math.max(CREDIT_BYTES.max, this.#limit.limitBytes);
@@ -151,11 +156,12 @@ export class AppendWindow {
   }
 
   /**
-   * Whether an append may bypass the queue as a light one. All of these must hold:
+   * Whether an append may bypass the queue, which makes it a *light* append. All of these must hold
+   * for its flow (its connection):
    *
-   * - Its flow has not recently waited for exceeding its share. Such a flow may fall behind its
-   *   share for a moment, but it is still a bulk sender, and must stay within the limit.
-   * - Its flow is within its share: the finish is at most the virtual time.
+   * - The flow has not recently waited for exceeding its fair share. A bulk sender may drop below
+   *   its share for a moment, but must still queue.
+   * - The flow is within its share, including this append (`finish <= #virtualTime`).
    * - The flow's light bytes in flight are less than {@link LIGHT_FACTOR} times the space for light
    *   appends that would remain free. One flow thus takes at most about two thirds of that space,
    *   and leaves some for the next (dynamic thresholds; Choudhury and Hahne, 1998).
@@ -258,11 +264,11 @@ export class AppendWindow {
   }
 
   /**
-   * Holds back the appends of flows that exceed their share, for {@link ANTICIPATION_MS}. It is
-   * called when a flow that is within its share is admitted from the queue. That flow's next append
-   * isn't queued yet, because a session reads its next request only after an admission. Without the
-   * pause, bulk flows would take all free space first, and this flow would get only one append into
-   * each commit.
+   * For {@link ANTICIPATION_MS}, holds back the queued appends of connections that exceed their
+   * fair share. Called when a connection within its share gets an append admitted from the queue.
+   * That connection reads its next request only now, so the pause gives its next append time to
+   * arrive. Otherwise bulk senders would take all free space first, and it would get only one
+   * append into each commit.
    */
   #maybeAnticipate(): void {
     if (this.#isAnticipating) return;
@@ -306,10 +312,11 @@ export class AppendWindow {
 
   #admitHeavy(ticket: Ticket, nowMs: number): void {
     const { finish, flow, lengthBytes } = ticket;
-    // The virtual time advances at least to this append's start, `finish - lengthBytes`. That is
-    // not enough if every append comes from a new connection: a new flow starts behind the virtual
-    // time, which would then stand still while older flows wait forever. So the time also advances
-    // by this append's size, divided among it and the waiting appends (`sharedTime`).
+    // Advance the fair-queueing clock (`#virtualTime`, in bytes) to the later of two values:
+    // - This append's start, `finish - lengthBytes`.
+    // - `sharedTime`: the clock plus this append's size, divided among it and the waiting appends.
+    // The first alone fails if every append comes from a new connection. Those start behind the
+    // clock, so it would stand still, and older connections would wait forever.
     const sharedTime = Math.min(finish, this.#virtualTime + lengthBytes / (this.#queue.length + 1));
     this.#virtualTime = Math.max(sharedTime, finish - lengthBytes, this.#virtualTime);
     if (flow.isHeavy) flow.heavyMs = nowMs;

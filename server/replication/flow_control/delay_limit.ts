@@ -19,9 +19,9 @@ import type { Clock } from "../../../world/mod.ts";
 import { LIMIT_BYTES_MIN, RELAXED_MS, SMALL_BYTES_MAX, STRICT } from "./limits.ts";
 
 /**
- * The target is at least this multiple of the fixed delay. A slow fsync or a long link delays every
- * flight, however few there are. With a lower target all flights would seem late, and the limit
- * would shrink to its minimum without making any of them faster.
+ * The target delay is at least this multiple of the *fixed delay*, which is what a small request
+ * takes without queueing (about an fsync plus a round trip). With a lower target, every request
+ * would seem late. The limit on bytes in flight would shrink to its minimum, and make none faster.
  */
 const FIXED_FACTOR = 1.5;
 /** A delay is capped at this many milliseconds before it enters the base or the fixed delay. */
@@ -29,9 +29,10 @@ const BASE_MS_MAX = 500;
 /** The weight of a new sample in the moving averages of the base and the fixed delay. */
 const BASE_GAIN = 1 / 4;
 /**
- * A flight still counts as unqueued if the local disk wrote up to this multiple of its size
- * meanwhile. The factor exceeds 1 because the disk also stores the replicas of other leaders, and
- * each leader admits at least one append at a time.
+ * A request counts as not having queued for the local disk if, while it was in flight, that disk
+ * wrote at most this multiple of its size (or of `LIMIT_BYTES_MIN`, if that is larger). The factor
+ * exceeds 1 because the disk also stores the replicas of other leaders, and each leader admits at
+ * least one append at a time.
  */
 const BASE_SHARERS_MAX = 4;
 
@@ -59,17 +60,18 @@ export class DelayLimit {
   /** The base delay: the average delay of the flights that met no queue. */
   #baseMs = 0;
   /**
-   * The fixed delay: the average delay of the small flights that met no queue. Large ones may be
-   * slow only because of their size, so they can only lower it. The first flight sets the initial
-   * value.
+   * The moving average of the delay of small requests that didn't queue. The first request sets its
+   * initial value. Large or queued requests can only lower it, because their size or their wait may
+   * be what made them slow.
    */
   #fixedMs: number | null = null;
   #begunBytes = 0;
   #endedBytes = 0;
   /**
-   * The current *round*, which is the period over which the rate is measured once. `bytes` is the
-   * total size of its completed flights, and `byteMs` the sum of size times delay, so `byteMs /
-   * bytes` is their average delay. The round ends once it has lasted that long.
+   * The current *round*: the period of one throughput measurement. `bytes` is the total size of the
+   * requests that completed in it, and `byteMs` the sum of each one's size times its delay. So
+   * `byteMs / bytes` is their average delay, and the round ends once it has lasted that long.
+   * `wasBlocked` says whether a request had to wait because of the limit.
    */
   readonly #round = { startMs: 0, bytes: 0, byteMs: 0, wasBlocked: false };
   /** Whether the short target (`STRICT`) applies instead of `RELAXED_MS`. The caller sets it. */
@@ -131,12 +133,13 @@ export class DelayLimit {
   }
 
   /**
-   * Whether a flight met no queue, so that its delay is a sample of the base delay. Two things must
-   * hold: few other bytes were in flight on this path, and the local disk wrote little.
+   * Whether a request (a *flight*) completed without queueing. Only such requests measure the *base
+   * delay*, from which the target delay is derived. Two things must hold: few other bytes were in
+   * flight to the same destination, and the local disk wrote little.
    *
-   * The second test finds a queue that other leaders cause on this node's disk. Without it, that
-   * wait would count as base delay. The target is a multiple of the base delay, so this node would
-   * admit more and lengthen the queue. The other leaders would then raise their targets too.
+   * The disk test detects a queue that other leaders cause on this node's disk. If that wait
+   * counted as base delay, this node would raise its target, admit more and lengthen the queue. The
+   * other leaders would then raise their targets too.
    */
   #wasUnqueued({ endedBytes, lengthBytes, storedBytes }: Flight): boolean {
     const concurrentBytes = this.#begunBytes - endedBytes - lengthBytes;
@@ -146,14 +149,16 @@ export class DelayLimit {
   }
 
   /**
-   * Ends a round, and moves the estimated rate halfway to the rate that the round measured:
+   * Ends a measurement period (a *round*), and moves the estimated throughput halfway to the
+   * measured one:
    *
-   * - Down, only if the flights took longer than the target on average. Otherwise a low rate just
-   *   means that there was little to send.
-   * - Up, only if they met the target and something waited because of the limit.
+   * - Down, only if the requests took longer than the target delay on average. Otherwise a low
+   *   throughput just means that there was little to send.
+   * - Up, only if they met the target, and a request had to wait because of the limit.
    *
-   * The measurement is capped at three times the rate that the limit allows. The limit thus at most
-   * doubles per round, because a disk may be fast only for a short burst.
+   * The measurement is capped at three times the throughput that the limit on bytes in flight
+   * allows. The limit thus at most doubles per round, because a disk may be fast only for a short
+   * burst.
    */
   #endRound(nowMs: number): void {
     const round = this.#round;

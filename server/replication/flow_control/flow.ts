@@ -51,10 +51,11 @@ export class Flow {
   }
 
   /**
-   * Notes that the client has closed its connection, so that its waiting appends are dropped.
+   * Notes that the client has closed its connection. Its appends that still wait for admission are
+   * then dropped, unless it has used `acks=0`.
    *
-   * ⛔ The client may reconnect and write a newer value for the same key. That append can be
-   * admitted first, and the old one would then overwrite it.
+   * ⛔ If they were kept, the client could reconnect and write a newer value for the same key. The
+   * new append could be admitted first, and the old one would then overwrite it.
    */
   onHangUp(): void {
     if (this.sender === "connected") this.sender = "gone";

@@ -79,12 +79,14 @@ export class FlowControl {
   }
 
   /**
-   * Whether batches of two flows may be merged into one append. An append waits or is dropped as a
-   * unit, and counts against the share of only one flow. So flows are kept apart if any append has
-   * recently had to wait.
+   * Whether batches of two flows (client connections) may be merged into one append of
+   * `sharedBytes`. A merged append waits or is dropped as a unit, and counts against only one
+   * flow's fair share. So different flows are merged only if neither has hung up, and one of these
+   * holds:
    *
-   * The exception is a small append of two flows that are both within their share. Without the size
-   * limit, a flow that always joins another's append could send any amount and never be slowed.
+   * - No append has recently had to wait.
+   * - Both flows are within their share, and the append is small. Without the size limit, a flow
+   *   that always joins another's append could send any amount and never be slowed.
    */
   mayShare(first: Flow, second: Flow, sharedBytes: number): boolean {
     if (first === second) return true;

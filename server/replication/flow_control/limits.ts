@@ -12,19 +12,21 @@ export const LIMIT_BYTES_MIN: number = 256 * 1024;
 export const SMALL_BYTES_MAX: number = 64 * 1024;
 
 /**
- * A flow's *credit* is how far it is behind the window's virtual time (`append_window.ts`), in
- * bytes. It can append that much and still be within its share. A new flow has `initial`.
+ * Limits on a connection's *credit*: the unused part of its fair share, in bytes. It can append
+ * that much at once and still be within its share (`append_window.ts`). A new connection starts
+ * with `initial`.
  */
 export const CREDIT_BYTES = {
   initial: SMALL_BYTES_MAX,
   /**
-   * The most that an idle flow saves up, unless the window's limit is more. It is the size of a
-   * Kafka producer's largest default request.
+   * The most credit (unused fair share) that an idle connection accumulates, in bytes. If the limit
+   * on bytes in flight is larger, that applies instead. 1 MiB is a Kafka producer's largest default
+   * request.
    */
   max: 1024 * 1024,
   /**
-   * The growth of the virtual time per millisecond while no append waits. A flow below this rate
-   * then counts as light, which selects the strict target.
+   * The bytes that each connection's fair share grows per millisecond while no append has to wait.
+   * A connection that sends less counts as *light*, and makes the node aim for the `STRICT` delay.
    */
   idlePerMs: 256,
 } as const;
@@ -34,8 +36,11 @@ export const LIGHT_FACTOR = 2;
 /** The target delay while no light flow is active. It is far below the failure timeouts. */
 export const RELAXED_MS = 250;
 /**
- * The target delay while a light flow is active. It is the larger of `baseFactor` times the base
- * delay and `fixedFactor` times the fixed delay (`delay_limit.ts`), kept from `minMs` to `maxMs`.
+ * The target delay of appends while some connection sends less than its fair share. It is the
+ * larger of these, clamped to the range from `minMs` to `maxMs`:
+ *
+ * - `baseFactor` times the average delay of all appends that didn't queue.
+ * - `fixedFactor` times the average delay of the small ones among them.
  */
 export const STRICT = { baseFactor: 2, fixedFactor: 6, minMs: 15, maxMs: 100 } as const;
 /** For this long, a flow stays heavy, the target stays strict, and a node stays saturated. */

@@ -6,7 +6,8 @@
  * numbers its requests: chunk 0 starts a *stream* at a given position, and chunk n starts where
  * chunk n − 1 ended.
  *
- * docs/internals/repair.md defines rule V1.
+ * The source also computes its replica's digest from the chunks. ⛔ A copy counts only if its digest
+ * equals the source's (rule V1 in docs/internals/repair.md).
  *
  * @module
  */
@@ -44,9 +45,10 @@ interface PartialDigest {
 }
 
 /**
- * Reads chunks and computes the log's digest from them, so that verifying the copy needs no second
- * read on the source. Each log has one stream. If a second target starts a copy, the first target's
- * stream is canceled and it retries.
+ * Serves the chunks of a local log to a node that copies it. It computes the log's digest from
+ * those chunks, so that verifying the copy needs no second read here. A log serves one sequence of
+ * chunks (a *stream*) at a time. If a second node starts a copy, the first node's next request
+ * fails, and it retries.
  */
 export class ChunkStreams {
   readonly #scheduler: Scheduler;
@@ -105,9 +107,10 @@ export class ChunkStreams {
     this.#partialDigests.delete(log);
     // A log with a different length is still being truncated or catching up.
     if (log.endPosition !== end) return position;
-    // ⛔ The digest must describe the data files (extents) on disk, not the copy of recent records
-    // that the journal keeps in memory (rule V1). So write those records to the data files first.
-    // If a full disk prevents that, the chunks are still served, but no digest is computed.
+    // Flush the log's recent records from the journal to the data files (extents) first. ⛔ The
+    // digest must describe the bytes in those files, not the journal's copy in memory (rule V1 in
+    // docs/internals/repair.md). If the flush fails, as on a full disk, the chunks are still
+    // served, but no digest is computed.
     const isInExtents = await log.syncToExtents().then(() => true, () => false);
     if (isInExtents) this.#partialDigests.set(log, { position, checksum: 0 });
     return position;

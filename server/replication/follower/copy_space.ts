@@ -50,8 +50,8 @@ export async function requireSpaceToRehydrate(deps: CopySpaceDeps, bytes: number
 /**
  * Throws if copying `bytes` to complete or repair a replica would leave less than
  * {@link FREE_DISK_RATIO_MIN} of the volume free. A copy of at most one chunk (`READ_BYTES_MAX`) is
- * always allowed. After most seals, the slowest replica lacks that little, and it takes no more
- * space than an ordinary append.
+ * always allowed. Such a copy is routine, because the slowest replica is usually slightly behind
+ * when a segment is sealed. It takes no more space than an ordinary append.
  */
 export async function requireSpaceToComplete(deps: CopySpaceDeps, bytes: number): Promise<void> {
   const volume = bytes > READ_BYTES_MAX ? await deps.measure?.() : null;

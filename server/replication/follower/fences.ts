@@ -91,9 +91,9 @@ export class Fences {
   /** The same for a recovery that could not prove where the logs ended. */
   hasUnprovenEnds: boolean;
   /**
-   * Whether topics with the default durability synced each append before the power loss. ⛔ Don't
-   * use the current setting instead, because the operator may have changed it in response to that
-   * power loss.
+   * Whether the node's default durability was to sync each append at the time of the power loss.
+   * ⛔ Don't use the current setting instead, because the operator may have changed it in response
+   * to that power loss.
    */
   readonly wasSynced: boolean;
   /**
@@ -133,9 +133,9 @@ export class Fences {
       for (const log of logs) await log.sync();
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
-      // The disk is full, so start anyway and write the fences later. No evidence of a power loss
-      // is lost by that: the log store couldn't write its first index either, so the next start
-      // detects the power loss again.
+      // The disk is too full to sync the fences, so start anyway and write them later. If this
+      // start follows a power loss, a crash now can't hide that. The log store couldn't write its
+      // new index either, so the next start detects the power loss again.
       fences.isWritten = false;
     }
     return fences;
@@ -221,8 +221,9 @@ export class Fences {
   }
 
   /**
-   * Fences the segment, effective immediately. ⛔ Resolves when the fence is durable, and must not
-   * be reported before then. If the write fails, the segment stays fenced in memory.
+   * Fences the segment: from now on, this node rejects its leader's appends. Resolves when the
+   * fence is durable. ⛔ Don't confirm the fence to another node before then. If the write fails,
+   * the segment stays fenced in memory.
    */
   add(target: SegmentTarget): Promise<void> {
     const name = logNameOf(target);
@@ -232,8 +233,9 @@ export class Fences {
   }
 
   /**
-   * Rewrites all fences and uncertain segments to a new fence log, adds those in `uncertain`, and
-   * deletes the old logs. Corruption of an old log then no longer matters. Segments for which
+   * Writes a new fence log and deletes the old ones, so that their corruption no longer matters.
+   * The new log lists the fenced segments and the *uncertain* ones, whose local replica may have
+   * lost acknowledged records. The argument `uncertain` adds to the latter. Segments for which
    * `isSealed` is true are left out.
    *
    * ⛔ `isSealed` must be based on durable state that is available immediately after any restart.
@@ -281,8 +283,8 @@ export class Fences {
   }
 
   /**
-   * Keeps the fence log small, because each failover adds one fence per segment. It drops the
-   * fences of segments for which `isEnded` is true, once they make up more than half of all fences.
+   * Rewrites the fence log without the segments for which `isEnded` is true, if they are more than
+   * half of all fences, or if the log is damaged. Otherwise it would grow with every failover.
    * ⛔ `isEnded` must be based on durable state, so that it is still true after a restart. Don't
    * call this while {@link renew} is running.
    */
@@ -351,8 +353,8 @@ export interface SettleDeps {
   /** Whether the segment is permanently closed, so that no writer is ever accepted for it again. */
   isEnded: (target: SegmentTarget) => boolean;
   /**
-   * Called if the disk is too full to write the fences. Such a node falls behind on metadata, so no
-   * new segments should be placed on it.
+   * Called if the disk is too full to write the fence log at startup. A node with so little space
+   * can't store metadata updates either, so no new segments should be placed on it.
    */
   onOutOfSpace: () => void;
   isStopped: () => boolean;
@@ -361,10 +363,10 @@ export interface SettleDeps {
 }
 
 /**
- * ⛔ A node that may have lost records or fences must not participate in any segment that was open
- * at the time. This function gets those segments from current metadata, and persists them as
- * uncertain. Until it resolves, the node participates in no segment. See
- * docs/internals/failover.md.
+ * At startup, finds the open segments whose local replica may have lost records or a fence, for
+ * example in a power loss, and durably marks them as *uncertain*. ⛔ The node must never accept
+ * appends to them again. It needs current metadata to find them, and retries until it has that.
+ * Until this resolves, the node accepts appends to no segment (docs/internals/failover.md).
  */
 export async function settleUncertain(deps: SettleDeps): Promise<void> {
   const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onOutOfSpace } = deps;
@@ -375,9 +377,9 @@ export async function settleUncertain(deps: SettleDeps): Promise<void> {
     try {
       await metadata.refresh();
       const uncertain = uncertainSegments(metadata.state, { id: nodeId, fences });
-      // ⛔ `isEnded` is true only for a seal that is stored on this disk. A segment whose seal is
-      // known only in memory must keep its fence: after a restart, the node's metadata may at first
-      // lack that seal, and the node would accept appends from the old leader again.
+      // `renew` drops the fences of segments for which `isEnded` is true. ⛔ That requires a seal
+      // that is stored on this disk, not only known in memory. Otherwise a restarted node could
+      // have neither the fence nor the seal, and would accept appends from the old leader again.
       await fences.renew(uncertain, isEnded);
       const segments = uncertain.length;
       if (uncertain.some(({ isOnlyUnproven }) => !isOnlyUnproven)) {

@@ -77,9 +77,9 @@ export class KeptTails {
   }
 
   /**
-   * Remembers the seal if it cuts off messages that this replica knows to be committed. A node that
-   * catches up on metadata may apply the segment's deletion, and so lose the seal, before it has
-   * saved those messages.
+   * Remembers a segment's sealed length (`info`) if it cuts off messages that this replica knows to
+   * be committed. `maybeKeep` needs it later, to save those messages. By then metadata may no
+   * longer have it: a node that is catching up may already have applied the segment's deletion.
    */
   onSealed(replica: Replica, info: SegmentInfo): void {
     if (!mayReuseOffsets(info) || replica.committedMessageCount <= info.count!) return;

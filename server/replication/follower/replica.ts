@@ -257,9 +257,9 @@ export class Replica {
   }
 
   /**
-   * Deletes the replica's log, so that it can be copied again from the start. Call it only within
-   * `repair`, and only if another log on this disk (the replacement of a corrupt replica) has all
-   * records that are still needed.
+   * Deletes the replica's log, so that it can be copied again from the start. It is used to replace
+   * a corrupt replica. Call it only within `repair`, and only once a temporary log on this disk has
+   * all records that are still needed.
    */
   async discard(): Promise<void> {
     this.emit?.({ kind: "discard" });

@@ -239,10 +239,10 @@ export class ReplicaCopier {
   }
 
   /**
-   * Appends a copied chunk to the replica, or throws, before it returns. The promise resolves when
-   * the chunk is durable. If metadata has the segment's seal, a chunk that ends beyond the sealed
-   * length is rejected. Such a chunk can come from a concurrent recovery that chose a greater
-   * length, but whose seal came second.
+   * Appends a chunk from another node to the replica, and resolves when it is durable. The append
+   * starts, or the call throws, synchronously. It throws if the chunk would leave a gap, or if
+   * metadata shows the segment as deleted, or as sealed before the chunk's end. The last case
+   * arises if two recoveries run concurrently, and the one with the shorter length seals first.
    */
   #appendChunk(replica: Replica, located: LocatedBatch, { from }: CopySource): Promise<unknown> {
     const { partition, segment } = replica;
@@ -413,9 +413,10 @@ export class CopyLimiter {
         this.#nextTryMs = null;
       } catch (error) {
         if (error instanceof DiskFullError) this.#waitForDiskSpace();
-        // This was the one attempt that the full-disk backoff allows, and it failed before it
-        // reached the disk, for example because no node has the chunk. It says nothing about free
-        // space, so let another chunk try at once. Otherwise this chunk could use up every attempt.
+        // While the disk is full, only one copy per backoff period may test it for space
+        // (`isProbe`). This one failed for another reason, for example because no node has the
+        // chunk. So let another copy try at once. Otherwise one unavailable chunk could use up
+        // every test.
         else if (isProbe) this.#nextTryMs = this.#clock.nowMs();
         throw error;
       }

@@ -216,9 +216,9 @@ export class Replicas {
 
   /**
    * Handles a leader's append. ⛔ Responds "rejected" unless `from` leads the segment, the segment
-   * is open in local metadata, and the replica is neither fenced nor uncertain. These conditions
-   * are checked again when the batch is durable. The bytes are copied before this returns. Never
-   * rejects.
+   * is open in local metadata, and the replica is neither fenced nor *uncertain* (suspected of
+   * having lost data). These conditions are checked again when the batch is durable. The bytes are
+   * copied before this returns. Never rejects.
    */
   async append(from: number, append: ReplicatedAppend): Promise<ReplicateResponse> {
     try {
@@ -370,9 +370,9 @@ export class Replicas {
    */
   copySlice(target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
     return this.#copyTo(target, async (replica) => {
-      // The disk may still have an old replica, from before this node was removed from the
-      // segment's replica set. That log may be longer than the sealed length, or corrupt. Truncate
-      // or replace it first, or the finished copy would never have the same digest as its source.
+      // If local metadata has the seal, first truncate any existing replica to the sealed length,
+      // and replace it if it is corrupt. One may be left from an earlier time when this node held
+      // the segment. Otherwise the finished copy would never have the same digest as its source.
       if (this.#infoOf(target)?.length === slice.end) await this.#copier.prepare(replica, slice);
       return this.#copier.copySlice(replica, slice);
     });
@@ -399,9 +399,10 @@ export class Replicas {
   }
 
   /**
-   * Handles a metadata change of one segment, or of any segment if `segment` is `null`. Truncates
-   * or completes the replicas of sealed segments. A segment that is missing from metadata was
-   * dropped as empty, so its replica is deleted.
+   * Updates the local replicas after a metadata change of one segment, or of any segment if
+   * `segment` is `null`. The replica of a sealed segment is truncated or completed to the sealed
+   * length. If metadata no longer has the given segment, because it was dropped as empty, its
+   * replica is deleted.
    */
   partitionChanged(partition: PartitionInfo, segment: number | null): void {
     if (segment === null) {
@@ -519,10 +520,10 @@ export class Replicas {
         await Promise.all(held.slice(i, i + DELETES_MAX).map((name) => this.#delete(name)));
       }
     } catch (error) {
-      // Nothing needs to be retried here. The log store already treats the logs whose deletion
-      // failed as deleted, and makes that durable with its next commit that finds free space. If
-      // the node crashes first, those logs reappear. They are then deleted at startup or when
-      // retention next trims the partition, and so are the logs that the loop above didn't reach.
+      // Only log the failure, because the logs get deleted anyway. The log store already treats a
+      // log whose deletion failed as deleted, and persists that once it has free space. Logs that
+      // the loop didn't reach, or that reappear after a crash, are deleted at the next startup or
+      // when retention next trims the partition.
       logger.log("warn", "failed to delete obsolete segments; will retry", {
         partition,
         reason: (error as Error).message,
@@ -555,17 +556,17 @@ export class Replicas {
    * Deletes replicas that metadata no longer assigns to this node, and obsolete fences. ⛔ Refresh
    * metadata immediately before the call: stale metadata may lack a new assignment.
    *
-   * The scan yields to the event loop, so a repair may assign this node a replica while local
-   * metadata doesn't show that yet. Such a replica is safe: it was copied shortly before, and
-   * `UnregisteredCopies` protects recent copies. ⛔ That protection therefore expires only at the
-   * start of this call, never during the scan.
+   * Metadata can still become stale during the scan, which yields to the event loop. A repair may
+   * then assign this node a replica that it has just copied here. `UnregisteredCopies` keeps such
+   * recent copies from being deleted, for a limited time. ⛔ That time limit is checked only at the
+   * start of this call, so that no copy loses its protection during the scan.
    */
   async collectGarbage(): Promise<void> {
     const { clock, store } = this.#deps;
     this.#unregisteredCopies.expire();
     // Free the in-memory `Replica` objects of segments that are deleted or belong to other nodes.
-    // No other code does that for a copy that a repair never added to metadata, or for the object
-    // without a log that a late fence request creates.
+    // Two kinds would otherwise leak: those of copies that a repair never added to metadata, and
+    // those that a late fence request created, which have no log.
     await clock.scheduler.forEach(this.#live, ([name, target]) => {
       const isUnneeded = this.#isOnOtherNodes(target) && !this.#unregisteredCopies.has(name);
       if (isUnneeded || this.#deps.metadata().isGone(target)) this.#maybeForget(target);
@@ -747,11 +748,13 @@ export class Replicas {
   }
 
   /**
-   * ⛔ Whether the replica may accept and acknowledge records from node `from`.
+   * Whether the replica may accept and acknowledge records from node `from`. ⛔ Metadata must name
+   * `from` as the open segment's leader, and the replica must be neither fenced nor suspected of
+   * having lost data.
    *
-   * @throws {UnavailableError} if that can't be decided yet, because the node has stale metadata or
-   * isn't ready. A "rejected" response would make the leader seal the segment and open the next
-   * one, which this node couldn't follow either.
+   * @throws {UnavailableError} if this node is still starting, or its metadata lacks the segment.
+   * Returning false would make the leader seal the segment and open the next one, which this node
+   * couldn't follow either.
    */
   #mayFollow(from: number, target: SegmentTarget): boolean {
     const name = logNameOf(target);
@@ -809,17 +812,21 @@ async function alignSoleReplica(replica: Replica, end: number): Promise<void> {
 }
 
 /**
- * Whether this node accepts a sender's appends to a segment. `never`: it doesn't, and that can't
- * change. `unknown`: local metadata doesn't have the segment yet, so the sender must retry. That
- * can last long if a full disk keeps this node from storing Raft entries.
+ * Whether this node accepts a sender's appends to a segment.
+ *
+ * - `follows`: metadata allows it.
+ * - `never`: metadata forbids it, and that can't change.
+ * - `unknown`: local metadata doesn't have the segment yet, so the sender must retry. That can last
+ *   long if a full disk keeps this node from storing Raft entries.
  */
 type Following = "follows" | "never" | "unknown";
 
 /**
- * Decides from local metadata whether a replica follows the sending node. Pure.
+ * Decides from local metadata whether node `nodeId` accepts appends to `target` from node `from`.
+ * Pure.
  *
- * ⛔ A node that was removed from the cluster never follows, although a seal that was proposed
- * before the removal may still put it into a new replica set. The records that it acknowledged
+ * ⛔ A node that was removed from the cluster never accepts any. It can still be listed as a
+ * replica, if the replicas were chosen just before its removal. The records that it acknowledged
  * would leave the cluster with it. If a new node then joined with the same id, a recovery would
  * trust its empty replica, and could seal the segment without those records.
  */

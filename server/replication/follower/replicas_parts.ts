@@ -22,8 +22,9 @@ import type { FlowControl } from "../flow_control/mod.ts";
 /** RPC client for the replicas on other nodes. */
 export interface OtherReplicas {
   /**
-   * Reads records starting at `position`. If `chunk` is set, reads the chunk with that index of the
-   * stream that starts at `position` (`chunk_streams.ts`).
+   * Reads records from the replica on `node`, starting at `position`. A pipelined copy also sets
+   * `chunk`, and passes the same `position` in each request: chunk 0 starts there, and chunk n
+   * starts where chunk n − 1 ended (`chunk_streams.ts`).
    *
    * @throws {RemoteCorruptionError}
    */

@@ -105,8 +105,9 @@ export interface BatchAppenderDeps {
   /** Loads the producer state at the end of the previous segment. */
   inherited: () => Promise<ProducerTable>;
   /**
-   * Called if the producer table can't be reloaded from the local log. The callback must seal the
-   * segment, because the next segment can load the table from any replica.
+   * Called if the producer table (the state for duplicate detection) was evicted from memory, and
+   * can't be reloaded from the local log. The callback must seal the segment. That solves the
+   * problem, because the next segment can load the table from any replica.
    */
   onUnreadable: () => void;
   /** Returns the offset at which the last seal with possible data loss ended, or 0. */
@@ -198,9 +199,9 @@ export class BatchAppender {
    * Like {@link append}, but reports the outcome to `caller` instead of allocating a promise.
    * Returns false, with no effect, if the batches can't be appended immediately.
    *
-   * @param rollbacks Set it if the batches may be stored only behind earlier ones, to the value
-   * that `SegmentWriter.rollbacks` had when those were appended. If a failed write has rolled the
-   * log back since, the earlier batches may be gone, and this method returns false.
+   * @param rollbacks For batches that must not be stored without their predecessors. Pass the count
+   * of failed writes (`SegmentWriter.rollbacks`) from when the predecessors were appended. If it
+   * has changed, the log may have discarded them, and this method returns false.
    */
   maybeAppendFor(caller: BatchesWaiter, records: RecordBatch, rollbacks?: number): boolean {
     const { writer } = this.#deps;
@@ -246,8 +247,9 @@ export class BatchAppender {
   }
 
   /**
-   * Appends transactional batches of one producer and epoch. If they begin a transaction, it is
-   * verified with the coordinator first. If that fails, all batches are rejected.
+   * Appends transactional batches of one producer and epoch. If they begin a transaction in this
+   * partition, `join` first verifies the transaction with its coordinator. If that fails, all
+   * batches are rejected.
    *
    * @throws the errors of {@link append}, `join` and `ProducerTable.validateBegin`.
    */
@@ -285,12 +287,13 @@ export class BatchAppender {
   }
 
   /**
-   * Ends a transaction, and resolves when that is committed. Writes a marker if the transaction has
-   * messages in this partition. A full disk accepts this append.
+   * Ends a transaction in this partition, and resolves when the end is committed. A full disk
+   * accepts this append. Kafka's commit or abort marker is written only if the transaction has
+   * messages here.
    *
-   * Even if the transaction has no messages here, a control record is committed, for two reasons.
-   * It proves that this node still leads: a deposed leader wouldn't know of messages that the next
-   * leader has accepted. And it keeps a delayed batch from opening the transaction after its end.
+   * Even without messages, an internal control record is committed, for two reasons. It proves that
+   * this node still leads: a deposed leader wouldn't know of messages that the next leader has
+   * accepted. And it keeps a delayed batch from opening the transaction after its end.
    *
    * @throws the errors of `SegmentWriter.appendAtomically`.
    */
@@ -303,10 +306,10 @@ export class BatchAppender {
     const hasEnded = latest !== null &&
       (latest.number > end.transaction || (latest.number === end.transaction && openFrom === null));
     if (hasEnded) return await writer.allCommitted();
-    // The producer may still have an earlier transaction open here, if a seal with data loss
-    // dropped that transaction's marker. Its outcome may differ from the one being written now. If
-    // it also has an older producer epoch, leave it open (hanging) until an administrator resolves
-    // it.
+    // An earlier transaction of this producer may still be open here (`isEarlier`), if its commit
+    // or abort marker was lost in a failover with data loss. The outcome in `end` may not be its
+    // outcome. If the earlier transaction also has an older producer epoch (`isHanging`), it stays
+    // open until an administrator resolves it.
     const isEarlier = latest !== null && openFrom !== null && latest.number < end.transaction &&
       latest.number !== UNKNOWN_TRANSACTION;
     const isHanging = isEarlier && latest.epoch < end.producerEpoch;
@@ -371,9 +374,9 @@ export class BatchAppender {
   async describe(): Promise<ProducerDescription[]> {
     for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
     const producers = this.#table!.describe(this.#deps.clock.nowMs());
-    // Reloading an evicted producer table replays the batches after its last snapshot, and may make
-    // a new snapshot due. Write it now. No append triggers that on an idle partition, so each later
-    // reload would replay the same batches again.
+    // Write a snapshot of the producer table if one is due. Loading the table above may have
+    // replayed many batches since the last snapshot. On an idle partition no append triggers a
+    // snapshot, so each later load would replay the same batches again.
     this.maintain();
     return producers;
   }
@@ -470,9 +473,10 @@ export class BatchAppender {
   }
 
   /**
-   * Writes a snapshot of the producer table to the log, if one is due. Called several times per
-   * second while the segment is busy, because batches without sequence numbers also lengthen the
-   * replay after a failover.
+   * Writes a new snapshot of the producer table to the log, if the segment already has one and the
+   * next is due, for example because the log has grown. That bounds the replay which rebuilds the
+   * table after a failover. It is called several times per second while the segment is busy,
+   * because batches of non-idempotent producers also lengthen that replay.
    */
   async maintain(): Promise<void> {
     const { writer } = this.#deps;
@@ -488,9 +492,9 @@ export class BatchAppender {
 
   /**
    * Writes a snapshot of the producer table to this segment, unless it already has one, and
-   * resolves when that is committed. The state then no longer depends on an earlier segment. Called
-   * before the segment with the last snapshot is deleted, and when a transaction may be open. A
-   * table without producers is normally skipped, but `evenIfEmpty` writes it too.
+   * resolves when that is committed. The table can then be rebuilt without any earlier segment.
+   * Called before the segment with the last snapshot is deleted, and when a transaction may be
+   * open. An empty table is written only if a transaction may be open, or if `evenIfEmpty` is set.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const { clock, writer } = this.#deps;
@@ -513,10 +517,12 @@ export class BatchAppender {
   }
 
   /**
-   * Evicts the producer table from memory if that is safe, and returns whether it did. Called by
-   * `ProducerBudget`. The table is retained while appends are in flight, because reloading it would
-   * wait for a disk that may be stalled. It is also retained while a transaction is open, because
-   * reports and alerts detect hanging transactions only in loaded tables.
+   * Evicts the producer table from memory, and returns whether it did. Called by `ProducerBudget`.
+   * The table is retained in these cases:
+   *
+   * - Appends are in flight. Reloading the table would wait for a disk that may be stalled.
+   * - A transaction is open. Reports and alerts detect hanging transactions only in loaded tables.
+   * - The table is large, and no snapshot records yet which user owns its newer producers.
    */
   maybeDropTable(): boolean {
     const { control, isQuiescent } = this.#deps.writer;

@@ -50,9 +50,9 @@ export class EarlyExpiry {
   }
 
   /**
-   * Returns a cutoff time for each user (by tag) whose short-lived producers use more than a fair
-   * share of the memory pool. That user's short-lived producers expire if they were last used
-   * before the cutoff.
+   * Returns a cutoff time for each user whose short-lived producers use more than a fair share of
+   * the memory for producer state (`poolBytes`). The map's keys are the numbers that identify the
+   * users. That user's short-lived producers expire if they were last used before the cutoff.
    *
    * ⛔ A user within its fair share gets no cutoff. A retry by an expired producer is stored as a
    * duplicate, and one user's many producers must not cause that for another user.

@@ -29,8 +29,9 @@ export interface LeasesDeps {
 }
 
 /**
- * Tracks whether the node's leases are valid. It checks when they are due to expire, every
- * {@link LEASE_CHECK_MS} while they are invalid, and whenever `check` is called.
+ * Tracks whether this node may append to the segments that it leads. These *leases* are all valid
+ * while the node has had contact with the Raft quorum within `leaseMs`. They are checked when they
+ * are due to expire, every {@link LEASE_CHECK_MS} while they are invalid, and on each `check` call.
  */
 export class Leases {
   readonly #deps: LeasesDeps;

@@ -279,10 +279,13 @@ export class OpenSegment {
   }
 
   /**
-   * If a transaction may be open, loads the producer table and writes a snapshot of it to this
-   * segment. That makes the first unstable offset (the start of the oldest open transaction) exact,
-   * where a failover may only have estimated it. Status reports also need the table, to name the
-   * transaction's producer. The periodic check retries failures.
+   * If a transaction may be open, starts loading the producer table in the background, and writes a
+   * snapshot of it to this segment. A failure is retried by the periodic check. The table is needed
+   * for two things:
+   *
+   * - The exact first unstable offset (the start of the oldest open transaction). A failover may
+   *   only have estimated it.
+   * - Status reports, which name the transaction's producer.
    */
   loadFirstUnstableOffset(): void {
     if (this.transactions.firstUnstableOffset !== null) this.batches.carryOver().catch(() => {});
@@ -372,9 +375,10 @@ export class OpenSegment {
     } catch {
       return; // abandoned: a recovery seals it
     }
-    // Wait for the shared cursor's update in flight, so that the seal records the final cursor.
-    // Skip that if a stall made the writer end the segment early: the update then lies beyond the
-    // sealed end and completes only after the seal, so waiting would deadlock.
+    // Wait until any pending update of the `GET` read position (the shared cursor) is done, so that
+    // the seal records the final position. Don't wait if the writer cut the segment off at the
+    // commit position because of a stall. The update then lies beyond the cut, and completes only
+    // after the seal, so waiting would deadlock.
     if (!this.writer.isSealedEarly) await this.#cursor?.settled();
     // With a weaker `fsync` setting, a power loss could otherwise leave all replicas shorter than
     // the seal.
@@ -476,8 +480,9 @@ export class OpenSegment {
 }
 
 /**
- * Requests the recovery of a segment that this node can't write. The Raft leader starts the
- * recovery once metadata marks the segment as sealing.
+ * Requests a failover of a segment that this node can't write, by marking it as sealing in
+ * metadata. The Raft leader then runs the *recovery*, which fences the replicas and seals the
+ * segment. A failed request is only logged.
  */
 export async function requestRecovery(
   { events, metadata, warnings }: Pick<SegmentContext, "events" | "metadata" | "warnings">,

@@ -171,8 +171,8 @@ export class QueueRecords {
 
   /**
    * Copies the latest queue state to this open segment, so that the sealed segment that contains it
-   * can be deleted. Resolves when the copy is committed. It does nothing if the topic no longer has
-   * queues, unless `evenIfEmpty` is set.
+   * can be deleted. Resolves when the copy is committed. Nothing is copied if this segment already
+   * has queue state. A topic without queues is skipped, unless `evenIfEmpty` is set.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const writer = this.#writer;

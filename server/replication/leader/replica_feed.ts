@@ -223,21 +223,21 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   /**
-   * Position of the next record that this feed will send, so that the in-memory tail buffer keeps
-   * the records from there on. `null` means that nothing must be kept, and the feed later reads
-   * from the log. That applies while it isn't streaming, and while it waits for capacity in the
-   * follower's `StreamWindow`. Otherwise thousands of segments would each buffer records for one
-   * slow node.
+   * Position of the next record that this feed will send to its follower. The leader keeps the
+   * records from there on in memory. `null` means that it need keep none, because the feed will
+   * read them from the log. That applies while the feed isn't streaming, and while it waits because
+   * too many bytes are in flight to the follower. Otherwise thousands of segments would each buffer
+   * records for one slow node.
    */
   get next(): number | null {
     return this.#isStreaming && !this.#window.isQueued(this) ? this.#next : null;
   }
 
   /**
-   * Sends a batch that the log has just accepted at `position`, if the follower can take it now.
-   * Returns true if it was sent, or if the stream is broken and will read the batch from the log
-   * when it restarts. Otherwise the caller must add the batch to the tail buffer and call
-   * {@link wake}.
+   * Tries to send the follower a batch that the log has just accepted at `position`. Returns false
+   * if the batch must be sent later: the caller must then add it to the in-memory `TailBuffer` and
+   * call {@link wake}. Returns true if it was sent. Also returns true if the stream is broken,
+   * because a restarted stream reads from the log.
    */
   offer(position: number, batch: RecordBatch): boolean {
     if (!this.#isStreaming) return true;

@@ -27,14 +27,16 @@ import {
 import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
 
 /**
- * Minimum size at which an open segment is sealed because all its messages are below the log start
- * offset, in bytes. Some clients, such as Kafka Streams, call DeleteRecords every few seconds.
+ * An open segment whose messages were all deleted by DeleteRecords is sealed without delay if it
+ * has at least this many bytes, so that its space can be freed. Without a minimum, clients that
+ * call DeleteRecords every few seconds, such as Kafka Streams, would cause a seal each time.
  */
 const DELETED_BYTES_MIN = 16 * 1024 * 1024;
 /**
- * A segment below {@link DELETED_BYTES_MIN} is sealed once all its messages have been below the log
- * start offset for this many consecutive checks (one minute by default). Without this seal, an idle
- * partition would retain deleted messages indefinitely.
+ * The number of consecutive periodic checks (one minute by default) after which an open segment is
+ * sealed if DeleteRecords has deleted all its messages. It matters for segments smaller than
+ * {@link DELETED_BYTES_MIN}. Only sealed segments are removed from disk, so an idle partition would
+ * otherwise keep deleted messages indefinitely.
  */
 export const DELETED_CHECKS_MIN = 6;
 
@@ -63,8 +65,9 @@ export interface OpenSize {
 }
 
 /**
- * Whether metadata has reached `METADATA_SOFT_LIMIT_RATIO`. If so, a segment is sealed because of
- * its age only if that allows data to be deleted.
+ * Whether the cluster's metadata is near its size limit (`METADATA_SOFT_LIMIT_RATIO`). Each seal
+ * adds a segment to metadata. So a segment is then sealed because of its age only if that allows
+ * data to be deleted.
  */
 export interface MetadataPressure {
   isMetadataLarge?: boolean;
@@ -89,8 +92,9 @@ export function enforcedRetentionOf(topic: TopicInfo): Retention {
 }
 
 /**
- * Returns a segment's payload bytes without control records. ⛔ Each `GET` adds a control record. If
- * those counted toward retention, consuming a partition would delete unread messages.
+ * Returns a segment's payload bytes without its control records, for size-based retention. ⛔ Each
+ * `GET` request appends a control record with the new read position. If those counted, consuming a
+ * partition would make it grow, and retention would delete unread messages.
  */
 export function entryBytesOf(
   { bytes, length, count }: { bytes: number; length: number; count: number },
@@ -130,13 +134,13 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
 }
 
 /**
- * Whether to postpone deleting the expired segments before `first`, in a partition that was
- * mirrored from another cluster (the source) and then promoted to accept writes.
+ * Whether to postpone deleting the expired segments before `first`. It applies only to a partition
+ * that was mirrored from another cluster (the source) and then promoted to accept writes.
  *
- * Kafka deletes a segment, of up to 1 GiB, only when its last record expires. A consumer group that
- * still runs on the source may therefore be reading records that have expired here. If they were
- * deleted, the group would skip them when it moves to this cluster. So they stay until they amount
- * to 1 GiB, or until all mirrored records have expired.
+ * The source may still have records that have expired here, because Kafka deletes a segment, of up
+ * to 1 GiB, only when its last record expires. A consumer group that is still reading them there
+ * would skip them when it moves to this cluster. So expired segments stay until they amount to 1
+ * GiB, or until all mirrored records have expired.
  */
 function maySourceRetain(
   partition: PartitionInfo,
@@ -153,17 +157,18 @@ function maySourceRetain(
 export function firstRetainedLocally(partition: PartitionInfo, view: RetentionView): number {
   const retention = localRetentionOf(partition.topic) ?? KEEP_ALL;
   const first = firstRetained(partition, { ...view, retention });
-  // A burst of writes can make one segment far larger than `local.retention.bytes`. Normally it
-  // would stay on disk until newer segments reach that limit, which may never happen. So offload a
-  // segment of more than twice the limit now.
+  // Don't retain segment `first` if it alone is more than twice `local.retention.bytes`, as after a
+  // burst of writes. Otherwise it would stay on the local disk until the newer segments add up to
+  // that limit, which may never happen.
   const oversizeBytes = 2 * Math.max(retention.bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
   const isOversize = (segmentOf(partition, first)?.bytes ?? 0) > oversizeBytes;
   return isOversize ? partition.segments.find(({ number }) => number > first)!.number : first;
 }
 
 /**
- * Returns the age of the first message at which local retention seals the open segment, in
- * milliseconds, or Infinity. Only sealed segments can be offloaded.
+ * Returns how old the open segment's first message must be before the segment is sealed for the
+ * sake of local retention, in milliseconds. Infinity means never. The seal is needed because only
+ * sealed segments can be moved from the local disk to the bucket.
  */
 export function localSealAgeMs(
   partition: PartitionInfo,
@@ -230,10 +235,11 @@ function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number 
 }
 
 /**
- * Returns the age of its first message at which an open segment is sealed, in milliseconds. Sealing
- * by age is useful for compacted topics and for topics that are backed up, because only sealed
- * segments are compacted or get their own object in the bucket. For other topics it would only add
- * segments to metadata, so `segment.ms` applies only if it is set explicitly.
+ * Returns how old an open segment's first message may get before the segment is sealed, in
+ * milliseconds. Only sealed segments are compacted or get their own backup object, so compacted and
+ * backed-up topics use `segment.ms` or its default. Other topics use it only if it is set
+ * explicitly. A compacted topic's maximum compaction lag also applies, and is the only limit while
+ * metadata is near its size limit (`isMetadataLarge`).
  */
 export function openAgeMsMax(
   topic: TopicInfo,
@@ -248,8 +254,10 @@ export function openAgeMsMax(
 }
 
 /**
- * Whether to seal an open segment before it is full, so that it can be deleted. That applies if the
- * topic's segment size was lowered, or if DeleteRecords has deleted all of its messages.
+ * Whether to seal an open segment now, so that it can be deleted. There are two cases:
+ *
+ * - It has reached the topic's segment size, which was lowered after the segment was opened.
+ * - DeleteRecords has deleted all its messages, and it has at least {@link DELETED_BYTES_MIN}.
  */
 export function shouldSealBySize(
   partition: PartitionInfo,

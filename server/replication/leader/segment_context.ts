@@ -59,9 +59,9 @@ export interface Succession {
   /** The preferred leader, which is used if it is available. Kafka clients move to it. */
   leader?: number | null;
   /**
-   * Who should lead the next segment, and whether Kafka clients are sent to another node. They
-   * connect to the partition's *advertised* leader, which forwards their requests if it doesn't
-   * lead the segment itself.
+   * Which node should lead the next segment. Kafka clients connect to the partition's *advertised*
+   * leader, which forwards their requests if another node leads the segment. The option therefore
+   * also decides whether the advertised leader changes.
    *
    * - `keep` (default): prefer the advertised leader. The clients stay where they are.
    * - `rotate`: in a topic with one partition, the next node leads. The clients stay.

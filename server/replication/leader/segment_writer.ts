@@ -141,8 +141,9 @@ export class SegmentWriter {
   #waitingSinceMs = 0;
   /**
    * One wake-up callback for each append that waits because the log store has too many unwritten
-   * bytes. Abandoning the segment calls them, but they stay in the set until the store has caught
-   * up. A non-empty set thus tells `isDiskLagging` that the disk is still behind.
+   * bytes. A callback is removed only when the store has caught up, even if it was called earlier
+   * because the writer gave up the segment. `isDiskLagging` can thus tell from a non-empty set that
+   * the disk is still behind.
    */
   #storeWaits: Set<() => void> | null = null;
   readonly #stalls: StallDetector;
@@ -206,8 +207,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Whether a stalled disk made the writer end the segment at the commit position, before the log
-   * end. ⛔ No record beyond that position is ever acknowledged.
+   * Whether appends stalled, so that the writer ended the segment at the commit position and cut
+   * off the uncommitted records after it. ⛔ Those records are never acknowledged.
    */
   get isSealedEarly(): boolean {
     return this.#isSealedEarly;
@@ -247,19 +248,19 @@ export class SegmentWriter {
   }
 
   /**
-   * Whether this node believes that it still leads the partition: it has a lease, and hasn't closed
-   * the segment. Only {@link confirmHighWatermark} proves it. A closed segment doesn't count even
-   * before its seal is applied here, because the next leader may apply the seal first and accept
-   * appends.
+   * Whether this node believes that it still leads the partition: it has had recent contact with
+   * the Raft quorum, and hasn't closed the segment. Only {@link confirmHighWatermark} proves it.
+   * The result is false from the close on, not only from the seal: the next leader may learn of the
+   * seal before this node does, and accept appends.
    */
   get isActiveLeader(): boolean {
     return this.#context.leases.isValid && !this.#isClosed;
   }
 
   /**
-   * Runs a leadership check (leadership_check.ts). Returns true if `committed` includes everything
-   * that was acknowledged before this call. Returns false if that can't be confirmed now, or if
-   * `isWanted` returned false.
+   * Confirms with a Raft read index that no other node has taken over the partition. If it returns
+   * true, `committed` includes everything that was acknowledged before this call. Returns false if
+   * that can't be confirmed now, or if `isWanted` returns false during the wait.
    */
   async confirmHighWatermark(isWanted: () => boolean): Promise<boolean> {
     if (!this.isActiveLeader) return false;
@@ -329,9 +330,9 @@ export class SegmentWriter {
 
   /**
    * Throws `DiskFullError` if too few nodes have disk space to commit a batch of this size. If the
-   * batch were appended anyway, it could not commit, and neither could any record behind it. That
-   * includes the cursor updates of `GET`, so consumers would be blocked until a failover. Also
-   * throws if the partition has run out of segment numbers.
+   * batch were appended anyway, it could not commit, and neither could any later record. That would
+   * block even `GET` consumers until a failover, because each `GET` appends its new read position.
+   * Also throws if the partition has run out of segment numbers.
    */
   requireCapacityFor(lengthBytes: number): void {
     requireWritable(this.#deps.partition, this.#deps.number);
@@ -346,8 +347,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Waits until the log store accepts appends again, or the segment is abandoned. After
-   * `diskStallMs` it abandons a replicated segment, so that another node becomes leader.
+   * Waits until the log store has written its backlog, or the writer has given up the segment. If
+   * that takes longer than `diskStallMs`, the writer gives it up, so that another node becomes
+   * leader. A segment without followers can't fail over, so the call then throws `NotLeaderError`.
    */
   async #waitForStore(): Promise<void> {
     const { clock, store, timeouts } = this.#context;
@@ -389,11 +391,11 @@ export class SegmentWriter {
   }
 
   /**
-   * Appends the record that begins or ends a transaction. Call it only when {@link mustWait}
-   * returns `null`. The record and the batches after it form one append, so no replica has one
-   * without the other.
+   * Appends the control record (`payload`) that begins or ends a transaction, followed by
+   * `batches`. They form one append, so no replica has one without the other. Call it only when
+   * {@link mustWait} returns `null`.
    *
-   * @param batches The transaction's first batches, its marker, or `null`.
+   * @param batches The transaction's first batches, its commit or abort marker, or `null`.
    */
   appendStep(payload: Uint8Array, batches: RecordBatch | null): Promise<number> {
     const caller = Promise.withResolvers<number>();
@@ -535,10 +537,12 @@ export class SegmentWriter {
   }
 
   /**
-   * ⛔ Stops accepting and acknowledging appends. Called if a recovery is sealing the segment, or if
-   * the local log lost records that followers may have.
+   * Gives up the segment, and completes the pending appends at once, most with an unknown outcome.
+   * ⛔ No later append is accepted or acknowledged. Called, for example, if a failover is sealing
+   * the segment, or if the local log lost records that followers may have.
    *
-   * @param end The sealed end, or `null` if unknown. Appends beyond it are known to be discarded.
+   * @param end The sealed end, if it is known. Pending appends beyond it then fail as not stored,
+   * and committed ones before it succeed.
    */
   abandon(reason: string, end: SegmentEnd | null = null): void {
     if (this.#abandoned) return;
@@ -590,10 +594,10 @@ export class SegmentWriter {
   }
 
   /**
-   * Handles stalled appends by closing the segment at the commit position, so that it is sealed
-   * there as in a normal rollover. That seal proves that the uncommitted appends are not stored.
-   * They can therefore be retried on the next segment, whereas a recovery would leave their outcome
-   * unknown. If the seal isn't committed soon, the writer abandons the segment to a recovery.
+   * Handles stalled appends by closing the segment at the commit position, where this leader then
+   * seals it. The uncommitted appends are thus certainly not stored, and can be retried on the next
+   * segment. A failover would leave their outcome unknown. If the seal isn't committed soon, the
+   * writer gives up the segment to a failover after all.
    */
   #sealEarly(): void {
     this.#isSealedEarly = true;
@@ -603,8 +607,9 @@ export class SegmentWriter {
   }
 
   /**
-   * If full disks caused the stall, records the size of the blocked append. The next segment that
-   * this node leads can then reject an append of that size immediately.
+   * Called when appends have stalled waiting for the followers. If too few nodes have disk space,
+   * records the size of the oldest waiting append. The next segment that this node leads can then
+   * reject an append of that size immediately, instead of stalling too.
    */
   #markStalled(): void {
     const [first] = this.#tracker.waiting;
@@ -708,9 +713,9 @@ export class SegmentWriter {
       this.recordRollback();
       append.fail(asOutcome(error));
     } else {
-      // ⛔ Followers may have the records that the local log rolled back, so their positions must
-      // not be reused. A recovery may also commit them, so the client must get an unknown outcome
-      // instead of a rejection.
+      // The failed write removed records from the local log that followers may have. ⛔ Their
+      // positions must not be reused, so give up the segment. The failover may still keep those
+      // records, so the client must get an unknown outcome instead of a rejection.
       this.abandon(`a local disk write failed (${error.message})`);
       append.fail(new OutcomeUnknownError(this.#abandoned!));
     }

@@ -80,9 +80,10 @@ const MAINTAINED_MAX = 1024;
  */
 const OPEN_COST_MS = 1 / 16;
 /**
- * Maximum number of concurrent seals during a check or a shutdown. The other segments keep
- * accepting appends. A joining node can trigger thousands of seals, and Raft applies all seals of
- * one commit in one event loop turn.
+ * Maximum number of segments that the periodic check or a shutdown seals at once. Segments that
+ * wait for their turn keep accepting appends. A joining node can trigger thousands of seals.
+ * Without a limit, they would block the event loop, because Raft applies all seals of one commit in
+ * one turn.
  */
 const SEAL_BATCH_SIZE = 128;
 /**
@@ -345,9 +346,9 @@ export class Segments {
   }
 
   /**
-   * The periodic check. Retries failed opens and seals. Rolls segments that are misplaced, or that
-   * must be sealed before they can be deleted. It yields to the event loop, so partitions may be
-   * created or deleted meanwhile.
+   * The periodic check of the segments that this node leads. It retries failed opens and seals. It
+   * also seals open segments that should move to other nodes, or whose data is due for deletion. It
+   * yields to the event loop, so partitions may be created or deleted meanwhile.
    *
    * Returns the number of segments that it sealed only to move their leadership to another node. It
    * visits the most recently opened segments first. Those tend to belong to busy partitions, so
@@ -494,9 +495,10 @@ export class Segments {
    * Copies the producer state to the open segment, and returns whether retention may now delete the
    * sealed segment that held it.
    *
-   * On a full disk the copy fails, but deleting that segment may be the only way to free space. The
-   * deletion is then allowed without the copy, one hour after the segment was sealed. Its producers
-   * have been idle for that long, so none is expected to retry a batch.
+   * On a full disk the copy fails, but deleting that segment may be the only way to free space.
+   * Unless a transaction is open, the deletion is then allowed without the copy, one hour after the
+   * segment was sealed. Its producers have been idle for that long, so none is expected to retry a
+   * batch.
    */
   async #mayDeleteProducerState(partition: PartitionInfo, segment: OpenSegment): Promise<boolean> {
     const { clock } = this.#context;
@@ -543,10 +545,10 @@ export class Segments {
   }
 
   /**
-   * Controlled shutdown: seals all segments that this node leads, so that other nodes lead their
-   * successors. Segments that are assigned later are also sealed, because another node may choose
-   * this one before it learns of the shutdown. Otherwise such a partition would accept no appends
-   * until a failover.
+   * Controlled shutdown: seals the segments that this node leads, so that other nodes lead the next
+   * ones. It stops if no other node can take over. Segments that are assigned to this node later
+   * are sealed too, or their partitions would accept no appends until a failover. That happens if
+   * another node chooses this one before it learns of the shutdown.
    *
    * @param options `isLast`: the node stops after this call, even if seals are pending. All
    * segments then reject appends immediately, so that other nodes get a definite failure and retry
@@ -644,13 +646,13 @@ export class Segments {
   }
 
   /**
-   * ⛔ A replica that may have lost acknowledged records (an *uncertain* replica) accepts no
-   * appends, even from the local writer. A node opens no segment until it has determined which of
-   * its replicas are uncertain.
+   * Whether this node may write to its replica of a segment that it leads. Returns false while the
+   * starting node hasn't yet determined which replicas are *uncertain*, which means that they may
+   * have lost acknowledged records.
    *
-   * A restarted node resumes leading a segment only if it has the sole replica, so only that case
-   * arises here. If that replica is uncertain, a recovery seals the segment and records possible
-   * data loss. If the writer resumed instead, that loss would go unreported.
+   * ⛔ For an uncertain replica, it returns false and requests a recovery, which seals the segment
+   * and records possible data loss. If the writer resumed instead, that loss would go unreported.
+   * This arises only for a segment with a single replica, since a restarted node resumes no others.
    */
   #mayWrite(target: SegmentTarget): boolean {
     const certainty = this.replicas.certaintyOf(target);

@@ -102,20 +102,20 @@ export class SharedCursor {
   }
 
   /**
-   * The cursor offset that the seal passes on to the next segment. Read it only after the writer
-   * has closed and `settled` has resolved. It comes from the last cursor update in the log, which a
-   * recovery would also use. That includes an update whose `GET` timed out, because closing the
-   * writer waits until all records in the log are committed.
+   * The read position of `GET` requests at the end of this segment, which the seal passes on to the
+   * next one. Read it only after the writer has closed and `settled` has resolved. It is the last
+   * position that was written to the log, even if the `GET` that wrote it timed out. A failover
+   * would use the same value.
    */
   get finalOffset(): number {
     return this.#recorded;
   }
 
   /**
-   * Resolves when the cursor update in flight, if any, has completed and `finalOffset` includes it.
-   * A seal must await this. Waiting for the segment writer isn't enough, because it finishes
-   * closing as soon as the update commits, just before this class learns of that. The seal would
-   * record the old offset, and the next segment would deliver the same messages again.
+   * Resolves when any pending write of the `GET` read position has completed, and `finalOffset`
+   * includes it. A seal must await this. Waiting for the segment writer to close isn't enough,
+   * because it closes just before this class learns that the write has committed. The seal would
+   * record the old position, and the next segment would deliver the same messages again.
    */
   async settled(): Promise<void> {
     await this.#moving;
@@ -249,8 +249,9 @@ export class SharedCursor {
 }
 
 /**
- * Rejects the consumers whose size limit a large message exceeds, and returns the others. ⛔ Call it
- * before the cursor moves, or the message would be lost.
+ * Rejects the consumers whose size limit (`bytesMax`) is too small for the message that was read,
+ * and returns the others. ⛔ Call it before the shared read position advances. Otherwise the message
+ * would count as consumed, although nobody received it.
  */
 function rejectOversized(
   { bytes: { length } }: Entries,

@@ -18,26 +18,25 @@ export interface WaitingStream {
 }
 
 /**
- * Limits the total bytes that the streams of all segments have in flight to one node. Each stream
- * also has its own window, but there may be thousands of streams. While the node is disconnected,
- * they share one wait for the connection.
+ * Limits the total replication bytes in flight from this node to one follower. Each segment's
+ * stream has its own limit too, but there may be thousands of streams. Together they would fill the
+ * connection's buffer, for example after a reconnect. Other RPCs would then queue behind them, and
+ * records that didn't fit would have to be read again.
  *
- * Without this limit, other partitions and RPCs would queue behind a full connection buffer. After
- * a follower of many partitions reconnected, the connection would reject most of the records read
- * for it, and they would be read again.
+ * A {@link DelayLimit} lowers the limit if the follower responds slowly. Producers don't slow down
+ * for one slow follower, because appends commit on the faster replicas. So a backlog would
+ * otherwise build up on its network link and its disk.
  *
- * A {@link DelayLimit} lowers the limit if the follower responds slowly. Nothing else would slow
- * the streams to it, because appends commit on the faster replicas, and a backlog would build up on
- * its network link and its disk.
+ * While the follower is disconnected, the streams also wait here for the connection.
  */
 export class StreamWindow {
   #bytes = 0;
   /** The part of those bytes that log reads have reserved, but probably won't use. */
   #spareBytes = 0;
   /**
-   * Bytes that have completed since a waiting stream was last resumed. Once they reach the delay
-   * limit, streams with little in flight may no longer bypass the queue, so that the waiting
-   * streams don't starve.
+   * Bytes of the requests that have completed while streams were queued, since one of those was
+   * last resumed. Streams with little in flight normally bypass the queue. Once this count reaches
+   * `delay.limitBytes`, they no longer may, so that the queued streams don't starve.
    */
   #passedBytes = 0;
   /** Streams waiting for capacity, in FIFO order. */

@@ -211,10 +211,10 @@ export class Failover {
     const isAlive = (node: number) => waitMsOf(node) > 0;
     const haveNodesChanged = this.#maybeResetBackoffs(isAlive);
     const leaders = [...state.nodes.keys()].filter((id) => state.leads.of(id) > 0);
-    // Scanning all partitions is expensive, so skip it if all leaders are live, no recovery is
-    // pending, and nothing has changed. A change in a node's state also forces a scan, because it
-    // clears the list of failed recoveries. Such a recovery must still be completed, even if the
-    // old leader has returned.
+    // Scanning all partitions for segments to recover is expensive. Skip it if all leaders are
+    // live, no recovery is pending, and nothing has changed. `haveNodesChanged` counts as a change,
+    // because the list of failed recoveries has then just been cleared. Only a scan finds those
+    // segments again, and their recovery must be completed even if the old leader has returned.
     if (this.#hasChanged || haveNodesChanged || this.#isBusy || !leaders.every(isAlive)) {
       // Defer the next scan until the recoveries from the last one have started. There may be
       // thousands.
@@ -340,11 +340,15 @@ export class Failover {
 }
 
 /**
- * Whether the open segment needs a recovery: its seal has started, its leader has restarted with a
- * new node epoch (which must not write to the segment), or its leader is unresponsive. An
- * unreplicated segment waits for its node instead, since no other node has the data. Pure.
+ * Whether a failover (a *recovery*) must seal the open segment. Pure. It must in these cases:
  *
- * @param leader `undefined` if the node never returns, because it was removed or declared lost.
+ * - Metadata already marks the segment as sealing.
+ * - The segment has followers, and its leader is unresponsive, gone, or has restarted. A restarted
+ *   process must not write to the segment.
+ * - The segment has one replica, and its node is gone. Otherwise it waits for that node, since no
+ *   other has the data.
+ *
+ * @param leader `undefined` if the node is gone: it was removed or declared lost.
  */
 export function needsRecovery(
   open: SegmentInfo,

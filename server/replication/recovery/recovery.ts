@@ -218,11 +218,13 @@ async function sealLongest(
   } catch (error) {
     const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
-    // The longest replica's extra records could not be copied, and a plain retry would choose the
-    // same replica again. So decide again without it (`Reconsider` in spec/Walrus.tla). ⛔ That is
-    // safe only if the other responses are a quorum, which proves that the extra records were never
-    // acknowledged. Replicas that are merely presumed to be certain count toward that quorum only
-    // if the longest replica is corrupt: the one damaged disk is then known, and isn't theirs.
+    // Copying from the longest replica failed, and a plain retry would choose it again. So choose
+    // the length from the other responses (`Reconsider` in spec/Walrus.tla). ⛔ They must be a
+    // quorum, which proves that the longest replica's extra records were never acknowledged.
+    //
+    // A replica with `isPresumed` can't prove that it lost nothing in a power loss. It counts
+    // toward this quorum only if the longest replica is corrupt. Assuming that at most one disk is
+    // damaged, the other disks are then intact.
     const witnesses = isCorrupt ? others : others.filter(({ isPresumed }) => !isPresumed);
     if (isQuorum(witnesses, segment)) {
       return await sealLongest(deps, target, { ...segment, responses: others });
@@ -277,9 +279,9 @@ const EMPTY_SEAL = {
 
 /**
  * Whether the segment never had a writer, and all nodes of its replica set have been removed from
- * the cluster. This happens if the previous leader chose the replica set from stale metadata. The
- * segment is then certainly empty: metadata names no process that may write it, and assigns none
- * once the seal has started.
+ * the cluster. This happens if the previous leader chose the replica set from stale metadata. Such
+ * a segment is certainly empty and stays so: only a process that metadata names (`leaderNodeEpoch`)
+ * may write to it, and none is named once the seal has started.
  */
 function hasNoReplicaLeft(info: SegmentInfo, { state }: Metadata): boolean {
   return info.leaderNodeEpoch === "" && info.replicas.every((id) => !state.nodes.has(id));
@@ -297,14 +299,15 @@ function replicaSetOf({ replicas }: SegmentInfo, { state }: Metadata): ReplicaSe
 }
 
 /**
- * Chooses the segment's end, or returns `null` if more responses are needed. Pure.
+ * Chooses the segment's end, which is that of the longest replica that has responded. Returns
+ * `null` if more responses are needed. Pure.
  *
- * ⛔ With replication factor R and write quorum W (a majority of R), any R − W + 1 certain responses
- * include a replica with every acknowledged message. Records of uncertain replicas are used, but
- * they don't count toward that quorum.
+ * ⛔ It needs R − W + 1 responses from *certain* replicas, which can't have lost acknowledged
+ * records. R is the replication factor, and W the write quorum (a majority of R). One of those
+ * replicas then has every acknowledged message.
  *
- * Without that quorum, every replica must respond, except those on nodes that an operator has
- * declared lost.
+ * With fewer certain replicas, it waits for all replicas, except those on nodes that were removed
+ * or declared lost. The result then reports possible data loss (`mayHaveLost`).
  */
 export function decideSeal(
   responses: readonly NodeFenceResponse[],
@@ -335,8 +338,8 @@ function copiesFor(
   segment: ReplicaSet,
 ): { copies: number; counts: (node: number) => boolean } {
   const needed = neededResponses(segment.replicas.length);
-  // A seal that reports no data loss promises normal durability for its records. So it needs the
-  // usual R − W + 1 copies, even if one of the nodes was declared lost.
+  // A seal that reports no data loss promises normal durability for its records. So it requires the
+  // full number of copies (`needed`, 2 of 3 replicas), even if a replica's node was declared lost.
   if (!decision.mayHaveLost) return { copies: needed, counts: () => true };
   const remaining = segment.replicas.filter((id) => !segment.permanentlyLost.has(id));
   // Require at most the remaining replicas. If none remain, accept the replica that has the
@@ -413,11 +416,12 @@ function fenceReplicas(
 }
 
 /**
- * ⛔ Makes all records up to the sealed length durable on R − W + 1 replicas before the seal. A
- * sealed record then survives the same failures as a committed one. A majority of the live replicas
- * is not enough, because a replica may fail after it has responded.
+ * Copies the missing records from the longest replica to the shorter ones, and resolves once
+ * `copies` replicas have them all durably. Returns how many do.
  *
- * @returns the number of replicas that have the tail.
+ * ⛔ This must precede the seal. `copies` is normally R − W + 1 (replication factor R, write quorum
+ * W), so that a sealed record survives the same failures as a committed one. A majority of the live
+ * replicas is not enough, because a replica may fail after it has responded.
  */
 async function copyTail(
   deps: RecoveryDeps,
@@ -503,8 +507,10 @@ async function seal(
 }
 
 /**
- * Returns the `GET` cursor from the longest replica whose last control record is readable. A longer
- * replica has all records of a shorter replica, but its last control record may be corrupt.
+ * Returns the newest read position of `GET` requests (the cursor) that the replicas report, or
+ * `null` if none has one. It normally comes from the longest replica's last control record. If that
+ * record is corrupt, shorter replicas are considered too, down to the first whose last control
+ * record is readable. The highest value wins.
  */
 function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
   const readable = responses.filter(({ cursor }) => cursor !== null);
@@ -518,10 +524,11 @@ function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
 }
 
 /**
- * Whether the segment being sealed contains producer state or queue state, depending on `what`. A
- * replica that can't read its last control record guesses "yes", so exact answers from replicas of
- * the sealed length take precedence. After a wrong "yes", the next leader would look for the state
- * in this segment, find none, and miss the state in an earlier segment.
+ * Whether the segment being sealed contains producer state or queue state, depending on `what`.
+ * Each replica answers from its last control record, and guesses "yes" if it can't read that.
+ * Guesses are used only if no replica of the sealed length has an exact answer. After a wrong
+ * "yes", the next leader would look for the state in this segment, find none, and miss the state in
+ * an earlier segment.
  */
 function sealedFlag(
   { responses, longest }: SealDecision,
@@ -550,9 +557,11 @@ function listsFromAtEnd(
 }
 
 /**
- * Returns the transaction state at the sealed length. Only a replica of exactly that length is
- * reliable, because a shorter replica may be missing the start of a transaction. If no such replica
- * is readable, all messages count as unstable until the next leader has loaded the producer table.
+ * Returns the segment's first unstable offset and `abortedFrom` at the sealed length. They come
+ * from a replica of exactly that length, because a shorter one may lack the start of a transaction.
+ * If no such replica can read its last control record, the result assumes the worst: any message of
+ * the segment may be in an open or aborted transaction. The next leader corrects the first unstable
+ * offset when it has loaded the producer table.
  */
 function transactionsAtEnd(
   { responses, longest }: SealDecision,

@@ -134,10 +134,9 @@ export interface MessageRange {
 }
 
 /**
- * Reads by offset, for consumers. The result has no record that starts at or after `end`. It is
- * empty if the record at `offset` isn't written yet.
- *
- * For `isCutShort`, see {@link ReadResult}.
+ * Reads messages from `offset` on, for consumers. The result has no record that starts at or after
+ * offset `end`. It is empty if the record at `offset` isn't written yet. `isCutShort` is true if
+ * the read stopped before its limits, because the next records are elsewhere on disk.
  *
  * @throws {OutOfRangeError | CorruptionError | UnavailableError}
  */
@@ -166,8 +165,9 @@ export function readTailBefore(
 }
 
 /**
- * Removes control records, and records at or after offset `end`, from a read result. The first
- * record with messages is always retained. The bytes are compacted in place.
+ * Returns a read result without its control records, and without the records that extend beyond
+ * offset `end`. The first record with messages is kept even if it does. The remaining records are
+ * moved together within `read.bytes`.
  */
 function messagesIn(read: ReadResult, end: number): BoundedMessages {
   const { bytes, firstOffset } = read;

@@ -46,8 +46,8 @@ export class DiskSpace {
   /** Size of the largest append that the local disk has rejected. */
   #rejectedBytes = 0;
   /**
-   * Size of the smallest append that was rejected for lack of space, locally or by the quorum. It
-   * is reset when an append of at least that size is committed.
+   * Size of the smallest append that was rejected because the local disk or the replicas' disks
+   * were full. It is reset to Infinity when an append of at least that size is committed.
    */
   #tooLargeBytes = Infinity;
 

@@ -138,11 +138,11 @@ interface BatchCheck {
 }
 
 /**
- * Returns the batches of a corrupt range whose own checksum and offset are right.
+ * Returns the record batches in a corrupt range of a log whose own checksum and offset are right.
  *
- * ⛔ A batch counts only if following the record headers leads to it from the start of the range, or
- * from it to the end of the range. Bytes that merely look like a batch may be a message's value, or
- * stale data of another log.
+ * ⛔ Bytes that merely look like a batch may be a message's value, or stale data of another log. So
+ * a batch counts only if an unbroken chain of record headers, each giving the start of the next,
+ * connects it to the start or the end of the range.
  */
 function verifiedBatches({ bytes, first, next }: CorruptBytes, check: BatchCheck): IntactRun[] {
   const { runs, verifiedEnd } = walk(bytes, { ...check, ...first, at: 0 });

@@ -19,7 +19,8 @@
  * | … | if it has a transaction: {@link STORED_TRANSACTION} |
  *
  * The table stores ages instead of timestamps, so that a clock jump can't expire a producer. A
- * producer's *tag* identifies the user who owns it. docs/internals/restore.md defines rule M9.
+ * producer's *tag* identifies the user who owns it. The flag "allows a gap" lets a producer skip
+ * sequence numbers once after a restore from a backup (rule M9 in docs/internals/restore.md).
  *
  * @module
  */
@@ -217,8 +218,8 @@ export class ProducerTable {
 
   /**
    * Validates a batch that would be appended at `offset`. Returns the original offset for a
-   * duplicate, and `offset` for a new batch. Append a new batch, and then call {@link commit}, or
-   * {@link undo} if the log rejected it.
+   * duplicate, and `offset` for a new batch. A new batch is recorded provisionally. The caller must
+   * append it to the log and then call {@link commit}, or {@link undo} if the log rejected it.
    *
    * @throws {OutOfOrderSequenceError | ProducerFencedError | InvalidTransactionStateError}
    * @throws {UnavailableError} if the batch may have overtaken an earlier one. The producer must
@@ -274,9 +275,10 @@ export class ProducerTable {
   }
 
   /**
-   * Whether a transactional batch would begin a transaction. A batch with a higher epoch doesn't
-   * continue the open one: under KIP-890, a producer begins its next transaction while the previous
-   * marker is still in flight.
+   * Whether a transactional batch would begin a transaction in this partition. A batch with a
+   * higher producer epoch does so even if the producer still has one open here. Under KIP-890, a
+   * producer begins its next transaction while the previous commit or abort marker is still in
+   * flight.
    */
   beginsTransaction(batch: SequencedBatch): boolean {
     const producer = this.#producers.get(batch.producerId);
@@ -353,9 +355,10 @@ export class ProducerTable {
   }
 
   /**
-   * Lets each producer's next batch skip sequence numbers, after a restore from a backup (rule M9).
-   * Suppose that a producer had sent sequence numbers up to 500, and the backup has them up to 450.
-   * Its next batch starts at 501, and would otherwise be rejected as out of order for ever.
+   * Lets each producer's next batch skip sequence numbers, after a restore from a backup (rule M9
+   * in docs/internals/restore.md). Suppose that a producer had sent sequence numbers up to 500, and
+   * the backup has them up to 450. Its next batch starts at 501, and would otherwise be rejected as
+   * out of order for ever.
    */
   allowGaps(): void {
     for (const { last } of this.#producers.values()) if (last !== null) last.mayLeaveGap = true;
@@ -379,8 +382,9 @@ export class ProducerTable {
   }
 
   /**
-   * Expires idle producers. An unknown producer may continue at any sequence number, so this is
-   * safe unless a batch is retried after its producer has expired.
+   * Removes producers that have been idle for too long, and evicts more if the table is still too
+   * large. A removed producer can continue, because an unknown producer may start at any sequence
+   * number. But if it retries a batch from before its removal, that batch is stored twice.
    */
   expire(nowMs: number): void {
     this.#expireIdle(nowMs, PRODUCER_EXPIRY_MS);

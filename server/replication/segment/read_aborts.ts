@@ -27,12 +27,12 @@ export interface AbortListQuery {
 }
 
 /**
- * Returns the offset ranges of a segment's most recently aborted transactions. If there are too
- * many for one result, `beforeAt` is the position at which to continue. The result may repeat
- * ranges that the caller already has.
+ * Returns the offset ranges of a segment's aborted transactions, reading backward from
+ * `query.position`. If there are too many for one result, the result's `beforeAt` is the position
+ * at which to continue. The result may repeat ranges that the caller already has.
  *
- * @throws {UnavailableError} if the replica is missing the records, or isn't aligned with the seal
- * yet.
+ * @throws {UnavailableError} if the replica is missing the records, or hasn't yet been truncated or
+ * completed to the sealed length.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readAborts(source: LogSource, query: AbortListQuery): Promise<AbortList> {

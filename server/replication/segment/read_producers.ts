@@ -21,10 +21,11 @@ export interface SealedEnd {
 }
 
 /**
- * Returns the producer table at the end of a sealed segment. It is empty if the log has no
- * snapshot, since a snapshot precedes the first batch with a sequence number.
+ * Returns the producer table at the end of a sealed segment. It is empty if the log has no snapshot
+ * of the table, because one is always written before the first batch of an idempotent producer.
  *
- * @throws {UnavailableError} if the replica isn't aligned with the seal yet.
+ * @throws {UnavailableError} if the replica hasn't yet been truncated or completed to the sealed
+ * length.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readProducers(
@@ -41,9 +42,10 @@ export async function readProducers(
  * Rebuilds a producer table: loads the snapshot at position `tableAt`, and replays all later
  * records. Throws like {@link readProducers}.
  *
- * The log doesn't say when a producer was last used. The snapshot has idle times, which are counted
- * back from `tableMs`. Producers in later records count as used at `nowMs`. If either time is too
- * early, producers look older than they are, and expire too soon.
+ * Expiry needs the time of each producer's last use, which the log doesn't store. For a producer in
+ * the snapshot, it is taken to be `tableMs` minus the stored idle time. For a producer in a later
+ * record, it is `nowMs`. If either time is too early, producers look older than they are, and
+ * expire too soon.
  */
 export async function replayProducers(
   log: BoundedLog,

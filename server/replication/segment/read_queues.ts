@@ -11,12 +11,13 @@ import type { BoundedLog } from "./bounded_log.ts";
 import { decodeControl, decodeQueues } from "./control_record.ts";
 
 /**
- * Returns the content of the record at `position`, or of the last queue state record if `position`
- * is `null`. The result is empty if there is no such record. For a change record, the result is the
- * last snapshot followed by all changes up to that record.
+ * Reads the queues' control record at `position`, or the log's last queue state record if
+ * `position` is `null`. The result is empty if there is none. Queue state is stored as a snapshot,
+ * followed by records with changes. For one of those, the result is the snapshot and all changes up
+ * to that record, concatenated.
  *
- * @throws {UnavailableError} if the replica is missing the record, or isn't aligned with the seal
- * yet.
+ * @throws {UnavailableError} if the replica is missing the record, or hasn't yet been truncated or
+ * completed to the sealed length.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readQueues(log: BoundedLog, position: number | null): Promise<Uint8Array> {

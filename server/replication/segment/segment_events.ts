@@ -139,10 +139,13 @@ export type SegmentEvent =
    */
   | { kind: "learn"; index: number; command: Command; isDone: boolean }
   /**
-   * The spec's `Learn`: the node installed a metadata snapshot up to this Raft index. The other
-   * fields summarize the snapshot for the trace checker. `segments` sums the highest segment
-   * numbers of partition 0 of all topics, including deleted topics. `sealing` counts those
-   * partitions that are in a recovery. `runs` pairs each node id with its node epoch.
+   * The node installed a metadata snapshot up to Raft index `index` (action `Learn` in
+   * spec/Walrus.tla). The other fields summarize the snapshot for the trace checker:
+   *
+   * - `segments`: the sum, over all topics including deleted ones, of partition 0's highest segment
+   *   number.
+   * - `sealing`: how many of those partitions are in a failover.
+   * - `runs`: each node's id, and the id of its current process (its node epoch).
    */
   | { kind: "restore"; index: number; segments: number; sealing: number; runs: [number, string][] };
 

@@ -19,8 +19,9 @@ const GENERATION_MARK = "~";
 const REPLACEMENT_PREFIX = "spare/";
 
 /**
- * Returns the log name of a segment's replica. With `""`, returns the prefix of a partition's log
- * names. That prefix can also match other partitions: `segment/logs/3/1` is segment 1 of `logs/3`.
+ * Returns the log name of a segment's replica. If `segment` is `""`, returns the prefix of all log
+ * names of the partition. That prefix can also match other partitions: the prefix of `logs` matches
+ * `segment/logs/3/1`, which is segment 1 of partition `logs/3`.
  */
 export function segmentLogName(partition: string, segment: number | ""): string {
   return `${PREFIX}${partition}/${segment}`;

@@ -13,8 +13,9 @@ import type { Log, RecordBatch } from "../../../storage/mod.ts";
 import { concatBytes } from "../../../world/mod.ts";
 
 /**
- * Reads about `maxBytes` of records starting at `position`, including control records. Returns more
- * if one append is larger, and nothing at the log end. `maxRecords` must end at an append boundary.
+ * Reads about `maxBytes` of records starting at `position`, including control records. It never
+ * splits the records of one append, so it may return more. Returns nothing at the log end. If the
+ * caller sets `maxRecords`, that limit must not split an append either.
  */
 export async function readWholeBatches(
   log: Pick<Log, "read">,
