@@ -410,9 +410,9 @@ export class Peers {
 
 /**
  * The outgoing connection to one peer. It connects immediately, and reconnects with exponential
- * backoff until it is closed. The first attempt after a disconnect is immediate, because a refusal
- * quickly shows that the peer's process has exited. Calls wait in order during a connection
- * attempt, and fail immediately during a backoff.
+ * backoff until it is closed. After a stable connection is lost, the first few attempts have no
+ * backoff, because a refusal quickly shows that the peer's process has exited. Calls wait in order
+ * during a connection attempt, and fail immediately during a backoff.
  */
 class PeerLink {
   readonly nodeId: number;
