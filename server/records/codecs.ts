@@ -37,7 +37,8 @@ export function decompressRecords(
 }
 
 /**
- * Like {@link decompressRecords}, with a step for each block. The runtime's codecs take one step.
+ * Decompresses the records of a batch as a generator, so that the caller can pause between steps.
+ * lz4 and snappy take one step for each block. gzip and zstd take a single step.
  *
  * @param options.allocate Provides the memory for the blocks.
  */

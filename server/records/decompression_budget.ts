@@ -63,9 +63,9 @@ interface ReadRecords {
 }
 
 /**
- * Returns small records as a copy, and releases the pooled read buffer that held them. A reader may
- * have to wait seconds for decompression budget. It would otherwise hold a buffer of more than 1
- * MiB all that time, for a few hundred bytes.
+ * If a read has returned only a few bytes, copies them and releases the pooled read buffer. Larger
+ * results are returned unchanged. A reader may wait seconds for its turn to decompress, and would
+ * otherwise hold a buffer of more than 1 MiB all that time.
  */
 function maybeCopySmall<Result extends ReadRecords>(result: Result): Result {
   const { bytes, release } = result;

@@ -11,7 +11,7 @@
  *
  * A *gap marker* is a commit marker of no transaction, which Walrus writes after a range of offsets
  * without messages. Those are omitted too if there is another batch to send, because some clients
- * pass every marker to the application (rule MR13).
+ * pass every marker to the application (rule MR13 in docs/internals/mirror.md).
  *
  * @module
  */

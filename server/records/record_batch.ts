@@ -490,9 +490,10 @@ export function encodeBatchHeader(
 
 /**
  * Clears the producer fields and the transactional flag of a batch. The caller must recompute the
- * checksum. The producer epoch {@link SERVER_EPOCH} is retained, because it marks batches that the
- * server wrote for a queue (rule O2). Without it, a dead letter that was returned to one queue
- * would be delivered in all queues of the topic.
+ * checksum. The producer epoch {@link SERVER_EPOCH} is retained, because it marks the batches that
+ * the server wrote for a queue (rule O2 in docs/internals/queue-rules.md). Without it, a message
+ * that was sent back from a dead-letter topic to one queue would be delivered in all queues of its
+ * topic.
  */
 export function clearProducerFields(batch: Uint8Array): void {
   const isFromServer = getInt16(batch, 51) === SERVER_EPOCH;

@@ -1,7 +1,7 @@
 /**
- * The backup service on one node. Every node serves offset surveys and uploads. The Raft leader
- * appoints the backup planner: itself, or the next node if the current planner cannot reach the
- * bucket.
+ * The backup service on one node. Every node answers queries for its partitions' end offsets, and
+ * uploads records on request. One node, the *backup planner*, sends those requests. The Raft leader
+ * appoints it: initially itself, and then the next node if the planner cannot reach the bucket.
  *
  * @module
  */
@@ -95,9 +95,9 @@ export class Backup {
   /** Local start time of the last verification that found no corruption. */
   #verifiedMs: number | null = null;
   /**
-   * Whether this process has seen the backup prefix before the cluster made its first claim, that
-   * is, before any upload. If not, an earlier process may have done backups, so `#backedUpMs` and
-   * `#verifiedMs` may be unknown.
+   * Whether this process was already running before the cluster's first upload to the current
+   * bucket prefix. If so, the backup's lag and the time since its last verification are known from
+   * the start. Otherwise they are unknown until the backup planner reports them.
    */
   #wasPrefixEmpty = false;
   /** The backup prefix that the status describes. */
@@ -247,8 +247,8 @@ export class Backup {
 
   /**
    * Postpones the deletion of an obsolete log until the current backup cycle ends, because the
-   * cycle may still upload from it. Returns whether the deletion was postponed. On a full disk it
-   * never is.
+   * cycle may still upload from it. Returns whether the deletion was postponed. It never is between
+   * cycles, on a full disk, or for a log that was already postponed once.
    */
   isDeleteDeferred(name: string): boolean {
     if (this.#pendingDeletes.has(name) || this.context.isDiskFull()) return false;

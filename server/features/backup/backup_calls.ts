@@ -47,8 +47,9 @@ export function lagThresholdMsOf(everyMs: number): number {
 /** The status of the backup. It is available on every node. */
 export interface BackupStatus {
   /**
-   * Age of the latest restore point, or of the last cycle that found no new data. Restore points
-   * that omit failed uploads do not count. Before the first one, this is the node's uptime.
+   * How far the backup is behind: the age of the latest restore point, or of a later backup cycle
+   * that found nothing new to upload. A restore point that lacks data because of failed uploads
+   * doesn't count. If there is neither, this is the node's uptime.
    */
   backupLagMs: number;
   /**
@@ -118,8 +119,9 @@ export interface LogRange extends SegmentId {
 /** A request to upload one object. Only `minutes` and `days` objects have more than one range. */
 export interface UploadJob {
   /**
-   * The bucket prefix to write under: the one that the planner has claimed. The job names it
-   * because the uploading node's metadata may be stale.
+   * The bucket prefix to write under. The backup planner sends it, because the planner has checked
+   * that no other cluster uses this prefix, and the uploading node's metadata may still name an
+   * older one.
    */
   readonly prefix: string;
   readonly object:

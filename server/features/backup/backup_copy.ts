@@ -1,6 +1,7 @@
 /**
- * The backup as one more copy of a damaged segment (docs/internals/salvage.md). The records may be
- * in the segment's object, or in tail objects from the time when it was open.
+ * Reads a damaged segment's records from the backup, so that a salvage can use it like one more
+ * replica (docs/internals/salvage.md). The records may be in the segment's own object, or in the
+ * *tail objects* that were uploaded while the segment was open.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Reads segment records from a backup: from the segment object if it exists, otherwise from chunks
- * in tail objects.
+ * Reads segment records from a backup: from the segment's own object if it exists, otherwise from
+ * *tail objects*, which hold the chunks that were uploaded while segments were open.
  *
  * Thousands of segments can share a tail object, so many segments are read in one pass over the
  * objects.
@@ -8,7 +8,8 @@
  * ⛔ An object counts as lost only if it is missing or fails its checksum twice. Any other error
  * fails the read, so that a brief outage cannot cause a hole.
  *
- * Rule U3 is defined in docs/internals/bucket-layout.md.
+ * Segment objects are verified against their SHA-256 if metadata has it (rule U3 in
+ * docs/internals/bucket-layout.md).
  *
  * @module
  */

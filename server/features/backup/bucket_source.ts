@@ -135,7 +135,8 @@ export class BucketSource {
   }
 
   /**
-   * Returns the value of a cached range from one of the other methods.
+   * Returns the data of a cache entry if it has arrived from the bucket. `range` is `null` if the
+   * cache had no room to start the load.
    *
    * @throws {WouldBlockError} if the load is in flight or could not start.
    * @throws {UnavailableError} if the load has failed or timed out.

@@ -3,7 +3,8 @@
  * to a disk snapshot or copy, forks the cluster's history. Counters cannot distinguish the forks
  * for long, but random tokens can.
  *
- * ⛔ Rule 12. Before it uploads anything, the planner makes a *claim*:
+ * ⛔ Before it uploads anything, the backup planner makes a *claim* (rule 12 in
+ * docs/internals/backup.md):
  *
  * 1. It commits a random token to metadata. Everything that it will upload was committed before the
  *    token.
@@ -15,8 +16,6 @@
  * detects the other. It records a conflict and *closes* the prefix by writing `claims/closed`,
  * which forbids further writes and deletes. That stops both clusters, because neither can determine
  * which is the original.
- *
- * Rule 12 is defined in docs/internals/backup.md.
  *
  * @module
  */
@@ -43,7 +42,9 @@ export class Claims {
   }
 
   /**
-   * Makes a claim, which permits the upload of everything committed before the call.
+   * Makes a *claim*: it writes a random token to metadata and to the bucket, and checks that the
+   * bucket has no token of another cluster. Everything that was committed before the call may then
+   * be uploaded.
    *
    * @throws {RejectedError} if there is a conflict, or another planner has made a claim
    * concurrently.
@@ -66,9 +67,9 @@ export class Claims {
     let recorded = this.#recordedNames();
     let listed = await this.#list(recorded);
     if (listed.every((name) => recorded.includes(name))) return listed.length > 0;
-    // The bucket has a claim that the local metadata lacks. Another planner of this cluster may
-    // have made it, so refresh metadata before and after a second listing. Only a claim that is
-    // still unknown then belongs to another cluster.
+    // The bucket has a claim (a token that is written before uploads) that this node's metadata
+    // lacks. Another planner of this cluster may have made it, so refresh metadata before and after
+    // a second listing. Only a claim that is still unknown then belongs to another cluster.
     await metadata.refresh();
     recorded = this.#recordedNames();
     listed = await this.#list(recorded);
@@ -133,8 +134,10 @@ export class Claims {
   }
 
   /**
-   * Lists the claim objects in the bucket, starting at the oldest one that metadata still records.
-   * Older ones are skipped, because a bucket that denies deletes accumulates years of claims.
+   * Lists the claims in the bucket: the token objects that a cluster writes before its uploads. It
+   * starts at the oldest one that metadata still records, because a bucket that denies deletes
+   * accumulates years of them. If it finds at most one, it adds the bucket's oldest claim, which
+   * may be another cluster's.
    */
   async #list(recorded: readonly string[]): Promise<string[]> {
     const { prefix, store } = this.#context;
@@ -143,8 +146,8 @@ export class Claims {
       after: recorded[0]?.replace(/-\w+$/, "") ?? claimsPrefix,
     });
     const names = page.objects.map(({ name }) => name);
-    // One page of the listing is enough. A page holds more names than metadata records claims, so a
-    // full page always contains a claim of another cluster.
+    // One page of the listing is enough to detect another cluster. Metadata records fewer claim
+    // objects than fit on a page, so a full page always has one that this cluster doesn't know.
     if (names.length > 1 || recorded.length === 0) return names;
     // The bucket has lost claims. Another cluster may have written new ones with lower numbers.
     for await (const { name } of listObjects(store, claimsPrefix)) {

@@ -15,11 +15,9 @@
  *
  * A block ends with the record that makes it reach 1 MiB, or at the end of the segment or chunk.
  *
- * ⛔ U3. A segment object is a two-level hash tree. The index has the SHA-256 of each block, and
- * metadata has the SHA-256 of the index. Tampering is therefore detected even when only one block
- * is read. Tail objects have only CRCs.
- *
- * Rule U3 is defined in docs/internals/bucket-layout.md.
+ * ⛔ A segment object is a two-level hash tree (rule U3 in docs/internals/bucket-layout.md). The
+ * index has the SHA-256 of each block, and metadata has the SHA-256 of the index. Tampering is
+ * therefore detected even when only one block is read. Tail objects have only CRCs.
  *
  * @module
  */
@@ -120,8 +118,9 @@ export interface SegmentBlock extends Block {
 }
 
 /**
- * A block of a tail object: a range of committed records of an original, uncompacted log
- * (generation 0). Committed records never change, so two chunks may overlap without conflict.
+ * A range of one segment's committed records, stored in a *tail object* together with ranges of
+ * other segments. It always comes from the original log, never from a compacted one. Committed
+ * records never change, so two chunks may overlap without conflict.
  */
 export interface Chunk extends Block {
   partition: string;

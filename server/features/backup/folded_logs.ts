@@ -40,9 +40,10 @@ export class FoldedLogs {
   }
 
   /**
-   * Whether the segment has been deleted or replaced. Unlike `MetadataState.isGone()`, it also
-   * looks inside a folded range, by reading the range's manifest. ⛔ F2. Returns `null` if that
-   * manifest is missing or corrupt. Nothing in such a range may be deleted.
+   * Whether the segment has been deleted or replaced. Unlike `MetadataState.isGone()`, this also
+   * works for an offloaded segment that is listed only in a manifest in the bucket. Returns `null`
+   * if that manifest is unreadable. ⛔ The caller must then keep the segment's objects (rule F2 in
+   * docs/internals/tiered-storage.md).
    *
    * @throws {ObjectStoreError} if the bucket is unavailable.
    */

@@ -1,9 +1,11 @@
 /**
- * The partition leader's work on folded ranges (`metadata/folds.ts`). It folds offloaded segments
- * into segment manifests, applies retention within a range, and unfolds a range for rehydration or
- * compaction. `tiers.ts` runs it.
+ * Keeps metadata small by *folding* offloaded segments: their metadata entries are replaced with
+ * one entry, a *folded range*, and a *manifest* object in the bucket lists them
+ * (`metadata/folds.ts`). This module also applies retention within a range, and unfolds a range for
+ * compaction or to bring it back to local disks. `tiers.ts` runs it on the partition's leader.
  *
- * Rule F1 is defined in docs/internals/tiered-storage.md.
+ * ⛔ A manifest is read back before metadata refers to it (rule F1 in
+ * docs/internals/tiered-storage.md).
  *
  * @module
  */
@@ -94,8 +96,9 @@ export class Folding {
   }
 
   /**
-   * Encodes the manifest for a run of metadata entries. This is a separate method so that the
-   * decoded segments become garbage when it returns, before V8 moves them to its old generation.
+   * Encodes a manifest: the bucket object that lists all segments of these adjacent metadata
+   * entries. This is a separate method so that the decoded segments become garbage when it returns,
+   * before V8 moves them to its old generation.
    */
   async #encode(
     partition: PartitionInfo,
@@ -156,9 +159,10 @@ export class Folding {
   }
 
   /**
-   * Applies the topic's retention to the partition as if its first metadata entry were the segments
-   * `first`, and returns the result of `firstRetained`. Returns 0, which deletes nothing, if this
-   * node is no longer the leader.
+   * Returns the index of the first segment that the topic's retention keeps. For this calculation,
+   * the segments `first` take the place of the partition's first metadata entry, which may stand
+   * for many offloaded segments. Returns 0, which deletes nothing, if this node is no longer the
+   * leader.
    */
   #firstRetained(partition: PartitionInfo, first: readonly SegmentInfo[]): number {
     const { clock, segments } = this.#context;
@@ -240,9 +244,9 @@ export class Folding {
 }
 
 /**
- * Returns the oldest sequence of adjacent metadata entries that should be folded into one manifest,
- * or `null`. A sequence qualifies if it has `foldEntriesMin` entries, or if it has at least two and
- * the next entry would not fit into the manifest.
+ * Selects adjacent metadata entries of offloaded segments to *fold*: to replace with one entry, and
+ * list in a manifest in the bucket. Returns the oldest sequence that is long enough, or `null`. It
+ * needs `foldEntriesMin` entries, or only two if the manifest has no room for the next entry.
  */
 export function nextRunOf(
   entries: readonly SegmentInfo[],

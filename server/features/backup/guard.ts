@@ -278,9 +278,10 @@ export class BucketGuard {
   }
 
   /**
-   * ⛔ Accepts an empty prefix only if the cluster has uploaded nothing. Otherwise a typo or an
-   * unmounted volume would look like the loss of all objects, and the backup would continue in the
-   * wrong location.
+   * Checks that this is the cluster's bucket, by looking for `cluster.json`. A missing one is
+   * created. ⛔ But it throws instead if the cluster has stored data under a prefix that is now
+   * empty. Otherwise a typo or an unmounted volume would look like the loss of all objects, and
+   * the backup would continue in the wrong location.
    */
   async #verifyIdentity(): Promise<void> {
     const { clusterId, logger, store } = this.#deps;

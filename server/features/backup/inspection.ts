@@ -125,8 +125,8 @@ export class Inspector {
   }
 
   /**
-   * Inspects the bucket once. A concurrent sweep can cause false findings, so the caller repeats
-   * the inspection.
+   * Inspects the bucket once. The bucket's garbage collection may run concurrently and cause false
+   * findings, so the caller repeats the inspection.
    *
    * @throws {ObjectStoreError} if the bucket cannot be read.
    * @throws {RejectedError} if an object's records do not match its name.
@@ -147,9 +147,10 @@ export class Inspector {
     await this.#checkFolded(absent, findings);
     await this.#findGaps(point, findings);
     if (findings.gaps.length === 0) return findings;
-    // The gaps may be false: a running sweep replaces tail objects, so the earlier listing may be
-    // stale. List them again right now. Leaving that to a second inspection would not help, because
-    // a long sweep would have replaced other objects by then.
+    // Some records seem to be missing from the bucket. But garbage collection may have just moved
+    // them to new tail objects, which the earlier listing lacks. So list again right now. A second
+    // inspection would not help, because a long garbage collection would have moved other records
+    // by then.
     await this.#addTails(await this.#listTails(new Sample(this.#context, this.#corrupt)));
     findings.gaps.length = 0;
     await this.#findGaps(point, findings);
@@ -342,9 +343,10 @@ export class Inspector {
   }
 
   /**
-   * An object under `tail/pieces` holds one range of one segment, and its name states that range.
-   * Reports a conflict with another cluster if the content doesn't match the name. Uploading the
-   * range again would not help, because a restore trusts the name.
+   * Checks that an object under `tail/pieces` matches its name. Each such object holds one range of
+   * one segment, and its name states that range. A mismatch is reported as a conflict with another
+   * cluster, which stops the backup. Uploading the range again would not help, because a restore
+   * trusts the name.
    */
   async #validateChunkName(name: string, chunks: readonly Chunk[]): Promise<void> {
     const parsed = parseTailName(name);

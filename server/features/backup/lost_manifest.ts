@@ -1,7 +1,7 @@
 /**
- * Recovers the segments of a folded range whose manifest is lost (docs/internals/salvage.md). The
- * names and indexes of their objects give everything except the seal times and the exact sizes,
- * which only retention uses.
+ * Rebuilds a lost *manifest*: the bucket object that lists offloaded segments which no longer have
+ * their own metadata entries (docs/internals/salvage.md). The names and indexes of the segments'
+ * objects give everything except the seal times and the exact sizes, which only retention uses.
  *
  * @module
  */
@@ -36,9 +36,9 @@ export function isManifestLost(source: Source, folded: Folded): Promise<boolean>
 }
 
 /**
- * Rebuilds the segment list of a folded range from the segments' objects in the bucket. ⛔ The lost
- * manifest had the only digests of those objects, so tampering can't be detected. Call this only
- * after an operator has decided to trust them.
+ * Rebuilds a lost manifest, the list of the offloaded segments behind one metadata entry, from the
+ * segments' objects in the bucket. ⛔ The lost manifest had the only digests of those objects, so
+ * tampering can't be detected. Call this only after an operator has decided to trust them.
  *
  * @throws {ObjectStoreError | MalformedError} also if the objects don't add up to the range.
  */

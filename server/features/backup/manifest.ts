@@ -1,7 +1,7 @@
 /**
- * A segment manifest: the object that lists the segments of a folded range (`metadata/folds.ts`).
- * It contains no messages, and its content does not depend on the node, the prefix or the
- * partition.
+ * A segment manifest: the object that lists the segments of a *folded range*, which is one metadata
+ * entry for many offloaded segments (`metadata/folds.ts`). It contains no messages, and its content
+ * does not depend on the node, the prefix or the partition.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -13,11 +13,11 @@
  * | 8, 8 | largest timestamp, first offset of the oldest aborted transaction; each plus 1, or 0 for none |
  * | 32 | SHA-256 of its object's index |
  *
- * ⛔ U3. Metadata has the SHA-256 of the entire manifest, which makes the manifest another level of
- * the hash tree.
+ * ⛔ Metadata has the SHA-256 of the entire manifest, so tampering with it or with its segments is
+ * detected.
  *
- * Rule M8 is defined in docs/internals/restore.md. Rules U1, U3 and U4 are defined in
- * docs/internals/bucket-layout.md.
+ * The comments below cite rule U1 of docs/internals/bucket-layout.md, and M8 of
+ * docs/internals/restore.md.
  *
  * @module
  */
@@ -164,8 +164,9 @@ export class Manifest {
   readonly #rows: number;
 
   /**
-   * Parses and validates a manifest (U4). A matching digest is not enough: a restore reads the
-   * expected digest from the bucket too, so an attacker could have forged both.
+   * Parses a manifest, and checks that its segments are consistent with each other. A matching
+   * SHA-256 is no reason to skip that (rule U4 in docs/internals/bucket-layout.md): a restore reads
+   * the expected digest from the bucket too, so an attacker could have forged both.
    *
    * @throws {MalformedError}
    */
@@ -196,10 +197,10 @@ export class Manifest {
       this.#u32(last, AT.number) === lastNumber && this.#u64(first, AT.baseOffset) === baseOffset &&
       this.#endOf(last) === baseOffset + count!;
     if (!matchesRange) throw invalid("range of segments");
-    // ⛔ M8. A restore moves seal times forward, so that retention doesn't delete the restored data
-    // at once. It changes the range's times in metadata, but cannot modify the manifest. So
-    // compute that shift, and apply it to each segment. The shift is never negative: if a seal
-    // time in the future was moved back, the other segments must not become older.
+    // ⛔ A restore moves seal times forward, so that retention doesn't delete the restored data at
+    // once (rule M8 in docs/internals/restore.md). It changes them only in metadata, so this
+    // manifest still has the old ones. Compute the difference, and add it to each segment's seal
+    // time. It is never negative, so no segment becomes older.
     const shiftMs = Math.max(
       0,
       range.sealedMs - this.#u64(last, AT.sealedMs),

@@ -61,8 +61,8 @@ export class MetadataLog {
     const { clock, machine, cycleMsMax } = this.#context;
     const current = this.#snapshot;
     // ⛔ Reuse the snapshot only if a restore point has referenced it recently. Otherwise it may be
-    // gone, because the sweep deletes a snapshot together with the last restore point that
-    // references it.
+    // gone, because the bucket's garbage collection deletes a snapshot together with the last
+    // restore point that references it.
     if (current && current.budgetBytes > 0 && startMs - current.usedMs <= cycleMsMax) {
       return current;
     }

@@ -4,7 +4,7 @@
  *
  * - Formats: `names.ts` (object names), `data_object.ts` (records), `restore_point.ts` (restore
  *   points, snapshots).
- * - `backup.ts` runs on every node, and `planner.ts` on one. The planner surveys end offsets
+ * - `backup.ts` runs on every node, and `planner.ts` on one. The planner queries end offsets
  *   (`survey.ts`) and schedules uploads (`uploads.ts`, `uploader.ts`, `object_builder.ts`).
  *   `claims.ts` locks out clones of the cluster.
  * - `sweep.ts` collects garbage. `verifier.ts` and `inspection.ts` verify the latest restore point.

@@ -1,7 +1,7 @@
 /**
- * Uploads a compacted segment before it replaces the original segments
- * (docs/internals/compaction.md, rule B2). The planner is not involved, because the segment is not
- * in metadata yet.
+ * Uploads a compacted segment to the bucket before it replaces the original segments (rule B2 in
+ * docs/internals/compaction.md). The backup planner, which schedules the other uploads, can't do
+ * that, because the segment is not in metadata yet.
  *
  * @module
  */
@@ -45,18 +45,18 @@ export async function uploadNewLog(
     ranges: [range],
     rateLimit: { key: "compaction", bytesPerSecond },
   };
-  // ⛔ This node may have the wrong bucket. The object would be marked as uploaded, but no restore
-  // ⛔ A live node uses another bucket than this one, and this node's may be the wrong one. The
-  // object would then be marked as uploaded, but no restore would find it.
+  // ⛔ Fail if a live node uses another bucket than this node, because this node's may be the wrong
+  // one. The object would then be marked as uploaded, but no restore would find it.
   const other = unseenNodes().find(isLive);
   if (other !== undefined) {
     throw new UnavailableError(
       `node ${other} uses a different bucket: configure the same bucket on all nodes`,
     );
   }
-  // ⛔ Rule 12 (docs/internals/backup.md): check that no clone of this cluster uses the prefix.
-  // Unlike the planner, this upload makes no new claim. A clone's object can't enter the backup,
-  // because no restore point references the object before metadata has its SHA-256.
+  // ⛔ Check that no clone of this cluster uses the bucket prefix (rule 12 in
+  // docs/internals/backup.md). Unlike a regular backup upload, this one doesn't first write a
+  // token that announces it. That is safe: a restore accepts a compacted segment only if its
+  // SHA-256 matches metadata, so it never uses a clone's object.
   await new Claims(context).requirePrefixOwnership();
   let reason = "its replicas are unavailable";
   for (const node of replicas) {

@@ -27,9 +27,12 @@ export interface Fingerprint {
 }
 
 /**
- * The next step in building an object. `spreadMs` is the time over which the frame reads are
- * spread, in milliseconds. `chunkOf` ends a chunk of a tail object, and names the segment to which
- * the chunk belongs.
+ * One step in building a bucket object:
+ *
+ * - `frames`: read these parts of the data files, spread over `spreadMs`, and add their records.
+ * - `records`: add records that were already read.
+ * - `chunkOf`: the records since the previous `chunkOf` belong to this segment. It is for objects
+ *   that hold records of several segments.
  */
 export type BuildStep =
   | { frames: LocatedFrames; spreadMs?: number }

@@ -1,9 +1,9 @@
 /**
- * The backup planner. In each backup cycle it surveys the partitions' end offsets, schedules
+ * The backup planner. In each backup cycle it queries the partitions' end offsets, schedules
  * uploads of the new data, and writes a restore point. Its state can be rebuilt from metadata and
  * the latest restore point. Two concurrent planners are safe.
  *
- * Rules 2, 3, M4, M5 and M7 are defined in docs/internals/backup.md. Rule B3 is defined in
+ * The comments below cite rules 2, 3, M4, M5 and M7 of docs/internals/backup.md, and B3 of
  * docs/internals/compaction.md.
  *
  * @module
@@ -118,15 +118,18 @@ export class Planner {
   /** Like `#currentMs`, but ignoring unresponsive partitions. */
   #plannedMs = -Infinity;
   /**
-   * An estimate of `#currentMs` from the previous planner's last restore point, for use until this
-   * planner has its own value. The status uses it from `reportFromMs` on. If the estimate shows a
-   * lag above the alert threshold, that is one interval later, or after a failed cycle. The delay
-   * avoids a false alert: an idle cluster has an old restore point, but no backup lag.
+   * Lets a new planner report the backup lag before its first cycle has succeeded.
+   *
+   * - `currentMs`: the time up to which the backup is complete, estimated from the latest restore
+   *   point.
+   * - `reportFromMs`: when the status starts to use the estimate. If the lag would raise an alert,
+   *   that is after one backup interval or a failed cycle. An idle cluster has an old restore point
+   *   but no lag, and the first cycle will show that.
    */
   #inherited: { currentMs: number; reportFromMs: number } | null = null;
   /**
-   * Raft index of the last metadata command other than a claim (`claims.ts`). A restore point with
-   * older metadata is out of date. Claims don't count, because the backup itself makes them.
+   * Raft index of the last metadata change. A restore point with older metadata is out of date. The
+   * tokens that the backup itself commits before its uploads (`claims.ts`) don't count as changes.
    */
   #changedIndex: number;
   #isIdle = true;
@@ -345,9 +348,10 @@ export class Planner {
         if (segment.count !== null && !mayReuseOffsets(segment)) {
           isAhead ||= segment.length! < end.position;
         } else isAhead ||= segment.count === null && segment.number < second.segment;
-        // Count a segment's tail chunks as uploaded only if it is open or was sealed recently. For
-        // an older segment, the sweep may have deleted the chunks in favor of a segment object that
-        // was lost afterwards.
+        // The latest restore point shows how much of this segment was uploaded in chunks. Rely on
+        // that only if the segment is open or was sealed recently. Otherwise garbage collection may
+        // have deleted the chunks in favor of an object with the whole segment, which may have been
+        // lost since.
         const isRecent = segment.count === null || clock.wallMs() - segment.sealedMs < cycleMsMax;
         if (segment.stored === null && isRecent) {
           this.#covered.set(keyOf(name, segment.number), end);
@@ -373,10 +377,10 @@ export class Planner {
   }
 
   /**
-   * Returns the time by the bucket's clock. ⛔ Returns the cluster's time instead if the bucket's
-   * clock is more than a day ahead of it, unless the latest restore point is that far ahead too.
-   * One bad value would otherwise expire all restore points, and date all later ones in the
-   * future.
+   * Returns the time by the bucket's clock, or the cluster's time if the bucket's is more than a
+   * day ahead. ⛔ One bad value would otherwise expire all restore points, and date all later ones
+   * in the future. The bucket's time is still used if there is no restore point yet, or if the
+   * latest one is also more than a day ahead.
    */
   async #bucketMs(): Promise<number> {
     const { clock, logger, store } = this.#context;
@@ -469,8 +473,9 @@ export class Planner {
   ): Promise<void> {
     const { clock, prefix, store, writer } = this.#context;
     const { uploader } = this.#deps;
-    // ⛔ M7. Date the restore point by the bucket's clock, never by this node's. A whole second
-    // suggests that the clock has no finer resolution, so assume the end of that second.
+    // ⛔ Date the restore point by the bucket's clock, because this node's may be wrong (rule M7 in
+    // docs/internals/backup.md). If the time is a whole second, the bucket probably omits
+    // milliseconds, so assume the end of that second.
     const reportedMs = await this.#bucketMs();
     const latestMs = reportedMs % 1000 === 0 ? reportedMs + 999 : reportedMs;
     const timeMs = Math.max(latestMs, (this.#newest?.timeMs ?? 0) + 1, this.#triedMs + 1);
@@ -654,9 +659,10 @@ export class Planner {
       if (now?.topicEpoch !== topicEpoch) return problem;
       failingSinceMs.set(name, this.#failingSinceMs.get(name) ?? clock.nowMs());
       const isDue = failed.isPostponed || clock.nowMs() - failingSinceMs.get(name)! >= silentMs;
-      // ⛔ B3. Compaction of the offsets topic does not wait for uploads, so it may have removed a
-      // key's old value in favor of one that isn't uploaded. A restore point that ended in a
-      // sealed segment of that topic could have neither value, so fail the cycle instead.
+      // ⛔ Fail the cycle if a sealed segment of the offsets topic wasn't uploaded, and that topic
+      // has been compacted. Compaction may have removed a key's old value in favor of one that
+      // isn't uploaded. A restore point that ended at this segment would then have neither value
+      // (rule B3 in docs/internals/compaction.md).
       const losesKeys = name === INTERNAL_OFFSETS_TOPIC && failed.segment.count !== null &&
         partition.info.compaction.generation > 0;
       if (!isDue || losesKeys) return problem;
@@ -700,8 +706,9 @@ function keyOf(partition: string, segment: number): string {
 }
 
 /**
- * Returns where the segment ends in the restore point: at the surveyed end if it is the last
- * segment, and otherwise at its seal. ⛔ Both include only committed records, as rule 2 requires.
+ * Returns where the segment ends in the restore point: at the high watermark that this backup
+ * cycle has queried if it is the last segment, and otherwise at its sealed end. ⛔ Uncommitted
+ * records must never be uploaded (rule 2 in docs/internals/backup.md).
  */
 function endIn({ second }: Surveyed, segment: SegmentInfo): LogEnd {
   return segment.number === second.segment ? second : endOf(segment);

@@ -149,8 +149,9 @@ export function encodeSnapshotObject(snapshot: Uint8Array): Uint8Array {
 }
 
 /**
- * Reads the metadata as it was before the backup cycle's first pass. Yields to the event loop if
- * given a clock. The commands after `indexBefore` advance the result to the end of the second pass.
+ * Reads a restore point's metadata as it was when its backup cycle began, at Raft index
+ * `indexBefore`. The restore point's later commands are not applied. Yields to the event loop if
+ * given a clock.
  *
  * @throws {ObjectStoreError | MalformedError}
  */

@@ -1,9 +1,8 @@
 /**
- * Validates the content of a restore point and its metadata. U4. A valid digest proves only
- * integrity, because anyone with write access to the bucket can compute one. Downstream code
- * asserts the invariants of these values, and a failed assertion stops the node.
- *
- * Rule U4 is defined in docs/internals/bucket-layout.md.
+ * Validates the content of a restore point and its metadata (rule U4 in
+ * docs/internals/bucket-layout.md). A valid digest proves only integrity, because anyone with write
+ * access to the bucket can compute one. Downstream code asserts the invariants of these values, and
+ * a failed assertion stops the node.
  *
  * @module
  */

@@ -47,11 +47,12 @@ export interface RestorePointPartition {
 /**
  * A restore point: the end of each partition, and the cluster's metadata, at one time.
  *
- * ⛔ When it is written, the bucket contains these records of each partition, as segment objects or
- * as chunks in tail objects:
+ * ⛔ When it is written, the bucket contains these records of each partition, as whole segments or
+ * in chunks:
  *
- * - the segments that existed at Raft index `indexBefore`, in the generation that they had then;
- * - the later segments in their original form (generation 0), up to the partition's end, `second`.
+ * - the segments that existed at Raft index `indexBefore`, as they were then, ignoring later
+ *   compactions;
+ * - the later segments uncompacted, up to the partition's recorded end.
  *
  * The exceptions are segments that were corrupt on all nodes, and empty ones that were dropped when
  * sealed.

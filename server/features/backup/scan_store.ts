@@ -1,6 +1,6 @@
 /**
- * Wraps the object store for the sweep and the verification. These scans may list millions of
- * objects over hours.
+ * Wraps the object store for the bucket's garbage collection and verification. These scans may list
+ * millions of objects over hours.
  *
  * - **Rate limit.** At full speed, garbage from listing pages would add hundreds of MiB to the
  *   node's memory.
@@ -8,10 +8,8 @@
  *   finishes at an error rate of 1 in 10,000. The number of allowed retries grows with the number
  *   of successful reads, so a short scan or an unreachable bucket still fails fast.
  *
- * ⛔ Rule 12. Only reads are retried, because each delete needs a conflict check immediately before
- * it is sent.
- *
- * Rule 12 is defined in docs/internals/backup.md.
+ * ⛔ Only reads are retried. Immediately before each delete, the caller must check that no other
+ * cluster uses the prefix (rule 12 in docs/internals/backup.md).
  *
  * @module
  */

@@ -49,9 +49,10 @@ export async function listEntries(
 }
 
 /**
- * Visits the objects of all unfolded segments of these partitions, and possibly other objects of
- * their topics. Topics without folded ranges share one listing. The others need at least one
- * request per partition.
+ * Lists the bucket objects of these partitions' *unfolded* segments: those that have their own
+ * metadata entry, instead of a line in a manifest. It may visit other objects of their topics too.
+ * Topics with only unfolded segments share one listing. The other topics need at least one request
+ * per partition.
  */
 export async function listUnfolded(
   source: ListSource,

@@ -3,7 +3,7 @@
  * restore point will reference. This *survey* has two passes. The first pass queries all
  * partitions. The second pass queries the offsets topic, and then the other partitions.
  *
- * Rules M1, M2 and M6 are defined in docs/internals/backup.md.
+ * The comments below cite rules M1, M2 and M6 of docs/internals/backup.md.
  *
  * @module
  */
@@ -24,9 +24,9 @@ import type { BackupContext, LogEnd } from "./backup_calls.ts";
 /** Number of partitions per RPC. Each side then spends about a millisecond on it. */
 const QUERY_BATCH_SIZE = 1024;
 /**
- * Time that each query of the second pass waits for a partition's leader, in milliseconds. It is
- * short, because it widens the time between the captured consumer offsets and the captured ends of
- * the other topics. Whatever consumers process in that time, they process again after a restore.
+ * Time that a backup cycle waits for a partition's leader in its final queries of end offsets, in
+ * milliseconds. These capture the consumers' committed offsets first, and then the other topics.
+ * Whatever consumers process in between, they process again after a restore, so the wait is short.
  */
 const LATER_STEP_MS = 1000;
 /** Backoff before a leader is queried again. */
@@ -44,9 +44,9 @@ export interface PartitionEnd extends LogEnd {
 export interface Surveyed {
   readonly info: PartitionInfo;
   /**
-   * ⛔ M6. The segments that were not yet uploaded when the first pass began, plus those created
-   * since. The last one is open. Unlike the list in metadata, this one is not modified by
-   * compaction or retention.
+   * The segments that were not yet uploaded when the backup cycle began, plus those created since.
+   * The last one is open. ⛔ Compaction and retention don't modify this list, because a restore
+   * point references the segments as they were (rule M6 in docs/internals/backup.md).
    */
   readonly segments: SegmentInfo[];
   /**
@@ -98,8 +98,8 @@ export class Survey {
   }
 
   /**
-   * Runs the second pass. ⛔ M1. It must query the offsets topic before the topics that consumers
-   * write to. Otherwise:
+   * Queries the end offsets at which the restore point will end. ⛔ It must query the offsets topic
+   * before the topics that consumers write to (rule M1 in docs/internals/backup.md). Otherwise:
    *
    * 1. The topic `invoices` is queried.
    * 2. A consumer of `orders` writes an invoice, and commits the order's offset.

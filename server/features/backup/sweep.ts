@@ -1,15 +1,17 @@
 /**
  * Daily garbage collection of the bucket. A sweep deletes the objects that no retained restore
- * point needs, and consolidates the tail chunks of open segments. It deletes before it writes,
- * because the bucket may be full.
+ * point needs, and *consolidates* open segments: it replaces the small chunks that each backup
+ * cycle has uploaded with fewer, larger ones. It deletes before it writes, because the bucket may
+ * be full.
  *
  * ⛔ Records are deleted only if they are obsolete for all retained restore points, or are
- * duplicated in a higher-level object. The levels are minutes, then days and large chunks, then the
- * segment object. Two concurrent sweeps therefore cannot each rely on an object that the other
- * deletes. A shared object is also replaced by its own reduced copy (`tail_erasure.ts`). A listing
- * that omits the newest objects only makes a sweep delete less.
+ * duplicated in a higher-level object. From low to high, the levels are `tail/minutes`, then
+ * `tail/days` and `tail/pieces`, then the object with the whole segment. Two concurrent sweeps
+ * therefore cannot each rely on an object that the other deletes. The exception is an object with
+ * chunks of several segments, which may be replaced by a copy without its obsolete chunks
+ * (`tail_erasure.ts`). A listing that omits the newest objects only makes a sweep delete less.
  *
- * Rules 7, 8, 12, M5 and M6 are defined in docs/internals/backup.md. Rule F3 is defined in
+ * The comments below cite rules 7, 8, 12, M5 and M6 of docs/internals/backup.md, and F3 of
  * docs/internals/tiered-storage.md.
  *
  * @module
@@ -156,8 +158,8 @@ export class Sweeper {
   }
 
   /**
-   * Runs a sweep if one is due, according to the marker object that the last sweep left in the
-   * bucket. Returns the delay until the next sweep, or `null` to retry.
+   * Runs a sweep (the bucket's garbage collection) if one is due. An empty object in the bucket
+   * records the time of the last one. Returns the delay until the next sweep, or `null` to retry.
    */
   async #sweepIfDue(): Promise<number | null> {
     const { prefix, store, sweepEveryMs } = this.#context;
@@ -239,18 +241,20 @@ export class Sweeper {
   }
 
   /**
-   * Whether the partition is busy and has sealed a segment since the last sweep. A segment object
-   * will then probably replace its chunks soon, so consolidating them would waste gigabytes. If it
-   * doesn't, the next sweep consolidates them.
+   * Whether to skip merging the open segment's uploaded chunks into larger objects, because the
+   * segment will probably be sealed and uploaded whole soon. That is assumed if the chunks are
+   * large, and the partition has sealed a segment within the last garbage collection interval. If
+   * the guess is wrong, the next garbage collection merges them.
    */
   #willSealSoon(
     { segments }: PartitionInfo,
     { bytes, timeMs }: { bytes: number; timeMs: number },
   ): boolean {
     const { keepMs, pieceBytes, sweepEveryMs } = this.#context;
-    // If the consolidation is skipped, the chunks stay in shared tail objects until the next sweep.
-    // With a backup retention of less than two sweep intervals, some of them would expire
-    // meanwhile, and each shared object would have to be rewritten without them.
+    // Never skip the merging if the backup's retention is less than two garbage collection
+    // intervals. Unmerged chunks stay in objects that they share with other segments. Some would
+    // expire before the next garbage collection, and each shared object would have to be rewritten
+    // without them.
     if (keepMs < 2 * sweepEveryMs || bytes < pieceBytes) return false;
     return Math.abs(timeMs - (segments.at(-2)?.sealedMs ?? -Infinity)) < sweepEveryMs;
   }
@@ -271,8 +275,9 @@ export class Sweeper {
 
   /**
    * Deletes expired restore points and their snapshots. Returns the oldest metadata that a retained
-   * restore point has, which decides what else is obsolete. Returns `null` if a backup cycle that
-   * is still running could have even older metadata.
+   * restore point has, which decides what else is obsolete. Returns `null` if no restore point is
+   * old enough to expire, or if the oldest metadata is unreadable. A backup cycle that is still
+   * running could then need objects that look obsolete.
    */
   async #expireRestorePoints(nowMs: number): Promise<FoldedLogs | null> {
     const { prefix, keepMs, cycleMsMax, metadata, store } = this.#context;
@@ -280,9 +285,10 @@ export class Sweeper {
     await metadata.refresh();
     await this.#throwIfCancelled();
     const restorePoints = await listRestorePoints(store, prefix);
-    // ⛔ M5. A backup cycle times out after `cycleMsMax`, and reuses a snapshot only if that was
-    // used at most `cycleMsMax` before its start. So the limit is at least twice that time ago: no
-    // running cycle can need a snapshot that was last used before it.
+    // ⛔ Keep everything that a running backup cycle may need (rule M5 in
+    // docs/internals/backup.md). Such a cycle began at most `cycleMsMax` ago, and may reuse a
+    // metadata snapshot that was last used `cycleMsMax` before that. So `limitMs` is at least
+    // twice `cycleMsMax` in the past.
     const limitMs = nowMs - Math.max(keepMs, cycleMsMax) - cycleMsMax;
     // Retain the restore point that `--at` selects for the oldest retained time.
     const first = restorePoints.findLastIndex(({ timeMs }) => timeMs <= limitMs);

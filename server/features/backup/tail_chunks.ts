@@ -1,6 +1,7 @@
 /**
- * An index of one segment's chunks in the tail objects. 10,000 busy partitions produce 14 million
- * chunks per day, so each chunk is stored as a row in a typed array.
+ * An index of one segment's *chunks*: the ranges of it that were uploaded while it was open,
+ * usually one per backup cycle. 10,000 busy partitions produce 14 million chunks per day, so each
+ * chunk is stored as a row in a typed array.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Removes deleted records from a shared tail object. Otherwise they would remain for as long as any
- * other partition needs its chunks in the object, which can be years for an idle partition.
+ * Removes deleted records from a shared *tail object*: a bucket object with ranges (chunks) of many
+ * partitions' segments. Otherwise they would remain for as long as any other partition needs its
+ * chunks in the object, which can be years for an idle partition.
  *
  * The remaining chunks are copied to a new object of the same kind, and the original is then
  * deleted. The copy is read from the original, because the nodes may no longer have the records
@@ -31,7 +32,8 @@ export interface TailErasureDeps extends ObjectSource {
 }
 
 /**
- * Replaces a shared tail object with a copy that contains only some of its chunks.
+ * Replaces a bucket object that holds ranges (chunks) of many segments with a copy that contains
+ * only the chunks `kept`.
  *
  * @param kept ⛔ All chunks that are not obsolete in the oldest restore point, in object order. Must
  * not be empty.

@@ -1,9 +1,10 @@
 /**
  * The background jobs of tiered storage. Each partition leader offloads the segments that exceed
- * local retention, and runs the passes of `folding.ts`. After a restore, the Raft leader copies the
- * old cluster's objects to the new prefix. Rehydration is part of repair (`cluster/repair`).
+ * local retention, and moves their metadata into the bucket (`folding.ts`). After a restore, the
+ * Raft leader copies the old cluster's objects to the new prefix. Copying offloaded segments back
+ * to local disks is part of repair (`cluster/repair`).
  *
- * Rule 12 is defined in docs/internals/backup.md. Rule F6 is defined in
+ * The comments below cite rule 12 of docs/internals/backup.md, and F6 of
  * docs/internals/tiered-storage.md.
  *
  * @module
@@ -72,9 +73,10 @@ export class Tiers {
    */
   #completePrefix: string | null = null;
   /**
-   * Progress of each folded range that is being copied to the current prefix, by manifest name: the
-   * number of its first uncopied segment. A range has no entry until the copy of its manifest has
-   * been attempted.
+   * Progress of copying offloaded segments from an older bucket prefix to the current one. The key
+   * is the name of a manifest, which lists many segments. The value is the number of its first
+   * segment that isn't copied yet. The entry is added when the copy of the manifest itself is
+   * attempted.
    */
   readonly #copiedBefore: Map<string, number> = new Map();
   /** The attempts that have compared their object with the replicas. Only assertions read it. */
@@ -181,8 +183,8 @@ export class Tiers {
   }
 
   /**
-   * Offloads a segment. ⛔ It verifies the object first, because `stored` may be months old. For
-   * example:
+   * Offloads a segment, so that only its object in the bucket remains. ⛔ It verifies the object
+   * first, because the upload may be months old. For example:
    * 1. The segment is uploaded in March.
    * 2. In April, an operator adds a lifecycle rule that expires objects after 30 days.
    * 3. In June, local retention expires, and the last replicas would be deleted.
@@ -278,8 +280,9 @@ export class Tiers {
       this.#completePrefix = own;
       this.#copiedBefore.clear();
     }
-    // Copy all manifests before any segment. Copying the segments can take days. If the old cluster
-    // still runs, it may meanwhile replace a manifest with a larger one, and delete it.
+    // Copy all manifests (the lists of offloaded segments) to the new prefix before any segment.
+    // Copying the segments can take days. If the old cluster still runs, it may meanwhile replace a
+    // manifest with a larger one, and delete it.
     const untried = found.filter(({ partition, segment: range }) =>
       isFolded(range) && !this.#copiedBefore.has(manifestObjectOf({ partition, range }, own).name)
     );

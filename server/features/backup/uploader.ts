@@ -178,9 +178,9 @@ export class Uploader {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
       const found = { lengthBytes, checksum: getU32(bytes, 0) };
-      // Verify every block of an existing `tail/pieces` object. Its last bytes don't reveal a
-      // corrupt block. A repair uploads under the same name, and would otherwise keep the corrupt
-      // object.
+      // For an object under `tail/pieces`, read every block, because the checksum of its index
+      // doesn't reveal a corrupt block. A repair of such an object uploads to the same name, and
+      // would otherwise accept the corrupt one as already uploaded.
       if (parseTailName(name)?.kind === "pieces") {
         for (const chunk of await readTailIndex(this.#context, name)) {
           await readBlocks(this.#context, name, [chunk]);

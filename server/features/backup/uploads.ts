@@ -3,7 +3,8 @@
  * shared objects, and retries on another replica after a failure. It also uploads each sealed
  * segment and records that in metadata.
  *
- * Rule 12 is defined in docs/internals/backup.md.
+ * ⛔ Before it uploads, it checks that no other cluster uses the bucket prefix (rule 12 in
+ * docs/internals/backup.md).
  *
  * @module
  */
@@ -38,9 +39,10 @@ const JOBS_MAX = 4;
  */
 const BUFFER_BYTES = 16 * 1024 * 1024;
 /**
- * When the daily sweep consolidates tail chunks, a chunk of at least this many bytes gets its own
- * object, at the cost of one request per day. Smaller chunks share a `days` object. Large ones are
- * kept out of it, because it is copied whenever one of its chunks is deleted (`tail_erasure.ts`).
+ * Once a day, the uploaded ranges of each open segment are merged into one chunk. A chunk of at
+ * least this many bytes gets its own object, at the cost of one request. Smaller chunks share an
+ * object. Large ones are kept out of it, because a shared object is rewritten whenever one of its
+ * chunks is deleted (`tail_erasure.ts`).
  */
 const DAY_CHUNK_BYTES = 1024 * 1024;
 /**
@@ -60,8 +62,9 @@ const AVOIDED_CYCLES = 5;
 const PASS_SEGMENTS_MAX = 20_000;
 const COMMAND_SEGMENTS_MAX = 500;
 /**
- * How often the delay after a rejected upload may double. One rejected segment waits up to 15
- * backup cycles. The pass that uploads all sealed segments waits up to 7.
+ * How many times the retry delay may double after uploads have started and then failed. `segment`
+ * is for one segment, which waits up to 15 backup cycles. `pass` is for the job that uploads all
+ * sealed segments, which waits up to 7.
  */
 const DOUBLINGS_MAX = { segment: 4, pass: 3 } as const;
 /**
@@ -246,9 +249,9 @@ export class Uploads {
     for (const { error, range } of rejected) this.#job.failed(error, segmentSubject(range));
     for (const upload of failed) {
       const { error, range, rank, reason } = upload;
-      // `error` is `null` if the upload was never sent. Report that with `reason`, which causes no
-      // backoff. But if the segment was rejected in an earlier pass, keep that error, unless the
-      // segment is now lost.
+      // Report the uploads that were never sent (`error` is `null`). They get `reason` as their
+      // failure, which causes no backoff. If an earlier upload of the segment was sent and failed,
+      // keep that error instead, unless the segment's data is now lost.
       const isNewFailure = rank < RANK_REJECTED || this.isLost(upload);
       if (error === null && isNewFailure) this.#job.failed(reason, segmentSubject(range));
     }
@@ -338,10 +341,10 @@ export class Uploads {
   }
 
   /**
-   * Groups uploads into objects. Chunks of compacted topics share objects only with each other.
-   * Compaction often replaces a segment before it gets a segment object, so its chunks are needed
-   * until their restore points expire. One such chunk would keep a whole shared object for that
-   * long.
+   * Groups uploads into objects: small chunks share one. Chunks of compacted topics share only with
+   * each other, because they are kept longer. A chunk can normally be deleted once its whole
+   * segment is uploaded, but compaction often replaces the segment before that. The chunk is then
+   * needed until its restore points expire, and keeps its whole object alive.
    */
   *#grouped(uploads: readonly Upload[], { kind }: Purpose): Generator<Upload[]> {
     const { sharedBytes } = this.#context;

@@ -2,13 +2,11 @@
  * Verifies that the latest restore point is restorable, and repairs the bucket from local replicas
  * if it is not.
  *
- * ⛔ Rule 13. A successful upload does not guarantee that the object still exists later. Each backup
- * cycle therefore checks the latest restore point and its snapshot, and a periodic verification
- * inspects everything they reference (`inspection.ts`). Corruption is recorded in metadata, so
- * `check` fails on every node and after a restart. Only a successful verification of a later
- * restore point clears it.
- *
- * Rule 13 is defined in docs/internals/backup.md.
+ * ⛔ A successful upload does not guarantee that the object still exists later (rule 13 in
+ * docs/internals/backup.md). Each backup cycle therefore checks the latest restore point and its
+ * snapshot, and a periodic verification inspects everything they reference (`inspection.ts`).
+ * Corruption is recorded in metadata, so `walrus cli check` fails on every node and after a
+ * restart. Only a successful verification of a later restore point clears it.
  *
  * @module
  */
@@ -98,10 +96,10 @@ export class Verifier {
   }
 
   /**
-   * Marks the backup as verified once a restore point includes the metadata that the last
-   * successful inspection has used. ⛔ An older restore point may also need a segment that
-   * compaction or retention has removed since. The inspection didn't check that segment, so its
-   * object may be missing.
+   * Marks the backup as verified after a successful inspection of the bucket. ⛔ It waits for a
+   * restore point whose metadata is at least as new as the inspection's. An older restore point
+   * may need a segment that compaction or retention had already removed, and that the inspection
+   * therefore didn't check.
    */
   #maybeMarkVerified(): void {
     if (this.#pending === null || this.#point!.indexBefore < this.#pending.index) return;
@@ -203,9 +201,9 @@ export class Verifier {
   }
 
   /**
-   * Repairs the bucket from local replicas. Ranges that the tail objects lack (`gaps`) are uploaded
-   * now. Segments whose object is unusable (`stored`) are marked as not uploaded, so that the next
-   * cycle uploads them.
+   * Repairs the bucket from local replicas. `gaps` are ranges of records that no object has, and
+   * are uploaded now. Segments whose object is unusable (`stored`) are marked as not uploaded, so
+   * that the next cycle uploads them.
    */
   async #repair({ gaps, stored }: Findings): Promise<void> {
     const { everyMs, metadata } = this.#context;

@@ -138,9 +138,10 @@ export class Cleaner {
   }
 
   /**
-   * The second pass: removes each message whose key has a later one, and the tombstones below
-   * offset `purgeBefore`. It also removes transaction markers, except one at `lastOffset`, which
-   * consumers need to reach the end of the partition. For `joinsBatches`, see {@link mergeBatches}.
+   * Returns the records that compaction keeps, using the keys from {@link index}. It removes each
+   * message whose key has a later one, and the tombstones below offset `purgeBefore`. It also
+   * removes transaction markers, except one at `lastOffset`, which consumers need to reach the end
+   * of the partition. With `joinsBatches`, the kept messages are repacked into fewer batches.
    */
   clean(
     { bytes, end, firstOffset, joinsBatches, lastOffset, purgeBefore }: StoredRecords & {
@@ -184,9 +185,9 @@ export class Cleaner {
       addGap(out, { gap, timestampMs });
       timestampMs = Math.max(timestampMs, maxTimestampOf(kept.bytes));
       // Store the batch's new base offset. Reads don't need it, but a salvage uses it to place a
-      // batch that it recovers from a corrupt frame. ⛔ MR4. Keep a leader epoch below -1. A mirror
-      // stores its source's epoch in that way, and needs it to detect that the source was
-      // truncated.
+      // batch that it recovers from a corrupt frame. ⛔ Don't overwrite a leader epoch that is
+      // below -1. A mirror encodes its source's epoch as such a value, and needs it to detect that
+      // the source was truncated (rule MR4 in docs/internals/mirror.md).
       const { leaderEpoch } = decodeBatchHeader(kept.bytes);
       assignBatch(kept.bytes, {
         baseOffset: offset + kept.start,
@@ -217,9 +218,9 @@ export class Cleaner {
 
 /**
  * Repacks the retained messages into a few uncompressed batches. This is for the offsets topic,
- * where compaction usually leaves one message of each batch. A batch header and a gap record for
- * each would be larger than the messages. `timestampMs` is the largest timestamp before these
- * records.
+ * where compaction usually leaves one message of each batch. Each would otherwise need a batch
+ * header and a record for the removed offsets, which are larger than the message. `timestampMs` is
+ * the largest timestamp before these records.
  */
 function mergeBatches(
   { bytes }: RecordBatch,

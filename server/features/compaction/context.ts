@@ -48,8 +48,9 @@ export interface CompactionContext extends CompactionNeeds {
  */
 export interface CompactionQueues {
   /**
-   * Copies the queue snapshot to the open segment, together with the delay lists (the indexes of
-   * delayed messages) in the segments up to `lastSegment`. Resolves on commit.
+   * Copies the partition's queue state to the open segment, so that compaction may rewrite the
+   * segments up to `lastSegment`. That includes the indexes of delayed messages (*delay lists*) in
+   * those segments. Resolves when the copy is committed.
    */
   carryLists(partition: string, lastSegment: number): Promise<void>;
   /** See `StatePlanView.liveBytes`. */

@@ -88,9 +88,10 @@ export class NewLog {
     target: SegmentTarget,
     options: { durability: FsyncPolicy | null; others: readonly number[]; copiesNeeded: number },
   ) {
-    // ⛔ Fail if the log already exists. A salvage and a compaction on one node can send equal
-    // `beginRewrite` commands. Metadata takes the second for a retry of the first, so both get the
-    // same generation, and would write to the same log.
+    // ⛔ Fail if the log already exists. A salvage and a compaction on one node can both ask
+    // metadata for a new version of the same segment, with equal `beginRewrite` commands. The
+    // second counts as a retry of the first, so both get the same version number, and would write
+    // to the same log.
     if (context.store.get(logNameOf(target)) !== undefined) {
       throw new UnavailableError(
         `another rewrite of segment ${target.segment} of ${target.partition} is in progress`,

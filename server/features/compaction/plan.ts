@@ -1,7 +1,8 @@
 /**
  * Decides whether to compact a partition, up to which offset, and which segments to merge. Pure.
  *
- * Rule B1 is defined in docs/internals/compaction.md.
+ * ⛔ With a backup, only an uploaded message may supersede an older one, except in the offsets
+ * topic (rule B1 in docs/internals/compaction.md).
  *
  * @module
  */
@@ -124,8 +125,9 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     endOf(segment) >
       (endOf(segment) <= cleanBefore ? compaction.cleanedBefore : compaction.readBefore);
   const isDue = (dirtyRatio > 0 && dirtyRatio >= dirtyRatioMin) || sealed.some(isOverdue) ||
-    // A run is also due just to remove expired tombstones. It reads the whole partition, so wait
-    // for twice the tombstones' retention, to remove more of them at once.
+    // A run is also due just to remove expired tombstones. Such a run reads the whole partition. So
+    // it waits until a tombstone is twice as old as `delete.retention.ms`, and then removes more of
+    // them at once.
     dates.some(({ before, ms }) =>
       before > compaction.purgedBefore && isOlder(ms, 2 * tombstoneMs)
     );

@@ -1,7 +1,7 @@
 /**
  * The invariants of a compaction plan. Metadata can't check them when it replaces a segment.
  *
- * Rule B1 is defined in docs/internals/compaction.md. Rule QS3 is defined in
+ * The assertions cite rule B1 of docs/internals/compaction.md, and QS3 of
  * docs/internals/queue-rules.md.
  *
  * @module

@@ -1,9 +1,9 @@
 /**
- * One compaction run for one partition. It indexes the keys of the dirty section, and then replaces
- * the segments oldest first. A run can stop at any point, because each swap leaves the partition
- * consistent.
+ * One compaction run for one partition. It indexes the keys of the part that isn't compacted yet,
+ * and then replaces the segments oldest first. A run can stop at any point, because each
+ * replacement leaves the partition consistent.
  *
- * Rule B2 is defined in docs/internals/compaction.md. Rule Q13 is defined in
+ * The comments below cite rule B2 of docs/internals/compaction.md, and Q13 of
  * docs/internals/queue-rules.md.
  *
  * @module
@@ -39,8 +39,8 @@ export interface RunDeps {
   cleaner: CleanerThread;
   /**
    * Reads the next records of a sealed segment between two partition offsets, at the compaction
-   * rate limit. Anything other than a committed message is returned as a gap record. The bytes are
-   * valid until the next call.
+   * rate limit. Anything other than a committed message is returned as a *gap record*, which has
+   * only offsets and no data. The bytes are valid until the next call.
    */
   read: (range: { offset: number; end: number }) => Promise<StoredRecords>;
   /** Called after each swap, with the number of bytes reclaimed. */
@@ -294,8 +294,9 @@ export class CompactionRun {
     const { count } = log;
     const timestampMsMax = end.timestampMs;
     const header = { ...this.#runId, segment, baseOffset, count, length: count, timestampMsMax };
-    // ⛔ B2. Upload before the swap. Restore points reference only the latest generation of a
-    // segment, so without its object they would have to end before this segment.
+    // ⛔ Upload the compacted segment before it replaces the originals in metadata. Later restore
+    // points reference only the compacted version, so without its object they would have to end
+    // before this segment (rule B2 in docs/internals/compaction.md).
     const object = await this.#upload({ header, replicas });
     await this.#context.metadata.propose({
       kind: "replaceSegments",

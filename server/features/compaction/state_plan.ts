@@ -3,7 +3,8 @@
  * messages. It applies to any topic, regardless of its cleanup policy (docs/internals/queues.md).
  * Pure.
  *
- * Rule QS3 is defined in docs/internals/queue-rules.md.
+ * ⛔ Rewriting a segment drops its list of aborted transactions, so their messages must first be
+ * removed from earlier segments (rule QS3 in docs/internals/queue-rules.md).
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Until the first promotion, keeps the ACLs that were copied from the source equal to the source's.
- * Afterwards it only reports the differences (MR15 and MR16 in docs/internals/mirror.md).
+ * Keeps the ACLs that a mirror has copied equal to those of its source cluster, until the first
+ * *promotion* makes copied topics writable. Afterwards it only reports the differences (MR15 and
+ * MR16 in docs/internals/mirror.md).
  *
  * A *withdrawn* ACL was copied from the source and is still in effect here, but the source no
  * longer grants it. It *opens* a topic if it gives a user access that the source refuses.
@@ -126,9 +127,10 @@ export class AclSync {
   }
 
   /**
-   * ⛔ MR16. Finds the topics whose copies must not be created yet. An ACL that the source has
-   * withdrawn is still in effect here, and would give a user access that the source refuses.
-   * Returns the reason for each such topic.
+   * ⛔ Returns the topics that must not be copied yet, each with the reason. A topic is held back
+   * if it is covered by an ACL that was copied earlier, and that gives a user access which the
+   * source now refuses (rule MR16 in docs/internals/mirror.md). ACLs that `planned` will remove
+   * are ignored.
    */
   async exposed(
     topics: readonly string[],
@@ -355,9 +357,10 @@ export class AclSync {
   }
 
   /**
-   * Returns the commands with which an operator resolves a difference between the ACLs. Before an
-   * ACL for a pattern is revoked, they grant it by name for the topics that must stay accessible:
-   * the promoted ones, and the copies for which the source still grants it.
+   * Returns the commands with which an operator resolves a difference between the source's ACLs and
+   * this cluster's. Revoking an ACL for a prefix affects many topics, so the commands first grant
+   * it by name where it must stay. That is on the topics that were already made writable
+   * (promoted), and on the copies for which the source still grants it.
    */
   #adviceFor({ acl, type, user }: Difference): string {
     // ⛔ The CLI would take such a name for a prefix.

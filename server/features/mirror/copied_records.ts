@@ -183,8 +183,8 @@ export class CopiedRecords {
 
   /**
    * Returns the part of a batch that isn't copied yet, as a batch whose first and last offsets have
-   * a message (rule C11 in docs/internals/compaction.md). Returns `null` if no such message is
-   * left.
+   * a message. Some clients would otherwise step through the empty offsets one by one (rule C11 in
+   * docs/internals/compaction.md). Returns `null` if no such message is left.
    */
   async #messagesOf(batch: Uint8Array, { baseOffset, lastOffsetDelta, recordCount }: BatchHeader) {
     const { batchBytesMax, crc32c, decompression } = this.#deps;

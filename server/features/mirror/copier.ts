@@ -128,9 +128,11 @@ export class Copier {
   }
 
   /**
-   * Returns the state of each partition that this node copies. ⛔ MR8. It first waits briefly until
-   * the source has accepted a fetch that was sent after this call. That shows that the copy still
-   * matched the source's log when the caller read the source's committed offsets.
+   * Returns the state of each partition that this node copies. It first waits briefly for the
+   * source to accept a new fetch of each partition, which confirms that the copy still matches the
+   * source's log. ⛔ A group's offset here may advance to one that was read from the source only
+   * after such a confirmation (rule MR8 in docs/internals/mirror.md). The partitions in `compared`
+   * also start comparing their last messages with the source's.
    */
   async verify(compared: readonly string[]): Promise<CopyReport[]> {
     const { clock } = this.#deps.context;

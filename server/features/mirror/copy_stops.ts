@@ -10,6 +10,8 @@ import { FIRST_COPY_CODE, type MirrorStop, type PartitionInfo } from "../../meta
 import type { MirrorContext } from "./context.ts";
 
 /**
+ * How the copy of a partition reacts when the source has lost records.
+ *
  * | state | a loss in the source | ends when |
  * | ----- | -------------------- | --------- |
  * | `running` | stops the copy | |
@@ -46,9 +48,9 @@ export class CopyStops {
   /** ⛔ MR4. A stop that is not in metadata yet. It already applies. */
   #unsaved: MirrorStop | null = null;
   /**
-   * While the copy may skip lost records: the offset at which it has first reached the source's
-   * end, or `Infinity` until then. The permission to skip ends when the copy has committed that
-   * offset.
+   * A copy may have permission to skip records that the source has lost. That permission ends when
+   * the copy has committed this offset. It is the source's end at the time when the copy caught up,
+   * and `Infinity` until then.
    */
   #skipEndOffset = Infinity;
   #isProposing = false;
@@ -77,9 +79,10 @@ export class CopyStops {
   }
 
   /**
-   * Whether the copy has caught up, so that its permission to skip lost records must end. ⛔ MR4.
-   * This must not depend on another fetch. A pause or an outage could come first, and a new loss
-   * during it would be skipped without an operator.
+   * Whether the copy has caught up, so that its permission to skip lost records must end. ⛔ The
+   * permission ends without waiting for another fetch. The source could lose more records before
+   * that fetch, and they would be skipped without an operator's consent (rule MR4 in
+   * docs/internals/mirror.md).
    */
   get #isSkipComplete(): boolean {
     return this.#copy.segment.highWatermark >= this.#skipEndOffset && this.#isSkipping;

@@ -68,9 +68,9 @@ export const GROUP_FINDINGS = {
 } as const;
 
 /**
- * ⛔ MR11. What a promotion reports if the mirror's user may lack the right to see all of the
- * source's groups. The offsets of a hidden group are not copied, so after the promotion it would
- * skip its unread messages.
+ * What a promotion (the switch to this cluster) reports, depending on how many of the source's
+ * groups the mirror's user is known to see. ⛔ The offsets of a hidden group are not copied, so it
+ * would skip its unread messages here (rule MR11 in docs/internals/mirror.md).
  */
 export const HIDDEN_GROUPS = {
   all: null,
@@ -149,10 +149,10 @@ export class GroupSync {
   }
 
   /**
-   * Maintains the offsets that were already copied, without contacting the source. It renews them,
-   * and raises any that is now below the copy's log start offset. Returns the groups with copied
-   * offsets, and descriptions of the partitions for which the source may have an offset that was
-   * not copied.
+   * Maintains the groups' committed offsets that were already copied, without contacting the
+   * source. It keeps them from expiring, and raises any that is now below the copy's log start
+   * offset. Returns the `groups` with copied offsets. `uncovered` describes, as text, the
+   * partitions without a copied offset, for which the source may have one.
    */
   async keepValid(): Promise<{ groups: string[]; uncovered: string[] }> {
     const groups = await this.#groupsWithCopies();
@@ -188,9 +188,10 @@ export class GroupSync {
 
   async #copy(some: readonly SourceGroup[]): Promise<void> {
     const { context: { clock, groups: { calls } }, nodes, spec } = this.#session;
-    // ⛔ MR8. Read the source's committed offsets first, and verify the copies afterwards. An
-    // offset refers to the log that the source had when it was read. An earlier verification would
-    // miss a truncation in between.
+    // ⛔ Read the source's committed offsets first, and only then check that the copied partitions
+    // still match the source's logs. In the other order, the source could truncate a log in
+    // between, and an offset would refer to other records than the copy has (rule MR8 in
+    // docs/internals/mirror.md).
     const groups = await this.#read(some);
     this.#copies = await nodes.copies({ mirror: spec.name, compared: [] });
     await calls.committedOffsets.refresh();
@@ -263,17 +264,19 @@ export class GroupSync {
   }
 
   /**
-   * Returns the committed offset to store for a group: as close to the source's as is safe. ⛔ MR8.
-   * No consumer may skip a record. So the offset never passes the end of the copy, and advances
-   * only to a value that was read before the copy was last verified against the source.
+   * Returns the committed offset to store for a group: as close to the source's as is safe. ⛔ No
+   * consumer may skip a record (rule MR8 in docs/internals/mirror.md). So the offset never passes
+   * the end of the copy, and advances only to a value that was read before the copy was last
+   * verified against the source.
    */
   #safeOffset(
     read: ReadCommit,
     { groupId, info, old }: { groupId: string; info: PartitionInfo; old: number | undefined },
   ): number | null {
-    // Two values are safe without verifying the copy. One is an offset at or below the stored one,
-    // which can only repeat messages. The other is 0 for a group without a stored offset, which
-    // keeps its consumers from resetting to the end.
+    // Two committed offsets are safe to store without checking that the copy still matches the
+    // source's log. One is an offset at or below the stored one, which can only repeat messages.
+    // The other is 0 for a group without a stored offset, which keeps its consumers from resetting
+    // to the end.
     const unverified = Math.min(read.offset ?? Infinity, old ?? 0);
     const copy = this.#copyOf(info);
     if (copy === undefined || (read.offset === unverified && unverified <= copy.offset)) {

@@ -30,9 +30,10 @@ export interface LastMessages {
 }
 
 /**
- * ⛔ MR14. `mirror recopy` empties a copy, and records the digest of its last message in metadata.
- * Returns that message, so that it can be compared with the source. Returns `null` if none was
- * recorded, or once the new copy, which ends at `endOffset`, has passed it.
+ * Returns the digest of the last message that a copy had before `mirror recopy` emptied it.
+ * ⛔ Consumers keep their offsets, so the source must still have that message (rule MR14 in
+ * docs/internals/mirror.md). Returns `null` if no digest was recorded, or once the new copy, which
+ * ends at `endOffset`, has passed the message.
  */
 export function replacedLastMessageOf(info: PartitionInfo, endOffset: number): LastMessages | null {
   const last = info.topic.recopy?.lastMessages[info.index];
@@ -176,9 +177,11 @@ export class LogComparison {
   }
 
   /**
-   * Requests a new comparison if the source was unobserved for long enough to replace its log, but
-   * only once it has new records (`isBehind`). Comparing an idle partition would waste a slow link,
-   * because each comparison fetches the last batch again.
+   * Handles a fetch response. `wasUnobserved` means that it follows a silence in which the source
+   * could have replaced its log. The copy's last messages must then be compared with the source's
+   * again. Each comparison fetches a batch, so it is put off until the source has new records
+   * (`isBehind`). It may also wait for the next append, so that repeated comparisons can't keep the
+   * copy from advancing.
    */
   onResponse({ isBehind, wasUnobserved }: { isBehind: boolean; wasUnobserved: boolean }): void {
     this.#wasUnobserved ||= wasUnobserved;

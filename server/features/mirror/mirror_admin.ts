@@ -223,9 +223,10 @@ export class MirrorAdmin implements Mirrors {
   }
 
   /**
-   * Promotes the topics that `mirror recopy` has emptied and the mirror is filling again. ⛔ MR14.
-   * Their consumers may be beyond the end of the new copy. Only a promotion records that end,
-   * which makes the consumers go back to it instead of skipping the next local messages.
+   * Makes the topics writable (promotes them) that `mirror recopy` has emptied and the mirror is
+   * filling again. ⛔ Their consumers may be beyond the end of the new copy, and would skip the
+   * next local messages. The promotion records that end, which makes them go back to it (rule MR14
+   * in docs/internals/mirror.md).
    */
   async #promoteRecopied(mirror: string): Promise<void> {
     const { metadata, routes } = this.#context;

@@ -15,8 +15,9 @@ const EFFECTIVE =
   /^(cleanup\.policy|(delete\.)?retention\..+|m..\.compaction\.lag\.ms|min\.cleanable\.dirty\.ratio|max\.message\.bytes|message\.timestamp\.(type|(before|after)\.max\.ms))$/;
 
 /**
- * Returns a value or `null` for each setting that a mirror follows. `omitted` lists the source's
- * settings that are not copied, as `name=value`.
+ * Converts a source topic's configuration to the settings of its copy. `settings` has every setting
+ * that a mirror copies, with `null` for those to leave unset. `omitted` lists the source's settings
+ * that are not copied, as `name=value`.
  *
  * @throws {InvalidSettingError} if the copy would retain other messages than the source.
  */

@@ -1,6 +1,7 @@
 /**
  * The copy of one partition, while this node leads its open segment. All durable state is in the
- * log and in metadata. The rules MR4 and MR14 are in docs/internals/mirror.md.
+ * log and in metadata. The copy stops if the source has lost records (rule MR4 in
+ * docs/internals/mirror.md).
  *
  * @module
  */
@@ -34,9 +35,9 @@ import type { SourcePartition, SourceRecords, SourceTopic } from "./source.ts";
  */
 const TRIM_INTERVAL_MS = 5000;
 /**
- * Time that the uninterrupted first copy of a compacted partition may take without being stopped
- * for possibly missed tombstones, in milliseconds. It applies if `delete.retention.ms` is shorter.
- * The dry run names such topics.
+ * How far the first copy of a compacted partition may lag, in milliseconds, if it runs without
+ * interruption. A copy that lags by more than `delete.retention.ms` is normally stopped, because it
+ * may miss tombstones. For the first copy, the limit is at least this value.
  */
 export const FIRST_COPY_MS: number = 3600 * 1000;
 /**
@@ -83,8 +84,8 @@ const PHASE_OF_COMPARISON = {
  * Whether this node has fetched the partition:
  *
  * - `unfetched`: no response has had records, or has shown that the copy is complete.
- * - `new`: the same, and the local partition was never written. It may begin at any offset of the
- *   source.
+ * - `new`: like `unfetched`, and the local partition was never written. It may begin at any offset
+ *   of the source.
  * - `fetched`: all later times.
  */
 type FetchHistory = "unfetched" | "new" | "fetched";
@@ -236,9 +237,10 @@ export class PartitionCopy {
   }
 
   /**
-   * The offset of the next fetch: the copy's end, or its last message while that is being compared.
-   * If the source's log is shorter than the copy, it is always the copy's end. The source then
-   * rejects the fetch, which reveals the truncation.
+   * The offset of the next fetch, normally the copy's end. To compare the copy's last message with
+   * the source's, it is that message's offset instead. But if the source's log is known to be
+   * shorter than the copy, it stays the copy's end, so that the source rejects the fetch and the
+   * truncation is detected.
    */
   get fetchOffset(): number {
     const { state } = this.comparison;
@@ -545,10 +547,10 @@ export class PartitionCopy {
   }
 
   /**
-   * Called when fetched records have missing offsets. If the copy of a compacted topic has lagged
-   * by more than `delete.retention.ms`, the source may have removed a tombstone before it was
-   * copied, and the copy would keep that key forever. Reports this as a loss, which may stop the
-   * copy. Returns whether to append the records.
+   * Returns whether to append fetched records that skip some offsets. If the copy of a compacted
+   * topic lags by more than `delete.retention.ms`, the source may have removed a tombstone there,
+   * and the copy would keep that key forever. That is reported as a loss, and stops the copy unless
+   * it is permitted to skip such losses.
    */
   #checkTombstoneLoss({ offset, timestampMs }: CopyEnd): boolean {
     const { info } = this;

@@ -210,9 +210,10 @@ interface Selection {
 }
 
 /**
- * ⛔ MR16. Handles new topics that a local ACL would make accessible to a user whom the source
- * refuses. If the operator is just adding them to the mirror's selection, `narrowings` has the ACL
- * changes that prevent it. Any other such topic is in `exposed`, and is not copied yet.
+ * Finds the source's topics that aren't copied yet, and that an ACL in this cluster would open to
+ * a user whom the source refuses. ⛔ That must not happen (rule MR16 in docs/internals/mirror.md).
+ * For topics that the operator is adding to the mirror right now, `narrowings` has the ACL changes
+ * that prevent it. The remaining ones are in `exposed`, and are held back.
  */
 async function exposureOf(
   context: MirrorContext,
@@ -243,9 +244,9 @@ async function aclDifferences(
         acl.resource === resource && operationsAllowedBy(acl).includes(operation)
       ),
     );
-  // Find the topics and groups that no application could use here. The mirror's own user reads all
-  // topics and describes all groups, so those rights alone prove nothing. Also check the rights to
-  // write and to join.
+  // Find the topics and groups that no application could use with the ACLs in this cluster. The
+  // right to read a topic or to describe a group proves nothing, because the mirror's own user has
+  // it for all of them. So also check who may write to each topic, and join each group.
   const isWritable = coverageFor("topic", "write");
   const isReadable = coverageFor("topic", "read");
   const isJoinable = coverageFor("group", "read");

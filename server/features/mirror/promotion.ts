@@ -170,9 +170,10 @@ export class Promoter {
   }
 
   /**
-   * ⛔ MR11. Returns whether each copy ends at the source's offset in `ends`, and has the same last
-   * batch as the source. A copy must reach that offset by `untilMs`. The comparison of the last
-   * batches may take longer, as on a slow link.
+   * Waits until each copy ends at the source's offset in `ends`, and has the same last batch as
+   * the source (⛔ rule MR11 in docs/internals/mirror.md). Returns false if a copy hasn't reached
+   * its offset by `untilMs`. The comparison of the last batches may continue beyond `untilMs`,
+   * unless the promotion is forced.
    */
   async #compareCopies(ends: ReadonlyMap<string, number>, untilMs: number): Promise<boolean> {
     const { context: { clock }, nodes, spec } = this.#session;

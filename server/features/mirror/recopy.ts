@@ -39,8 +39,9 @@ import {
 import { AclSync } from "./acl_sync.ts";
 
 /**
- * The end of an old copy, if the source still has the same records up to there. Consumers can then
- * keep their positions. It is `null` if the source may have other records at those offsets.
+ * The end of the copy that `mirror recopy` is about to empty, if the source still has the same
+ * records up to there. Consumers can then keep their positions. It is `null` if the source may have
+ * other records at those offsets.
  */
 type CommonEnd = { offset: number; epoch: number; last?: MessageDigest | undefined } | null;
 

@@ -104,9 +104,9 @@ export class TopicSync {
   }
 
   /**
-   * ⛔ MR16. Filters out the new topics that a local ACL would make accessible to a user whom the
-   * source refuses. It reads the source's ACLs after the topics were listed, so they are at least
-   * as new as the topics.
+   * ⛔ Filters out the new topics that an ACL in this cluster would make accessible to a user whom
+   * the source refuses (rule MR16 in docs/internals/mirror.md). It reads the source's ACLs after
+   * the topics were listed, so they are at least as new as the topics.
    */
   async #withoutExposed(topics: readonly SourceTopic[]): Promise<readonly SourceTopic[]> {
     const clusterId = this.#context.metadata.state.mirrors.get(this.#spec.name)?.clusterId;

@@ -1,8 +1,9 @@
 /**
  * A committed offset from the source may be stored only after the source has confirmed that the
- * copy still matches its log (MR8 in docs/internals/mirror.md). On a slow link, that confirmation
- * arrives several passes over the groups later, when a newer offset has been read. This module
- * keeps the earlier offsets until then. Otherwise an active group's offset would never be stored.
+ * copy still matches its log (MR8 in docs/internals/mirror.md). The mirror rereads the offsets
+ * periodically. On a slow link, it has read a newer offset by the time that the confirmation
+ * arrives, and the newer one needs a confirmation of its own. This module keeps the earlier offsets
+ * until then. Otherwise an active group's offset would never be stored.
  *
  * @module
  */

@@ -34,8 +34,9 @@ export interface Loss {
   readonly lostControlCount: number;
   readonly lost: LostRange[];
   /**
-   * ⛔ U3. Whether the salvage would take records from tail objects in place of the segment's own
-   * object. Metadata has no digest of tail objects, so they could be forged.
+   * Whether the salvage would use the chunks that were backed up while the segment was open, in
+   * place of the segment's own object in the bucket. ⛔ Metadata has no digest of those chunks, so
+   * they could be forged (rule U3 in docs/internals/bucket-layout.md).
    */
   readonly isUnverified: boolean;
   /** The offsets that a lost segment manifest has listed. Their messages are not lost. */

@@ -1,7 +1,7 @@
 /**
- * Adds the salvage of damaged segments to a node. It rewrites a sealed segment that repair can't
- * complete. An operator must accept any loss, except that of unsynced records. The states are in
- * `salvager.ts`.
+ * Adds the salvage of damaged segments to a node. A *salvage* rewrites a sealed segment of which no
+ * replica is complete, from the records that are left. An operator must accept any loss, except
+ * that of unsynced records. The states are in `salvager.ts`.
  *
  * @module
  */
@@ -31,8 +31,8 @@ export interface SalvageFeature
   extends Feature<{ acceptLoss(damage: ReportedDamage): Promise<void> }> {
   readonly report: () => DamagedSegment[];
   /**
-   * Reports that the segment `target` may have no complete copy. That starts an examination of all
-   * such segments, unless `target` is already known to be one.
+   * Reports that the segment `target` may have no complete copy. That starts a check of all
+   * segments for which this is suspected, unless `target` is already among them.
    */
   readonly requestPass: (target: SegmentTarget) => void;
   readonly isSalvaging: (partition: string) => boolean;

@@ -1,7 +1,7 @@
 /**
  * If a damaged range contained committed offsets or queue state, a running node may still have that
  * state in memory: the group coordinator in its offset table, or a partition leader in its queues.
- * This module has them write it to the log again, so that it isn't lost. Rule D8 is defined in
+ * This module has them write it to the log again, so that it isn't lost. That is rule D8 in
  * docs/internals/salvage.md.
  *
  * @module
@@ -106,8 +106,9 @@ export class HeldState {
 
   /**
    * Tells the group coordinator that a damaged segment of the offsets topic is about to be replaced
-   * by its salvaged log. If the coordinator's table has read some of the lost records, returns the
-   * offset at which the loss ends, for {@link saveAfterSwap}. Otherwise returns `null`.
+   * by its salvaged log. The coordinator may have loaded some of the lost records before the
+   * damage, and still have them in memory. If so, this returns the offset at which the loss ends,
+   * to pass to {@link saveAfterSwap}. Otherwise it returns `null`.
    */
   async prepareSwap(swap: SegmentSwap, { lost }: PatchedLog): Promise<number | null> {
     const heldEnd = await callCoordinator(this.#deps.routes, this.endpoints.expectSalvage, [swap]);
@@ -115,10 +116,10 @@ export class HeldState {
   }
 
   /**
-   * Has the coordinator write its offset table to the log again, if it had read only a part of the
-   * lost range. ⛔ Call it only after the salvaged log has replaced the damaged one. Until then the
-   * table is stale: it can't read the intact records after the damage, and a newer lost record may
-   * still become readable. Its old values would overwrite those.
+   * Has the group coordinator write the committed offsets in its memory to the log again. It is
+   * for a coordinator that had loaded only a part of the lost records. ⛔ Call it only after the
+   * salvaged log has replaced the damaged one. Until then the coordinator can't load the records
+   * after the damage, so its stale values would overwrite newer ones.
    */
   async saveAfterSwap(end: number): Promise<void> {
     const { metadata, routes } = this.#deps;
@@ -130,9 +131,9 @@ export class HeldState {
   }
 
   /**
-   * Writes lost tombstones again. The coordinator's table doesn't remember deleted keys. But a lost
-   * tombstone matters only if an older record of its key survives, so this checks the keys in all
-   * segments that start before `end`.
+   * Writes the tombstones again that may have been in the lost part of the offsets topic. The group
+   * coordinator doesn't remember deleted keys. So it is sent the surviving keys of all segments
+   * that start before `end`, and writes a tombstone for each key that it no longer has.
    */
   async #saveDeletions(partition: PartitionInfo, end: number): Promise<void> {
     for (const entry of partition.segments.filter(({ baseOffset }) => baseOffset < end)) {
@@ -143,9 +144,10 @@ export class HeldState {
   }
 
   /**
-   * Has the coordinator write its entries from before `end` again, and returns whether its table
-   * had them all. If another node's table has read more of the lost range, moves the coordinator to
-   * that node and throws, so that the caller retries there.
+   * Runs on the group coordinator when the offsets topic has lost the records from `first` to
+   * `end`. If the coordinator had loaded them all, it writes its entries from before `end` again,
+   * and returns true. If another node had loaded more of them, it moves the coordinator there and
+   * throws, so that the caller retries. Otherwise it returns false.
    */
   async #handleRewriteEntries(first: number, end: number): Promise<boolean> {
     const { isUsable, metadata: { state }, nodeId, offsetRewriter, peers, segments } = this.#deps;

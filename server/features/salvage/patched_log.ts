@@ -1,7 +1,8 @@
 /**
  * Merges the damaged copies of a sealed segment into one log. Every record keeps its position and
- * its offset, because consumers and later segments refer to them. A range that no copy has becomes
- * placeholders for its control records, followed by a gap for its offsets.
+ * its offset, because consumers and later segments refer to them. A range that no copy has is
+ * filled with records without data: one placeholder for each lost control record, and then a *gap
+ * record* that covers the lost offsets.
  *
  * @module
  */
@@ -185,8 +186,9 @@ export class PatchedLog {
         untilMs: null,
       });}
     if (end < count!) return addGap(this.#out, { gap: end - first, timestampMs });
-    // The lost range reaches the end of the segment, so its last offset gets a marker. A Kafka
-    // consumer advances only by batches, and might otherwise never reach the end of the partition.
+    // The lost range reaches the end of the segment, so put a dummy transaction marker at its last
+    // offset. A Kafka consumer advances only by batches, and might otherwise never reach the end of
+    // the partition.
     addGap(this.#out, { gap: end - first - 1, timestampMs });
     const marker = encodeMarker(
       {

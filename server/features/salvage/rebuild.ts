@@ -2,13 +2,13 @@
  * Builds the log that replaces a damaged segment.
  *
  * ```text
- * the patched log, with the sealed length │ aborted transactions │ producer table │ queue state │
+ * the merged copies, with the sealed length │ aborted transactions │ producer table │ queue state │
  * last control record
  * ```
  *
  * Every reader of a sealed segment's state starts at its last control record. That record links
- * only to the added records, so no reader meets a placeholder, and none needs to know about the
- * loss.
+ * only to the records that are added here. So no reader meets the placeholder of a lost control
+ * record, and none needs to know about the loss.
  *
  * @module
  */
@@ -234,9 +234,9 @@ async function replay(
     await write?.(chunk);
     await deps.pause();
   }
-  // Metadata may name this segment for producer or queue state that it never had: a recovery that
-  // can't read the last control record assumes both. So take any missing state from earlier
-  // segments.
+  // Metadata may say that this segment has the latest producer or queue state, although it never
+  // had any. A recovery assumes so if it can't read the segment's last control record. So take any
+  // missing state from earlier segments.
   await maybeInherit();
   if (needs.queuesAt && queues.parts.length === 0) {
     queues = (await replayEarlier(deps, sealed, "queuesAt"))?.queues ?? queues;

@@ -1,6 +1,6 @@
 /**
- * Handles the sealed segments that repair can't complete. Its rules are defined in
- * docs/internals/salvage.md.
+ * Finds the sealed segments of which no replica is complete, and rewrites them from the records
+ * that are left. The comments below cite rules of docs/internals/salvage.md.
  *
  * ```text
  * suspect ─► examining ─► lost ─(an operator accepts)─► salvaging ─► replaced in metadata
@@ -65,8 +65,9 @@ interface Suspect {
   /** See {@link Salvager.producersOf}. */
   producers: Uint8Array | null;
   /**
-   * The result of {@link HeldState.prepareSwap}. If it is set, the coordinator must still write its
-   * table again after the segment is replaced. Until then, the segment stays in the damage report.
+   * For a segment of the offsets topic: the offset at which the loss ends, if the group coordinator
+   * still has some of the lost records in memory. It must write them again after the segment is
+   * replaced. Until then, the segment stays in the damage report.
    */
   unsavedEnd: number | null;
 }
@@ -163,8 +164,8 @@ export class Salvager {
   /**
    * Returns the rebuilt producer table of a damaged segment whose loss an operator has not accepted
    * yet. With it, the partition accepts appends in the meantime. That skips no message, and a
-   * retried batch is stored again only if the original is lost. Returns `null` if the outcome of a
-   * transaction may be lost.
+   * retried batch is stored again only if the original is lost. Returns `null` if there is no safe
+   * table, for example because the outcome of a transaction may be lost.
    */
   producersOf(target: SegmentTarget): Uint8Array | null {
     return this.#suspects.get(logNameOf(target))?.producers ?? null;
@@ -236,8 +237,9 @@ export class Salvager {
     const { clock, isLive, nodeId } = this.#deps;
     const sealed = await this.#find(suspect.target);
     if (sealed === null) return dismiss(suspect);
-    // ⛔ D1. Examine the segment only while all nodes with a replica are live, because a node that
-    // is down may have the missing records. Only the first of those nodes examines it.
+    // ⛔ Examine the segment only while all nodes with a replica are live, because a node that is
+    // down may have the missing records (rule D1 in docs/internals/salvage.md). Only the first
+    // node in the replica list examines it. Nodes that an operator has declared lost don't count.
     const holders = this.#copies.holdersOf(sealed.segment);
     if ((holders[0] ?? nodeId) !== nodeId || !holders.every(isLive)) return dismiss(suspect);
     const conditions = await this.#copies.conditionsOf(sealed);
@@ -268,8 +270,9 @@ export class Salvager {
   }
 
   /**
-   * D8. If the segment has been replaced and the coordinator still has some of its lost records in
-   * memory, has the coordinator write them again. Returns whether that has completed the salvage.
+   * The last step of a salvage in the offsets topic. Once the segment is replaced, the group
+   * coordinator writes the lost records again that it still has in memory (rule D8 in
+   * docs/internals/salvage.md). Returns whether this step was due, which ends the salvage.
    */
   async #maybeSaveAfterSwap(suspect: Suspect): Promise<boolean> {
     const { target, unsavedEnd } = suspect;
@@ -280,9 +283,10 @@ export class Salvager {
   }
 
   /**
-   * Handles a suspect that is the first segment of a folded range. If the range's manifest is lost,
-   * it reports that, and rebuilds the segment list once an operator has accepted. Returns whether
-   * the manifest is the problem.
+   * Checks whether a segment is unreadable because its *manifest* is lost: the bucket object that
+   * lists a range of offloaded segments. Only the range's first segment is checked. It reports the
+   * loss, and rebuilds the list once an operator has accepted it. Returns whether the manifest is
+   * the problem.
    */
   async #advanceManifest(suspect: Suspect): Promise<boolean> {
     const { backup, metadata } = this.#deps;
@@ -308,10 +312,11 @@ export class Salvager {
   }
 
   /**
-   * D3. Whether the loss is one that the topic's `fsync` setting permits, and so needs no
-   * operator. That is so if the topic acknowledges records before they are synced, and the
-   * replicas are too short but not corrupt. ⛔ Call it after the replicas were read, because only a
-   * read finds corruption.
+   * Whether the loss is one that the topic's `fsync` setting permits, and so needs no operator
+   * (rule D3 in docs/internals/salvage.md). That is so if the topic acknowledges records before
+   * they are synced, and the replicas are too short but not corrupt. It is never so for a
+   * rewritten segment, or if a replica's node is gone. ⛔ Call it after the replicas were read,
+   * because only a read finds corruption.
    */
   async #lacksOnlyUnsynced(sealed: Sealed): Promise<boolean> {
     const { partition: { topic }, segment: { generation, replicas } } = sealed;
@@ -343,8 +348,9 @@ export class Salvager {
 
   /**
    * Reads all copies of the segment to determine the loss, and writes the merged records to `log`,
-   * if given. ⛔ D7. Returns `null` if a replica's whole disk is unreadable before or after that,
-   * because its records may not be lost.
+   * if given. ⛔ Returns `null` if a replica's whole disk is unreadable before or after the
+   * reading. The disk may come back, so its records don't count as lost (rule D7 in
+   * docs/internals/salvage.md).
    */
   async #examine(suspect: Suspect, sealed: Sealed, log?: NewLog): Promise<Examined | null> {
     const before = await this.#copies.readFaultsOf(sealed);

@@ -1,5 +1,6 @@
 /**
- * Rebuilds a segment's producer table and its aborted transactions from a log with holes. Pure.
+ * Rebuilds a segment's producer table and its aborted transactions from a log in which some ranges
+ * (*holes*) are lost. It does no I/O.
  *
  * A transaction ends with a control record and a marker, and either one shows the outcome. If a
  * hole could contain both, the transactions that were open before it are *in doubt*. ⛔ Their
@@ -42,8 +43,9 @@ export interface SealedTransactions {
   /** The exact value at the end of the segment, or `undefined` if it is unknown. */
   readonly firstUnstableOffset: number | null | undefined;
   /**
-   * Every transaction that began before this offset, and had not ended before this segment, has
-   * committed: it was not aborted in this or a later segment, and is not open.
+   * A bound for the transactions that reach into this segment: one that began before this offset is
+   * known to have committed. Metadata shows that it is neither open, nor aborted in this or a later
+   * segment.
    */
   readonly committedBefore: number;
 }

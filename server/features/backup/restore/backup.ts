@@ -1,7 +1,9 @@
 /**
- * Locates a cluster's backup in a bucket, and selects a restore point. It only reads (rule 8).
+ * Locates a cluster's backup in a bucket, and selects a restore point. It never writes to the
+ * bucket.
  *
- * Rules 8 and 12 are defined in docs/internals/backup.md.
+ * A backup's prefix is *closed* to writes when the backup has moved, or when two clusters have used
+ * it (rule 12 in docs/internals/backup.md).
  *
  * @module
  */
@@ -127,7 +129,7 @@ export class Backup {
   /**
    * Opens a backup. ⛔ It never guesses among several clusters, because the newest backup may be
    * from a node that started with an empty disk. If one cluster has several prefixes, it uses the
-   * prefix that is not closed (`claims.ts`), unless `clusterId` names another.
+   * one that still accepts uploads, unless `clusterId` names another.
    *
    * @param options.clusterId The cluster id, or its first characters.
    * @param options.runningId The id of the cluster into which a topic is restored. It resolves an
@@ -183,8 +185,9 @@ export class Backup {
   /**
    * Returns the latest restore point, or the latest one at or before `atMs` by the bucket's clock.
    *
-   * @throws {RestoreError} if there is none. Without `atMs`, also if the latest is partial or the
-   * prefix is closed.
+   * @throws {RestoreError} if there is none, or if the backup had moved to another prefix by
+   * `atMs`. Without `atMs`, also if some partitions are stale in the latest restore point, or if
+   * this prefix no longer accepts uploads.
    */
   restorePointAt(atMs: number | undefined): ListedRestorePoint {
     const { restorePoints } = this;
@@ -199,9 +202,9 @@ export class Backup {
             : `. An earlier prefix covers that time: --cluster ${other.prefix}`),
       );
     }
-    // ⛔ Rule 12. A prefix is closed when two clusters have used it, or the backup has moved away.
-    // Its latest restore points may be those of a test clone, or of a history that was rolled
-    // back.
+    // ⛔ Make the operator choose a time if the prefix is closed to uploads, as happens when two
+    // clusters have used it or the backup has moved away. Its latest restore points may be those
+    // of a test clone, or of a history that was rolled back (rule 12 in docs/internals/backup.md).
     if (this.#isClosed && atMs === undefined) {
       throw new RestoreError(
         `backup ${this.clusterId} no longer receives uploads: its cluster was cloned, or its backup has moved to a new prefix. ` +
@@ -209,10 +212,10 @@ export class Backup {
           `To use the latest restore point anyway, pass --at ${isoText(found.timeMs)}`,
       );
     }
-    // Another prefix of this cluster may have a later restore point for the requested time. Refer
-    // the operator to it only if this prefix may be obsolete: it is closed, or it is the original
-    // prefix, which is closed only some time after a move. Any other open prefix is the current
-    // one, so newer data elsewhere belongs to a clone.
+    // The backup may have moved to another bucket prefix, which has a later restore point for the
+    // requested time. Refer the operator to it if this prefix is closed to uploads. Do the same if
+    // this is the cluster's first prefix, because that is closed only some time after a move. In
+    // all other cases this prefix is the current one, and newer data elsewhere is a clone's.
     const mayBeObsolete = this.#isClosed || this.clusterId === idOf(this);
     if (mayBeObsolete && other !== undefined && other.timeMs > found.timeMs) {
       throw new RestoreError(

@@ -3,7 +3,8 @@
  * markers for all open transactions, and the queue state. The next leader loads them as it would
  * after any seal.
  *
- * Rule M3 is defined in docs/internals/backup.md.
+ * ⛔ Each open transaction is committed or aborted here, or it would hang forever (rule M3 in
+ * docs/internals/backup.md).
  *
  * @module
  */
@@ -57,8 +58,9 @@ export function encodeClosing(
     table.allowGaps();
     add(encodeTable(control, { table, position: 0, nowMs: 0 }));
   }
-  // M3. End every open transaction. The restored coordinator does not know the transactions that
-  // started after its state was captured, so it would never end them.
+  // End every open transaction (rule M3 in docs/internals/backup.md). The restored coordinator does
+  // not know the transactions that started after its state was captured, so it would never end
+  // them.
   for (const { openFrom, ...open } of [...table?.openTransactions() ?? []]) {
     const end = { ...open, isCommit: isCommitted(open.transaction) };
     const offset = baseOffset + records.entryCount;

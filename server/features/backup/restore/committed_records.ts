@@ -1,6 +1,6 @@
 /**
- * Reads a partition's committed messages from a backup, as non-transactional batches and gap
- * records.
+ * Reads a partition's committed messages from a backup, as non-transactional batches. Offsets
+ * without a committed message are returned as *gap records*.
  *
  * The outcome of a transactional batch is determined by its producer's next transaction marker.
  * From the first such batch onward, the data is therefore read twice, and the first pass only finds
@@ -32,8 +32,9 @@ export interface CommittedRecords extends RecordBatch {
 }
 
 /**
- * Reads adjacent segments of one partition in order. Skips missing data, and transactions whose
- * marker may be in it. Messages below `deleteRecordsOffset` become a gap.
+ * Passes the committed messages of adjacent segments of one partition to `sink`, in order. It skips
+ * the records that the backup lacks, and the transactions whose commit or abort marker may be among
+ * them. It also omits the messages below `deleteRecordsOffset`.
  */
 export async function readCommitted(
   plan: RestorePlan,

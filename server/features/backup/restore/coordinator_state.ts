@@ -4,7 +4,9 @@
  * A restore does not copy this topic. Most values change, so it writes a new one with the latest
  * value of each key.
  *
- * Rule 10 is defined in docs/internals/backup.md. Rule M8 is defined in docs/internals/restore.md.
+ * ⛔ A restored committed offset never exceeds its partition's end (rule 10 in
+ * docs/internals/backup.md). Commit times are reset, so that groups don't expire at once (rule M8
+ * in docs/internals/restore.md).
  *
  * @module
  */

@@ -180,9 +180,9 @@ export function replayRemains(
     // converted ACLs.
     const isDoubtful = hasGap && command.kind === "raiseFormat";
     if (isDoubtful && hasOlderAclChange(entries.slice(count), command.format)) continue;
-    // ⛔ The lost Raft entries may have finalized an upgrade, so use the highest format that any
-    // command has shown. Otherwise a later finalization would convert the ACLs again, and make
-    // those that were since granted to `*` public.
+    // ⛔ The lost Raft entries may have finalized an upgrade, so assume the highest metadata format
+    // that any command has shown. Finalizing converts the ACLs, and must not happen twice: the
+    // second time would make the rights that were since granted to `*` public.
     if (hasGap) state.format = format;
     state.apply(hasGap ? afterGap(command) : command, []);
     // After a gap, a registration may pass for the first one, which would finalize an upgrade.

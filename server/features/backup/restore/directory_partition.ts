@@ -228,9 +228,9 @@ export class DirectoryPartition {
   }
 
   /**
-   * Segments that stay in the bucket are not read. A transaction that began in them may have been
-   * aborted in the given later segment, or still be open there. Returns the range of offsets in the
-   * bucket that such transactions may cover, or `null` if there is none.
+   * Returns the offloaded offsets that may belong to a transaction that the given local segment
+   * aborts or leaves open, or `null` if there are none. The restore doesn't read offloaded
+   * segments, so it estimates this range from metadata.
    */
   #unreadRangeOf({ number }: SegmentInfo): { first: number; last: number } | null {
     const { aborted, firstUnstableOffset, producersSegment } = this.#original;

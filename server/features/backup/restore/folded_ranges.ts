@@ -128,8 +128,9 @@ export async function* inBatches(
 }
 
 /**
- * Yields all segments that the backup must contain, in batches. The segments outside folded ranges
- * form a single batch, because their records may be in the same tail objects.
+ * Yields all segments that the backup must contain, in batches. The segments that have their own
+ * metadata entry, instead of a line in a manifest, form a single batch, because their records may
+ * share objects in the bucket.
  */
 export function expectedBatchesOf(plan: RestorePlan): AsyncGenerator<SegmentToRestore[]> {
   const rank = ({ segment }: SegmentToRestore) => Number(isFolded(segment));

@@ -35,8 +35,9 @@ const WAIT_MS_MAX = 3_600_000;
  * downloads the internal topics, the segments without an object, and each partition's newest
  * segments: from the one that was open when the backup cycle first queried the partition.
  *
- * ⛔ An object counts as present only if the bucket lists it. One that metadata marks as `stored`
- * may have expired. The restore must then use tail chunks, or report a hole.
+ * ⛔ An object counts as present only if the bucket lists it, because one that metadata marks as
+ * uploaded may have expired. The restore must then use the chunks that were uploaded while the
+ * segment was open, or report the data as lost.
  *
  * @throws {ObjectStoreError}
  */
@@ -71,10 +72,11 @@ export async function planInPlace(plan: RestorePlan): Promise<RestorePlan> {
 }
 
 /**
- * Returns the folded ranges that stay in the bucket as one metadata entry. A range with a missing
- * object is instead unfolded into its segments, so that only the missing segment becomes a hole.
- * After {@link UNFOLDED_MAX} segments, such ranges stay folded too, and the new cluster's
- * verification reports them.
+ * Returns the *folded ranges* that stay in the bucket. Each is one metadata entry for many
+ * offloaded segments. A range with a missing object is instead split into one entry per segment, so
+ * that only the missing segment is lost. At most {@link UNFOLDED_MAX} segments are split off in
+ * total. Further incomplete ranges are returned too, and the new cluster's verification reports
+ * them.
  */
 async function rangesLeftInBucket(
   plan: RestorePlan,

@@ -26,8 +26,8 @@ export interface RestoredQueue {
 
 /**
  * Returns a partition's shared cursor (the read position of `GET`) and the state of its queues.
- * Both are from the backup cycle's first query of the partition, so they are never ahead of the
- * restored output of their consumers (rule M1 in docs/internals/backup.md).
+ * A backup captures both before it captures the messages. So if a message counts as consumed, the
+ * output that its consumer wrote is restored too (rule M1 in docs/internals/backup.md).
  *
  * @param options.stateBytesMax Size of a queue's state above which it rewinds to its oldest pending
  * message.

@@ -3,7 +3,7 @@
  * only reads. The *first pass* and the *second pass* are the backup cycle's two queries of all high
  * watermarks (`../survey.ts`).
  *
- * Rules 8, M3 and M6 are defined in docs/internals/backup.md.
+ * The comments below cite rules 8, M3 and M6 of docs/internals/backup.md.
  *
  * @module
  */
@@ -40,20 +40,21 @@ import { BackupRecords, type Wanted } from "../backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
 /**
- * Number of segment numbers that a restore skips in each partition (rule 8). A segment's number is
- * also its Kafka leader epoch, and the old cluster may have gone on after the restore point.
- * Without the skip, a client that has seen leader epoch 58 would ignore restored metadata with
- * epoch 57, and keep connecting to the old leader.
+ * Number of segment numbers that a restore skips in each partition (rule 8 in
+ * docs/internals/backup.md). A segment's number is also its Kafka leader epoch, and the old cluster
+ * may have gone on after the restore point. Without the skip, a client that has seen leader epoch
+ * 58 would ignore restored metadata with epoch 57, and keep connecting to the old leader.
  */
 export const SKIPPED_SEGMENTS = 1000;
 
 /** The restore plan for one partition. */
 export interface PlannedPartition {
   /**
-   * The partition's metadata at the start of the backup cycle, plus the segments created during it.
-   * All segments are sealed here. The last one is cut off at the restore point, and lacks the
-   * fields that are derived from its records. `cursor` and `queuesSegment` have the values from the
-   * start of segment `first.segment`.
+   * The partition's metadata as it is restored: the segments from the start of the backup cycle,
+   * plus those created during it. All are sealed. The last one is cut off at the restore point, and
+   * lacks the fields that are derived from its records. The consumers' state (`cursor` and
+   * `queuesSegment`) is older: it is from the start of the segment that was open when the cycle
+   * first queried the partition.
    */
   readonly info: PartitionInfo;
   /** The offset after its last message. */
@@ -348,10 +349,11 @@ async function newestSegments(
 }
 
 /**
- * ⛔ M6. Uses the segments that existed when the first pass began, plus those created since.
- * Otherwise:
+ * Determines which segments of a partition are restored, and where it ends. ⛔ It uses the segments
+ * as they were when the backup cycle began, plus those created since, and ignores later
+ * compactions (rule M6 in docs/internals/backup.md). Otherwise:
  *
- * 1. The second pass queries the end of the offsets topic.
+ * 1. The backup cycle queries the end of the offsets topic.
  * 2. The group `billing` commits offset 200, and compaction removes its earlier commit of 100.
  * 3. The restore uses the compacted segment, up to the end that was queried. Neither commit is
  *    restored.
@@ -423,9 +425,9 @@ function truncateAt(planned: Omit<PlannedPartition, "nextSegment">, end: Surveye
   const { info, info: { segments } } = planned;
   segments.length = segments.findIndex(({ number }) => number === end.segment) + 1;
   const last = segments.at(-1)!;
-  // `isTruncatedByRestore` keeps the cut from being reported as data loss. Don't set it for a
-  // partition that was unresponsive during the backup. That one may lack older messages too, which
-  // must be reported.
+  // Ending a segment at the restore point is intended, and `isTruncatedByRestore` keeps that from
+  // being reported as data loss. Don't set it if the segment may already have lost messages, or if
+  // the backup couldn't capture the partition completely. Those losses must be reported.
   if (!last.mayHaveLost && planned.status === "whole") last.isTruncatedByRestore = true;
   Object.assign(last, { count: end.offset, length: end.position, mayHaveLost: true });
   planned.endOffset = last.baseOffset + end.offset;
@@ -457,12 +459,12 @@ async function readCoordinator(
 }
 
 /**
- * ⛔ M3. Truncates each partition at the first commit marker that follows the survey's first pass
- * and whose commit is not in the restored offsets topic. Otherwise:
+ * ⛔ Truncates each partition before the first commit marker that was written during the backup
+ * cycle, and whose commit is not in the restored offsets topic (rule M3 in
+ * docs/internals/backup.md). Otherwise:
  *
- * 1. Transaction T commits after the second pass has queried the offsets topic.
- * 2. When the second pass queries the other partitions, T's marker is in partition `a` but not yet
- *    in `b`.
+ * 1. Transaction T commits after the backup has captured the end of the offsets topic.
+ * 2. When it captures the other partitions, T's marker is in partition `a` but not yet in `b`.
  * 3. The restore aborts T in `b`, so only half of T is restored.
  */
 async function truncateUnknownCommits(
@@ -473,9 +475,10 @@ async function truncateUnknownCommits(
     const { first } = planned;
     return wantedOf(planned).filter(({ id }) => id.segment >= first.segment).map((wanted) => {
       const position = wanted.id.segment === first.segment ? first.position : 0;
-      // A commit is two records: a control record, and then the marker. `step` is the location of
-      // the previous record if that commits a transaction unknown to the offsets topic. When the
-      // marker follows, `step` becomes `cut`, where the partition is truncated.
+      // A commit is two log records: an internal control record, and then Kafka's commit marker.
+      // `step` is the location of the record just read, if that is such a control record and the
+      // restored offsets topic lacks the commit. If the marker follows, `cut` is set to `step`, and
+      // the partition is truncated there.
       return {
         ...wanted,
         position,

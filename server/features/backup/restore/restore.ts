@@ -1,11 +1,11 @@
 /**
- * Executes a restore plan into a data directory. The result is a new single-node cluster with all
- * segments that are not restored in place.
+ * Executes a restore plan into a data directory. The result is a new single-node cluster. It has
+ * all segments on disk, except those that the plan leaves in the bucket.
  *
  * ⛔ `node.json` is written first and last. The first write marks the restore as in progress, so
  * that no node can start on the incomplete directory.
  *
- * Rule 8 is defined in docs/internals/backup.md. Rule M9 is defined in docs/internals/restore.md.
+ * The comments below cite rule 8 of docs/internals/backup.md, and M9 of docs/internals/restore.md.
  *
  * @module
  */
@@ -219,8 +219,8 @@ export async function requireEmpty(disk: Disk): Promise<string | undefined> {
 
 /**
  * Deletes the logs that an interrupted restore has left, except complete segments, which need no
- * second download. A partition's newest segments, from `first.segment` on, are always deleted and
- * read again.
+ * second download. The segments that were open during the backup cycle are always deleted and
+ * downloaded again.
  */
 async function deleteUnfinished(
   store: LogStore,

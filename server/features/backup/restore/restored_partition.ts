@@ -9,7 +9,7 @@
  * Missing data at the start of the partition is omitted. Elsewhere it becomes a *hole*: a segment
  * without replicas. Reads in a hole fail, and its offsets are never reused.
  *
- * Rule M1 is defined in docs/internals/backup.md. Rule M8 is defined in docs/internals/restore.md.
+ * The comments below cite rule M1 of docs/internals/backup.md, and M8 of docs/internals/restore.md.
  *
  * @module
  */
@@ -154,8 +154,9 @@ export class RestoredPartition {
   }
 
   /**
-   * Salvages the messages after the first gap into new segments. Control records after the gap are
-   * dropped, because the positions that they reference are no longer valid.
+   * Handles a segment of which the backup lacks some records. The segment ends before the first
+   * missing record, and the committed messages after that go into new segments. Control records
+   * from that part are dropped, because the positions that they reference are no longer valid.
    */
   async #salvage(wanted: SegmentToRestore, plan: RestorePlan): Promise<void> {
     const { logs } = this.#deps;
@@ -358,9 +359,9 @@ export class RestoredPartition {
   }
 
   /**
-   * Returns the queue state as of the survey's first pass. ⛔ M1. Partitions are restored as of the
-   * later second pass, so whatever a worker produced before it acknowledged a message is restored
-   * too.
+   * Returns the partition's queue state from the start of the backup cycle. ⛔ Messages are
+   * captured later in the cycle. So if a message counts as acknowledged, whatever its worker
+   * produced before the acknowledgement is restored too (rule M1 in docs/internals/backup.md).
    */
   async #readQueueState(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
     const { logs, plan } = this.#deps;

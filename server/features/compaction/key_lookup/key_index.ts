@@ -146,8 +146,8 @@ export class KeyIndex {
   }
 
   /**
-   * Indexes the next messages beyond the last stable offset. `end` must be at least the last stable
-   * offset, and below the high watermark.
+   * Indexes the next messages beyond the last stable offset, where transactions may still be open.
+   * Call it only if the index has reached that offset, but not the high watermark.
    *
    * @param isUncompacted Whether no compaction has started since the caller read the last stable
    * offset. A compaction may have removed an abort marker. The index would then take the aborted

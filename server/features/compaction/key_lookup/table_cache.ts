@@ -1,12 +1,10 @@
 /**
  * Keeps a node's key indexes within their memory limit, with a fair share for each user.
  *
- * A _table_ is the set of key indexes of one topic. KL5. Eviction removes the least recently used
- * table of the user that uses the most memory. A user with less than an equal share of the memory
- * therefore never loses a table to other users, and a user without competition can use all the
- * memory.
- *
- * Rule KL5 is defined in docs/internals/key-lookups.md.
+ * A _table_ is the set of key indexes of one topic. Eviction removes the least recently used table
+ * of the user that uses the most memory (rule KL5 in docs/internals/key-lookups.md). A user with
+ * less than an equal share of the memory therefore never loses a table to other users, and a user
+ * without competition can use all the memory.
  *
  * @module
  */
@@ -67,7 +65,8 @@ export class TableCache {
   }
 
   /**
-   * Accounts for a table's growth, and evicts tables until all fit.
+   * Records that a table (the key indexes of one topic) has grown by `bytes`, and evicts tables
+   * until all fit into the memory limit.
    *
    * @throws {TableTooLargeError} if this table does not fit.
    * @throws {UnavailableError} if it has already been evicted for another table.

@@ -1,9 +1,8 @@
 /**
- * Long polls on keys. KL6. All waiters on one topic share a single wait for new data in its
- * partitions. Otherwise memory and work would be proportional to waiters times partitions. New data
- * updates the topic's key indexes once, and only the partitions that have advanced are checked.
- *
- * Rule KL6 is defined in docs/internals/key-lookups.md.
+ * Serves requests that wait for a key's next message. All waiters on one topic share a single wait
+ * for new data in its partitions (rule KL6 in docs/internals/key-lookups.md). Otherwise memory and
+ * work would be proportional to waiters times partitions. New data updates the topic's key indexes
+ * once, and only the partitions that have advanced are checked.
  *
  * @module
  */
@@ -60,10 +59,10 @@ export class TableWatch {
   }
 
   /**
-   * Resolves when the key has a newer message than `waiter.places`, or when the wait is cancelled
-   * or times out.
+   * Resolves when the key has a newer message than the request has seen, or when the wait is
+   * cancelled or times out.
    *
-   * @param table The table in which the key was looked up.
+   * @param table The topic's key indexes, in which the key was looked up.
    * @param version The table's version before the lookup.
    * @throws any error from updating the table.
    */
