@@ -178,8 +178,9 @@ function withAssignments(
 }
 
 /**
- * Returns each member's target number of partitions from the pool, filling up the least loaded
- * members first. `otherLoad` returns the number of partitions that a member has in other pools.
+ * Returns how many partitions each member should get from a *pool*, which is a set of partitions
+ * with the same subscribers. The least loaded members are filled up first. `otherLoad` returns the
+ * number of partitions that a member has in other pools.
  *
  * For example, the pool has 5 partitions. Member A has 3 in other pools, and B has none. A then
  * gets 1 and B gets 4, so that both have 4 in total.

@@ -558,8 +558,9 @@ export class ClassicGroup implements Group {
     this.#initial = null;
     for (const member of [...this.#members.values()]) {
       // Members that haven't rejoined are removed. A static member may be restarting, so it stays
-      // until its session expires. The exception is a static member that was restored without its
-      // metadata, because the group leader couldn't assign partitions to it.
+      // until its session expires. But it is removed too if it was restored from the log without
+      // its protocol metadata (its subscription). The group leader needs that to assign partitions
+      // to it.
       const mayBeAbsent = member.instanceId !== null && !member.lacksMetadata;
       if (member.joining === null && !mayBeAbsent) this.#removeMember(member, "rebalanceTimeout");
     }

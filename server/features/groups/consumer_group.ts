@@ -83,9 +83,9 @@ const WAITING_HEARTBEAT_MS = 500;
 const HTTP_MEMBER = { heartbeatMs: 1000, sessionMs: 10_000 } as const;
 
 /**
- * Minimum interval between two assignments: `msPerMember` for each member beyond `fromMembers`.
- * Computing the assignment of a large group is expensive, so a burst of joins must not trigger one
- * computation per member.
+ * Minimum time between two computations of a group's assignment. It is `msPerMember` for each
+ * member beyond `fromMembers`: 0 for 100 members, and 450 ms for 1,000. Computing the assignment of
+ * a large group is expensive, so a burst of joins must not trigger one computation per member.
  */
 const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
 
@@ -540,9 +540,10 @@ export class ConsumerGroup implements Group {
    * Validates the epoch of a heartbeat, and returns whether the member has received the
    * coordinator's last response.
    *
-   * An older epoch means that the response was lost, so it is sent again. Such a heartbeat doesn't
-   * list the partitions that the lost response assigned. The caller must not conclude that the
-   * member has revoked them.
+   * An older epoch means that the response was lost, so it is sent again. The heartbeat then
+   * doesn't list the partitions that the lost response assigned, and the caller must not conclude
+   * that the member has revoked them. But if it lists a partition that the member no longer owns,
+   * or has no list, the member is fenced.
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
     if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {

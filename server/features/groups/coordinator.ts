@@ -273,9 +273,9 @@ export class GroupCoordinator implements GroupApi {
 
   sync(groupId: string, request: SyncRequest): Promise<Synced> {
     const loaded = this.#groups.get(groupId)?.group;
-    // A follower's SyncGroup waits for the group leader, so its memory is moved to the quota of the
-    // group's owner (`held`). The leader's request waits for nobody, and keeps its session's
-    // reservation. A full quota therefore can't reject it.
+    // A follower's SyncGroup waits for the group leader's. Meanwhile, the request's memory (`held`)
+    // counts toward the quota of the user who owns the group. The leader's request waits for
+    // nobody, so its memory stays reserved by its connection, and a full quota can't reject it.
     const isLeader = loaded?.kind === "classic" && loaded.leader === request.memberId;
     const held = isLeader ? undefined : request.held &&
       { ...request.held, bytes: request.held.bytes + request.assignments.length * ELEMENT_BYTES };
@@ -351,8 +351,9 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Prepares a transactional offset commit. Returns a commit or an error per offset, and the
-   * group's owner. Checks that the owner's memory quota has capacity for the commits.
+   * Prepares a transactional offset commit, without writing anything. Returns a commit record or an
+   * error per offset, and the user who owns the group. Throws if that user's memory quota has no
+   * room for the records.
    */
   async prepareCommits(
     groupId: string,
@@ -369,7 +370,8 @@ export class GroupCoordinator implements GroupApi {
 
   /**
    * Validates the member of a transactional offset commit, as for a plain commit. Returns an error
-   * or `null` per commit. Call it as the owner of the log. @throws {GroupError}
+   * or `null` per commit. Call it only inside `log.serve()`, which ensures that this node is the
+   * coordinator. @throws {GroupError}
    */
   validateTransactionalCommit(
     groupId: string,
@@ -513,8 +515,9 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Reports the members of one group or, if `groupId` is `null`, of one page of loaded groups after
-   * the name `after`. Groups that never had members are omitted.
+   * Reports the members of one group. If `groupId` is `null`, it reports one page of the groups in
+   * memory, sorted by name and starting after the name `after`. Groups that never had members are
+   * omitted.
    */
   reportMembers(
     segment: number | null,
@@ -721,9 +724,9 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Returns a group that is in memory. An empty group is only in the offset table, so a temporary
-   * object is built from its stored state. That object rejects all requests of members, so it has
-   * no changes that could be lost.
+   * Looks up a group. A group with members is in memory. An empty group exists only as a stored
+   * record, so this builds a temporary object from that record. Discarding the object loses no
+   * changes, because an empty group rejects all requests of members.
    */
   #find(groupId: string): LoadedGroup | undefined {
     // A stored group with members is loaded, unless its tombstone is in flight.

@@ -276,10 +276,10 @@ export class GroupCalls implements Forwarding {
       const clamp = (offset: number) => Math.min(next, Math.max(first, offset));
       const offset = clamp(from);
       if (to.shiftBy <= 0 || offset === next) return clamp(offset + to.shiftBy);
-      // A forward shift starts at the next message, so that it isn't used up by transaction markers
-      // or by offsets that compaction has removed. Aborted messages count as messages, because some
-      // consumers receive them. If the lookup fails, shift from `offset`: the operator may want to
-      // skip exactly the batch that is unreadable.
+      // Count a forward shift from the first message at or after `offset`, even an aborted one,
+      // which some consumers receive. Otherwise a shift by 1 might skip only a transaction marker,
+      // or an offset that compaction has removed. If the lookup fails, count from `offset`: the
+      // operator may want to skip exactly the batch that is unreadable.
       const message = await findNextMessage(routes, name, { offset, isUncommitted: true }).catch(
         () => null,
       );

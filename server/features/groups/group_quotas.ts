@@ -3,10 +3,10 @@
  * user that owns groups gets a fair share of that budget. When it is full, new groups are rejected
  * and existing groups continue.
  *
- * The offset table accounts for committed data. This module adds the groups in the coordinator's
- * memory and the writes in flight.
+ * The offset table, the node's copy of the offsets topic, counts the memory of committed records.
+ * This module adds the groups in the coordinator's memory and the writes in flight.
  *
- * Rule Y4 is defined in docs/internals/memory.md.
+ * ⛔ Committed offsets are never deleted to make room (rule Y4 in docs/internals/memory.md).
  *
  * @module
  */
@@ -209,9 +209,9 @@ export class GroupQuotas {
 
   /**
    * Runs `handle` for a JoinGroup or SyncGroup request that may wait for other members. Until it
-   * settles, the request's memory counts toward the quota of the group's owner, and the
-   * connection's reservations in the shared pools are released. Otherwise waiting requests could
-   * fill those pools, and the members that they wait for could never send theirs (rule Y6 in
+   * settles, the request's memory counts toward the quota of the user who owns the group, instead
+   * of the node's shared memory for requests. Otherwise waiting requests could use up the shared
+   * memory, and the node couldn't read the requests that they wait for (rule Y6 in
    * docs/internals/memory.md).
    *
    * @throws {GroupError}

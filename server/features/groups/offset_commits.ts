@@ -55,8 +55,9 @@ export async function commitOf(
     throw new GroupError("metadataTooLarge", text);
   }
   const commit = { groupId, partition: { topicEpoch, name } };
-  // KafkaJS commits -2 or -1 to reset a group, and after an out-of-range error. OffsetFetch returns
-  // -1 for a deleted offset, so its consumers see no difference.
+  // A negative offset deletes the committed offset, except for -2, which means the start of the
+  // log. KafkaJS commits -1 or -2 to reset a group, and after an out-of-range error. OffsetFetch
+  // returns -1 for a deleted offset, so a client that has committed -1 reads -1 back.
   if (offset < 0 && offset !== EARLIEST_COMMIT) return { ...commit, ...DELETED };
   const epoch = leaderEpoch < 0 ? defaultCommitEpochOf(info) : leaderEpoch;
   const commitMetadata = { leaderEpoch: epoch, metadata, committedMs };

@@ -90,9 +90,9 @@ export type MigrationDeps = ClassicGroupDeps & ConsumerGroupDeps & {
 export type ClassicProtocol = Pick<ClassicGroup, "heartbeat" | "join" | "sync">;
 
 /**
- * Converts a classic group, so that the sender of `joining` can join it. Members keep their
- * partitions, and their generation becomes their epoch. The group epoch is newer, so they all
- * rejoin.
+ * Converts a classic group to the consumer protocol (KIP-848), because a new member has sent the
+ * heartbeat `joining` in that protocol. Members keep their partitions, and the classic generation
+ * becomes their member epoch. The group epoch is higher, so they all rejoin.
  *
  * @throws {GroupError} if the group can't be converted, or has no room for the new member. It is
  * then unchanged.
@@ -107,9 +107,10 @@ export function upgradeGroup(
   const budget = { elementsLeft: ELEMENTS_MAX.upgrade };
   const decoded = group.exportMembers().map((member) => decodeMember(member, { budget, group }));
 
-  // Find the owner of each partition. The assignments come first, but aren't enough: a cooperative
-  // member keeps consuming a partition until it has revoked it. Such a partition is in no
-  // assignment, and only that member's subscription lists it as owned.
+  // Find the owner of each partition: first in the members' assignments, and then in the owned
+  // partitions that their subscriptions list. The second step is for cooperative rebalancing.
+  // There, a member keeps consuming a partition that has left its assignment, until it has revoked
+  // it.
   const owners = new Map<PartitionId, MigratingMember>();
   for (const { assigned, member } of decoded) {
     for (const partition of idsOf(assigned, deps.topics)) owners.getOrInsert(partition, member);

@@ -1,7 +1,7 @@
 /**
  * Counts the records that were deleted before a group consumed them. A committed offset below the
- * log start offset reveals such a loss, but the next commit may overwrite that offset before
- * metrics are scraped.
+ * log start offset reveals such a loss, but only until the next commit overwrites it. So the loss
+ * is counted at that commit, and not when metrics are scraped.
  *
  * @module
  */

@@ -156,7 +156,8 @@ export class TopicCatalog implements GroupTopics {
   }
 
   /**
-   * Updates the matches of these expressions. Returns `undefined` if they are already current.
+   * Updates the cached topic names that match each of these regular expressions. Returns
+   * `undefined` instead of a promise if the cache is already current.
    *
    * @param caller The requesting user. Default: none.
    * @throws {GroupError} if an expression is invalid or too large, or the caller has too many

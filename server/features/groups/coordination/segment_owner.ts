@@ -77,9 +77,9 @@ export class SegmentOwner {
   }
 
   /**
-   * Runs `task` as the owner. The task starts synchronously once this node is ready to append, so
-   * the task's checks still hold when it appends. `segment` restricts the call to one segment;
-   * `null` accepts any segment.
+   * Waits until this node owns the log and is ready to append, and then runs `task`. Nothing else
+   * runs in between, so the task can check the loaded state and append in one step. Unless
+   * `segment` is `null`, it must be the number of the segment that this node is serving.
    *
    * @throws {NotLeaderError} if another node is the owner. The task did not run.
    */
@@ -241,9 +241,10 @@ export class SegmentOwner {
   }
 
   /**
-   * Loads the registered states from the log, for serving in `segment`. If this node has led every
-   * segment since the last load, and no append has an unknown outcome, memory already matches the
-   * log. The reload is then skipped, so a rollover doesn't fail the requests that are waiting.
+   * Rebuilds the coordinators' in-memory state (`#states`) from the log, before this node serves
+   * requests as the leader of `segment`. If this node has led every segment since the last load,
+   * and no append has an unknown outcome, memory already matches the log. The reload is then
+   * skipped, so a rollover doesn't fail the requests that are waiting.
    */
   async #load(segment: number): Promise<void> {
     const { routes, topic } = this.#deps;

@@ -3,7 +3,8 @@
  * therefore as durable and available as messages (docs/internals/groups.md). Only the group
  * coordinator writes to the topic (`offset_writer.ts`), and ordinary compaction bounds its size.
  *
- * Rule K2 is defined in docs/internals/groups.md.
+ * ⛔ A node that may have missed a tombstone reads the topic again from its start (rule K2 in
+ * docs/internals/groups.md).
  *
  * @module
  */
@@ -272,8 +273,9 @@ export class CommittedOffsets {
   }
 
   /**
-   * Whether a segment was compacted after the table began to load. An earlier compaction can't have
-   * removed a tombstone that the table needs, and counting it would restart a slow load forever.
+   * Whether a segment was compacted after this node began to read the offsets topic into its table.
+   * Such a compaction may have removed the tombstone of a key that the table already has. An
+   * earlier one can't, and reloading for it would restart a slow load forever.
    */
   #isRewritten(segment: number, generation: number): boolean {
     return generation > this.#loadGeneration && generation !== this.#salvaged.get(segment);
@@ -303,9 +305,9 @@ export class CommittedOffsets {
     const end = await findHighWatermark(this.#routes, INTERNAL_OFFSETS_TOPIC)
       .catch(fallbackOn("unknownTopic", 0)); // no offset was committed yet
     const segments = this.#topic?.segments ?? [];
-    // Find the segment that follows the latest data loss. If it is newer than the last check, the
-    // table may hold lost records. The number of the segment with the loss can't be used:
-    // compaction may have merged it with earlier segments, which lowers its number.
+    // Clear the table if the topic has lost data since the last check, because the table may hold
+    // the lost records. To date the loss, use the number of the segment after it. The affected
+    // segment's own number is unreliable: a merge with earlier segments by compaction lowers it.
     const afterLoss = segments[segments.findLastIndex(mayReuseOffsets) + 1];
     if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#clear();
     this.table.checkedSegment = segments.at(-1)?.number ?? 0;
@@ -339,8 +341,9 @@ export class CommittedOffsets {
     const isCompacted = generation > 0;
     const isRewritten = this.#isRewritten(number, generation);
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
-    // K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a
-    // tombstone that the table never applied, so a deleted group would stay in the table.
+    // Reload the table if it hasn't caught up for half of a tombstone's lifetime, and this segment
+    // was compacted since the load began (rule K2 in docs/internals/groups.md). Compaction may have
+    // removed a tombstone that the table never applied, so a deleted group would stay in the table.
     if (isRewritten && this.#routes.clock.nowMs() - this.#caughtUpMs > tombstoneMs / 2) {
       this.#clear();
     } else {

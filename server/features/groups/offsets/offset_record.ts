@@ -72,11 +72,11 @@ export interface CommitMetadata {
   /** Whether a mirror has copied the offset from its source. */
   readonly isMirrored?: true;
   /**
-   * Whether the client has committed {@link EARLIEST_COMMIT}. Only Kafka clients get that value
-   * back. All other readers get the current log start offset from `inCurrentEpoch()`.
+   * Whether the client has committed -2 ({@link EARLIEST_COMMIT}), which means the start of the
+   * log. Only Kafka clients get -2 back. All other readers get the current log start offset.
    *
-   * The record's offset is the log start offset at the time of the commit. A node of 0.5.0 ignores
-   * this flag, so it also rewinds the group.
+   * The record's offset field holds the log start offset at the time of the commit. So a node of
+   * version 0.5.0, which ignores this flag, still rewinds the group.
    */
   readonly isEarliest?: true;
 }

@@ -134,8 +134,9 @@ export class OffsetRewriter {
       return { sizeBytes: diskBytesOf(stored), addTo: (append) => append.repeat(stored, owner) };
     }
     const id = table.transactionalIds.get(key.name);
-    // ⛔ D6. An id from before `lostEnd` may be stale, so its producers are fenced. A new record
-    // would make it look current, and end that fencing.
+    // ⛔ Don't rewrite a transactional id whose last record precedes lost records (`lostEnd`). It
+    // may be stale, so its producers are fenced (rule D6 in docs/internals/salvage.md). A new
+    // record would make it look current, and end that fencing.
     if (id === undefined || id.offset >= end || id.offset < lostEnd) return null;
     const { changes, name, state } = id;
     return {

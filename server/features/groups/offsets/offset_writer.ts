@@ -2,10 +2,10 @@
  * Appends records to the offsets topic on the node that owns it. Committed records are applied
  * directly to the local table, which avoids reading them back.
  *
- * ⛔ The latest record for a key wins, and compaction removes the others. So a stale record must not
- * be appended: a transactional offset that a later commit has replaced, or the tombstone of an
- * offset that was committed again after it was found unused. These checks include appends in
- * flight.
+ * ⛔ The latest record for a key wins, and compaction removes the others. So two kinds of stale
+ * records must not be appended. One is a transactional offset that a later commit has replaced. The
+ * other is the tombstone for an unused offset, if the group has since committed it again. A later
+ * commit counts even while its append is in flight.
  *
  * Each record is charged to the storage quota of a user, the append's quota owner. The first record
  * for a key is also charged for the tombstone that will delete it.
@@ -284,11 +284,11 @@ export class OffsetWriter {
   }
 
   /**
-   * Writes tombstones for any number of names, in consecutive appends. It calls
-   * `SegmentOwner.serve()` itself.
+   * Writes tombstones for any number of names, in consecutive appends. Each append first waits
+   * until this node is ready to write as the coordinator.
    *
-   * @param add Returns "again" if the append is full. It then gets the same name with the next
-   * append.
+   * @param add Adds the tombstones for one name. If they don't all fit, it returns "again", and is
+   * called with the same name for the next append.
    */
   async appendEach(
     names: readonly string[],

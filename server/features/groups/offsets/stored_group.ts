@@ -1,5 +1,6 @@
 /**
- * The records of one group: its committed offsets and its state. A spilled group has this layout:
+ * The records of one group: its committed offsets and its state. An idle group is moved (*spilled*)
+ * from memory to a temporary file, where it has this layout:
  *
  * | bytes | field |
  * | ----- | ----- |

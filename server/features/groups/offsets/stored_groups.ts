@@ -52,8 +52,9 @@ export class StoredGroups {
   /** The memory of the resident groups that aren't pinned. */
   #cachedBytes = 0;
   /**
-   * The time of the last applied commit. Idleness is measured against it instead of the real clock,
-   * so that old groups are spilled at once while the node reads the topic from its start.
+   * The timestamp of the last applied commit. It replaces the real clock in deciding which groups
+   * are idle, and move from memory to the temporary file. So while the node reads the offsets topic
+   * from its start, old groups leave memory at once.
    */
   #nowMs = 0;
   /** The last group that was accessed, which is resident, and the last one that was written. */
@@ -204,9 +205,10 @@ export class StoredGroups {
   }
 
   #chargeOf(size: GroupSize): number {
-    // A group that is too large to spill stays in memory. Charge for that memory from half of that
-    // size on. Otherwise concurrent small commits could each pass the quota check, and together
-    // push many cheap groups over the size.
+    // A group normally counts only a fraction of its size toward the quota, because it can move to
+    // disk. Above `SPILLED_BYTES_MAX` it can't, so its full memory must count. Begin that at half
+    // of the limit. Otherwise concurrent small commits could each pass the quota check, and
+    // together push many groups over the limit.
     return size.diskBytes > SPILLED_BYTES_MAX / 2
       ? residentBytesOf(size)
       : storedCharge(size.diskBytes, this.#quotas.max);

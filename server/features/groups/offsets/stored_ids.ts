@@ -29,9 +29,9 @@ export function isReservedId(transactionalId: string): boolean {
 }
 
 /**
- * Returns the name under which an id's memory is counted: its owner, or `$owner` for an id that the
- * broker has created for an HTTP transaction. Those ids thus have a separate quota, and can't use
- * up the quota for the same user's Kafka producers.
+ * Returns the name of the memory quota that a transactional id counts toward. That is the user name
+ * `owner`, with the prefix `$` if the broker has created the id for an HTTP transaction. Those ids
+ * thus have a separate quota, and can't use up the quota for the same user's Kafka producers.
  */
 export function shareOf(name: string, owner: string): string {
   return isReservedId(name) ? `$${owner}` : owner;

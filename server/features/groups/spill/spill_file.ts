@@ -70,8 +70,9 @@ interface Chunk {
   /** Its place in the file. */
   readonly slot: number;
   /**
-   * ⛔ The seed of the entries' checksums, unique to this chunk. After a lost write, the slot still
-   * has an earlier chunk's entries, which must fail the check.
+   * ⛔ The seed of the entries' checksums, unique to this chunk. Chunks reuse places in the file. If
+   * the disk loses a write, the place still has an earlier chunk's entries, and their checksums
+   * must not match.
    */
   readonly salt: number;
   /** `null` once the chunk is written. Bytes below `end` never change. */
