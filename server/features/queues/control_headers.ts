@@ -11,7 +11,8 @@
  * without decompression, so the queue validates the header when it reads the message. Both paths
  * use the same parser.
  *
- * Rule O2 is defined in docs/internals/queue-rules.md.
+ * ⛔ `__dlq.queue` is ignored in batches that a client wrote (rule O2 in
+ * docs/internals/queue-rules.md).
  *
  * @module
  */
@@ -25,9 +26,11 @@ import { DELAY_MS_MAX } from "./queue_settings.ts";
 export const DELIVER_AFTER = "walrus-deliver-after";
 
 /**
- * The first header of a redriven copy of a message. Its value is the only queue that delivers the
- * copy. ⛔ O2: the header is honored only in a batch that the server wrote (producer epoch
- * `SERVER_EPOCH`), because workers may copy a message's headers to other topics.
+ * Names the only queue that delivers a message. The server sets it as the first header when a
+ * redrive appends a dead letter's copy of a message to the source topic.
+ *
+ * ⛔ It is honored only in a batch that the server wrote (producer epoch `SERVER_EPOCH`), because
+ * workers may copy a message's headers to other topics (rule O2 in docs/internals/queue-rules.md).
  */
 export const TARGET_QUEUE_HEADER = "__dlq.queue";
 

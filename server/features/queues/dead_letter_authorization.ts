@@ -18,8 +18,8 @@ import type { NodeContext } from "../contract/mod.ts";
  * in it. Each must be allowed to read the source topic, because dead letters reveal its messages.
  * Whoever chose a topic other than the default must also be allowed to write to it.
  *
- * Each check passes only if an ACL exists, so revoking an ACL or removing a user can never turn a
- * denial into an approval.
+ * A check passes only if an ACL allows the access, and never because no ACL applies. So revoking an
+ * ACL or removing a user can't turn a denial into an approval.
  *
  * @throws {RejectedError}
  */

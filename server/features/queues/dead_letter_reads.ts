@@ -33,8 +33,8 @@ class StepTooLargeError extends Error {
  *
  * A tiny batch may decompress to 16 MiB, so the size is known only after the read. If the pool has
  * too little free memory, the step drops its data, waits for enough memory, and restarts. So `step`
- * must have no side effects before its last read, and must not resolve while an append is in
- * flight.
+ * must have no side effects before its last read. It must also await its appends, because the
+ * memory is released when it resolves.
  */
 export async function withDeadLetterMemory<T>(
   routes: Routes,

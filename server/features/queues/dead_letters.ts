@@ -119,9 +119,9 @@ interface EncodedDeadLetter extends Omit<DeadMessage, "message"> {
 }
 
 /**
- * Writes one step of dead letters, and resolves when they are committed. `runs` are ranges of
- * messages that have failed permanently, in offset order. A step covers only the first of these
- * messages, so the caller repeats the call. The result is empty if the user who is charged for the
+ * Writes dead letters, and resolves when they are committed. `runs` are ranges of messages that
+ * have failed permanently, in offset order. One call handles only a limited number of messages from
+ * their start, so the caller repeats it. The result is empty if the user who is charged for the
  * dead letters has exceeded its storage quota.
  */
 export async function sendDeadLetters(

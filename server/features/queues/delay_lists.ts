@@ -32,9 +32,9 @@ export const DELAYED_MAX = 16_000_000;
 /** Maximum number of lists per queue and partition. */
 export const LISTS_MAX = 128;
 /**
- * A delay list is merged with others only if at most this many of its parts (control records) are
- * left to read. The merged list must fit into one append, because frequent segment rolls could keep
- * interrupting a longer write.
+ * Size limit for merging delay lists, the on-disk indexes of delayed messages. A list is merged
+ * only if at most this many of its records (*parts*) are left to read. The merged list must fit
+ * into one append, because frequent segment rolls could keep interrupting a longer write.
  */
 const MERGED_PARTS_MAX = 96;
 
@@ -135,10 +135,12 @@ export class DelayLists {
   }
 
   /**
-   * Takes one step in `list`, which must be the {@link next} list and have a `head` that is due.
-   * `head` is only a lower bound for the list's first remaining entry. If that entry turns out to
-   * be later, this just corrects `head`. Otherwise it moves up to `count` messages into the queue's
-   * in-memory runs. Returns the number of messages moved.
+   * Moves up to `count` due messages from the first remaining entry of an on-disk delay list into
+   * the queue's memory, and returns their number. `list` must be the one that is due first
+   * ({@link next}), and its `head` must be due.
+   *
+   * `head` is only a lower bound for that entry's due time and offset. If the entry turns out to be
+   * later, this just corrects `head`, and returns 0.
    *
    * @param reader A reader for the list's current part, or `null` if that part is lost.
    */
@@ -188,9 +190,10 @@ export class DelayLists {
   }
 
   /**
-   * Replaces the lists `sources` with the result of their merge. Messages that became due during
-   * the merge have already moved to memory, but are still in the merged list. They are not
-   * delivered twice, because they lie below the watermark `mark`, which applies to all lists.
+   * Replaces the on-disk delay lists `sources` with the result of their merge. Messages that became
+   * due during the merge have already moved to memory, but are still in the merged list. They are
+   * not delivered twice, because every list is read only from `mark` on: the due time and offset up
+   * to which messages have moved to memory.
    */
   replace(sources: readonly StoredList[], merged: PartsWriter): void {
     const { stored } = this.#state;
@@ -218,7 +221,8 @@ function remainingIn(lists: readonly StoredList[]): number {
 }
 
 /**
- * Merges the remaining entries of several lists into `writer`, in key order.
+ * Merges the unread entries of several delay lists into `writer`, ordered by due time and then by
+ * offset. A list is stored as a sequence of records, called parts.
  *
  * @param options `read` returns a reader for a part, or `null` if the part is lost.
  */

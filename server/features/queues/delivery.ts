@@ -15,10 +15,10 @@ import type { QueuePolicy, Run, Span } from "./queue_types.ts";
 export const DELIVERY_UNLIMITED = 1_000_000_000;
 
 /**
- * How often a message may be held by a share consumer that closes gracefully, without that counting
- * as a delivery attempt. Such a close is usually a deployment. But a consumer also closes
- * gracefully when processing throws, so later closes count. Otherwise the message that causes the
- * exception would never be dead-lettered.
+ * When a share consumer closes gracefully, its unacknowledged messages return to the queue. This
+ * many closes per message don't count as delivery attempts, because the cause is usually a
+ * deployment. Later closes count, because a consumer also closes gracefully when processing throws.
+ * Otherwise the message that causes the exception would never be dead-lettered.
  */
 export const FREE_CLOSES_MAX = 6;
 

@@ -8,7 +8,8 @@
  * if retention deletes that backlog. Unscanned offsets count as messages, so counts are never too
  * low.
  *
- * Rule Q22 is defined in docs/internals/queue-rules.md.
+ * ⛔ Unreadable messages are never treated as a gap, or the queue would skip them without counting
+ * them as lost (rule Q22 in docs/internals/queue-rules.md).
  *
  * @module
  */

@@ -3,8 +3,8 @@
  * letters.
  *
  * Pending messages are tracked as runs, which are ranges of consecutive offsets in the same state
- * (`queue_state.ts`). An archiving run has failed permanently, and awaits its dead letters. Rule O1
- * is defined in docs/internals/queue-rules.md.
+ * (`queue_state.ts`). An *archiving* run has failed permanently, and waits for its dead letters to
+ * be written.
  *
  * @module
  */
@@ -284,9 +284,10 @@ export class LeaderQueue {
   }
 
   /**
-   * ⛔ O1: a message with an invalid `walrus-deliver-after` is never delivered automatically. It is
-   * dead-lettered. If the queue has no dead-letter topic, dead-lettering would drop the message, so
-   * it is held until an operator releases or rejects it.
+   * Dead-letters the messages that have an invalid `walrus-deliver-after` header. ⛔ They are never
+   * delivered automatically (rule O1 in docs/internals/queue-rules.md). If the queue has no
+   * dead-letter topic, dead-lettering would drop them, so they are held until an operator releases
+   * or rejects them.
    */
   #handleInvalid({ invalid }: ReadSpan, at: CurrentTime): void {
     const state = this.#state;
@@ -348,9 +349,9 @@ export class LeaderQueue {
   }
 
   /**
-   * Releases the messages of a take request whose response was lost. Unlike other changes, this
-   * doesn't first check that the segment is open. An unresponsive node causes both lost responses
-   * and segment rolls, so a cancellation often arrives during a roll.
+   * Makes messages available again that a worker's request has acquired, if the response was lost.
+   * Unlike other changes, this doesn't first check that the segment is open, because it often
+   * arrives during a segment roll: an unresponsive node causes both lost responses and rolls.
    */
   async cancelTake(takeId: string): Promise<void> {
     if (!this.#state.cancelTake(takeId)) return;

@@ -6,8 +6,9 @@
  * record. After a failed write, the next record is a full snapshot. The in-memory state is valid
  * only while this process leads consecutive segments and none of them may have lost data.
  *
- * A "list" is a delay list, the on-disk index of delayed messages (`delay_lists.ts`). Rules Q13,
- * QS1 and QS2 are defined in docs/internals/queue-rules.md.
+ * A "list" is a delay list, the on-disk index of delayed messages (`delay_lists.ts`). Every byte of
+ * a state record or list counts toward a user's storage quota (rule QS2 in
+ * docs/internals/queue-rules.md).
  *
  * @module
  */
@@ -320,8 +321,9 @@ export class PartitionQueues {
    * `lastSegment` into the open segment. Compaction calls this before it drops the control records
    * of those segments.
    *
-   * ⛔ Q13: it resolves only when a committed state record refers to the copies. Otherwise the next
-   * leader would look for lists that no longer exist.
+   * ⛔ It resolves only when a committed record of the queues' state refers to the copies. Otherwise
+   * the next leader would look for lists that no longer exist (rule Q13 in
+   * docs/internals/queue-rules.md).
    */
   async carryLists(lastSegment: number): Promise<void> {
     if (this.#states === null) await this.#loadOnce();
@@ -371,10 +373,12 @@ export class PartitionQueues {
   }
 
   /**
-   * ⛔ Handles a loaded state that refers to a delay list which no longer exists. A restore, or the
-   * loss of the open segment, can make an older state record the latest one, although compaction
-   * has since removed its lists. The delayed messages themselves still exist. To find them again,
-   * the queue restarts at its oldest pending message.
+   * ⛔ Restarts a queue at its oldest pending message if its loaded state refers to a delay list (an
+   * on-disk index of delayed messages) that no longer exists. The messages themselves still exist,
+   * so the queue finds them again.
+   *
+   * This can follow a restore, or the loss of the open segment. An older state record is then the
+   * latest one, although compaction has since removed its lists.
    */
   #rewindIfListIsMissing(state: QueueState): void {
     const partition = this.deps.routes.partitionNow(this.name);
@@ -515,8 +519,9 @@ export class PartitionQueues {
     { at, listsFrom, parts }: { at: CurrentTime; parts: Uint8Array[]; listsFrom: number | null },
   ): Promise<void> {
     const location = log.nextLocation(parts.length);
-    // ⛔ QS1: a delta must directly follow the record that it is based on. That record is missing in
-    // a new segment and after a failed append, so a snapshot is written in those cases.
+    // ⛔ A record with only the changes (a delta) must directly follow the previous state record, in
+    // the same segment (rule QS1 in docs/internals/queue-rules.md). So in a new segment, and after
+    // a failed append, a full snapshot is written instead.
     const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
     this.#lastRecord = null;
     const { bytes, costs, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });

@@ -133,7 +133,8 @@ export class QueueReads {
   }
 
   /**
-   * Reads a prefix of the requested span, which must start before the end of the queue.
+   * Reads messages from the start of the requested range of offsets, and may stop before its end.
+   * The range must start before the end of the queue.
    *
    * @param queue The cache key. It identifies one queue in this partition while this node is the
    * leader.

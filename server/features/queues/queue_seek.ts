@@ -32,10 +32,10 @@ export interface SeekChange {
 }
 
 /**
- * Returns the report of one partition, or of all partitions if `index` is `null`.
+ * Returns a queue's statistics for one partition, or for all if `index` is `null`.
  *
- * @throws {UnavailableError} if a report is missing. Failing early makes a partially applied
- * operation unlikely.
+ * @throws {UnavailableError} if one of these partitions hasn't reported. A seek, purge or redrive
+ * calls this first, so that it is unlikely to change only some of the partitions.
  */
 export function requireReports(
   { partitions, topic, unavailable }: QueueReport,

@@ -9,10 +9,12 @@ import { routeOffsetAt, segmentsIn } from "../../partitions/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 
 /**
- * How long after the creation of a queue with `share.auto.offset.reset=latest` a partition leader
- * may simply use its current end offset as the queue's start, in milliseconds. The creating call
- * doesn't return before this time, unless all leaders have chosen their start. So no message that
- * is produced after the call is skipped.
+ * A queue with `share.auto.offset.reset=latest` starts at each partition's end. A leader that
+ * learns of the queue within this many milliseconds of its creation simply uses its current end
+ * offset.
+ *
+ * The creating call waits until all leaders have chosen their start, or this time has passed. So no
+ * message that is produced after the call is skipped.
  */
 export const PROMPT_START_MS = 1000;
 

@@ -19,7 +19,7 @@
  * delivery attempt. An acknowledgement after lease expiry is valid as long as the message is still
  * waiting.
  *
- * Rules O8, Q19, Q20 and Q21 are defined in docs/internals/queue-rules.md.
+ * The rule ids in this file, such as Q19, refer to docs/internals/queue-rules.md.
  *
  * @module
  */
@@ -259,12 +259,13 @@ export class QueueState {
   }
 
   /**
-   * Acquires up to `count` of the messages that were read.
+   * Gives a worker a lease on up to `wanted.count` of the messages in `read`, and returns their
+   * ranges.
    *
-   * @param read All messages in a span of the log, in order. Offsets in the span without a message
-   * are completed.
-   * @param wanted `delivered` is the number of messages already in the delivery. `isBusy` means
-   * that the worker holds messages from other deliveries.
+   * @param read All messages in a range of offsets, in order. An offset without a message needs no
+   * delivery, and counts as finished.
+   * @param wanted `delivered` is the number of messages already in the same response. `isBusy`
+   * means that the worker still holds messages from other responses.
    */
   take(
     read: Span & { readonly messages: readonly FoundMessages[] },
@@ -374,8 +375,9 @@ export class QueueState {
     if (action !== "accept") return ending === action;
     if (run !== undefined) return isFree && ending === "lapse";
     if (ending !== undefined) return ending === "accept";
-    // Q21: confirm a duplicate accept only if the message is finished for good. A message without a
-    // run may also be unread, in a delay list, or dead-lettered, and could then still be delivered.
+    // Confirm a duplicate accept only if the message can't be delivered again (rule Q21 in
+    // docs/internals/queue-rules.md). The message isn't pending in memory. But it could still be
+    // delivered if it is unread, delayed on disk, or dead-lettered and later redriven.
     const { lists, next } = this.stored;
     const maybeInList = lists.some(({ lowestOffset }) => lowestOffset <= offset);
     return offset < next && !maybeInList && !history.mayBeDeadLettered(offset);
@@ -624,9 +626,10 @@ export class QueueState {
   }
 
   /**
-   * Returns the ranges of messages whose lease has expired, and whose redelivery is due within two
-   * minutes. Their worker may only be slow, and still acknowledge them. They therefore stay in
-   * memory: in an on-disk delay list, the late acknowledgement couldn't find them.
+   * Returns the delayed messages that must stay in memory: those whose lease has expired, and whose
+   * redelivery is due within two minutes, up to `OVERDUE_MAX` messages. Their worker may only be
+   * slow, and still acknowledge them. If they had moved to disk, the late acknowledgement couldn't
+   * find them.
    */
   overdueRuns({ dateMs }: CurrentTime): Run[] {
     let count = 0;
@@ -725,8 +728,8 @@ export class QueueState {
    * Returns "needless" if the message is pending or unread anyway, and "later" if the queue is
    * full.
    *
-   * ⛔ It also returns "later" while the message is still archiving, which means that
-   * {@link archive} has yet to remove it. That removal would undo the redrive.
+   * ⛔ It also returns "later" while the dead-lettering is still in progress. Its last step,
+   * {@link archive}, removes the message from the queue, which would undo the redrive.
    */
   restore(offset: number): "done" | "needless" | "later" {
     const run = this.runAt(offset);

@@ -2,7 +2,8 @@
  * The queue API, `broker.queues`. It runs on any node, and routes requests to the partition
  * leaders.
  *
- * Rule Q19 is defined in docs/internals/queue-rules.md.
+ * Messages that were acquired but never reached a worker use up no delivery attempt (rule Q19 in
+ * docs/internals/queue-rules.md).
  *
  * @module
  */
@@ -71,10 +72,12 @@ const UNAVAILABLE_TIMEOUT_MS = REQUEST_TIMEOUT_MS;
 /** Backoff between those retries. */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
 /**
- * A message's last delivery attempt must be the only message that a share group member holds
- * (`member_isolation.ts`). A fetch that is blocked by this rule retries after these delays, in
- * milliseconds. The first covers acknowledgements in the same request. Then the fetch returns no
- * messages, because the member's further acknowledgements are queued behind it.
+ * The waits of a share group member's fetch, in milliseconds, while the member must first
+ * acknowledge other messages. That happens because a message's last delivery attempt must be the
+ * only message that the member holds (`member_isolation.ts`).
+ *
+ * The first wait gives time to the acknowledgements in the same request. After the last, the fetch
+ * returns no messages, because the member's further acknowledgements are queued behind it.
  */
 const ISOLATION_WAITS_MS = [2, 50];
 /**
@@ -169,9 +172,9 @@ export interface QueueApi {
    */
   take(request: TakeRequest): Promise<Taken[]>;
   /**
-   * Releases the messages of a {@link take} whose response will not be sent. Q19: no delivery
-   * attempt is counted. Never rejects: if a release fails, the message is redelivered when its
-   * lease expires.
+   * Releases the messages of a {@link take} whose response will not be sent. No delivery attempt is
+   * counted (rule Q19 in docs/internals/queue-rules.md). Never rejects: if a release fails, the
+   * message is redelivered when its lease expires.
    */
   giveBack(
     request: Pick<TakeRequest, "holder" | "owner" | "queue">,
@@ -222,8 +225,8 @@ export interface QueueApi {
    */
   purge(name: QueueName): Promise<number>;
   /**
-   * Seeks in one partition, or in all if `partition` is `null`. Earlier messages are completed,
-   * later ones are delivered as new, and all leases end.
+   * Moves the queue to a new offset in one partition, or in all if `partition` is `null`. Messages
+   * before that offset count as finished, the others are delivered as new, and all leases end.
    *
    * @throws {OffsetOutOfRangeError | UnavailableError} if nothing was changed.
    * @throws {OutcomeUnknownError} if the seek may have been applied to some partitions.
@@ -271,10 +274,12 @@ export interface QueueApi {
     options?: Owned & WithAuthorizer,
   ): Promise<void>;
   /**
-   * Deletes the queue, but not the topic's messages. Only {@link create} can re-create it.
+   * Deletes the queue, but not the topic's messages. Normally, only an explicit {@link create} can
+   * re-create it.
    *
-   * @param options `withSettings` also deletes the settings, if this is the last queue with the
-   * name. `mayRejoin` lets a new member of the empty share group auto-create the queue.
+   * @param options `withSettings` also deletes the settings, unless another topic has a queue with
+   * the same name. With `mayRejoin`, a member that joins the share group later re-creates the queue
+   * automatically.
    */
   delete(
     name: QueueName,

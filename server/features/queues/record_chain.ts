@@ -75,8 +75,9 @@ export class RecordChain {
     { at, mayContinue }: { at: CurrentTime; mayContinue: boolean },
   ): QueuesRecord {
     const changes = this.#encodeChanges(queues, at);
-    // This snapshot is forced by a new segment, a new leader or a failed write. The preceding
-    // deltas haven't paid for it, so each queue is charged for its own bytes in it.
+    // A new segment, a new leader or a failed write forces a full snapshot. Normally, a snapshot is
+    // charged to the storage quotas in advance, a fraction with each delta. This one wasn't, so
+    // each queue is charged for its own bytes in it.
     if (!mayContinue) return this.#encodeSnapshot(at);
     if (changes.costs.size === 0) changes.costs.set(NO_QUEUE, changes.bytes.length);
     const recordBytes = changes.bytes.length + RECORD_OVERHEAD_BYTES;

@@ -2,11 +2,10 @@
  * Redrive on the partition leader: makes one or all dead-lettered messages available again, or
  * discards them.
  *
- * The queue's state record tracks the pending dead letters: all from offset `from` on, except those
- * in `redriven`. It is updated atomically with the queue's pending messages, so each dead letter is
- * redriven once.
- *
- * Rule O6 is defined in docs/internals/queue-rules.md.
+ * The queue's persisted state tracks the dead letters that are not yet redriven: all from offset
+ * `from` of the dead-letter topic on, except the offsets in `redriven`. One atomic write updates
+ * these fields and makes the message available, so each dead letter is redriven once (rule O6 in
+ * docs/internals/queue-rules.md).
  *
  * @module
  */
@@ -86,7 +85,8 @@ export class Redrive {
    * Redrives the dead letter at this offset of the first partition of `topic`.
    *
    * @throws {UnavailableError} if the queue currently has no capacity for it.
-   * @throws {RejectedError} if {@link REDRIVEN_MAX} is reached.
+   * @throws {RejectedError} if {@link REDRIVEN_MAX} dead letters were already redriven or discarded
+   * ahead of an older one.
    */
   async one(topic: string, deadLetterOffset: number): Promise<RedriveOutcome> {
     const outcome = await this.#step((reads) =>
@@ -99,10 +99,11 @@ export class Redrive {
   }
 
   /**
-   * Discards one dead letter, or all if `only` is `null`. Returns their number. They stay in their
-   * topic.
+   * Discards one dead letter, or all if `only` is `null`, and returns their number. They stay in
+   * the dead-letter topic, but can no longer be redriven.
    *
-   * @throws {RejectedError} if {@link REDRIVEN_MAX} is reached.
+   * @throws {RejectedError} if {@link REDRIVEN_MAX} dead letters were already redriven or discarded
+   * ahead of an older one.
    */
   async discard(only: { topic: string; offset: number } | null): Promise<number> {
     if (only === null) {
@@ -118,9 +119,10 @@ export class Redrive {
   }
 
   /**
-   * Recounts the pending dead letters of a range after retention or a trim has deleted the start of
-   * the dead-letter topic. Offsets that it can't read within the time limit count as pending.
-   * Returns false if it is still unknown whether any dead letter is left.
+   * Recounts the queue's pending (not yet redriven) dead letters in one dead-letter topic, after
+   * retention or a trim has deleted the start of that topic. Offsets that it can't read within the
+   * time limit count as pending. Returns false if it is still unknown whether any dead letter is
+   * left.
    */
   async recount(range: DeadLetterRange): Promise<boolean> {
     const found = { count: 0, first: Infinity, end: range.from, next: Infinity };
@@ -294,10 +296,10 @@ export class Redrive {
   }
 
   /**
-   * Handles the dead letters whose original message was deleted, because it lies below the log
-   * start offset `first`. Appends the copy in each such dead letter to the source partition.
-   * Returns the dead letters whose copies were committed, or `null` if the caller's storage quota
-   * is exhausted.
+   * Redrives the dead letters whose original message was deleted, because it lies below the log
+   * start offset `first`. If a dead letter contains a copy of its message, the copy is appended to
+   * the source partition, unless that topic is compacted. Returns the dead letters whose copies
+   * were committed, or `null` if the caller's storage quota is exhausted.
    */
   async #appendCopies(
     deadLetters: readonly FoundDeadLetter[],
