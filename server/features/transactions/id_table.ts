@@ -2,7 +2,8 @@
  * The coordinator's view of the transactional ids, which reflects committed records only.
  *
  * An id is kept here as an object (*loaded*) from the start of a transaction until the record of
- * its completion is written. An idle id is decoded from the offset table on each use.
+ * its completion is written. An idle id exists only as its encoded record in the node's copy of the
+ * offsets topic, and is decoded on each use.
  *
  * @module
  */

@@ -74,19 +74,21 @@ export interface TransactionApi {
    * the order in which their transactions complete. Each added offset therefore records its
    * position in that topic.
    *
-   * @throws {OffsetMismatchError | UnstableOffsetCommitError} if `from` is stale or a commit is
-   * pending. The caller must abort.
+   * @throws {OffsetMismatchError | UnstableOffsetCommitError} if an offset's `from` differs from
+   * the group's committed offset, or another transaction has a pending offset for its partition.
+   * Offsets without `from` are not checked. The caller must abort.
    * @throws {GroupError} if the member may not commit.
    */
   addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]>;
   /**
-   * See {@link TransactionalId.end}. Resolves when the decision is committed. With `isAwaited`, it
-   * also waits briefly for the markers, so that the caller can read its own writes.
+   * Commits or aborts the open transaction ({@link TransactionalId.end}). Resolves when that
+   * decision is durable. With `isAwaited`, it also waits briefly until the partitions have their
+   * transaction markers, so that the caller can read its own writes.
    */
   end(producer: Producer, decision: Decision & { readonly isAwaited?: boolean }): Promise<Producer>;
   /**
-   * Calls `visit` for each id, or for none if this node is not the coordinator. Reports have no
-   * partitions and groups.
+   * Calls `visit` with a report for each transactional id, or for none if this node is not the
+   * coordinator. The reports omit the transaction's partitions and groups.
    *
    * @param options `isUnfinishedOnly` skips the idle ids, which are on disk.
    */

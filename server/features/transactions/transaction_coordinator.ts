@@ -393,9 +393,9 @@ export class TransactionCoordinator implements TransactionApi {
   }
 
   /**
-   * Returns the partitions in which the group has pending transactional offsets. Call this before
-   * reading the offsets. An offset is pending as soon as its append starts. Without these two
-   * rules:
+   * Returns the partitions for which an unfinished transaction has offsets of the group, including
+   * offsets whose append is still in flight. Call this before reading the committed offsets. If the
+   * order were reversed, or appends in flight didn't count, this could happen:
    *
    * 1. Member 1 sends offset 100. While that is being appended, the group rebalances.
    * 2. Member 2 fetches the committed offset, and gets the old value, 50.

@@ -11,11 +11,12 @@
  * Before KIP-890 (the "old protocol"), a producer keeps its epoch across transactions. With
  * KIP-890, every EndTxn bumps the epoch, so a delayed request can't affect the next transaction.
  *
- * {@link SAVED} is the layout of the complete state. Additions to a large open transaction are
- * written as a {@link CHANGE}. The state is rewritten when the changes reach its size, so the log
- * grows linearly with the requests.
+ * {@link SAVED} is the layout of a record with the complete state. An addition to a large open
+ * transaction is written as a small {@link CHANGE} record instead. The complete state is written
+ * again only when the changes add up to its size, so the log grows linearly with the requests.
  *
- * Rule M9 is defined in docs/internals/restore.md.
+ * ⛔ After a restore from backup, each id gets a new producer id, and older producers are fenced
+ * (rule M9 in docs/internals/restore.md).
  *
  * @module
  */
@@ -392,7 +393,8 @@ export class TransactionalId {
 
   /**
    * Handles InitProducerId. Bumps the producer epoch, which fences all earlier producers with this
-   * transactional id. For `result`, see {@link ProducerStart.isIdempotent}.
+   * transactional id. The exception: with `isIdempotent`, if the last transaction has committed
+   * with a stored `result`, this returns that result and changes nothing.
    *
    * @throws {ConcurrentTransactionsError} until the previous transaction has completed. This call
    * aborts an open one.
@@ -408,10 +410,10 @@ export class TransactionalId {
     if (current !== null && !this.#isUnknown && !isRetry && !isSame(current, saved.producer)) {
       throw this.#fencedError(current);
     }
-    // ⛔ The producer presents a producer id, but the transactional id is unknown. If it has merely
-    // expired, the producer may continue (KIP-360). If the producer id dates from before a restore,
-    // it may not: the application may have consumed input beyond the restored offsets, and must
-    // restart from them (rule M9 in docs/internals/restore.md).
+    // ⛔ Fence a producer whose transactional id is unknown, if its producer id dates from before a
+    // restore from backup. The application may have consumed input beyond the restored offsets, and
+    // must restart from them (rule M9 in docs/internals/restore.md). If the transactional id has
+    // merely expired, the producer may continue (KIP-360).
     if (current !== null && this.#isUnknown && !now.isOwnProducerId(current.producerId)) {
       throw new ProducerFencedError(
         `producer id ${current.producerId} of ${this.name} was not issued by this ` +
@@ -486,8 +488,9 @@ export class TransactionalId {
   }
 
   /**
-   * Verifies that the transaction is open and includes the partition, and returns its number.
-   * Producers that predate KIP-890 need this check, because they add partitions explicitly.
+   * Verifies that the transaction is open and includes the partition, and returns the number that
+   * identifies the transaction. Producers that predate KIP-890 need this check, because they add
+   * partitions explicitly.
    *
    * ⛔ If the transaction is completing, this fails instead of waiting. The request is then a
    * delayed one from that transaction, and after a wait it would join the next one.
