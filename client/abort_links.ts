@@ -1,6 +1,7 @@
 /**
- * Combines abort signals. On Node.js 20 and 22, `AbortSignal.any` leaks memory for as long as one
- * of its signals lives. A listener for each request would cause a `MaxListenersExceededWarning`.
+ * Combines abort signals. It replaces `AbortSignal.any`, which on Node.js 20 and 22 leaks memory
+ * for as long as one of its signals lives. All requests share one listener per signal, because a
+ * listener for each request would cause a `MaxListenersExceededWarning`.
  *
  * @module
  */

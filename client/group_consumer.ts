@@ -99,8 +99,9 @@ export class GroupConsumer {
   readonly #offsets: GroupOffsets;
   readonly #blocks: BlockDetector;
   /**
-   * Ends `#runTicks()`. The loop's `signal` must not end it: the last handler may hang, and the
-   * ticks must then still commit, and enforce `maxProcessingMs`.
+   * Stops `#runTicks()`, the background task that commits periodically and enforces
+   * `maxProcessingMs`. It is separate from the loop's `signal`, because the task must continue if
+   * the last message handler hangs after that signal has aborted.
    */
   readonly #closed = new AbortController();
   readonly #ticks: Promise<void>;
@@ -134,8 +135,9 @@ export class GroupConsumer {
     const isAdded = (partition: number) =>
       !owned.has(partition) && (assigned?.has(partition) ?? true);
     let listed = await this.#listOffsets();
-    // ⛔ Wait while the previous owner has an open transaction with offsets (KIP-447). If it commits
-    // later, this member would have started too early, and would repeat its messages.
+    // ⛔ Wait while a newly assigned partition has offsets in an open transaction of its previous
+    // owner (KIP-447). Otherwise this member would start at the old offset, and repeat the messages
+    // that the transaction then commits.
     while (listed.some((each) => each.hasPendingCommit && isAdded(each.partition))) {
       await sleep(clock, PENDING_CHECK_MS, signal);
       listed = await this.#listOffsets();
@@ -171,8 +173,9 @@ export class GroupConsumer {
   }
 
   /**
-   * Records that the caller receives these messages. Give the caller a copy of the array: if it
-   * emptied this one, the next commit would count the messages as processed.
+   * Records that the loop yields these messages to the application. Yield a copy of the array.
+   * Commits exclude the messages in this one, so if the application emptied it, they would be
+   * committed while it is still processing them.
    */
   becomeProcessing(messages: readonly Message[], nowMs: number): void {
     this.#state = { name: "processing", messages, sinceMs: nowMs };
@@ -216,9 +219,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Delays the end of a loop with `follow: false` until the group has also read the partitions of
-   * the other members. One of those members may have crashed, and this loop then receives its
-   * partitions. After `SETTLED_SESSIONS`, the others must be alive, so it warns and resolves.
+   * Delays the end of a loop with `follow: false` until the other members have also consumed their
+   * partitions. One of those members may have crashed, and this loop then receives its partitions.
+   * After `SETTLED_SESSIONS` session timeouts, a crashed member would have been removed, so this
+   * warns and stops waiting.
    */
   async awaitOthers(signal: AbortSignal): Promise<void> {
     const { clock, group, onError, positionOf } = this.#options;
@@ -317,9 +321,9 @@ export class GroupConsumer {
     const owned = this.#state.name === "left" ? this.#state.lastOwned : this.#offsets.owned;
     for (const { offset, partition } of messages) {
       const position = owned.get(partition);
-      // ⛔ Ignore a message at or after `position.offset`. It was yielded before the loop lost and
-      // regained the partition. If the group was reset to an earlier offset meanwhile, committing
-      // the message would undo that reset.
+      // ⛔ Ignore a message at or after `position.offset`, the next offset to yield. The loop must
+      // have yielded it before it lost and regained the partition. If the group was reset to an
+      // earlier offset meanwhile, committing the message would undo that reset.
       if (position !== undefined && offset < position.offset) advance(position, offset + 1);
     }
     await this.#offsets.send(owned.values()).catch(rethrowFenced).catch((error) => {
@@ -329,9 +333,9 @@ export class GroupConsumer {
 
   /**
    * Returns the functions with which a transaction commits the loop's current message or batch.
-   * Returns `null` unless `messages` is exactly what the loop has last yielded. The transaction
-   * commits the end of the whole batch, so with only a part of it, the rest would be committed
-   * without any output.
+   * Returns `null` unless `messages` is exactly what the loop has last yielded. A part of a batch
+   * is not enough: the transaction commits the offsets of the whole batch, so the other messages
+   * would count as processed although it has no output for them.
    */
   maybeBind(messages: readonly Message[]): LoopMessages | null {
     const { group, hasBatches, positionOf, retryCommit, topic, topicId } = this.#options;

@@ -127,9 +127,10 @@ export class GroupOffsets {
   }
 
   /**
-   * Called when the caller commits by itself. The first time, it warns, and stops the automatic
-   * commits unless `autoCommit` is `true`. ⛔ Such a caller probably collects messages in a buffer.
-   * An automatic commit would include the buffered messages, and a crash would then lose them.
+   * Called when the application commits explicitly while automatic commits are on. The first time,
+   * it warns, and stops the automatic commits unless `autoCommit` is `true`. ⛔ The application
+   * probably collects messages in a buffer. An automatic commit would include the buffered
+   * messages, and a crash would then lose them.
    */
   onCallerCommit(): void {
     if (this.#committer !== "loop") return;

@@ -33,14 +33,16 @@ const IDLE_CONNECTIONS_MAX = 64;
  */
 const BULK_REQUESTS_MAX = 1024;
 /**
- * Maximum number of concurrent bulk requests (`isBulk`), not counting those that have waited for
- * `STALL_THRESHOLD_MS`. Each needs a connection, so in a healthy cluster this limits their number.
+ * Maximum number of concurrent *bulk* requests, which are those that may be sent once per
+ * partition. Each needs a connection, so this limits the connections to a healthy cluster. A
+ * request stops counting when it has waited for `STALL_THRESHOLD_MS`.
  */
 const ACTIVE_BULK_REQUESTS_MAX = 128;
 /**
- * After this time, a bulk request no longer counts toward `ACTIVE_BULK_REQUESTS_MAX`. A request for
- * an offline partition waits for seconds. If such requests kept counting, they would take all
- * places, and starve the requests for healthy partitions.
+ * After this time without a response, a request no longer counts toward the concurrency limit
+ * `ACTIVE_BULK_REQUESTS_MAX`. A request for an offline partition waits for seconds. If such
+ * requests kept counting, they would take all places, and starve the requests for healthy
+ * partitions.
  */
 const STALL_THRESHOLD_MS = 250;
 /**
@@ -92,10 +94,10 @@ export interface SendOptions<T> extends HttpOptions {
    */
   isBulk?: boolean;
   /**
-   * Marks a request that tests an unavailable partition. Normally, a failure makes the client send
-   * all further requests to the next node. A probe does that only if another node serves it. An
-   * offline partition fails on every node, so its retries would otherwise move the client from node
-   * to node, including the dead one.
+   * Marks a request that tests an unavailable partition. Normally, a failure makes the client
+   * switch to the next node for all further requests. After a probe, it switches only if another
+   * node has served the probe. An offline partition fails on every node, so its retries would
+   * otherwise keep switching the client, even to a dead node.
    */
   isProbe?: boolean;
   /**
@@ -470,9 +472,9 @@ function encodeRequest(
   const isBytes = body instanceof Uint8Array;
   const content = isBytes ? body : Buffer.from(JSON.stringify(body) ?? "");
   const fields = Object.entries({
-    // A cluster without authentication accepts only known `Host` values. `localhost` is always
-    // accepted. A proxy needs its own name in `Host` to route the request. The node accepts that
-    // name because of `sec-walrus-client`, a header that a web page can't set.
+    // To keep web pages out, a cluster without authentication accepts only known `Host` values,
+    // such as `localhost`. But a proxy needs its own name in `Host` to route the request. The node
+    // accepts that name if the request has `sec-walrus-client`, a header that a web page can't set.
     ...url === null ? { host: "localhost" } : { host: url.host, "sec-walrus-client": "1" },
     "content-type": isBytes ? "application/octet-stream" : "application/json",
     "content-length": `${content.length}`,

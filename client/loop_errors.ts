@@ -43,8 +43,9 @@ const RETRIED: readonly { matches: (error: unknown) => boolean; phases: readonly
     phases: ["running", "transaction"],
   },
   { matches: (error) => error instanceof ProtocolError, phases: ["running", "transaction"] },
-  // A running loop once had its ACLs, so it waits for them to return. A transaction may write to a
-  // topic for the first time, so a missing ACL can be a mistake in the configuration.
+  // Retry an authorization error only in a running loop: it was authorized before, so it waits for
+  // the ACL to be restored. Don't retry in a transaction, which may be writing to a topic for the
+  // first time, so the missing ACL can be a mistake in the configuration.
   { matches: (error) => error instanceof ForbiddenError, phases: ["running"] },
   { matches: (error) => error instanceof UnknownTopicError, phases: ["workerStart"] },
 ];

@@ -11,7 +11,8 @@ import type { Retry } from "./topic_poller.ts";
 
 /**
  * Timeout of a heartbeat on each node. It is short, so that a hung node leaves time to try another
- * before the session expires. After `validUntilMs`, retries use the normal request timeout.
+ * before the session expires. Once the session is about to expire (`validUntilMs`), retries use the
+ * normal request timeout.
  */
 const SHORT_TIMEOUT_MS = 2500;
 /**

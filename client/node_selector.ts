@@ -1,6 +1,6 @@
 /**
  * Selects the node for the next request. All connections of a client share one selector, so a
- * failure detected through either protocol causes both to fail over.
+ * failure detected through HTTP or through the text protocol causes both to fail over.
  *
  * @module
  */

@@ -58,9 +58,9 @@ export interface PipelineEvents {
    */
   onCapacity(): void;
   /**
-   * Called when the connection closes. The second argument lists, in order, the requests that were
-   * at least partly sent but got no response. If the third is true, the node announced the close,
-   * so those requests had no effect.
+   * Called when the connection closes. `pendingRequests` lists, in order, the requests that were at
+   * least partly sent but got no response. If `isRemainderUnprocessed`, the node announced the
+   * close, so those requests had no effect.
    */
   onEnd(reason: Error, pendingRequests: PendingRequest[], isRemainderUnprocessed: boolean): void;
 }

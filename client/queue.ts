@@ -228,7 +228,8 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Replaces these retry settings for all workers. It creates a missing queue.
+   * Changes the given retry settings of the queue, which all its workers share. Creates the queue
+   * if it doesn't exist.
    *
    * @throws {ServerError} if the topic doesn't exist, or a value is out of range.
    */
@@ -252,7 +253,8 @@ export class Queue implements AsyncIterable<Job> {
    * Resets the queue's offset. Earlier messages count as acknowledged, later ones become available,
    * and all leases are revoked.
    *
-   * @throws {ServerError} as for {@link purge}, or if an offset is out of range.
+   * @throws {ServerError} if the queue doesn't exist, a partition is unavailable, or an offset is
+   * out of range.
    */
   async seek(to: SeekPosition, options: SeekOptions = {}): Promise<SeekChange[]> {
     QUEUE.seek.validate(arguments);
@@ -271,7 +273,7 @@ export class Queue implements AsyncIterable<Job> {
    *
    * @param options `waitMs` is the maximum time to wait for the queue and its first dead letter.
    * Default: 0.
-   * @throws {ServerError} as for {@link purge}.
+   * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
    */
   async *deadLetters(
     options: { waitMs?: number } = {},

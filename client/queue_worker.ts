@@ -62,8 +62,9 @@ const HOLD_MS_MAX = 1000;
 /** Number of unconfirmed results at which the worker stops acquiring jobs. */
 const UNSETTLED_MAX = 1000;
 /**
- * Maximum time for which an isolated job blocks the other handlers. A job that has run this long is
- * no longer suspected of causing crashes.
+ * A job on its final attempt after a possible crash runs in isolation, so the worker first waits
+ * for its running jobs. This is the limit of that wait. A job that has already run this long is not
+ * waited for, because it is unlikely to crash the process.
  */
 const ISOLATION_MS_MAX = 900_000;
 /** Delay of a retry that arrives while an isolated job runs. */
@@ -121,8 +122,10 @@ export class QueueWorker {
   #grace: Timer | null = null;
   #hasNeededGrace = false;
   /**
-   * Whether only `follow: false` has stopped the worker. Nobody waits for a quick stop then, so
-   * each result restarts the grace. RxJS may need minutes for the jobs that it holds.
+   * Whether each result restarts the *grace*: the time that a stopping worker waits for the results
+   * of jobs in the program's own buffer. It is true if the worker stopped only because the queue
+   * was empty (`follow: false`). Nobody needs a quick stop then, and a library such as RxJS may
+   * need minutes for its buffered jobs.
    */
   #isGraceRenewable = false;
   /** The last time at which the worker received jobs, or a held job got its result. */
@@ -203,8 +206,9 @@ export class QueueWorker {
 
   /**
    * Completes a job or a batch after its handler returns. A job that has no result yet is released
-   * after a failure, and otherwise accepted or held. Await the returned promise before the handler
-   * starts its next job.
+   * if the handler has failed, and accepted otherwise. With `autoAccept: false`, it isn't accepted,
+   * but stays leased until the program gives it a result. Await the returned promise before the
+   * handler starts its next job.
    */
   finish(all: readonly RunningJob[], failure: JobFailure | null): Promise<unknown> | undefined {
     const durationMs = this.#deps.clock.nowMs() - all[0]!.startedMs;
@@ -310,9 +314,9 @@ export class QueueWorker {
   }
 
   /**
-   * Like {@link end}, but doesn't wait for the results of jobs in the program's own buffer
-   * (`autoAccept: false`). The program gives those results only after its loop has ended, so each
-   * would wait for the other.
+   * Stops the worker when the program's loop ends, and waits for it like {@link end}. It doesn't
+   * wait if the program has buffered jobs without a result (`autoAccept: false`). The program gives
+   * those results only after its loop has ended, so waiting would deadlock.
    */
   async endLoop(): Promise<void> {
     if (this.#held.size === 0) await this.end();
@@ -482,9 +486,12 @@ export class QueueWorker {
   }
 
   /**
-   * A response is also empty if the queue is at its limit of leases. For example, RxJS takes 2,000
-   * of 6,000 jobs at once, and gets no more until it finishes one. The worker then continues,
-   * unless the program gives no result for `drainMs`: it may be waiting for the end of the loop.
+   * Returns whether a worker with `follow: false` must continue although it has received no jobs.
+   * The queue may still have jobs, but be at its limit of leases. For example, RxJS takes 2,000 of
+   * 6,000 jobs at once, and gets no more until it finishes one.
+   *
+   * It returns false anyway if the program holds jobs and has given no result for `drainMs`. The
+   * program may be waiting for the end of the loop.
    */
   async #mustAwaitLeases(): Promise<boolean> {
     if (this.#isStopping) return false;

@@ -62,8 +62,9 @@ export function adaptToStreams<T>(
 }
 
 /**
- * Passes the values on. Unsubscribing ends the loop at once. RxJS by itself would end it only at
- * the next value, so on a quiet topic a failed consumer would keep its partitions.
+ * Passes a loop's values to an RxJS observer. Unsubscribing ends the loop at once. RxJS's own
+ * adapter for async iterators would end it only at the next value, so on a quiet topic a failed
+ * consumer would keep its partitions.
  */
 function forward<T>(
   values: AsyncGenerator<T, void, undefined>,

@@ -344,8 +344,9 @@ class Tail implements Loop {
     const positions = await this.#retry(async () => {
       const all = await this.#deps.consumer.offsets(name, group);
       this.#topicId = topicId ?? all[0]!.topicId;
-      // ⛔ Apply `from` only to a new group. A partition that was added since the group's last run
-      // has no committed offset either, and `"latest"` would skip its messages.
+      // ⛔ Apply `from` only if the group has no committed offset in any partition. Otherwise, a
+      // partition without one was probably added since the group's last run. Read it from its
+      // start, because `"latest"` would skip its messages.
       const start = all.some((each) => each.committedOffset !== null) ? "earliest" : from;
       return all.map((listed) => {
         const { committedOffset, partition } = listed;

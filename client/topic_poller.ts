@@ -11,8 +11,8 @@ import { isRetriable } from "./http_transport.ts";
 import type { PolledBatches, PollResponse } from "./wire/poll_response.ts";
 
 /**
- * Duration of a long poll. The client can detect a dead host only after this time. It is not 5 s on
- * purpose: that is the time after which a node stops watching a partition that no request is
+ * Duration of a long poll. The client can detect a dead host only after this time. It deliberately
+ * differs from 5 s, the time after which a node stops watching a partition that no request is
  * waiting for.
  */
 const WAIT_MS = 4_700;
@@ -39,8 +39,9 @@ export interface Position {
   processedOffset: number;
   committedOffset: number | null;
   /**
-   * The start offset, if it is out of range. It is never committed. A committed offset takes
-   * precedence over `from`, so the user could not fix the mistake by changing `from`.
+   * The offset at which the loop was told to start, if it lies outside the partition's log. It is
+   * never committed. A committed offset takes precedence over the option `from`, so the user could
+   * then no longer fix the mistake by changing that option.
    */
   readonly invalidOffset?: number;
 }

@@ -140,9 +140,9 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
 
   #commandsOf({ password, user }: Login): string[] {
     const { hasOtherAddresses } = this.#options;
-    // Send `PING` only if there are other addresses, because the node concludes from it that this
-    // client can fail over. Otherwise send an empty request: its error response also shows that the
-    // node is alive.
+    // Check that the node responds. A node takes `PING` to mean that the client can fail over, so
+    // send it only if the client has other addresses. Otherwise send an empty request: its error
+    // response also shows that the node is alive.
     const check = (hasOtherAddresses ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
     if (password === undefined) return [check];
     const login = ["AUTH", user, password].filter((word) => word !== undefined).join(" ");
