@@ -86,7 +86,7 @@ export class Redrive {
    *
    * @throws {UnavailableError} if the queue currently has no capacity for it.
    * @throws {RejectedError} if {@link REDRIVEN_MAX} dead letters were already redriven or discarded
-   * ahead of an older one.
+   * ahead of the oldest pending one, and the call would add to them.
    */
   async one(topic: string, deadLetterOffset: number): Promise<RedriveOutcome> {
     const outcome = await this.#step((reads) =>
@@ -103,7 +103,7 @@ export class Redrive {
    * the dead-letter topic, but can no longer be redriven.
    *
    * @throws {RejectedError} if {@link REDRIVEN_MAX} dead letters were already redriven or discarded
-   * ahead of an older one.
+   * ahead of the oldest pending one, and the call would add to them.
    */
   async discard(only: { topic: string; offset: number } | null): Promise<number> {
     if (only === null) {
