@@ -124,10 +124,10 @@ export function resolveStartupSettings(state: State): StartupSettings {
     const given = Array.from(state.nodes.values(), ({ settings }) => settings?.[name]);
     const values = given.map((value) => value ?? byDefault);
     const last = state.startupSettings.agreed[name];
-    // ⛔ A value that retains less data than the last agreed one applies only if all expected nodes
-    // are registered, and each sets this setting explicitly. Otherwise the last agreed value stays
-    // a candidate. So neither a forgotten flag nor the first node of a restored cluster can shorten
-    // the retention.
+    // ⛔ Decide whether the nodes' startup values may shorten a retention. They may only if all
+    // expected nodes are registered, and each sets this setting explicitly. Otherwise the last
+    // value that all nodes agreed on competes too, and the one that retains the most wins. So
+    // neither a forgotten flag nor the first node of a restored cluster can cause deletions.
     const isComplete = given.length >= Math.max(1, state.expectedNodes) &&
       !given.includes(undefined);
     const candidates = isComplete ? values : [...values, last ?? byDefault];

@@ -237,9 +237,9 @@ const repair = struct({
   segment: u32,
   node: u32,
   /**
-   * ⛔ The value of `SegmentInfo.replicaChanges` before the proposer queried the replicas. The
-   * command is rejected if the value has changed, because the responses then describe a stale
-   * replica set.
+   * ⛔ The segment's count of replica set changes (`SegmentInfo.replicaChanges`), read before the
+   * proposer checked the replicas' contents. The command is rejected if the count has changed
+   * since, because that check was then made on an outdated replica set.
    */
   expectedChanges: u32,
 });
@@ -273,9 +273,9 @@ const NEW_TOPIC = {
   durability,
   partitions: segmentNodes,
   /**
-   * The number of each partition's first segment. It is 1, or for a re-created topic a number above
-   * all segments of the deleted topic. A lower number makes the command a no-op. ⛔ Segment numbers
-   * are never reused, because a disk may still have records or fences of the deleted topic.
+   * The number of each partition's first segment. It is 1, unless a topic with this name was
+   * deleted. It must then exceed all segment numbers of that topic, or the command is a no-op. ⛔
+   * Segment numbers are never reused, because a disk may still have data under the old numbers.
    */
   firstSegment: u32,
   settings: topicSettings,
@@ -394,10 +394,10 @@ const COMMANDS = {
    */
   deleteTopic: struct({ topic: string, topicEpoch: u32 }),
   /**
-   * Deletes the partition's sealed segments before `firstSegment`. A client's DeleteRecords request
-   * also sets `firstOffset`. Its command keeps the segments with the latest producer or queue
-   * state, although consumers can no longer read them. The leader deletes them later, after it has
-   * copied that state to the open segment.
+   * Deletes the partition's sealed segments before `firstSegment`. Retention and a client's
+   * DeleteRecords request both use it, and only DeleteRecords sets `firstOffset`. In that case, the
+   * segments with the latest producer or queue state are kept, although consumers can no longer
+   * read them. The leader deletes them after it has copied that state to the open segment.
    */
   trimPartition: struct({
     partition: string,
@@ -574,8 +574,9 @@ const COMMANDS = {
    */
   offloadSegments: struct({ prefix: string, segments: logs }),
   /**
-   * Creates a topic with sealed segments whose logs are on `node` and have this generation.
-   * Rejected if the topic exists or the node epoch has changed.
+   * Creates a topic that already has sealed segments. Their logs are on `node`, under the log
+   * version `generation`. Rejected if the topic exists, or if that node has restarted since (its
+   * `nodeEpoch` has changed).
    */
   importTopic: struct({
     ...NEW_TOPIC,
@@ -617,8 +618,9 @@ const COMMANDS = {
    */
   rotateSecret: struct({ generation: u32, recipients: list(string), rotation: bytes }),
   /**
-   * Sets the topic's replication factor, and `PartitionInfo.assigned` of the listed partitions. A
-   * change of the factor clears the assignments of all other partitions. See `reassignments.ts`.
+   * Sets the topic's replication factor, and the nodes that an operator has assigned to the listed
+   * partitions (`PartitionInfo.assigned`). If the factor changes, all other partitions return to
+   * automatic placement. Existing replicas are moved later (`reassignments.ts`).
    */
   reassignTopic: struct({
     topic: string,

@@ -30,12 +30,12 @@ export interface DeadLetterSettingChange {
 }
 
 /**
- * Returns the updated list of changes after a user sets a setting or resets it to its default.
+ * Records which user has set or reset one of a queue's dead-letter settings, and returns the
+ * updated list. Each dead letter is authorized with the ACLs of the recorded users.
  *
- * ⛔ A reset is recorded too, unless it only reverts the user's own change. Each dead letter is
- * authorized with the ACLs of the recorded user. Without a record, a user could remove a
- * superuser's `errors.deadletterqueue.copy.record.enable=false`, and messages would be copied
- * without any check of that user's rights.
+ * ⛔ A reset to the default is recorded too if it overrides another user's choice. Otherwise a user
+ * could remove a superuser's `errors.deadletterqueue.copy.record.enable=false`, and messages would
+ * be copied without any check of that user's rights.
  */
 export function withChoice(
   choices: readonly DeadLetterSettingChange[],

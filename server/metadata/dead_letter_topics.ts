@@ -6,8 +6,6 @@
  * worker could dead-letter a message to bypass the source topic's exclusion from the backup, or its
  * retention limit.
  *
- * docs/internals/queue-rules.md defines rule O3.
- *
  * @module
  */
 
@@ -31,9 +29,9 @@ const HASH = new RegExp(`^[0-9a-f]{${HASH_CHARS}}$`);
 /**
  * Returns the name of the queue's default dead-letter topic, `dlq.<topic>.<queue>`.
  *
- * ⛔ O3: the name is unique to the queue. Its last component is either the complete queue name or a
- * hash of both names. The hash is used if the queue name contains a dot or an invalid character,
- * resembles a hash, or is too long.
+ * ⛔ Two queues must never get the same name (rule O3 in docs/internals/queue-rules.md). So a hash
+ * of the topic and queue names is appended if the queue name contains a dot or an invalid
+ * character, resembles a hash, or makes the result too long.
  */
 export function defaultDeadLetterTopicOf(
   { name, topic }: Pick<QueueInfo, "name" | "topic">,

@@ -1,6 +1,6 @@
 /**
- * The metadata of folded segments. No I/O. docs/internals/tiered-storage.md defines rules F1 to F4,
- * and docs/internals/queue-rules.md defines QS3.
+ * Keeps metadata small when a partition has many segments that are only in the bucket
+ * (docs/internals/tiered-storage.md, which has the rules F1 to F4). No I/O.
  *
  * A *fold* replaces adjacent offloaded segments with one entry in `PartitionInfo.segments`, called
  * a *folded range*. A *segment manifest* in the bucket lists the segments. The range has the fields
@@ -53,16 +53,17 @@ export function totalSegmentsOf({ segments }: Pick<PartitionInfo, "segments">): 
 }
 
 /**
- * Returns a test for the segments that need an entry of their own in metadata, because compaction
- * will rewrite them or repair will copy them back to local disks. They must not be folded, that is,
- * listed only in a manifest in the bucket. A folded range that passes the test must be unfolded.
+ * Returns a test for whether a segment needs an entry of its own in metadata. It does if compaction
+ * will rewrite it, or repair will copy it back to local disks. Other offloaded segments may be
+ * *folded*: many of them then share one entry. If the test is true for such a shared entry, it must
+ * be split up again.
  */
 export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo) => boolean {
   const { aborted, segments, topic } = partition;
   if (isCompacted(topic) || localRetentionOf(topic) === null) return () => true;
   if (!segments.some(({ stateBytes }) => stateBytes !== undefined)) return () => false;
-  // QS3: rewriting a segment with obsolete queue state also rewrites the segments where its aborted
-  // transactions start.
+  // Rewriting a segment with obsolete queue state also rewrites the segments where its aborted
+  // transactions start (rule QS3 in docs/internals/queue-rules.md).
   const abortedFrom = new Map(aborted.map((each) => [each.segment, each.abortedFrom]));
   const needed = new Set<SegmentInfo>();
   let neededFrom = Infinity;
@@ -85,13 +86,13 @@ export function foldableIn(
   const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
     isOffloaded(segment) && segment.stored === prefix && !isNeeded(segment) &&
-    // Don't fold segments with producer state, queue state, or an index of delayed messages that is
-    // in use. A new leader must find them in metadata, without reading a manifest from the bucket
-    // (rule F4).
+    // Segments with producer state, queue state, or an index of delayed messages that is in use
+    // keep their own entries in metadata. A new leader must find them without reading from the
+    // bucket (rule F4 in docs/internals/tiered-storage.md).
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
-    // The single entry that replaces the segments has no flag for possible data loss, so such a
-    // segment keeps its own. So does a segment with an unknown seal time, because the manifest
-    // stores each seal time relative to the last one.
+    // Two more kinds of segments keep their own entries in metadata. One is marked with possible
+    // data loss, for which the merged entry has no flag. The other has an unknown seal time, which
+    // the list in the bucket can't store, because it encodes seal times as differences.
     !mayReuseOffsets(segment) && segment.sealedMs > 0;
 }
 
@@ -196,10 +197,11 @@ export function replaceEntries(
 }
 
 /**
- * Whether garbage collection may delete a segment manifest from the bucket. ⛔ That requires that
- * metadata doesn't reference it now, and never will (rule F3). A manifest is uploaded before the
- * `foldSegments` command that references it. If its sequence number is above the partition's
- * `foldCount`, that command may still be committed, so the manifest stays.
+ * Whether garbage collection may delete a *segment manifest*, a bucket object that lists offloaded
+ * segments. ⛔ It may only if metadata doesn't reference the manifest now, and never will (rule F3
+ * in docs/internals/tiered-storage.md). A manifest is uploaded before the `foldSegments` command
+ * that references it. So it stays while that command may still be committed: while its sequence
+ * number is above the partition's `foldCount`.
  */
 export function isManifestObsolete(
   state: MetadataState,

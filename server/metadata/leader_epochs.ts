@@ -27,9 +27,12 @@ export function firstEpochOf({ topic, topicEpoch }: WithEpochs): number {
 }
 
 /**
- * Returns the offsets at which the partition's leader epochs start. The special case is a partition
- * that was added after a mirror had copied its topic again from scratch. The earlier copy may have
- * had other messages in a partition with that index, so the new epoch starts at offset 0.
+ * Returns the recorded offsets at which the partition's leader epochs start. Usually an empty list
+ * means that it has had only one epoch.
+ *
+ * The exception is a partition that was added after a mirror had discarded its topic and copied it
+ * again. The discarded copy may have had a partition with the same index and other messages. So the
+ * result has one entry, which starts the current epoch at offset 0.
  */
 function epochStartsOf({ epochStarts, topic, topicEpoch }: WithEpochs): readonly EpochStart[] {
   if (epochStarts !== undefined) return epochStarts;

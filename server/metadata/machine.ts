@@ -62,9 +62,9 @@ export class MetadataMachine implements StateMachine {
   }
 
   /**
-   * Whether the segment is closed according to a durable local snapshot. If so, it is also closed
-   * immediately after any restart. Commands after the snapshot don't count: Raft doesn't persist
-   * its commit index separately, so a restarted node may apply them only later.
+   * Whether this node will still know after any restart that the segment is no longer open. That is
+   * so only if its last durable metadata snapshot shows it. Later commands don't count: Raft
+   * doesn't persist its commit index, so a restarted node may not apply them at once.
    */
   isPermanentlyEnded(target: { partition: string; segment: number }): boolean {
     const { open, topics, firstMin } = this.#durable;

@@ -136,8 +136,9 @@ export class Metadata {
   }
 
   /**
-   * Whether the change only marks the open segment as sealing. Requests can't proceed until it is
-   * sealed, and thousands of them may be waiting, so they are not woken yet.
+   * Whether a metadata change only marks the partition's open segment as being sealed. Requests
+   * that wait for a change of the partition are not woken by this one. They can't proceed until the
+   * seal is complete, and there may be thousands of them.
    */
   #isSealStarted(changed: { partition: string; segment: number | null }): boolean {
     if (changed.segment === null) return false;

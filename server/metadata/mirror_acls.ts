@@ -1,6 +1,6 @@
 /**
  * Decides who controls the ACLs that a mirror has copied from its source cluster. ⛔ Only one side
- * controls them at a time (rule MR15).
+ * controls them at a time (rule MR15 in docs/internals/mirror.md).
  *
  * At first, the source does, and the mirror applies its grants and revocations here. That ends when
  * any topic of that source is *promoted*, that is, made writable in this cluster. From then on,
@@ -105,9 +105,10 @@ export function rememberMirror(
 
 /**
  * Hands the ACLs that removed mirrors had copied from a source cluster to a current mirror of that
- * source, which then manages them. It also forgets promoted topics that have since been deleted,
- * such as those of a trial migration. They would otherwise keep the source from controlling the
- * ACLs.
+ * source, which then manages them.
+ *
+ * A source loses control of its ACLs once one of its topics is *promoted* (made writable here). So
+ * this also forgets the promoted topics that have since been deleted, as after a trial migration.
  */
 export function inheritAcls(state: AclState & MirrorTable, clusterId: string): void {
   const former = state.formerSources.get(clusterId);

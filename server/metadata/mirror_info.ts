@@ -69,9 +69,10 @@ export interface FormerSource {
 const STOP_CAUSES = ["deleted", "compacted", "unreadable", "truncated", "recreated"] as const;
 
 /**
- * A special value of `MirrorStop.text`. It marks a partition whose first copy hasn't caught up yet,
- * and which therefore skips records that the source has deleted without waiting for an operator. It
- * is stored in metadata, so it must not change, and it is never shown to users.
+ * The value of `MirrorStop.text` that marks a partition whose initial mirroring hasn't caught up
+ * yet. In that phase, if the source deletes records before they are copied, the mirror skips them
+ * instead of stopping for an operator. The text is stored in metadata, so it must not change. It is
+ * never shown to users.
  */
 export const FIRST_COPY_CODE = "the first copy has not caught up";
 

@@ -9,7 +9,7 @@
  * | Leader epoch     | Starts at                                                     |
  * | ---------------- | ------------------------------------------------------------- |
  * | `topicEpoch - 1` | the common end                                                |
- * | `topicEpoch`     | the copy's end, if it is promoted before it reaches the first |
+ * | `topicEpoch`     | the copy's end, if it is made writable before the common end  |
  *
  * @module
  */

@@ -32,9 +32,9 @@ export interface SegmentInfo {
    */
   stored: string | null;
   /**
-   * SHA-256 of the index of the segment's object in the bucket, computed from a local replica.
-   * `null` if the segment was never uploaded. It is retained when the object goes missing, so that
-   * a different object can't be substituted.
+   * Identifies the content of the segment's object in the bucket: the SHA-256 of the object's
+   * index, computed from a local replica. `null` if the segment was never uploaded. The value stays
+   * if the object goes missing, so that only an identical object is accepted as its replacement.
    */
   sha256: string | null;
   /** Offset of the segment's first message. */
@@ -51,9 +51,9 @@ export interface SegmentInfo {
   /** Payload bytes, or `null` while the segment is open. */
   bytes: number | null;
   /**
-   * Size of the segment's control records, which `bytes` doesn't include. They are mostly old queue
-   * state. Set only if they are so large that the segment should be rewritten without them. See
-   * `isMostlyState()`.
+   * Size of the segment's control records (internal state, mostly of queues), which `bytes` doesn't
+   * include. Set only if they are so large, compared to its messages, that the segment should be
+   * rewritten without them (`isMostlyState()`).
    */
   stateBytes?: number;
   /**

@@ -1,6 +1,6 @@
 /**
  * The cluster's queues and their settings. Delivery state is stored in the partition logs (see
- * `features/queues/`). docs/internals/queue-rules.md defines rule O4.
+ * `features/queues/`).
  *
  * @module
  */
@@ -97,9 +97,9 @@ export class QueueTable {
   }
 
   /**
-   * Returns the usage and the maximum of the limit on queue partitions that is closest to being
-   * reached: that of the whole cluster, or one user's share of it. `max` is the cluster-wide limit
-   * that this node applies.
+   * Returns how full the tightest limit on queue partitions is. Each queue counts with all
+   * partitions of its topic. There is a limit for the whole cluster (the argument `max`), and one
+   * for each user's share of it. The result describes the one that is closest to being reached.
    */
   partitionUse(max: number): { used: number; max: number } {
     const shares = this.#partitionShares;
@@ -144,8 +144,8 @@ export class QueueTable {
   /**
    * Returns the reason why a worker's request for messages can't create this queue automatically.
    * Returns `null` if it can, or if the queue exists. A deleted queue isn't re-created this way
-   * (rule O4). Otherwise a worker that is still running would receive all acknowledged messages
-   * again.
+   * (rule O4 in docs/internals/queue-rules.md). Otherwise a worker that is still running would
+   * receive all acknowledged messages again.
    */
   rejectionOf(
     topic: Pick<TopicInfo, "name" | "settings">,
@@ -216,11 +216,12 @@ export class QueueTable {
   }
 
   /**
-   * Checks the queue limits for adding `count` partitions to the topic. Returns an error message,
-   * or `null`.
+   * Returns an error message if adding `count` partitions to the topic would exceed the cluster's
+   * limit on queue partitions, or else `null`. Each new partition counts once per queue of the
+   * topic.
    *
-   * @param affordable The limit derived from the local `--memory`. It varies by node, so `apply()`
-   * can't check it.
+   * @param affordable A further limit, derived from this node's `--memory`. It varies by node, so
+   * it can be checked only before a command is proposed.
    */
   problemWithPartitions(
     topic: string,
@@ -237,10 +238,11 @@ export class QueueTable {
   }
 
   /**
-   * Checks a new queue against the local memory limit. Returns an error message, or `null`.
+   * Returns an error message if a new queue has more partitions than this node's memory allows, or
+   * else `null`.
    *
-   * @param limit `proposed` is the partition count of the queues that this node is currently
-   * creating.
+   * @param limit `affordable` is how many partitions all queues together may have. `proposed` is
+   * the partition count of the queues that this node is still creating.
    */
   problemWithMemory(
     { owner, partitions, topic }: { owner: string; topic: string; partitions: number },
@@ -272,11 +274,11 @@ export class QueueTable {
   }
 
   /**
-   * Limits the queue settings that remain after a topic and its queues are deleted. They are kept
-   * because the topic may be re-created, but they count toward {@link CLUSTER_QUEUES_MAX}.
-   * Temporary topics with unique queue names would eventually use that up. So each user who
-   * configured one of the `deleted` queues keeps only the newest {@link UNUSED_SETTINGS_MAX}
-   * settings that no queue uses.
+   * Deletes old queue settings that no queue uses, after a topic and its queues (`deleted`) are
+   * deleted. Each user who configured one of those queues keeps the newest
+   * {@link UNUSED_SETTINGS_MAX} unused settings, because the topic may be re-created. Keeping all
+   * would eventually exhaust {@link CLUSTER_QUEUES_MAX}, if temporary topics have unique queue
+   * names.
    */
   #evictUnusedSettings(deleted: readonly QueueInfo[]): void {
     const affected = deleted.flatMap(({ name }) => this.settings.get(name) ?? []);

@@ -44,12 +44,13 @@ export function copiesNeeded({ draining, nodes }: MetadataState, topic: TopicInf
 }
 
 /**
- * Whether a segment's log of this generation may be deleted. Each compaction writes a log with a
- * new generation number. ⛔ A generation is obsolete only if it isn't the segment's current one, and
- * can never become current: a later compaction has begun, or its own has ended.
+ * Whether a version (`generation`) of a segment's log may be deleted. Each compaction writes a log
+ * with a new, higher generation. ⛔ A log may be deleted only if it isn't the segment's current one,
+ * and can never become it. That is so once the compaction that wrote it has ended, or a later one
+ * has begun.
  *
  * A generation that local metadata doesn't know yet is retained. No timeout applies, because the
- * compacting node may pause indefinitely before it proposes `replaceSegments`.
+ * compacting node may pause indefinitely before it commits its result.
  */
 export function isPassed(
   { compaction }: PartitionInfo,
@@ -207,9 +208,10 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
 }
 
 /**
- * Chooses the entry to drop when the list of tombstone times is full: the one whose time is closest
- * to that of the next entry. The tombstones of the dropped entry then get that next, later time.
- * They are retained a little longer, but never expire early.
+ * Returns the index of the entry to drop from a full list. Each entry has the time from which the
+ * retention of a range of tombstones is measured. A dropped entry's range joins the next one, which
+ * has a later time, so its tombstones never expire early. This picks the entry that is closest in
+ * time to the next, to delay them least.
  */
 function indexToDrop(times: readonly TombstoneTime[]): number {
   const distances = times.slice(1).map(({ ms }, i) => ms - times[i]!.ms);

@@ -11,10 +11,12 @@ import { segmentOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
 
 /**
- * Whether a segment's log still has the control records and transactions that its leader wrote, if
- * any. The original log (generation 0) has them. A log written by compaction doesn't, so its record
- * count (`length`) equals its message count. A log written by a salvage keeps them, and has at
- * least one control record, so that the two counts differ.
+ * Whether a segment's log still has the control records (internal state, such as the outcomes of
+ * transactions) that its leader wrote, if any. That depends on what wrote the log:
+ *
+ * - The original log (generation 0) has them.
+ * - Compaction drops them, so the record count (`length`) equals the message count (`count`).
+ * - A salvage, which rewrites a damaged segment, keeps them. It ensures that the two counts differ.
  */
 export function hasControlRecords(segment: SegmentInfo | undefined): boolean {
   return segment !== undefined && (segment.generation === 0 || segment.length !== segment.count);

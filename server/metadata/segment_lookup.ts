@@ -44,9 +44,12 @@ export function indexFrom({ segments }: Pick<PartitionInfo, "segments">, number:
 }
 
 /**
- * Returns the segment's exclusive end offset, even if it was dropped as empty. Returns Infinity for
- * the open segment, the end of the range for a folded segment, and `undefined` if the segment was
- * deleted or doesn't exist yet.
+ * Returns the exclusive end offset of the segment with this number, even if metadata has dropped it
+ * because it was empty. The special cases:
+ *
+ * - The open segment: Infinity.
+ * - A segment that shares one metadata entry with others (a folded range): the end of that range.
+ * - A segment that was deleted or doesn't exist yet: `undefined`.
  */
 export function endOfSegment(partition: PartitionInfo, number: number): number | undefined {
   const segment = foldedRangeOf(partition, number) ??
@@ -71,8 +74,8 @@ export function requireRetained(partition: PartitionInfo, offset: number): void 
 }
 
 /**
- * Returns the segment or the folded range that contains the offset. Future offsets belong to the
- * open segment.
+ * Returns the metadata entry that contains the offset: a segment, or a *folded range*, which stands
+ * for many offloaded segments. Future offsets belong to the open segment.
  *
  * @throws {OffsetOutOfRangeError} if the offset is below the log start offset.
  */

@@ -1,6 +1,6 @@
 /**
  * The metadata state, a deterministic function of its commands (see docs/internals/metadata.md). No
- * clock and no I/O. docs/internals/tiered-storage.md defines rule F2.
+ * clock and no I/O.
  *
  * @module
  */
@@ -367,9 +367,9 @@ export class MetadataState {
   }
 
   /**
-   * Checks the partition quota for adding `count` partitions to a new or existing topic. Returns an
-   * error message, or `null`. Topics without an owner can use all free capacity, and internal
-   * topics are exempt.
+   * Returns an error message if adding `count` partitions to a new or existing topic would exceed
+   * its owner's partition quota, or the limit on the partitions of queues. Otherwise returns
+   * `null`. Topics without an owner can use all free capacity, and internal topics are exempt.
    */
   shareProblem(
     { name, owner }: Pick<TopicInfo, "name" | "owner">,
@@ -388,9 +388,9 @@ export class MetadataState {
   }
 
   /**
-   * Returns the usage and the maximum of the partition limit that is closest to being reached: that
-   * of the whole cluster, or one user's quota or share. `max` is the cluster-wide limit that this
-   * node applies.
+   * Returns how full the tightest limit on partitions is. There is a limit for the whole cluster
+   * (the argument `max`), and a quota or share for each user. The result describes the one that is
+   * closest to being reached.
    */
   partitionUse(max: number): { used: number; max: number } {
     const { shares } = this;
@@ -635,8 +635,8 @@ export class MetadataState {
    * Whether a log is obsolete: deleted by retention, dropped as empty, replaced by compaction, or
    * deleted with its topic. Once true, the result stays true, because segment numbers are not
    * reused. False for future segments. ⛔ Also false for every number in a folded range, which is
-   * one metadata entry for many offloaded segments (rule F2). Only its manifest in the bucket says
-   * which of them exist.
+   * one metadata entry for many offloaded segments (rule F2 in docs/internals/tiered-storage.md).
+   * Only its manifest in the bucket says which of them exist.
    */
   isGone(
     { generation = 0, partition: name, segment }: {
@@ -790,8 +790,9 @@ function recordProducers(
 }
 
 /**
- * Records the seal of a segment with queue state, and drops the empty segments whose queue state it
- * supersedes. Returns whether any segment was dropped.
+ * Notes that the segment being sealed now has the partition's latest queue state. Earlier segments
+ * that have no messages, and were kept only for their queue state, are dropped. Returns whether
+ * there were any.
  */
 function recordQueues(
   partition: PartitionInfo,

@@ -80,8 +80,9 @@ export function raiseFormat(
   changes: Change[],
 ): string | null {
   if (format <= state.format) return null;
-  // Ignore nodes that were declared lost. They can't be upgraded, and removing them may itself need
-  // the new version. If one returns with its old build, the other nodes reject it (rule UP3).
+  // Find the nodes whose build doesn't support the new version. Ignore those that an operator has
+  // declared lost: they can't be upgraded, and removing them may itself need the new version. If
+  // one returns with its old build, the others reject it (rule UP3 in docs/internals/upgrades.md).
   const older = [...state.nodes.values()].filter((node) =>
     formatMaxOf(node) < format && !state.declaredLost.has(node.id)
   );

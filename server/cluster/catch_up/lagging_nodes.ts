@@ -7,7 +7,7 @@
  * | A replica has lacked a record for | Effect |
  * | ------------------------------- | ------ |
  * | one failure timeout | `check` waits, because the stop of another node would stall appends |
- * | ten timeouts, or one if its node is down | it also leaves the ISR, until its lag is below one |
+ * | ten timeouts, or one if its node is down | it also leaves the ISR, until its lag is below one timeout |
  *
  * @module
  */
@@ -20,8 +20,9 @@ import { CATCH_UP_BACKOFF, type LocalCatchUp, type OffsetLoad } from "./local_ca
 import { ReplicaLag, type ReplicaLagDeps } from "./replica_lag.ts";
 
 /**
- * Maximum number of lagging partitions that a report names for one node: for the lag since its
- * restart, and for later lag. A node that lags in more counts as lagging in all partitions.
+ * Maximum number of partition names in a report of one node's lag. `restarted` applies to the
+ * partitions that haven't caught up since the node's start, and `running` to those that fell behind
+ * later. If the names are cut off, the node counts as out of sync in all partitions.
  */
 const NAMES_MAX = { restarted: 10_000, running: 1000 } as const;
 
@@ -32,8 +33,9 @@ interface Partitions {
 }
 
 /**
- * The lag of one node. `names` and `count` are the partitions in which it is out of the ISR.
- * `behindCount` also includes those with a shorter lag, for which `check` waits.
+ * The lag of one node. The inherited `names` and `count` describe the partitions in which it is out
+ * of the ISR. `behindCount` also counts those in which it lags but is still in the ISR. `walrus cli
+ * check` waits for all of them.
  */
 interface NodeLag extends Partitions {
   readonly node: number;
@@ -105,9 +107,9 @@ export class LaggingNodes {
   readonly #measured: Map<number, readonly Lag[]> = new Map();
   #own: readonly NodeLag[] = [];
   /**
-   * Whether this node knows its own lag. Without a lease its metadata may be stale, and lack
-   * segments that were sealed meanwhile. So this is false until the first sample after the lease is
-   * back.
+   * Whether this node can measure its own lag. It can't without its leader lease, because its
+   * metadata may then lack segments that were sealed meanwhile. So after startup, this is false if
+   * the node had no lease at the last sample.
    */
   #isCurrent = true;
   #isStopped = false;

@@ -50,8 +50,8 @@ export class ReplicaLag {
   /** The partitions whose segments have changed since the last sample. */
   #changed: Set<string> | "all" = new Set();
   /**
-   * The time of the last sample at which this node had a lease, and thus current metadata. An
-   * incomplete replica that is found later may have been incomplete ever since.
+   * When this node last took a lag sample while it had its leader lease, and thus current metadata.
+   * An incomplete replica that is discovered later may have been lagging since this time.
    */
   #currentMs: number;
   #isStopped = false;
@@ -90,9 +90,9 @@ export class ReplicaLag {
     if (hasLease) this.#currentMs = nowMs;
     const behind = this.#sealed.values().flatMap((replicas) => replicas.values()).toArray();
     for (const [segment, { followers, sampledMs }] of this.#open) {
-      // The leader can't measure a segment that has ended. Keep reporting its followers' last lag,
-      // without letting it grow, until they have had time to report the sealed segment as
-      // incomplete themselves.
+      // A leader stops measuring its followers when the segment ends. Keep reporting their last
+      // measured lag, frozen, for `quorumStallMs`. That gives each follower time to notice and
+      // report that its replica of the sealed segment is incomplete.
       const endedMs = nowMs - sampledMs;
       if (endedMs > timeouts.quorumStallMs) this.#open.delete(segment);
       else behind.push(...followers.map((each) => ({ ...each, sinceMs: each.sinceMs + endedMs })));

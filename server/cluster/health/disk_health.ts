@@ -52,9 +52,9 @@ export class DiskHealth {
   }
 
   /**
-   * Records a failed read of `log`. If the log is the only replica, the error doesn't set
-   * {@link hasRecentReadError}. `check` reports such a log as damaged instead, until it is readable
-   * again or an operator accepts its loss.
+   * Records a failed read of `log`, and sets {@link hasRecentReadError} unless the log is its
+   * segment's only replica. For an only replica, `walrus cli check` reports the log as damaged
+   * instead, until it is readable again or an operator accepts its loss.
    */
   readFailed(log: string, { isSoleReplica }: { isSoleReplica: boolean }): void {
     if (!isSoleReplica) this.#readFailedMs = this.#clock.nowMs();
@@ -83,9 +83,9 @@ export class DiskHealth {
     if (isBusy) return;
     const spentMs = sumMs - before.sumMs;
     const ms = Math.ceil(spentMs / (count - before.count));
-    // A commit that lasted several ticks yields one sample per tick, so that a very slow disk is
-    // found as soon as a moderately slow one. The cap keeps a single long commit from supplying all
-    // the samples that a verdict needs.
+    // Decide how many latency samples to record. A disk is judged slow after `SLOW_DISK.samples`
+    // slow ones. A commit that lasted several health-check ticks counts once per tick, or a very
+    // slow disk would take longer to detect. The cap keeps one long commit from being enough.
     const length = Math.max(
       1,
       Math.min(Math.floor(ms / this.#tickMs), Math.ceil(SLOW_DISK.samples / 2)),

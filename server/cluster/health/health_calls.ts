@@ -43,9 +43,9 @@ export interface HealthReport {
    */
   readonly isCongested: boolean;
   /**
-   * Whether this node's appends began to stall while another node had already given up leadership
-   * for a slow network. The stall has then moved with the partitions, so the cause is the load and
-   * not a node.
+   * Whether the cluster as a whole seems overloaded. It is set if this node's appends begin to
+   * stall after another node has given up its partitions because of a slow network. The stall has
+   * followed the partitions, so giving them up again wouldn't help.
    */
   readonly isOverloaded: boolean;
   /** Its verdict on its own work. */

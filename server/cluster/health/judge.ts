@@ -18,8 +18,9 @@ import { type HealthReport, type Load, PADDING_BYTES, type Verdict } from "./hea
 import { blameLinks } from "./link_blame.ts";
 
 /**
- * A node's appends *stall* if, in `count` of the last `ticks` ticks, one took at least `share` of a
- * tick. With the default tick of 1 s, that is 400 ms in 3 of the last 15 seconds.
+ * The threshold for stalled appends. A node's appends *stall* if an append was slow in `count` of
+ * the last `ticks` ticks. Slow means at least `share` of a tick, which is one failure timeout (1 s
+ * by default). So by default: 400 ms, in 3 of the last 15 seconds.
  */
 export const STALL = { share: 0.4, count: 3, ticks: 15 } as const;
 /**
@@ -49,14 +50,15 @@ export const SLOW_DISK = { samples: 5, factor: 10 } as const;
  */
 const OUTPACED = { ticks: 10, waitingMin: 0.5, peerWaitingMax: 0.05, peerRateMin: 0.8 } as const;
 /**
- * Ticks for which a node must be blamed for faulty links until its verdict counts as repeated. In a
- * tie, where both ends of a link are equally suspect, they get a verdict only after this time.
- * Outdated reports cause brief ties.
+ * Number of ticks (failure timeouts) after which the blame for faulty network links counts as
+ * lasting. Only lasting blame fails `walrus cli check`. If both ends of a link are equally suspect,
+ * they are also declared impaired only after this time, because outdated reports cause brief ties.
  */
 const LASTING_TICKS = 8;
 /**
- * A verdict ends `min` ticks after the last harm. A *relapse* is new harm after that end. Each one
- * doubles the duration, up to `max`.
+ * How long a node stays declared impaired after its last observed fault, in ticks (failure
+ * timeouts). It starts at `min`. Each *relapse*, a new fault after that time has ended, doubles it,
+ * up to `max`.
  */
 const PAUSE_TICKS = { min: 30, max: 960 } as const;
 
@@ -157,9 +159,10 @@ export function stallOf(
 }
 
 /**
- * Returns harm if this node's appends stall because of its own network. A stall alone doesn't show
- * that, because a slow client or follower causes one too. So all of this node's links must also be
- * too slow for an echo of a batch's size, while a peer has a link that is fast enough.
+ * Returns evidence against this node if its appends stall because of its own network, or else
+ * `null`. A slow client or follower causes stalls too, so the links are compared with a batch-sized
+ * test message. All of this node's links must be too slow for it, while some peer has a link that
+ * is fast enough.
  */
 function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | null {
   const stall = stallOf(samples);
@@ -174,8 +177,9 @@ function networkHarm(samples: Samples, others: readonly HealthReport[]): Harm | 
 }
 
 /**
- * Returns this node's load, which a saturated peer compares with its own. `waiting` is at least the
- * value of the last tick, so that the average doesn't hide an overload that has just begun.
+ * Returns this node's append rate, and the average number of its appends that wait for admission
+ * (`waiting`). A saturated peer compares them with its own. If more appends waited in the latest
+ * sample, `waiting` is that higher number, so that a new overload shows at once.
  */
 export function loadOf(samples: Pick<Samples, "tickMs" | "work">): Load {
   const latest = (samples.work.at(-1)?.waitMs ?? 0) / samples.tickMs;
@@ -199,9 +203,9 @@ export function isSaturated(samples: Pick<Samples, "tickMs" | "work">): boolean 
 }
 
 /**
- * Returns harm if this node is outpaced ({@link OUTPACED}). Waiting appends alone prove nothing:
- * all nodes may be saturated, or all the load may go to one partition that no node could serve
- * faster.
+ * Returns evidence against this node if its appends keep waiting, while a peer handles a similar
+ * load easily ({@link OUTPACED}). Without that comparison, waiting would prove nothing: all nodes
+ * may be saturated, or all the load may go to one partition that no node could serve faster.
  */
 function loadHarm(samples: Samples, others: readonly HealthReport[]): Harm | null {
   const { peerLoads, tick } = samples;
@@ -231,12 +235,13 @@ function diskHarm({ commits }: Samples, others: readonly HealthReport[]): Harm |
 }
 
 /**
- * Returns the episode after `harm`. The result depends on when the harm occurred:
+ * Adds an observed fault (`harm`) to the record of this node's latest period of impairment
+ * (`episode`), and returns the new record. The result depends on when the fault occurred:
  *
- * - Not after the episode's last harm: it was already counted, and nothing changes.
- * - While the verdict holds: the verdict is extended.
- * - Up to `PAUSE_TICKS.max` after the verdict's end: it is a relapse.
- * - Later: a new episode begins, without relapses.
+ * - No later than the last recorded fault: it was already counted, and nothing changes.
+ * - During the period: the period is extended.
+ * - Up to `PAUSE_TICKS.max` after the period: a new one begins, and counts as a relapse.
+ * - Later: a new one begins, and the relapse count is reset.
  */
 function withHarm(episode: Episode | null, harm: Harm): Episode {
   if (episode === null || harm.tick > endOf(episode) + PAUSE_TICKS.max) {
@@ -261,19 +266,20 @@ function verdictOf(episode: Episode | null, tick: number): Verdict | null {
       isRepeated: true,
     };
   }
-  // Harm goes on briefly after a first verdict, because appends are still under way and clients
-  // need time to move. It counts as repeated only if it lasts for `STALL.ticks`.
+  // `isRepeated` makes `walrus cli check` fail. Set it only if faults have continued for
+  // `STALL.ticks` since the node was declared impaired. A few more faults are normal at first,
+  // because appends are still in flight and clients need time to move to other nodes.
   return { cause: harm.cause, reason: harm.reason, isRepeated: harm.tick - since >= STALL.ticks };
 }
 
 /**
- * Returns the verdicts for faulty links. Such links are retested at each tick, so these verdicts
- * end with the fault, and need no expiry time.
+ * Decides which nodes are impaired because of faulty network links. The links are retested
+ * continually, so these verdicts end with the fault, and need no expiry time.
  *
- * No node is blamed unless some link in the cluster is prompt. If all links are slow, the busiest
- * node's links fail first, although it is no worse than the others. A node that has no report from
- * any peer can't make this comparison. It still reaches verdicts, but without a prompt link they
- * never count as repeated, so they don't fail `check`.
+ * No node is blamed unless some link in the cluster has passed a speed test. If all links are slow,
+ * the busiest node's links fail first, although it is no worse than the others. The exception is a
+ * node that has no report from any peer. It blames nodes even without a fast link, but such
+ * verdicts don't fail `walrus cli check`.
  */
 function judgeLinks(
   { reports, tick }: Samples,

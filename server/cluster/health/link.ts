@@ -1,5 +1,5 @@
 /**
- * Tests the link to one process of a peer. Times are in ticks (`node_health.ts`).
+ * Tests the link to one process of a peer. Times are in *ticks* of one failure timeout.
  *
  * A *probe* requests the peer's health report on the main connection, where it may wait behind
  * replication. An *echo* sends padding to the peer and back on a new connection, so it tests only
@@ -29,8 +29,9 @@ const FAULTY_TICKS = 3;
 /** Flap damping: after this many outages, a link stays faulty until it has worked for this long. */
 const FLAPPING = { outages: 3, ticks: 30 } as const;
 /**
- * An echo is *prompt* if it returns within `share` of a tick plus `roundTrips` round trips. The
- * round trips allow for the handshakes of its new connection, and for TCP's slow start.
+ * The time limit for an *echo*, a test message that is sent to the peer and back on a new
+ * connection. It is *prompt* within `share` of the failure timeout plus `roundTrips` round trips.
+ * The round trips allow for the connection's handshakes, and for TCP's slow start.
  */
 const PROMPT = { share: 0.2, roundTrips: 16 } as const;
 
@@ -80,9 +81,12 @@ export class Link {
   }
 
   /**
-   * Fetches the peer's report, and updates the state. Never rejects.
+   * Tests the link by fetching the peer's health report, and updates {@link state}. If the fetch
+   * fails, or the link is already failing, an *echo* decides: a test message on a new connection.
+   * Never rejects.
    *
-   * @param options `isSuspect`: whether the link needs an echo, even if the probe succeeds.
+   * @param options `isSuspect` forces an echo. `isLarge` pads the request, unless an echo is due
+   * anyway.
    */
   async probe({ isLarge, isSuspect }: { isLarge: boolean; isSuspect: boolean }): Promise<void> {
     const { clock, tick, timeouts } = this.#deps;
@@ -137,8 +141,8 @@ export class Link {
   }
 
   /**
-   * Whether the last two echoes of a batch's size were both not prompt. A single late echo could be
-   * due to a brief pause.
+   * Whether the last two speed tests with a batch-sized message both missed their time limit. A
+   * single miss could be due to a brief pause.
    */
   get isSlow(): boolean {
     return (this.#timed.get(PADDING_BYTES.batch)?.misses ?? 0) > 1;
@@ -153,9 +157,9 @@ export class Link {
   }
 
   /**
-   * Ends the outage after a successful test. A faulty link that failed recently needs a prompt echo
-   * for that. A late one proves little, because even a link that is too slow completes an echo
-   * whenever its load pauses.
+   * Marks the link as no longer failing after a successful test. The exception is a `faulty` link
+   * that has failed recently: its test message must also have returned quickly (`echoMs`). Even a
+   * link that is too slow delivers one eventually, whenever its load pauses.
    */
   #onWorked(echoMs: number): void {
     if (this.#deps.tick() - this.#failedAt >= FLAPPING.ticks) this.#outages = 0;

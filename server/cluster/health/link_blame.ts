@@ -7,10 +7,10 @@
 import type { HealthReport } from "./health_calls.ts";
 
 /**
- * Returns both ends of each faulty link for which neither end can be blamed yet. The caller tests
- * all links of these nodes with a large echo. The broken node's other links may seem to work only
- * because they carry small messages. Unless the echo exposes them, the tie remains, and the healthy
- * end is blamed too.
+ * Returns both nodes of each faulty link for which neither node can be blamed yet. The caller then
+ * tests all links of these nodes with a large message. The broken node's other links may have
+ * seemed to work only because they carry small messages. If they fail too, that node is blamed
+ * alone, instead of both.
  */
 export function findSuspects(reports: ReadonlyMap<number, HealthReport>): Set<number> {
   const blamed = blameLinks(reports, false);

@@ -1,6 +1,7 @@
 /**
- * Collects this node's samples and its peers' reports for the judge. Nothing is stored in metadata,
- * because the Raft leader may be the impaired node. A wrong verdict doesn't affect safety.
+ * Collects this node's measurements and its peers' health reports, from which `judge.ts` decides
+ * which nodes are impaired (slow or faulty, but still responding). Nothing is stored in metadata,
+ * because the Raft leader may be the impaired node. A wrong decision doesn't affect safety.
  *
  * Times are in *ticks* of one failure timeout. A paused process doesn't tick, so it doesn't blame
  * its peers.
@@ -180,8 +181,9 @@ export class NodeHealth {
   }
 
   /**
-   * Returns the report to send to peers. It omits a faulty link if the peer has since connected
-   * with a new process. That link failed only because the peer was still starting.
+   * Returns this node's health report for its peers. It leaves out a faulty link if the peer at its
+   * other end has restarted and connected since, because the failure concerned the peer's previous
+   * process.
    */
   #currentReport(): HealthReport {
     const faulty = this.#report.faulty.filter(({ peer }) =>
@@ -224,9 +226,9 @@ export class NodeHealth {
   }
 
   /**
-   * If this node is saturated, fetches its peers' loads for the next judgment. They are used only
-   * if all peers respond. Each call opens a new connection, so that it doesn't wait behind
-   * replication.
+   * If this node's appends keep waiting, fetches its peers' loads, so that the next health check
+   * can compare them with its own. They are used only if all peers respond. Each call opens a new
+   * connection, so that it doesn't wait behind replication.
    */
   #maybeFetchLoads(samples: Samples): void {
     const { peers, timeouts: { failoverMs: timeoutMs } } = this.#deps;
@@ -239,9 +241,9 @@ export class NodeHealth {
   }
 
   /**
-   * Measures the links' speed with echoes, but only while some node has stalled appends or a
-   * failing link. Afterwards the results are discarded, so that they can't be taken as evidence
-   * about a later fault.
+   * Measures the speed of this node's links with test messages, but only while there are signs of
+   * stalled appends or a failing link in the cluster. When those signs end, it discards the
+   * measurements, so that they can't be taken as evidence about a later fault.
    */
   #timeLinks(samples: Samples): void {
     const links = [...this.#links.values()];

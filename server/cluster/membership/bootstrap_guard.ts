@@ -19,9 +19,9 @@ import { bootstrapCluster, type Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
 
 /**
- * The wait for calls from an existing cluster is divided into this many sleeps. On a busy host, a
- * single timer could fire before the node has handled a connection that arrived in time. Between
- * the sleeps, it handles such connections.
+ * A node with an empty directory waits for calls from an existing cluster before it creates a new
+ * one. That wait is divided into this many sleeps, so that pending connections are handled in
+ * between. On a busy host, a single timer could fire before a connection that arrived in time.
  */
 const WAIT_STEPS = 20;
 /** Maximum number of tracked callers. The limit is needed because callers are unauthenticated. */
@@ -59,13 +59,12 @@ export class BootstrapGuard {
   }
 
   /**
-   * Returns a recent caller that suggests that this node is a member of an existing cluster, and
-   * has lost its disk. Members call only addresses of other members.
+   * Returns the handshake of a cluster member that has recently connected to this empty node, if
+   * any. Members connect only to other members, so this node may be one that has lost its disk.
    *
-   * A cluster's calls are ignored if a node of that cluster with this node's id has called too.
-   * That member is then running elsewhere, and the cluster is only trying one of its former
-   * addresses. ⛔ This exception needs an explicit node id. With the default id, this node may have
-   * had another one before it lost its disk.
+   * A cluster is ignored if one of its callers has this node's id. That member is running
+   * elsewhere, and the cluster is only trying its former address. ⛔ No cluster is ignored if this
+   * node's id is the default, because the node may have had another id before it lost its disk.
    */
   #claimant({ isNodeIdImplicit, nodeId }: GuardConfig): Hello | undefined {
     const sinceMs = this.#clock.nowMs() - CALLER_TTL_MS;

@@ -9,8 +9,6 @@
  * a time server. With only two clocks, either may be wrong, so both count as the median. The median
  * is approximate, because the peers' samples are a few seconds old.
  *
- * Rule O7 is defined in docs/internals/queue-rules.md.
- *
  * @module
  */
 
@@ -41,9 +39,9 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Returns the latest time that any plausible clock shows. Timestamps use it, because a late
-   * timestamp only delays a deletion. If a segment's seal time later turns out to be in the future,
-   * retention uses the seal times of later segments instead (retention.ts).
+   * Returns the time for timestamps, in Unix milliseconds. It is the latest of the local clock, the
+   * median of all nodes' clocks, and the local time as it would be without a recent clock jump.
+   * Erring late is safe, because a late timestamp only delays deletion by retention.
    */
   wallMs(): number {
     return Math.max(this.currentWallTimes().latestMs, this.#bounds.now().latestMs);
@@ -56,9 +54,9 @@ export class ClusterClock implements Clock {
 
   /**
    * Returns the earlier and the later of two times: the local wall clock, and the median of all
-   * nodes' clocks. Unlike {@link wallMs}, it ignores what the local clock showed before a jump.
-   * Queues use it to decide when a message is due (O7), so that a wrong clock no longer delays
-   * messages once it is corrected.
+   * nodes' clocks. Queues use it to decide when a message is due. Unlike {@link wallMs}, it ignores
+   * what the local clock showed before a jump, so a wrong clock stops delaying messages once it is
+   * corrected (rule O7 in docs/internals/queue-rules.md).
    */
   currentWallTimes(): WallTimeRange {
     const ownMs = this.#local.wallMs();

@@ -132,10 +132,10 @@ export class FounderElection {
   }
 
   /**
-   * Whether this node is to bootstrap the cluster. A candidate, which is first in its own `--join`
-   * list, wins if no listed candidate has a lower id. ⛔ Any other node needs the votes of all nodes
-   * that it lists, because one of them may know of an existing cluster at an address that this node
-   * doesn't list.
+   * Whether this node has won the election to bootstrap the cluster. A *candidate*, a node that is
+   * first in its own `--join` list, wins if no listed candidate has a lower id. ⛔ A non-candidate
+   * wins only if it and all nodes in its list vote for it. One of them may know of an existing
+   * cluster at an address that this node doesn't list.
    */
   get isWon(): boolean {
     const { isCandidate, nodeId } = this.#self;

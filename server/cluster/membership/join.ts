@@ -68,8 +68,9 @@ const JOIN_RETRY_MS = 250;
 /** Number of attempts between log lines that report why the node is waiting. */
 const LOGGED_ATTEMPTS = 20;
 /**
- * How many times a member must report a metadata version that is too old for this release, before
- * the join is given up. A member that has just started may not have applied the upgrade yet.
+ * A joining node gives up after a member has reported this many times that the cluster's metadata
+ * version is too old for this release. One report isn't enough: a member that has just started may
+ * not have applied the latest upgrade yet.
  */
 const VERSION_PROBES = 4;
 const BALANCER_ADVICE = "Start a member of that cluster. For a new cluster, list the advertised " +
@@ -238,16 +239,17 @@ export async function requestJoin(
 }
 
 /**
- * Checks that this release can run the cluster's metadata version, by asking a member that runs the
- * previous release (rule UP5). This must precede the join, because a registered node that can't run
+ * Checks that the cluster's metadata version isn't too old for this release (rule UP5 in
+ * docs/internals/upgrades.md). This must precede the join, because a registered node that can't run
  * would still count for the quorums of Raft and of new segments.
  *
- * No RPC reports the version to a non-member. So this sends an empty join request that claims the
- * newest version that this release no longer supports. If the cluster is past that version, it
- * rejects the request as too old (UP3), which is the good case. Otherwise it accepts the version,
- * and then fails to decode the empty request.
+ * No RPC reports the version to a non-member. So this sends an empty join request, and poses as a
+ * build of version `METADATA_FORMAT_MIN - 1`:
  *
- * @throws {RejectedError} if the version has expired.
+ * - A cluster with a newer version rejects that build as too old. The check passes.
+ * - Any other cluster accepts the build, and then fails to decode the empty request.
+ *
+ * @throws {RejectedError} if the cluster's version is too old.
  */
 async function requireRunnableCluster(
   { clock, peers, signal }: JoinDeps,
@@ -317,9 +319,9 @@ export function serveJoin(deps: AdmitDeps & { peers: Peers }): Endpoints {
 }
 
 /**
- * ⛔ The handshake admitted an unauthenticated peer because the local metadata has no users. That
- * metadata may be stale, and a joining node receives the cluster secret, so check again after a
- * refresh.
+ * Throws if the cluster has users, after refreshing metadata. ⛔ The handshake admits an
+ * unauthenticated node if local metadata has no users, but that metadata may be stale. A joining
+ * node receives the cluster secret, so the join must check again.
  */
 async function requireOpenCluster(metadata: Metadata): Promise<void> {
   await metadata.refresh();
@@ -347,9 +349,9 @@ export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<Joi
   if (registered && registered.incarnation !== node.incarnation) {
     throw new RejectedError(otherDiskText(registered, node.incarnation));
   }
-  // ⛔ A removed id leaves metadata before it leaves Raft. If a new data directory were admitted in
-  // between, Raft would treat its empty log as that of a voter that has acknowledged entries and
-  // voted.
+  // ⛔ Reject an id whose removal is half done: it has left metadata, but not yet Raft's
+  // configuration. Raft would mistake the new node, with its empty log, for the old member, which
+  // has acknowledged entries and voted.
   if (!registered && isMember()) {
     throw new UnavailableError(`node id ${node.id} is still being removed: retry later`);
   }
@@ -357,9 +359,9 @@ export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<Joi
     throw new UnavailableError("the cluster secret has just been rotated: retry");
   }
   await metadata.propose({ kind: "registerNode", ...node }, { timeoutMs: JOIN_TIMEOUT_MS });
-  // Add the learner even if it is already a member, because that configuration may be uncommitted.
-  // If this leader failed, the next leader would not know the node, and the node does not retry
-  // after a successful response.
+  // Add the node as a Raft learner even if Raft's configuration already lists it, because that
+  // configuration may be uncommitted. If this leader then failed, the next one would not know the
+  // node, which doesn't ask again after a successful join.
   await raft.addLearner(node.id, { timeoutMs: JOIN_TIMEOUT_MS });
   return {
     clusterId,

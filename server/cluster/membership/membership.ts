@@ -1,9 +1,10 @@
 /**
- * Keeps cluster membership up to date. Each node registers its addresses and its node epoch. The
- * Raft leader also promotes learners that have caught up, and spreads the voters across zones
- * (`placement/voters.ts`). Failed steps are retried.
+ * Keeps cluster membership up to date. Each node registers its addresses and its node epoch, which
+ * identifies the current run of its process. The Raft leader also promotes learners that have
+ * caught up, and spreads the voters across zones (`placement/voters.ts`). Failed steps are retried.
  *
- * Rule Z4 is defined in docs/internals/placement.md.
+ * No voter is demoted while another is down, behind or being removed (rule Z4 in
+ * docs/internals/placement.md).
  *
  * @module
  */
@@ -183,8 +184,9 @@ export class Membership {
     }
     const [learner] = promote;
     if (learner === undefined || voters.length >= MAX_VOTERS) return;
-    // The promotion may wait, and the node may be removed meanwhile. It would then stop and never
-    // vote, so a two-node cluster could never commit again.
+    // The promotion to voter may have to wait, so cancel it if the learner is drained or removed
+    // meanwhile. A removed node stops and never votes, so a two-node cluster could never commit
+    // again.
     const isWanted = () => this.#mayVote(learner);
     await raft.promote(learner, { timeoutMs: CHANGE_TIMEOUT_MS, isWanted });
     logger.log("info", "promoted a learner to voter", { learner });

@@ -37,10 +37,10 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Starts a node epoch, which identifies one run of the process. ⛔ The epoch must be durable
-   * before any peer learns of it, so that the directory contains every epoch that the cluster has
-   * seen. An epoch that cannot be saved gets no sequence number, and is exempt from the rollback
-   * check.
+   * Starts a *node epoch*, which identifies one run of the process, and saves it in the data
+   * directory. ⛔ It must be durable before any peer learns of it. Otherwise the directory could
+   * lack an epoch that the cluster has seen, and look like an old copy. If the epoch can't be
+   * saved, as on a full disk, this run is exempt from that check.
    */
   static async begin(
     file: IdentityFile,
@@ -95,9 +95,9 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Removes the current epoch after a failed start. Call it only if no peer has learned of the
-   * epoch. The directory records only a limited number of epochs that the cluster hasn't registered
-   * yet, and repeated failed starts would otherwise use them up.
+   * Removes this run's id (its node epoch) from the data directory after a failed start. Call it
+   * only if no peer has learned the id. The directory has room for a limited number of ids that the
+   * cluster hasn't registered yet, and repeated failed starts would use it up.
    */
   async undo(): Promise<void> {
     const { identity } = this.#file;
@@ -123,8 +123,9 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Records in `node.json` that the cluster has registered this node epoch. ⛔ It syncs the Raft log
-   * first, because a directory with such a record and no Raft log is treated as corrupt.
+   * Records in `node.json` that the cluster has registered this run of the process (`nodeEpoch`). ⛔
+   * It syncs the Raft log first, because a directory with such a record and no Raft log is treated
+   * as corrupt.
    */
   async #confirm(nodeEpoch: string, raftLog: RaftLog | undefined): Promise<void> {
     const { identity } = this.#file;

@@ -66,7 +66,8 @@ export class NodeSecret implements RotatingSecret {
   }
 
   /**
-   * Adopts a committed rotation immediately, before it is saved. After a crash, the node still has
+   * Switches to the new cluster secret in a committed `rotation`, if it is newer and this node can
+   * decrypt it. It takes effect before it is saved. That is safe: after a crash, the node still has
    * its old secret and its private key, and receives the rotation again from its Raft log or in a
    * handshake.
    */
@@ -85,11 +86,12 @@ export class NodeSecret implements RotatingSecret {
   }
 
   /**
-   * Generates a new key pair at startup, so that an old copy of this directory cannot decrypt later
-   * rotations.
+   * Generates a new key pair at startup, so that an old copy of this directory cannot decrypt
+   * future cluster secrets. It does nothing if the current key isn't registered in metadata yet, or
+   * if the disk is full.
    *
-   * ⛔ Rotations are encrypted for the key in metadata. That key must stay on disk until another is
-   * registered, and a new key must be durable before it is registered.
+   * ⛔ New secrets are encrypted for the registered key. So that key must stay on disk until another
+   * is registered, and a new key must be durable before it is registered.
    */
   async renewKey(random: Random): Promise<void> {
     const { identity } = this.#file;

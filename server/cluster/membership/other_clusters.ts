@@ -14,8 +14,8 @@ import { DISCOVERY_RPC } from "./peer_discovery.ts";
 import { PASSWORD_ADVICE } from "./peer_acceptance.ts";
 
 /**
- * Interval between two probes of an address, in milliseconds. `known` applies if the address has
- * turned out to lead to a member of this cluster.
+ * How often to ask an address which cluster it belongs to, in milliseconds. `known` applies once
+ * the address has turned out to lead to a member of this cluster, and `unknown` otherwise.
  */
 const PROBE_MS = { unknown: 5000, known: 60_000 } as const;
 /** Time for which a rejected handshake is reported. Peers and probes retry sooner. */

@@ -17,8 +17,9 @@ import { type MetadataState, type NodeInfo, removedText, tooOldText } from "../.
 import { isRolledBackCopy, rolledBackText } from "../../rpc/node_epochs.ts";
 
 /**
- * ⛔ A node that reaches itself through `--join` does not bootstrap a cluster. The host name in
- * `--join` may resolve to each node in turn, and every node would then create its own cluster.
+ * The error for a node that reaches itself through `--join`. ⛔ The node must not take that as a
+ * reason to bootstrap a cluster. The host name in `--join` may resolve to each node in turn, and
+ * every node would then create its own cluster.
  */
 export const SELF_TEXT =
   "the address belongs to this node: to create a cluster, omit --join, or set " +
@@ -225,8 +226,9 @@ export class RejectionTracker {
   /** The latest rejection code of each peer, with the times of its first and last occurrence. */
   readonly #last: Map<number, { code: number; firstMs: number; lastMs: number }> = new Map();
   /**
-   * Time after which repeated "already running" rejections are final, and after which a single
-   * rejection expires. The node reconnects to a rejecting peer sooner than this.
+   * How long a peer must keep rejecting this node as "already running" until the rejection is
+   * final. The measurement restarts if two rejections are this far apart. The node reconnects to a
+   * rejecting peer sooner than that.
    */
   readonly #finalAfterMs: number;
 

@@ -70,9 +70,10 @@ export class PeerAddresses {
   /** Returns the known nodes that were removed. */
   #removedNodesOf(nodes: MetadataState["nodes"], change: Change | null): number[] {
     const { identityFile: { identity }, nodeEpoch } = this.#deps;
-    // A Raft snapshot doesn't say which nodes were removed: they are just missing. But a node is
-    // also missing from metadata that is older than its join. Once metadata has the registration of
-    // this process, it is recent, so every known node that it lacks was removed.
+    // A known peer that metadata lacks was either removed, or joined after the point that local
+    // metadata has reached. The second case is ruled out once metadata has this process's own
+    // registration. Until then, trust only a change that names the node. A Raft snapshot names
+    // none.
     const candidates = nodes.get(identity.nodeId)?.nodeEpoch === nodeEpoch
       ? identity.peers.map(({ id }) => id)
       : change?.kind === "node"

@@ -36,9 +36,10 @@ export async function finalizeUpgrade(
   const { declaredLost, format: previous, nodes } = metadata.state;
   const format = Math.max(previous, ...nodes.values().map(formatMaxOf));
   if (format > previous) {
-    // A node that is down blocks the finalization: the new release may have crashed it, or it may
-    // be in the middle of a rollback. A node that is declared lost doesn't. Its removal may have to
-    // wait for a salvage, and the salvage needs the new version.
+    // Don't finalize while a node is down: the new release may have crashed it, or it may be in the
+    // middle of a downgrade. Nodes that an operator has declared lost are exempt. Removing them may
+    // first require a salvage (a rewrite of damaged segments), which needs the new metadata
+    // version.
     const down = nodes.keys().find((id) => !isLive(id) && !declaredLost.has(id));
     if (down !== undefined) {
       throw new RejectedError(`node ${down} is down: start or remove it before you finalize`);

@@ -90,8 +90,9 @@ export class FailureDetector {
   }
 
   /**
-   * Handles a peer's closed port. A Raft follower treats its leader as down only if it has found
-   * the port closed itself, never because of a peer's report.
+   * Called when this node has found a peer's port closed. It tells Raft, in case the peer is the
+   * Raft leader. Only this node's own observation counts for that, never a peer's report. On the
+   * Raft leader, it asks the voters to confirm that the port is closed.
    */
   onPeerPortClosed(node: number): void {
     this.#deps.raft.onLeaderDown(node);

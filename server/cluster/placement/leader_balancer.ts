@@ -61,10 +61,9 @@ export class LeaderBalancer {
   #overloadedSinceMs = Infinity;
   #lastPlan: LeaderMoves | null = null;
   /**
-   * How many times in a row this node's leadership transfers were undone by failovers. Each time
-   * doubles the wait before the next transfers. A target may be reachable from this node but not
-   * from the Raft leader. Every transferred partition would then fail over immediately, and without
-   * the backoff the transfers would create new segments indefinitely.
+   * How many times in a row failovers have undone this node's leadership transfers. Each one
+   * doubles the wait before the next transfers. Without this backoff, a target that this node can
+   * reach, but the Raft leader can't, would be given partitions and lose them again forever.
    */
   #reverts = 0;
 
@@ -92,9 +91,9 @@ export class LeaderBalancer {
     if (hasChanged || draining.size > 0 || last?.wasReverted) this.#stableSinceMs = nowMs;
     this.#fingerprint = fingerprint;
     this.#lastPlan = null;
-    // Transfer nothing while a node is unavailable. Only a restart, which changes the node epoch,
-    // also restarts the wait for a stable cluster. If brief unresponsiveness did too, an overloaded
-    // node that is often unresponsive would never be relieved.
+    // Transfer nothing while a node is temporarily unavailable. This doesn't reset
+    // `#stableSinceMs`, unlike a node's restart. If it did, an overloaded node that is often
+    // briefly unresponsive would keep postponing the transfers that relieve it.
     if (![...nodes.keys()].every((id) => available.includes(id) || isGone(id))) return null;
     const receivers = topology().leadersAmong(available, TARGET_FREE_RATIO_MIN);
     const leaders = available.filter((id) => id === node || receivers.includes(id));

@@ -90,10 +90,9 @@ export class LeaderMoves {
   }
 
   /**
-   * Whether failovers have undone this plan: some target node has lost most of the partitions that
-   * it was given. Each target is checked separately, because the Raft leader may be unable to reach
-   * just one of them. A partition counts as lost wherever it went, since a failover needn't return
-   * it to this node.
+   * Whether this plan's leadership transfers were undone: some target node no longer leads most of
+   * the partitions that it was given, wherever they went. Each target is checked separately,
+   * because the Raft leader may be unable to reach just one of them, and fail over only that one.
    */
   get wasReverted(): boolean {
     return this.#deps.available.some((node) => {
@@ -154,11 +153,13 @@ export class LeaderMoves {
   }
 
   /**
-   * Decides whether to hand a rotated partition back to its advertised leader, the node that Kafka
-   * clients see as its leader. That is needed if that node is the most overloaded one: the
-   * partition counts for it, but it can transfer only partitions that it really leads. A topic that
-   * has gained partitions no longer rotates, so its partition is always handed back. Kafka clients
-   * see no change.
+   * Decides whether to transfer a partition to its *advertised leader*: the node that Kafka clients
+   * see as its leader while the real leadership rotates. Returns that node, or `null`. If the node
+   * is eligible to lead, it gets the partition in two cases:
+   *
+   * - It is the most overloaded node. The partition counts toward its load, but it can pass on only
+   *   partitions that it really leads.
+   * - The topic has gained partitions, so its leadership no longer rotates.
    */
   #returnToAdvertised(partition: PartitionInfo, advertised: number): number | null {
     const { leads } = this.#deps;

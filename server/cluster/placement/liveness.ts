@@ -77,9 +77,9 @@ export class Liveness {
   }
 
   /**
-   * Returns the nodes that may store a new replica: {@link availableNodes}, plus the impaired nodes
-   * that can still receive data. A node whose links stay faulty is left out. Its replica would stay
-   * empty, so it wouldn't help in a zone outage, and the failure of one more node would take the
+   * Returns the nodes that may store a new replica: {@link availableNodes}, plus the *impaired*
+   * (slow or faulty) nodes that can still receive data. A node whose network links keep failing is
+   * left out. Its replica would stay empty, so the failure of one more node would take the
    * partition offline.
    */
   storingNodes(): number[] {
@@ -151,8 +151,9 @@ export class Liveness {
   }
 
   /**
-   * Returns how long the node has been unresponsive or unreachable, in milliseconds. An unreachable
-   * node can still send to this node, but receives no records.
+   * Returns how long the node has been silent, or how long this node has been unable to connect to
+   * it, whichever is longer, in milliseconds. In the second case it may still send messages, but
+   * receives no records.
    */
   absentMs(node: number): number {
     const { clock, peers } = this.#deps;
@@ -189,8 +190,9 @@ export class Liveness {
   }
 
   /**
-   * Whether the node announced so long ago that it is unavailable, for example with a full disk,
-   * that its replicas of open segments are replaced although it is live.
+   * Whether a node has been unavailable by its own announcement, for example because its disk is
+   * full, for longer than `repairAfterMs`. Its replicas of open segments are then replaced,
+   * although the node still responds.
    */
   isLongUnavailable(node: number): boolean {
     const { clock, config } = this.#deps;
@@ -198,8 +200,9 @@ export class Liveness {
   }
 
   /**
-   * Whether enough nodes are live for a majority of `replicas`, but too few of them have free disk
-   * space. A stopping node counts as full, because it will be down soon.
+   * Whether full disks prevent a write quorum: enough nodes are live for a majority of `replicas`,
+   * but too few of them have free space. A node that is shutting down counts as full, because it
+   * will be down soon.
    */
   isClusterDiskFull(replicas: number): boolean {
     const { clock, unavailableNodes, metadata, nodeId, own } = this.#deps;

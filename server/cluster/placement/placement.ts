@@ -45,9 +45,9 @@ export interface Candidates {
  * replication factor. They catch up when they return. If the available nodes cannot form that
  * majority, draining nodes are used first, so that appends can still commit.
  *
- * ⛔ Avoiding an impaired node must not make the segment vulnerable to the failure of one zone. So
- * an impaired node is included if that spreads the replicas over the zones better, provided that
- * the available nodes are still a majority of the set.
+ * ⛔ Avoiding an impaired (slow or faulty) node must not make the segment vulnerable to the failure
+ * of one zone. So an impaired node is included if that spreads the replicas over the zones better,
+ * provided that the available nodes are still a majority of the set.
  */
 export function placeReplicas(
   leader: number,

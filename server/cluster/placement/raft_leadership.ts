@@ -44,9 +44,9 @@ export class RaftLeadership {
   }
 
   /**
-   * Gives up Raft leadership because this node is impaired. It tries a transfer first. That fails
-   * if this node can't send its log to the successor, and it then resigns, so that the others hold
-   * an election.
+   * Gives up Raft leadership because this node is impaired (its disk or network is slow or faulty).
+   * It tries a leadership transfer first. If that fails, because this node can't send its log to
+   * the successor, it resigns, so that the others hold an election.
    */
   async yield(): Promise<void> {
     const { leaderNodes, nodeId, raft } = this.#deps;
@@ -57,11 +57,13 @@ export class RaftLeadership {
   }
 
   /**
-   * Gives up Raft leadership if a peer rejects this node as having the wrong data directory. That
-   * happens if this node's id was removed and reused while the peer was down. The peer is right to
-   * reject it: in its outdated Raft configuration, this id's vote belongs to the old directory. It
-   * accepts no entries from this node, so only another leader can bring it up to date. Step-downs
-   * are rate-limited, because the peer may reject every node until an operator removes it.
+   * Transfers Raft leadership, if this node has it, after a peer has rejected this node as having
+   * the wrong data directory. That happens if this node's id was removed and reused while the peer
+   * was down. The peer still associates the id with the old directory, and accepts no entries from
+   * this node. Only another leader can bring it up to date.
+   *
+   * Transfers are rate-limited, because the peer may reject every node until an operator removes
+   * it.
    */
   async stepDownIfRejected(): Promise<void> {
     const { clock, raft } = this.#deps;

@@ -9,10 +9,8 @@
  * 3. is not low on space,
  * 4. ranks higher in a rendezvous hash of segment and node, weighted by volume size.
  *
- * Only rules 1 to 3 can make a replica set misplaced. The hash spreads the load regardless of the
- * node ids.
- *
- * Rule Z1 is defined in docs/internals/placement.md.
+ * A replica set is *misplaced* if moving a replica would improve it by rules 1 to 3. Rule 4 only
+ * breaks ties. The hash spreads the load regardless of the node ids.
  *
  * @module
  */
@@ -175,9 +173,10 @@ export class Topology {
   }
 
   /**
-   * Returns the replica to drop from a set that has too many. It is the worst by the rules on
-   * hosts, zones and space (1 to 3 in the module comment). Ties go to the fullest volume, and then
-   * to the hash. So the drop reduces the number of zones only if no two replicas share a zone (Z1).
+   * Returns the replica to drop from a set that has too many. It prefers one that shares its host
+   * with other replicas, then one that shares its zone, then one on a node that is low on space.
+   * Ties go to the fullest volume, and then to a hash of the segment (rule Z1 in
+   * docs/internals/placement.md).
    */
   surplus(key: SegmentKey, replicas: readonly number[]): number | undefined {
     const hash = hashOf(key);
@@ -195,8 +194,9 @@ export class Topology {
   }
 
   /**
-   * Returns why moving one replica to a candidate would improve the set, or `null` if no move
-   * would. The result does not depend on the segment, so callers can cache it by replica set.
+   * Returns what moving one replica to one of `candidates` would improve: the spread over zones,
+   * the spread over hosts, or free space. Returns `null` if no move would help. The result is the
+   * same for all segments with this replica set, so callers can cache it.
    */
   misplacement(replicas: readonly number[], candidates: readonly number[]): Misplacement | null {
     let found: Misplacement | null = null;

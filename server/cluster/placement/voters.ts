@@ -10,9 +10,10 @@
  * | 2, 1, 1 | 1, 1, 1 |
  * | 5, 3 | 4, 3: no choice survives the outage of each zone |
  *
- * With fewer than three zones, the same rule applies to hosts.
+ * With fewer than three zones, the voters are chosen to survive the outage of one host instead.
  *
- * Rule Z2 is defined in docs/internals/placement.md.
+ * With three or more zones, each zone gets fewer than half of the voters, even if that leaves some
+ * nodes without a vote (rule Z2 in docs/internals/placement.md).
  *
  * @module
  */

@@ -1,9 +1,8 @@
 /**
- * Periodic maintenance on each node. It rolls over misplaced open segments, rebalances leadership,
- * deletes obsolete replicas, and repairs corrupt ones. It also expires unused committed offsets,
- * groups and transactional ids, and raises the replication factor of the offsets topic.
- *
- * Rule Z3 is defined in docs/internals/placement.md.
+ * Periodic maintenance on each node. It seals open segments whose replicas could be placed better,
+ * rebalances leadership, deletes obsolete replicas, and repairs corrupt ones. It also expires
+ * unused committed offsets, groups and transactional ids, and raises the replication factor of the
+ * offsets topic.
  *
  * @module
  */
@@ -97,8 +96,9 @@ export class Housekeeping {
   }
 
   /**
-   * Seals segments that are due for rollover or whose successor would be better placed. Yields to
-   * the event loop. A call during a check causes one more complete check.
+   * Seals the open segments that are due for rollover, or whose next segment would get
+   * better-placed replicas. It yields to the event loop as it goes. If a check is already running,
+   * this returns at once, and another complete check follows the running one.
    */
   async checkSegments(): Promise<void> {
     this.#mustCheckAgain = true;
@@ -167,9 +167,10 @@ export class Housekeeping {
     return (partition, replicas) => {
       if (partition.assigned !== undefined) return false;
       const hasBetter = results.getOrInsertComputed(replicas, misplacementOf) !== null;
-      // Seal only if the next segment would really be placed better (Z3). A better set may exist
-      // and still not be chosen, for example if a leader that is low on space has to remain the
-      // leader. Every check would then seal its segments again.
+      // Seal only if the replica set that the next segment would actually get is better (rule Z3 in
+      // docs/internals/placement.md). A better set may exist and still not be chosen, for example
+      // if a leader that is low on space has to remain the leader. Every check would then seal
+      // again.
       return hasBetter && topology.isBetter(placer.placeNext(partition).replicas, replicas);
     };
   }

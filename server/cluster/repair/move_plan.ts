@@ -15,9 +15,8 @@
  * volume. Free space would be a poor measure, because it lags a move by a minute and nodes may
  * share a volume.
  *
- * ⛔ V4. No move reduces the number of zones or hosts.
- *
- * Rule V4 is defined in docs/internals/repair.md.
+ * ⛔ No move reduces the number of zones or hosts of a segment (rule V4 in
+ * docs/internals/repair.md).
  *
  * @module
  */
@@ -53,8 +52,9 @@ export const FREE_RATIO_FLOOR: number = FREE_RATIO_MIN / 2;
  */
 const REPLICA_OVERHEAD_BYTES = 64 * 1024;
 /**
- * Maximum number of moves in one plan that improve placement (rule 1). The same limit applies
- * separately to the moves for disk space (rules 2 and 3). The next plan uses updated loads.
+ * Maximum number of moves in one plan that correct a misplaced replica (wrong node, zone or host).
+ * The same limit applies separately to the moves that free or balance disk space. Further moves are
+ * left to the next plan, which sees the updated disk usage.
  */
 export const PLANNED_MOVES_MAX = 256;
 

@@ -27,8 +27,9 @@ export class NodeSlots {
   }
 
   /**
-   * Whether the step may start. A throttled step, such as a move, starts only if no other step
-   * writes to its target or reads from its source. That leaves a slot on both for urgent repairs.
+   * Whether the step's nodes have capacity for it. A node serves up to `SLOTS_PER_NODE` steps in
+   * each direction. A move or a throttled copy starts only if no other step writes to its target or
+   * reads from its source. That leaves a slot on both for urgent repairs.
    */
   admits(step: RepairStep): boolean {
     if (step.kind === "drop") return step.survivors.every((n) => this.outbound(n) < SLOTS_PER_NODE);

@@ -58,9 +58,11 @@ const DELAY_MS_PER_SEGMENT = 0.1;
 const BACKOFF_INTERVALS = 6;
 /**
  * Maximum number of times that a segment's backoff doubles after failed moves. By default it then
- * reaches one hour. The backoff must grow, because a failed move ends the plan's moves to that
- * target. With a fixed backoff of six intervals, seven corrupt segments could take turns to fail
- * every plan, and no other segment would move.
+ * reaches one hour.
+ *
+ * The backoff must grow, because one failed move cancels all planned moves to the same node. With a
+ * fixed backoff, a few corrupt segments could take turns to fail first in every plan, and no other
+ * segment would ever move.
  */
 const DOUBLINGS_MAX = 6;
 /** Maximum number of segments whose failures are tracked. */
@@ -157,10 +159,11 @@ export class Rebalancer {
   }
 
   /**
-   * Dequeues the moves whose nodes are idle, and occupies their slots. Call {@link ended} for each
-   * move.
+   * Removes from the queue the planned moves that can start now, and returns them as steps. It
+   * counts each in `slots`, which limits the concurrent steps per node. Call {@link ended} for each
+   * step.
    *
-   * @param isRunning Whether a step is already running for the segment.
+   * @param isRunning Whether a step is already running for the move's segment.
    */
   take(slots: NodeSlots, isRunning: (move: PlannedMove) => boolean): CopyStep[] {
     const steps: CopyStep[] = [];

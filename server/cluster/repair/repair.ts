@@ -68,7 +68,8 @@ export interface RepairDeps extends Pick<RepairView, "isLive" | "isLost" | "rank
 export class Repair {
   readonly #deps: RepairDeps;
   /**
-   * The repair lists, in order of priority. Rehydration from the bucket comes last. It can take
+   * The lists of segments that may need repair, most urgent first. If there is a bucket, the
+   * constructor adds a last list, for copying offloaded segments back to local disks. That can take
    * days, and must not delay replacing the replicas of a lost node.
    */
   readonly #lists = [
@@ -163,9 +164,9 @@ export class Repair {
   }
 
   /**
-   * Handles a metadata change. `null` means that anything may have changed, including Raft
-   * leadership. Followers do not track changes, because their lists would grow with every partition
-   * that ever existed.
+   * Notes which segments a metadata change may have left in need of repair. `null` means that
+   * anything may have changed, including Raft leadership. Raft followers ignore all other changes:
+   * they run no repairs, so their lists would only grow.
    */
   changed(change: Change | null): void {
     const { metadata, raft } = this.#deps;
@@ -316,12 +317,12 @@ export class Repair {
 
   async #removeUnregistered(): Promise<void> {
     const { logger, metadata, raft } = this.#deps;
-    // A joining node is registered in metadata before it is added to Raft, so an unregistered Raft
-    // member has been removed. The removal was at least one check ago, so the node has had time to
-    // learn of it.
+    // Remove from Raft the members that metadata doesn't list. A joining node enters metadata
+    // before Raft, so these can only be removed nodes. They left metadata at least one periodic
+    // check ago, so they have had time to learn of it.
     //
-    // Refresh metadata first. Raft uses the newest configuration in the log, but a newly elected
-    // leader may have applied only part of the log, and its metadata may not contain any node yet.
+    // Refresh metadata first. A newly elected leader may have applied only part of its log, and its
+    // metadata may then lack nodes that were never removed.
     if (this.#unregisteredMembers().length > 0) await metadata.refresh();
     for (const id of this.#unregisteredMembers()) {
       await raft.removeNode(id, RAFT_CHANGE);

@@ -70,11 +70,11 @@ interface StepLimits {
 type Target = Pick<RepairStep, "partition" | "segment">;
 
 /**
- * The segments that a list covers:
+ * Which segments a repair list covers:
  *
- * - `lastReplica`: only one replica is left.
- * - `raised`: they lack replicas because the replication factor was raised.
- * - `released`: they were offloaded to the bucket.
+ * - `lastReplica`: those with only one replica left.
+ * - `raised`: those that lack replicas because the replication factor was raised.
+ * - `released`: those that were offloaded to the bucket, and may have to be copied back.
  * - `ordinary`: all others.
  */
 type Scope = "lastReplica" | "raised" | "released" | "ordinary";
@@ -105,8 +105,9 @@ export class RepairList {
   }
 
   /**
-   * Records a failed step. It is returned again after a backoff, behind the steps that have not
-   * failed. `isSlow` means that it timed out, in which case the retry resumes the partial copy.
+   * Records that a repair step has failed. {@link steps} offers it again after a backoff, with
+   * lower priority than the steps that have not failed. `isSlow` means that it timed out, in which
+   * case the retry resumes the partial copy.
    */
   failed(
     { node, partition, segment }: RepairStep,
@@ -148,9 +149,10 @@ export class RepairList {
   }
 
   /**
-   * Returns up to `limit` steps whose nodes have free slots. A step is returned until `state` shows
-   * that it is done. A failed step is returned only after its backoff, and only if the other steps
-   * leave its slots free.
+   * Returns up to `limit` repair steps that can start now, because their nodes have spare capacity
+   * (`slots`). Later calls return a step again, unless it is running or `state` shows that it is
+   * done. A step that has failed must wait for its backoff, and gets only the capacity that the
+   * others leave.
    */
   steps(state: MetadataState, view: RepairView, limits: StepLimits): RepairStep[] {
     const { isRunning, limit, nowMs, slots = new NodeSlots() } = limits;

@@ -133,8 +133,9 @@ export function underReplication(
 }
 
 /**
- * Returns the next step for a sealed segment, or `null` if it needs none. Retries rotate through
- * the sources and then through the targets, so that one incomplete replica or one full disk cannot
+ * Returns the next repair step for a sealed segment: a copy to a new node, or the drop of a
+ * replica. Returns `null` if none is needed or possible. Each retry of a copy uses the next source
+ * node, and after all sources the next target. So one incomplete replica or one full disk cannot
  * block the repair.
  */
 export function stepFor(
@@ -166,9 +167,9 @@ export function stepFor(
   const gone = goneReplica(state, { partition, segment, survivors }, view);
   const node = gone ?? surplusReplica({ ...subject, segment, survivors }, view);
   if (node === undefined) return null;
-  // The drop needs a majority of `others` to be complete, so include the unresponsive replicas.
-  // After an undetected pause of its own, this node may wrongly consider all other nodes lost, and
-  // would otherwise drop their replicas.
+  // `others` are the replicas that must vouch for the drop: a majority of them must be complete.
+  // Include the unresponsive ones. After a pause of its own, this node may wrongly consider all
+  // other nodes lost. If only responsive replicas counted, it could then drop all the rest.
   const others = segment.replicas.filter((id) => id !== node);
   const drop = { kind: "drop" as const, ...target, node, survivors: others };
   return gone === undefined ? { ...drop, isSurplus: true } : drop;
@@ -177,7 +178,8 @@ export function stepFor(
 /**
  * Returns the lost replicas whose replacement is deferred because their entire zone is
  * unresponsive. Zones usually return, and with three zones repair would add 50% more data to each
- * remaining disk. ⛔ V5. The repair of a segment with a single live replica is never deferred.
+ * remaining disk. ⛔ Nothing is deferred if the segment has only one live replica (rule V5 in
+ * docs/internals/repair.md).
  */
 function awaitedReplicas(
   state: MetadataState,
@@ -216,9 +218,9 @@ function goneReplica(
 }
 
 /**
- * Returns a healthy excess replica, left by a move, a returning node or a reduced replication
- * factor. ⛔ It picks the one whose removal leaves the segment in the most zones and on the most
- * hosts (V4).
+ * Returns the replica to drop if a segment has more than its replication factor, and all of them
+ * are live. A move, a returning node or a reduced factor causes that. ⛔ The remaining replicas must
+ * span as many zones and hosts as possible (rule V4 in docs/internals/repair.md).
  */
 function surplusReplica(
   subject: StepSubject & { segment: SegmentInfo; survivors: readonly number[] },

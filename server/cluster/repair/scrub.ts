@@ -229,8 +229,9 @@ export class Scrub {
   }
 
   /**
-   * Reads an internal log. Corruption does not stop the node, which has the content in memory, but
-   * the next startup reads the log from disk.
+   * Verifies one of the node's internal logs, such as the Raft log, by reading it, and reports
+   * corruption. The node keeps running, because it has the content in memory. Its next start is at
+   * risk, because that reads the log from disk.
    */
   async #readInternal(name: string): Promise<void> {
     const { logger, store } = this.#deps;

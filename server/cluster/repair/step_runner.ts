@@ -2,10 +2,9 @@
  * Executes one repair or move step: copies the segment, verifies the copy, and updates the replica
  * set in metadata.
  *
- * ⛔ V2. The order is copy, compare, add, and only then drop. Each command is conditional on the
- * version of the replica set that its checks relied on (`expectedChanges`).
- *
- * Rules V1, V2 and V3 are defined in docs/internals/repair.md.
+ * ⛔ The order is fixed: copy the segment, compare the copy with its source, add the new replica,
+ * and only then drop an old one (rule V2 in docs/internals/repair.md). Each metadata command is
+ * rejected if the replica set has changed since the step checked it (`expectedChanges`).
  *
  * @module
  */
@@ -42,9 +41,10 @@ const MOVE_SLICE_MS = 50;
 /** Interval at which a throttled move checks for cancellation, in milliseconds. */
 const CANCEL_CHECK_MS = 1000;
 /**
- * Maximum delay between the slices of a copy, in milliseconds. The target deletes a partial copy
- * after 70 s without an RPC (`unregistered_copies.ts`). If the rate limit requires a longer delay,
- * the excess carries over and is waited out after the copy.
+ * Maximum pause between two chunks (slices) of a rate-limited segment copy, in milliseconds. It
+ * must be short, because the target node deletes a partial copy after 70 s without an RPC
+ * (`unregistered_copies.ts`). If the rate limit requires longer pauses, the rest is waited out
+ * after the copy.
  */
 const SLICE_GAP_MS_MAX = 30_000;
 
@@ -128,23 +128,24 @@ export class StepRunner {
     this.#pendingBytes.delete(step);
     if (added === null) return;
     const { digests, lastSlice } = added;
-    // ⛔ V2. A drop may reuse the digests (lengths and checksums) from the copy only if they still
-    // describe the replicas. So the segment must not have been compacted since, and adding this
-    // replica must be the only change to its replica set.
+    // ⛔ If an old replica is dropped next, the drop reuses the lengths and checksums (`digests`)
+    // that the copy has read. They are valid only if the segment wasn't compacted since, and adding
+    // the new replica was the only change to its replica set (rule V2 in docs/internals/repair.md).
     const afterAdd = { ...sealed, expectedChanges: sealed.expectedChanges + 1 };
     const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
     if (next?.kind === "drop") {
-      // ⛔ V2. Query the target again. If this node was paused before the addition, the target may
-      // have garbage-collected the copy. The query is usually cheap, because the digest is cached
+      // ⛔ Ask the new replica's node for its checksum again before dropping an old replica (rule V2
+      // in docs/internals/repair.md). If this node was paused before it added the replica to
+      // metadata, that node may have deleted the copy as unused. The answer is usually cached
       // (`SharedDigests`).
       digests.set(step.node, await this.#deps.link.digest(step.node, sealed.target));
       await this.#drop(next, { sealed: afterAdd, digests });
     }
     if (!isThrottled(step)) return;
     if (step.kind === "move" && next?.kind === "drop") this.counts.moved++;
-    // Wait out the rate limit only now that the replica is in metadata, because the target deletes
-    // a copy that stays unregistered for long. From `preemptAtMs` on, the wait ends early if this
-    // segment needs a repair.
+    // Now make the pause that the rate limit requires after the last slice of the copy. It had to
+    // wait until the new replica was in metadata, because a node soon deletes a copy that metadata
+    // doesn't list. From `preemptAtMs` on, the pause ends early if this segment needs a repair.
     const preemptAtMs = lastSlice.startMs + (step.kind === "move" ? SLICE_GAP_MS_MAX : 0);
     const isWanted = () =>
       this.#mayMove(step) && (this.#deps.clock.nowMs() < preemptAtMs || !this.#needsRepair(step));
@@ -294,15 +295,16 @@ export class StepRunner {
   }
 
   /**
-   * ⛔ Drops a replica only if a majority of the other replicas, and at least one, are complete. V3:
-   * a healthy replica is dropped only if all others are complete, so moves never reduce redundancy.
+   * Removes a replica from a segment's replica set. ⛔ A majority of the other replicas, and at
+   * least one, must be complete. If the replica is on a healthy node, all others must be, so that a
+   * move never reduces redundancy (rule V3 in docs/internals/repair.md).
    *
-   * The digests may be stale when the drop commits, because this node may have been paused or lost
-   * Raft leadership. `expectedChanges` ensures that no other repair committed in between. Another
-   * Raft leader could otherwise have relied on the replica that this step drops
-   * (docs/internals/repair.md).
+   * This node may be paused or lose Raft leadership between that check and the commit. Another Raft
+   * leader could meanwhile drop a replica that the check has counted. So the command is rejected if
+   * the replica set has changed (`expectedChanges`).
    *
-   * @param digests The digests already read. More replicas are read only if these are not enough.
+   * @param digests The replicas' lengths and checksums that were already read. More are read only
+   * if these are not enough.
    */
   async #drop(
     { isSurplus, survivors, node }: DropStep,

@@ -56,10 +56,10 @@ export function isCounterLogName(name: string): boolean {
 /** Owns the `marks/` logs. `RollbackDetector` calls it, with at most one write in flight. */
 export class RollbackCounterLog {
   /**
-   * The directory's counter at startup. ⛔ It is never lower than a value sent to peers. If crash
-   * recovery discarded the last frame of a log (`log.certain` is false), the counter is incremented
-   * by 1. That frame was either a torn write, whose counter was never sent, or a corrupt frame,
-   * whose counter may have been sent. The two cases are indistinguishable
+   * The data directory's rollback counter at startup. ⛔ It must not be lower than any value sent to
+   * peers, or they would take the directory for an old copy. So it is raised by 1 if crash recovery
+   * discarded a log's last frame (`log.certain` is false). That frame may have held a counter that
+   * was already sent: recovery can't tell a torn write from later corruption
    * (docs/internals/crash-recovery.md).
    */
   readonly counterAtStart: number;

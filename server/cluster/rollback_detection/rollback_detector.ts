@@ -68,11 +68,11 @@ export class RollbackDetector {
   /** The counter that was last sent on each connection. */
   readonly #sent: WeakMap<Hello, number> = new WeakMap();
   /**
-   * Two readings of the number of appends to the log store, without the counter's own writes.
-   * `#appendsSeen` is from the last check. `#appendsCovered` is how many were durable before the
-   * last counter was written. Another counter is due while there are more appends than that.
+   * The number of appends to the log store at the last check, without the rollback counter's own
+   * writes.
    */
   #appendsSeen = 0;
+  /** How many of the store's appends were durable before the last counter was written. */
   #appendsCovered = 0;
 
   private constructor(store: LogStore, log: RollbackCounterLog) {
@@ -113,9 +113,10 @@ export class RollbackDetector {
   }
 
   /**
-   * Starts writing counters. Call it only after the cluster has registered this node epoch.
-   * Otherwise a copy that runs alongside the original directory would make the original appear
-   * rolled back.
+   * Starts incrementing the rollback counter, by which peers detect an old copy of this data
+   * directory. Call it only after the cluster has registered this process. Otherwise a copy that is
+   * started alongside the original could advance its counter, and make the original look like the
+   * old copy.
    */
   start(deps: RollbackDetectorDeps): void {
     this.#deps = deps;
@@ -159,11 +160,15 @@ export class RollbackDetector {
   }
 
   /**
-   * Writes a counter if one is due. ⛔ A counter covers only what was durable before it was written.
-   * Recent appends may share a commit cycle with the counter, so a copy of the directory could
-   * contain the counter without them. They need another counter one second later. Counter writes do
-   * not count as appends, including those that save peer counters. Otherwise idle nodes would
-   * trigger each other's writes indefinitely.
+   * Writes the next rollback counter if there are appends that the last one doesn't cover. Also
+   * saves new counters of peers from time to time.
+   *
+   * ⛔ A counter covers only the appends that were durable before it was written. More recent ones
+   * may be written together with it, so a copy of the directory could have the counter without
+   * them. The next call therefore writes another counter.
+   *
+   * The writes of this method don't count as appends. Otherwise idle nodes would trigger each
+   * other's writes forever.
    */
   async #maybeWrite({ clock, isRemoved }: RollbackDetectorDeps): Promise<void> {
     const previous = this.#appendsSeen;

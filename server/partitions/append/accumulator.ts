@@ -30,8 +30,9 @@ const EARLY_BYTES = 8 * 1024;
 /** Target size of an append. A batch that would exceed it starts a new append. */
 export const APPEND_TARGET_BYTES: number = 512 * 1024;
 /**
- * Batches are merged only up to `segment.bytes` divided by this number. An append is never split
- * across segments, so a larger one would let a segment exceed its size by more.
+ * Limits the size of an append: batches are merged into one only up to `segment.bytes` divided by
+ * this number. An append is never split across segments, so this bounds how far merging can take a
+ * segment beyond its size limit.
  */
 const APPENDS_PER_SEGMENT_MIN = 16;
 

@@ -38,9 +38,9 @@ const SLICE_BYTES = { target: 96 * 1024, max: 256 * 1024 } as const;
 /** A connection that decompressed nothing for this long has yielded by itself, in milliseconds. */
 const IDLE_MS = 10;
 /**
- * For estimating the decompressed size of a batch. An LZ4 or zstd frame may declare only its
- * maximum block size, up to `blockBytesMax`, which is often far above the real size. Such a batch
- * is assumed to expand by at most `ratioMax`.
+ * Parameters for estimating a batch's decompressed size. An LZ4 or zstd frame may declare only an
+ * upper bound, its block size, which is often far above the real size. So if the declared bound is
+ * at most `blockBytesMax`, the estimate is capped at `ratioMax` times the compressed size.
  */
 const EXPECTED = { ratioMax: 16, blockBytesMax: 4 * 1024 * 1024 } as const;
 
@@ -77,10 +77,12 @@ export class BatchChecks {
   }
 
   /**
-   * Validates a batch against the topic's settings, and corrects the maximum timestamp in its
-   * header. Returns false, without a result, if the batch must be decompressed and that would block
-   * the event loop for too long. The caller must then use {@link checkInSlices}. Small batches
-   * count too, because a request can hold thousands of 1 KB batches that each decompress to
+   * Validates a batch against the topic's settings, corrects the maximum timestamp in its header,
+   * and returns true.
+   *
+   * Returns false if the batch needs decompression, and there is no time for that without yielding
+   * to the event loop. The caller must then use {@link checkInSlices}. This can happen to a small
+   * batch too, because a request can hold thousands of 1 KB batches that each decompress to
    * megabytes.
    *
    * @throws {RecordBatchError | TooLargeError}
@@ -129,9 +131,9 @@ export class BatchChecks {
   }
 
   /**
-   * Whether a batch is small enough to be decompressed now, without yielding to the event loop.
-   * Such a batch can be merged with others into one append. One that is checked later needs its own
-   * append and commit.
+   * Whether a batch can be decompressed now, without yielding to the event loop. Its estimated size
+   * must fit into what recent batches have left of the budget. That is the cheaper case: a batch
+   * that is checked later can't be merged with others into one append.
    */
   #fitsSlice(batch: Uint8Array): boolean {
     if (this.#decompression.nowMs() - this.#lastChargeMs >= IDLE_MS) this.#sliceBytes = 0;
@@ -171,10 +173,11 @@ export class BatchChecks {
   }
 
   /**
-   * Whether the maximum timestamp in a batch's header may be wrong. Lookups by time rely on it, and
-   * some clients leave it at -1 (Sarama before 1.45.1), so the node recomputes it from the records.
-   * Decompressing every batch for that would limit the throughput. A compressed batch is therefore
-   * read only if its header is implausible, if it is in the validation's sample, or if its
+   * Whether the maximum timestamp in a batch's header must be recomputed from its records. Lookups
+   * by time rely on it, and some clients leave it at -1 (Sarama before 1.45.1).
+   *
+   * For an uncompressed batch, the answer is exact. Decompressing every batch would be too slow. So
+   * a compressed one is suspected only if its maximum is below its first timestamp, or if its
    * connection has sent a wrong header before.
    */
   #mayHaveWrongTimestamp(batch: Uint8Array): boolean {

@@ -33,12 +33,12 @@ import type {
 import type { Flow } from "../../replication/mod.ts";
 
 /**
- * Time for which batches are rejected after a failure, in milliseconds. It covers the batches that
- * a nearby client sent before it received the error. The client's retry backoff is longer, at least
- * 80 ms with Kafka's defaults.
+ * After an append fails, the connection's further batches for that partition are rejected for this
+ * many milliseconds. They were probably sent before the client received the error, and would
+ * overtake its retry. The retry itself comes later: after at least 80 ms with Kafka's defaults.
  *
- * No guarantee depends on it. Sequence numbers order the batches of idempotent producers. For other
- * producers, it only makes a reordering less likely.
+ * No guarantee depends on this. Sequence numbers order the batches of idempotent producers. For
+ * other producers, it only makes a reordering less likely.
  */
 const REJECT_AFTER_FAILURE_MS = 50;
 /**
@@ -59,9 +59,9 @@ export interface QueueContext {
   /** Queues by partition. An idle queue removes itself. */
   readonly queues: ShortLivedMap<string, PartitionQueue>;
   /**
-   * Whether this connection has discarded an idle queue whose last batch was rejected. The first
-   * batch in a new queue may then be the successor of that batch, so the queue can't assume that it
-   * is the oldest one.
+   * Whether this connection has discarded an idle queue whose last batch was rejected. If so, the
+   * first batch in a new queue may follow that rejected batch, and can't be assumed to be its
+   * producer's oldest unacknowledged one.
    */
   hasDroppedError: boolean;
 }
@@ -115,8 +115,9 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * Writes queued appends to the log before their predecessors are committed, where that is safe
-   * (see the module comment). It goes in order, and stops at the first append that must wait.
+   * Writes queued appends to the local log before their predecessors are committed, so that they
+   * can join the next commit. That is safe if the predecessor is already in the same log, because a
+   * log can lose only a suffix. It goes in order, and stops at the first append that must wait.
    */
   maybeSendEarly(): void {
     const behind = this.#behind;
@@ -130,8 +131,9 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * Like {@link enqueue}, for a batch that can't be checked yet. It gets an append of its own, so
-   * that its error affects no other batch.
+   * Queues a batch whose validation must wait, because decompressing it now would block the event
+   * loop. Unlike {@link enqueue}, it never merges the batch with others, so that they don't fail if
+   * it turns out to be invalid.
    */
   enqueueUnchecked(
     batch: Uint8Array,
@@ -169,8 +171,9 @@ export class PartitionQueue implements AppendListener {
       `an earlier batch for ${this.#partition} failed: ${wireMessage(error)}`,
     );
     for (const append of this.#behind.splice(0)) {
-      // An early append may already be in the log, so it can't be reported as not written. It gets
-      // the error of its predecessor.
+      // `queuedError` tells the client that nothing was written. That may be false for an append
+      // that was sent to the log before its predecessor committed (`isEarly`), so it gets the
+      // predecessor's error instead.
       append.fail(append.isEarly ? error : queuedError);
     }
   }
@@ -187,11 +190,12 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * Called for each batch before it is validated. Sets the hint `isOldest` on a batch that is known
-   * to be its producer's oldest unacknowledged one. A leader without state for the producer can
-   * then accept it although its sequence number isn't 0 (docs/internals/producers.md). That is
-   * known if the batch is the retry of a rejected one, and doesn't directly follow its predecessor
-   * on this connection.
+   * Called for each batch before it is validated. Rejects it if an earlier batch has just failed.
+   *
+   * It also sets the hint `isOldest` if the batch is known to be its producer's oldest
+   * unacknowledged one. That is so if it is the retry of a rejected batch, and its sequence number
+   * doesn't continue the previous batch on this connection. A leader without state for the producer
+   * can then accept it although its sequence number isn't 0 (docs/internals/producers.md).
    *
    * @throws {UnavailableError} if the client may not have received the error of an earlier batch.
    */
@@ -222,9 +226,9 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * Removes this queue if it is idle and the connection has too many. The limit is higher for a
-   * queue whose last append failed, because it is needed to recognize the connection's next batch
-   * as the successor of the failed one.
+   * Removes this partition's queue if it is idle and the connection has too many queues. The limit
+   * is higher if its last append failed. The queue remembers the next sequence number, which shows
+   * whether the next batch is a retry or merely follows the failed one.
    */
   #maybeRemove(): void {
     const { queues } = this.#context;

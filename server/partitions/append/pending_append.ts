@@ -122,11 +122,14 @@ export class PendingAppend implements BatchesWaiter {
   #waiters: readonly BatchWaiter[] = NO_ITEMS;
   #listeners: readonly AppendListener[] = NO_ITEMS;
   /**
-   * The local segment to whose log this append was written, committed or not. `#rollbacks` is how
-   * often that segment's writer had rolled back appends by then. A higher count means that this
-   * append may no longer be in the log.
+   * The local segment to whose log this append was written, committed or not. `null` if there is
+   * none.
    */
   #loggedIn: OpenSegment | null = null;
+  /**
+   * How often the writer of `#loggedIn` had undone appends when this append was written. If the
+   * writer's count is now higher, this append may no longer be in the log.
+   */
   #rollbacks = 0;
   /** The error from the local segment, or `null`. */
   #error: unknown = null;
@@ -250,9 +253,10 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * Asks flow control to admit this append. Call it only when the connection's earlier appends to
-   * the partition are admitted. Otherwise this one could fill the window, and wait forever for a
-   * predecessor that finds no room.
+   * Asks flow control, which limits the bytes in flight to each leader, to admit this append. Call
+   * it only after the connection's earlier appends to the partition are admitted. Otherwise this
+   * one could use up the limit while it waits for a predecessor, which then could never be
+   * admitted.
    */
   #requestAdmission(): Ticket {
     if (this.#ticket !== null) return this.#ticket;
@@ -282,9 +286,10 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * Whether this append is light (its sender is within its fair share), and has been in flight for
-   * long. The next append is then written early, even if it is small. While a bulk load slows all
-   * commits, it would otherwise wait for two of them: this one and its own.
+   * Whether this append has been pending for at least `SLOW_MS`, although its sender is within its
+   * fair share of flow control ("light"). That happens while a bulk load slows all commits. The
+   * sender's next append is then written without waiting for this one's commit, even if it is
+   * small, so that it doesn't wait for two slow commits.
    */
   get #isLightAndSlow(): boolean {
     const ticket = this.#ticket;
@@ -302,9 +307,12 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * Whether the append can bypass `Routes.callLeader`. A transactional append can't, because it
-   * must first join its transaction. Nor can any append while a segment is marked as unavailable,
-   * because only a successful `callLeader` clears that mark.
+   * Whether the append can go straight to the local segment `led`, without the retry loop of
+   * `Routes.callLeader`. It can't in these cases:
+   *
+   * - It is transactional, and must first join its transaction.
+   * - Any segment is marked as unavailable. Only `callLeader` clears such a mark early.
+   * - Metadata has another open segment, or the append wasn't validated for the topic as it is now.
    */
   #maySkipRouting(led: OpenSegment): boolean {
     const { routes } = this.#context;
@@ -320,10 +328,11 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * Checks the batches against the topic that is about to store them. While the append waited, the
-   * topic may have been created, altered or re-created. If the check fails and the append has
-   * several senders' batches, all get a retriable error, because only one may be at fault. On
-   * retry, each batch is checked alone when it arrives, and gets its own result.
+   * Validates the batches, unless that was already done with the topic's current settings. The
+   * topic may have been created, altered or re-created while the append waited.
+   *
+   * If several senders' batches fail together, all get a retriable error, because only one may be
+   * at fault. Each retry is validated alone when it arrives, and gets its own result.
    */
   #maybeCheck(): Promise<void> | undefined {
     const topic = this.#context.routes.partitionNow(this.partition)?.topic;

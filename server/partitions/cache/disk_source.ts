@@ -93,9 +93,10 @@ function prefetch({ buffers, cache }: ReadMemory): void {
 }
 
 /**
- * Called when a read arrives that was planned, but not yet prefetched. Drops its plan, which is now
- * useless. Also drops all older plans: their reads should have arrived first, so their consumers
- * are slow or gone.
+ * Updates the queue of reads that are waiting to be prefetched (`plannedReads`) when a consumer's
+ * read arrives. If that read is still in the queue, prefetching it is now useless, so it is
+ * removed. So are all older entries: their reads should have arrived first, so their consumers are
+ * slow or gone.
  */
 function dropOvertaken({ plannedReads }: ReadBuffers, { log, offset }: DiskRead): void {
   if (plannedReads.get(log)?.offset !== offset) return;

@@ -22,10 +22,10 @@ import type { Clock, Timer } from "../../../world/mod.ts";
 import { poolBytes } from "../../common/mod.ts";
 
 /**
- * Limits by load priority. `fraction` is the part of its kind's size limit that a load may fill.
- * `idleMs` is how long an unread range of that kind must be idle before the load may evict it.
- * Without the idle time, a consumer of many partitions would evict the ranges that it is about to
- * read.
+ * Limits for loading a range into the cache, by the load's priority. Each kind of cached data has
+ * its own size limit, and `fraction` is how much of it the load may fill. To make room, the load
+ * may evict an unread range of its kind only if that has been idle for `idleMs`. Otherwise a
+ * consumer of many partitions would evict the ranges that it is about to read.
  */
 const PRIORITIES = {
   /** A reader is waiting for the range. */

@@ -62,9 +62,9 @@ export class ReadBuffers {
   }
 
   /**
-   * Admits a read of `count` messages. Returns `undefined` if it can start now, or else a promise
-   * to await. Without read slots, 1,000 concurrent fetches of 1 MB would block all other clients
-   * for seconds.
+   * Asks to start a disk read of `count` messages. Returns `undefined` if it can start now, or else
+   * a promise to await. At most `READS_MAX` reads run at once. Without a limit, 1,000 concurrent
+   * fetches of 1 MB would block all other clients for seconds.
    */
   begin(count: number): Promise<void> | undefined {
     const lane = laneOf(count);

@@ -73,9 +73,10 @@ class SegmentAborts {
     for (const range of ranges) {
       const { first, last } = range;
       const all = this.ranges;
-      // Ranges normally arrive sorted by their last offset, which is that of the abort marker. But
-      // if a marker was lost, the range that hides its transaction may be out of order, and may
-      // have the same last offset as others. So search by both ends.
+      // Find the position of this aborted transaction's offset range in the list, which is sorted
+      // by last offset, then by first. Ranges normally arrive in that order, because each ends at
+      // its abort marker. But the range of a transaction whose marker was lost may arrive out of
+      // order, and may share its last offset with others.
       const at = bisect(all.length, (at) => (all[at]!.last - last || all[at]!.first - first) < 0);
       if (all[at]?.last === last && all[at].first === first) continue;
       all.splice(at, 0, range);

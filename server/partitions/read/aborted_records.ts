@@ -123,9 +123,10 @@ async function sourcesOf(
 }
 
 /**
- * Returns the segments of an item of `view.aborted` that lies in a folded range, which is one
- * metadata entry for many offloaded segments. Returns `null` if some of them are no longer in that
- * range.
+ * Returns the offloaded segments whose lists of aborted transactions a read needs, for one item of
+ * `view.aborted`. Metadata has only one entry for many such segments (a *folded range*), so they
+ * are looked up in its manifest in the bucket. Returns `null` if that range no longer includes all
+ * of them.
  */
 async function foldedSourcesOf(
   { segments }: Routes,

@@ -60,9 +60,10 @@ export function routeConsume(
 }
 
 /**
- * Consumes from the first partition that has messages. If all partitions appear empty, a single
- * leadership check confirms that their segments are still open, and therefore that the result is
- * current. This avoids one sequential check per partition.
+ * Serves a `GET` from the first of `partitions` that has messages. A leader may report "empty" only
+ * if it is sure that it hasn't been replaced. So the first pass accepts unconfirmed answers, and
+ * one check then confirms them all. Only if that fails does a second pass confirm each partition
+ * separately.
  */
 export async function routeConsumeAny(
   routes: Routes,

@@ -202,10 +202,11 @@ async function readVisible(
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
   }
-  // The result's watermarks may be too low in two cases. First, records came from a leader without
-  // a lease, which may have been replaced. Such a leader confirms its leadership only for an empty
-  // result. Second, the local view is itself a lower bound, and the read was below its end, so the
-  // leader was never asked.
+  // Decide whether the result's watermarks may be lower than the true ones. There are two cases:
+  //
+  // - The records came from a leader whose lease has expired, so it may have been replaced. An
+  //   empty result doesn't count, because the leader confirms its leadership for that.
+  // - This node isn't the leader, and served the read from what it knew, without asking the leader.
   const isLowerBound = (!hasLease && found.count > 0) ||
     (view.isLowerBound === true && spec.offset < visibleEndOffsetOf(view, spec));
   return {
@@ -235,9 +236,10 @@ async function foldedSegmentAt(
 }
 
 /**
- * Reads the local replica if possible, and otherwise the leader. Offsets at or above the locally
- * known high watermark always require a call to the leader. For a consumer in this zone, that call
- * requests only the watermarks, and the read then waits for the local replica.
+ * Reads the open segment from the local replica if possible, and otherwise from the leader. If the
+ * offset isn't locally known to be committed, the leader must be asked. For a consumer in this
+ * node's zone, only the watermarks are requested. The records then come from the local replica once
+ * it has them, which avoids cross-zone traffic.
  */
 async function readOpenSegment(
   routes: Routes,
@@ -356,10 +358,10 @@ function validateOffset(partition: PartitionInfo, offset: number): void {
 }
 
 /**
- * Returns an empty result if this node leads the partition and `offset` is its end. Otherwise
- * returns `null`, and the caller must use `fetchPartition()`. This is a fast path for consumers
- * that poll many idle partitions. Send the result to a client only if it was obtained after a
- * `LeadershipCheck` completed.
+ * A fast path for consumers that poll many idle partitions. Returns an empty result if this node
+ * leads the partition and `offset` is its end. Otherwise returns `null`, and the caller must use
+ * `fetchPartition()`. This node may have been replaced as leader, so send the result to a client
+ * only if a `LeadershipCheck` completed before this call.
  */
 export function emptyFetchFrom(
   routes: Routes,

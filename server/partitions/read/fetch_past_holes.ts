@@ -33,8 +33,9 @@ export interface FetchedWithLoss extends FetchedMessages {
 }
 
 /**
- * Like `fetchPartition()`, but returns gap records for lost messages. A message is lost if it is in
- * a hole, or if the outcome of its transaction is recorded only in a hole.
+ * Like `fetchPartition()`, but doesn't fail at a *hole*, a range of offsets that a restore could
+ * not recover. It returns gap records instead, which occupy the offsets but have no messages. They
+ * also replace the messages of a transaction whose outcome was recorded only in a hole.
  */
 export function fetchPastHoles(
   routes: Routes,

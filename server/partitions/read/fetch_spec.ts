@@ -22,9 +22,10 @@ export interface FetchSpec extends Isolation, BlockingMode {
    */
   isZoneLocal?: boolean;
   /**
-   * Applies to a mirrored topic that was copied again, and now starts at a later offset. If set, a
-   * fetch below that offset continues at the new start. With an out-of-range error, a Kafka client
-   * would by default jump to the end, and skip messages.
+   * Whether a fetch below the log start offset continues at that offset instead of failing. It
+   * applies only to a topic that a mirror has discarded and copied again, so that it now starts
+   * later. After an out-of-range error, a Kafka client would by default jump to the end, and skip
+   * messages.
    */
   maySkipToStart?: boolean;
 }

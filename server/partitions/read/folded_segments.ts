@@ -11,7 +11,9 @@ import { requireManifest } from "../../replication/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Returns the segments that an entry of `PartitionInfo.segments` represents.
+ * Returns the segments that an entry of `PartitionInfo.segments` represents. That is the entry
+ * itself, unless it is a *folded range*: many offloaded segments, which a manifest in the bucket
+ * lists.
  *
  * @param wanted.sinceMs For a range, skips segments whose timestamps are all earlier. Default:
  * skips none.

@@ -91,8 +91,9 @@ export class IdlePartitions {
   }
 
   /**
-   * Waits for the leadership check and rechecks the unconfirmed partitions. The wait is short,
-   * especially if there are records to return, because Raft may have no leader. An unconfirmed high
+   * Confirms that the partitions found idle really have no new data, which requires a check that
+   * their leaders are still current. It waits only briefly, especially if the response has records
+   * (`hasData`), because Raft may have no leader. If a partition can't be confirmed, its high
    * watermark is reported one higher, so that the client doesn't conclude that it has reached the
    * end.
    */

@@ -39,10 +39,11 @@ export function checkLeaderEpoch(
 }
 
 /**
- * ⛔ A client with an older epoch must validate its position before it reads on. Otherwise it would
- * skip the messages that have replaced those it has read.
+ * Throws unless the client's leader epoch is the current one. ⛔ A new epoch means that offsets may
+ * have been reused for other messages. The error makes the client validate its position. Otherwise
+ * it would skip the new messages at the offsets that it has already read.
  *
- * @throws {FencedLeaderEpochError | UnknownLeaderEpochError} unless `leaderEpoch` is `current`.
+ * @throws {FencedLeaderEpochError | UnknownLeaderEpochError}
  */
 export function requireLeaderEpoch(
   partition: string,
@@ -58,8 +59,9 @@ export function requireLeaderEpoch(
 }
 
 /**
- * Returns the end offset of an epoch, but at least the log start offset. The end of the current
- * epoch must come from the leader, because a lower value looks like a truncation.
+ * Returns the offset at which a leader epoch ends, but at least the log start offset. For the
+ * current epoch, it asks the leader for the high watermark. A stale local value could be below the
+ * consumer's position, which the consumer would take for a truncation.
  *
  * @throws the errors of `findHighWatermark()`.
  */

@@ -99,10 +99,11 @@ export async function readAsLeader(
 }
 
 /**
- * Reads the leader's log up to the high watermark. A recovery may truncate records beyond it.
+ * Reads committed messages from a segment that this node leads. It stops at the high watermark,
+ * because a failover may truncate the records beyond it.
  *
- * If the local disk is slow, followers may already have served messages that the leader hasn't
- * written yet. The reported high watermark must still include them.
+ * If the local disk is slow, the followers may have committed and served messages that the leader
+ * hasn't written yet. The reported high watermark still includes them.
  */
 export async function readLeaderSegment(
   routes: Routes,
@@ -111,11 +112,11 @@ export async function readLeaderSegment(
 ): Promise<OpenSegmentRecords> {
   const { offset, count, maxBytes } = request;
   const { highWatermark, transactions } = led;
-  // ⛔ MR14. When a mirror copies a topic again, the new copy starts out shorter than the old one. A
-  // consumer of the old copy may then be beyond the high watermark. It must wait, because an error
-  // would reset its position. So no offset is out of range until the new copy has reached
-  // `commonEndOf()`. That includes offsets beyond that end, because the old copy grew until it was
-  // replaced.
+  // An offset beyond the high watermark is out of range, with one exception. ⛔ When a mirror
+  // discards a topic and copies it again, consumers of the old copy are ahead of the new one. They
+  // must wait, because an error would reset their position (rule MR14 in docs/internals/mirror.md).
+  // So no offset is rejected until the new copy reaches `commonEndOf()`, the offset up to which the
+  // old copy agreed with the source.
   if (
     offset > highWatermark && highWatermark >= commonEndOf(routes.partitionNow(request.partition))
   ) {

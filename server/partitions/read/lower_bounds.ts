@@ -30,9 +30,10 @@ export interface LowerBound {
 }
 
 /**
- * Raises the watermarks in each bound's `reported` to those of the partition's leader, with at most
- * one RPC per leader. If a leader doesn't respond, the watermarks are reported beyond the
- * consumer's position, so that it fetches again. Never rejects.
+ * Updates the watermarks that a fetch is about to report (`reported` of each item), which may be
+ * too low on a non-leader. It asks the leaders where necessary, with at most one RPC each. Without
+ * a leader's confirmation, the watermarks are set beyond the consumer's position, so that it
+ * doesn't conclude that it has read everything. Never rejects.
  */
 export async function raiseLowerBounds(
   routes: Routes,

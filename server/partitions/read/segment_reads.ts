@@ -48,8 +48,9 @@ import type { Routes } from "../routing/routes.ts";
 /** Maximum time that a consumer in this zone waits for a lagging local replica, in milliseconds. */
 export const FOLLOWER_LAG_MS_MAX = 1000;
 /**
- * Maximum time that another node's read waits for a lagging local replica, in milliseconds. It is
- * shorter than {@link FOLLOWER_LAG_MS_MAX}, because that node may have another replica nearby.
+ * How long a read on behalf of another node waits for the local replica to catch up, in
+ * milliseconds. It is shorter than a consumer's wait ({@link FOLLOWER_LAG_MS_MAX}), because the
+ * requesting node may have another replica nearby to try.
  */
 const PEER_LAG_MS_MAX = 100;
 /** The limit for a non-blocking read. After that, the fetch continues with its other partitions. */

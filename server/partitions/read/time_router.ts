@@ -191,17 +191,18 @@ class TimeLookup {
     const log = this.#routes.segments.storedLogs?.(targetOf(this.#partition, segment), {
       known: segment,
     });
-    // Without a block index, search the whole segment. It was compacted or deleted, or is
-    // unreadable. In the last case, the search's reads fail and report the cause.
+    // The index of the segment's object in the bucket would narrow the search to one block. If
+    // there is no such object to read, search the whole segment. It was compacted or deleted, or is
+    // unreadable. If it is unreadable, the search's own reads fail and report the cause.
     if (!log) return { start: baseOffset, end: baseOffset + count! };
     const block = await log.offsetsAt(this.#timestampMs);
     return block && { start: baseOffset + block.start, end: baseOffset + block.end };
   }
 
   /**
-   * Reads the range until it finds a message that reaches the timestamp. That is usually in the
-   * first record. It is later if the binary search stopped at a large timestamp whose message has
-   * since been deleted.
+   * Reads the offset range in order, and returns the first message at or after the wanted
+   * timestamp, or `null`. The range starts where the binary search ended, so the match is usually
+   * in its first record. It is later if the message that the search matched has since been deleted.
    */
   async #scan({ start, end }: Range): Promise<TimedOffset | null> {
     for (let limits = ONE_RECORD; start < end; limits = MANY_RECORDS) {
@@ -228,9 +229,10 @@ class TimeLookup {
         first ??= { offset, timestampMs: sinceMs };
       }
       if (!reader.isThrottled) return reader.endOffset;
-      // The batch header claims a matching timestamp that its records don't have. There could be
-      // thousands of such batches with megabytes each, so stop here. A consumer that starts at this
-      // offset misses nothing.
+      // The decompression budget is spent, and a batch's header has claimed a matching timestamp
+      // that its records don't have. There could be thousands of such batches with megabytes each,
+      // so give up and return the first offset read. It is too early, so a consumer that starts
+      // there misses nothing.
       if (first !== null) return first;
       offset = reader.endOffset;
       await decompression.next();

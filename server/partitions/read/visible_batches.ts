@@ -11,15 +11,16 @@ import type { FetchedMessages } from "./fetch_spec.ts";
 import { requireLeaderEpoch } from "./leader_epoch.ts";
 
 /**
- * Maximum number of consecutive reads that return only aborted batches. After that, one is sent to
- * the client, which would time out if gigabytes were skipped.
+ * Maximum number of consecutive reads that a fetch skips because they contain only aborted batches.
+ * After that it responds anyway, so that the client advances. The client would time out if one
+ * fetch skipped gigabytes.
  */
 const ABORTED_READS_MAX = 64;
 /**
- * A gap is a range of offsets without messages, and one stored gap record covers at most 2^19 of
- * them. Once a fetch has skipped this many offsets, it reads at least {@link GAP_READ_BYTES} at a
- * time, which is enough for a whole segment of gap records. Otherwise a client with a size limit of
- * one byte would cause one read per gap record.
+ * Once a fetch has skipped this many offsets without finding a message, it reads at least
+ * {@link GAP_READ_BYTES} at a time. Such offsets, as compaction leaves them, are stored as small
+ * *gap records* of up to 2^19 offsets each. A client with a size limit of one byte would otherwise
+ * cause one read per gap record.
  */
 const LONG_GAP_OFFSETS = 2 ** 24;
 const GAP_READ_BYTES = 64 * 1024;
@@ -77,9 +78,9 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
 ): Promise<VisibleBatches<Found>> {
   for (let { offset } = position, skippedReads = 0;; skippedReads++) {
     const bytesMin = offset - position.offset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
-    // Only the first read may return early because its data is still loading from the bucket. If a
-    // later one did, the next poll would start again at the fetch offset, skip the same aborted
-    // batches, and might never get past them.
+    // A non-blocking read returns empty if its data is still loading from the bucket. Only the
+    // first read may do that. If a later one did, the next poll would start again at the fetch
+    // offset, skip the same aborted batches, and might never get past them.
     const result = await read({ offset, bytesMin, isNonBlocking: skippedReads === 0 });
     const visible = visibleBatchesOf(result, { position, offset, skippedReads });
     if (typeof visible !== "number") return visible;
@@ -105,10 +106,10 @@ export function visibleBatchesOf<Found extends FetchedMessages>(
   const visibleEnd = isUncommitted ? offsets.highWatermark : offsets.lastStableOffset;
   const nextOffset = Math.max(offset, (found.firstOffset ?? offset) + found.count);
   const isEmpty = batches.records.length === 0;
-  // Read on past a gap (offsets without messages), or the client would fetch the same offset
-  // forever. Do so even at the last stable offset (LSO) that this node knows, which may be inside a
-  // gap after a salvage. Aborted batches that end at that LSO are skipped too, because the leader's
-  // LSO may already be past their abort marker.
+  // Decide whether there may be more to read after this result. If it has only offsets without
+  // messages, the fetch must read on, or the client would request the same offset forever. Compare
+  // with the high watermark, and not with the last stable offset (LSO) known here. That LSO may lie
+  // among the empty offsets, or the leader's LSO may already be further.
   const mayContinue = nextOffset < offsets.highWatermark || found.isLowerBound === true;
   // A consumer needs a gap marker only to reach the end of the partition.
   const isGap = batches.isGapMarker

@@ -76,9 +76,10 @@ export class ZoneFetch {
   }
 
   /**
-   * Returns the preferred read replica, or `null` for this node. It must be a replica of the open
-   * segment, even for older offsets. The Java client rejects a node that metadata doesn't list as a
-   * replica, and retries forever.
+   * Returns the node to which the consumer should be redirected (Kafka's preferred read replica),
+   * or `null` for no redirect. It is always a replica of the open segment, even for older offsets,
+   * because Kafka metadata lists only those. The Java client rejects any other node, and retries
+   * forever.
    */
   preferredReplica(partition: string): number | null {
     const { isAvailable, routes } = this.#deps;
@@ -117,9 +118,9 @@ export class ZoneFetch {
     const view = followed.extend(viewOf(routes, info));
     if (visibleEndOffsetOf(view, isolation) !== offset) return null;
     const isNetworkIsolated = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
-    // While the leader is unreachable, keep at most one RPC to it in flight. The fetch then fails
-    // at once, without waiting for its RPC. If each of the client's retries sent another, they
-    // would use up all RPC slots.
+    // If the leader has been unreachable for long, this fetch fails at once, without waiting for
+    // its RPC to the leader. So allow only one such RPC in flight. If each of the client's retries
+    // sent another, they would pile up and use all RPC slots.
     const mayQuery = !isNetworkIsolated || followed.pendingCalls === 0;
     if (mayQuery && this.#requested.get(partition)?.followed !== followed) {
       const requested = { leader, followed, isConfirmed: false };

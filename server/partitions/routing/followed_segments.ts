@@ -100,10 +100,10 @@ export class FollowedSegments {
   }
 
   /**
-   * Records that a committed offset is missing from a local replica, which ends at `localEnd`.
-   * Returns how long the replica has lagged, in milliseconds. The measurement restarts once the
-   * replica has the previously missing offset. It is per segment, because progress in the open
-   * segment says nothing about an incomplete sealed one.
+   * Records that a local replica, which ends at `localEnd`, lacks a committed `offset`. Returns for
+   * how long the replica has lagged, in milliseconds. The time restarts at 0 once the replica has
+   * the offset that it lacked when the measurement began. Each segment's log is measured
+   * separately.
    */
   lagMs(
     logName: string,

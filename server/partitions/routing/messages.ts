@@ -174,10 +174,10 @@ export const consumedEntries: Field<ConsumedEntries> = {
 };
 
 /**
- * Codec for the limit of a read. A value that doesn't fit into 32 bits is lowered, so the caller
- * gets less and reads again. The maximum leaves room for two more batches, because a response has
- * whole batches. Its 32-bit message count can thus exceed the limit, for example if the first batch
- * starts before the requested offset.
+ * Codec for a read's limit on messages or bytes. It caps the value a little below 2^32, so a caller
+ * that wants more gets less and reads again. The margin is two batches. A response has whole
+ * batches, so it can exceed the limit at both ends, and its message count must still fit into 32
+ * bits.
  */
 const limit: Field<number> = mapped(u32, {
   from: (value: number) => Math.min(value, U32_MAX - 2 * BATCH_MESSAGES_MAX),

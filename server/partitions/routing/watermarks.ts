@@ -28,8 +28,9 @@ export interface PartitionView extends Watermarks, BlockingMode {
 }
 
 /**
- * Builds a view from local state. The leader uses its own watermarks, a follower those of the last
- * replication request, and any other node only metadata.
+ * Returns the partition's watermarks and transaction state as this node knows them, without an RPC.
+ * The leader has the current values. A follower has those of the last replication request, and any
+ * other node only those in metadata, so theirs are lower bounds.
  */
 export function viewOf(
   { segments }: { segments: Segments },

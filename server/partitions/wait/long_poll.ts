@@ -26,8 +26,9 @@ export interface DataWait {
   readonly done: Promise<void>;
   cancel(): void;
   /**
-   * If this is true when `done` resolves, the long poll reads once more and then responds, even
-   * without data. The client can then send an updated request, for example after a failover.
+   * Whether this is the request's last wait. If it is true when `done` resolves, the long poll
+   * reads once more and then responds, even without data. The client can then send an updated
+   * request, for example after a failover.
    */
   readonly isLast?: boolean;
 }
@@ -43,10 +44,10 @@ export interface DataWaitOptions {
   /** Whether the client sends one request per leader, as Kafka clients do. See `takeovers.ts`. */
   readonly followsLeaders?: boolean;
   /**
-   * Called when the readiness of one of the awaited partitions (targets) changes, with its index in
-   * the list. Each starts as `idle`. With this callback, new data doesn't end the wait. The targets
-   * must be distinct partitions of one topic. The callback runs in the commit path, and must not
-   * throw.
+   * Called when one of the awaited partitions changes between `idle`, `readable` and `unavailable`.
+   * `index` is its position in the list of awaited partitions, which must be distinct partitions of
+   * one topic. Each starts as `idle`. If this callback is set, new data doesn't end the wait. It
+   * runs in the commit path, and must not throw.
    */
   readonly onReadiness?: (index: number, readiness: Readiness) => void;
 }
@@ -107,9 +108,9 @@ export async function longPoll<Result extends PollResult>(
     result.release?.();
     // A wait may end without new data, for example on a leader change.
     if (result.hasData || rounds > 0) {
-      // There may be data, but less than the request's minimum. Each poll reads all of it again, so
-      // pause for as long as the request has had data, which doubles the delay each time. Otherwise
-      // there could be 100 polls per second.
+      // Pause before polling again. If there is data, but less than the request's minimum, each
+      // poll reads all of it again, up to 100 times per second. So the pause equals the time since
+      // data first appeared, which doubles it with each round.
       if (result.hasData) firstDataMs = Math.min(firstDataMs, nowMs);
       const pauseMs = Math.max(PAUSE_MS, nowMs - firstDataMs);
       await wait(pause(clock, Math.min(deadlineMs - nowMs, pauseMs)));
