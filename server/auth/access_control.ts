@@ -223,10 +223,10 @@ export class AccessControl {
   }
 
   /**
-   * Returns the namespace of a user's idempotency keys. It normally includes a cluster-wide secret
-   * (see `Access.keyScope`). For anonymous clients, the cluster password and the owner token, it
-   * doesn't. They exist before the first user is created, and their keys must still deduplicate
-   * afterwards.
+   * Returns the string that is hashed with a user's idempotency keys, to keep different users' keys
+   * apart. It is the username and a cluster-wide secret. For anonymous clients, the cluster
+   * password and the owner token, it is only the name. Those can log in before the secret exists,
+   * and their keys must still deduplicate after the first user is created.
    */
   keyScopeOf(name: string): string {
     const hasSecret = name !== ANONYMOUS && this.#ownerNamed(name) === undefined;

@@ -250,10 +250,10 @@ function withAcls(check: Authorizer): Broker {
 }
 
 /**
- * ⛔ Checks a change of node settings. Only a superuser may change the `backup.*` settings, because
- * the backup must be able to undo the mistakes of other users. Kafka's AlterConfigs repeats all
- * settings, so a `backup.*` setting that keeps its value is dropped from the request instead of
- * being denied.
+ * Returns the changes of node settings to apply, or throws if the caller may not make them. ⛔ Only
+ * a superuser may change the `backup.*` settings, because the backup must be able to undo the
+ * mistakes of other users. If another user sends a `backup.*` setting with its current value, it is
+ * dropped without an error, because Kafka's AlterConfigs repeats all settings.
  */
 async function authorizedChanges(
   check: Authorizer,

@@ -4,7 +4,8 @@
  * An unlisted call is throttled and charged as {@link COMMAND}, so a new call cannot bypass the
  * quota. List a call as {@link FREE} if it stores nothing, or only the messages in its request.
  *
- * docs/internals/quotas.md defines rule L3.
+ * Throttling must never make a consumer lose its partitions or leases (rule L3 in
+ * docs/internals/quotas.md).
  *
  * @module
  */
@@ -16,14 +17,15 @@ import { type CallCost, OVERDRAFT_MS } from "../quotas/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
 
 /**
- * Maximum time that a call waits while its user exceeds the storage quota, in milliseconds. A user
- * can be in debt by at most what the quota allows in `OVERDRAFT_MS`. Waiting twice that long
- * therefore leaves enough time for the debt to be paid off.
+ * Maximum time that a call waits while its user exceeds the storage quota, in milliseconds. Urgent
+ * calls are admitted until the user is `OVERDRAFT_MS` worth of quota in debt. Waiting twice that
+ * long leaves time for the quota to pay off this debt.
  */
 const WAIT_MS_MAX = 2 * OVERDRAFT_MS;
 /**
- * Maximum throttle delay of a coordinator call, in milliseconds. Keep it short: the member's
- * heartbeats queue behind the delayed call, and its session timeout can be as low as 6 s.
+ * Maximum time that the storage quota delays a call to a group or transaction coordinator, in
+ * milliseconds. Keep it short: a group member's heartbeats queue behind the delayed call, and its
+ * session timeout can be as low as 6 s.
  */
 const COORDINATOR_WAIT_MS_MAX = 1000;
 /** Size of one new partition in a metadata command, in bytes. */
@@ -167,9 +169,9 @@ const COMPONENT_COSTS: {
     ...free("list", "reports", "unfinished", "deadLetters"),
     take: START,
     acknowledge: FINISH,
-    // These calls return undelivered messages to a queue. Nobody retries them, so a rejection would
-    // let the leases expire, which uses up a delivery attempt. They need no throttling, because
-    // each one reverts a `take` that was already throttled.
+    // These calls return undelivered messages to a queue, and are never throttled. Nobody would
+    // retry a rejected call, so the messages' leases would expire, which uses up a delivery
+    // attempt. The quota is still enforced: each call only reverts a `take`, which is throttled.
     ...free("giveBack", "releaseAll"),
   },
   // A throttled superuser must still be able to raise its own quota.

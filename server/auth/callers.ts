@@ -201,9 +201,9 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   /**
-   * Whether an anonymous client must authenticate. It is false while a starting node doesn't know
-   * yet whether authentication is enabled, so that requests fail with a retriable error. An
-   * authentication error is fatal for Kafka producers, which would drop their messages.
+   * Whether an anonymous client must authenticate. A starting node may not know yet whether
+   * authentication is enabled. This is then false, and requests fail with a retriable error. An
+   * authentication error would be fatal for Kafka producers, which would drop their messages.
    */
   get mustLogIn(): boolean {
     const { areUsersKnown, isOpen, isOpenUnknown } = this.#deps;

@@ -55,12 +55,12 @@ export function namesIn(der: Uint8Array, field: CertificateField): string[] {
 }
 
 /**
- * Returns the common names (CNs) that may identify a certificate's holder. If the subject has
- * several, the last in encoding order is normally the most specific: `svc` in Active Directory's
- * `CN=svc,CN=Users`, which is written in reverse.
+ * Returns the common names (CNs) that may identify a certificate's holder. Of several CNs, it
+ * normally returns only the last one in the encoded subject, which is the most specific. For
+ * `CN=svc,CN=Users`, that is `svc`, because the text form reverses the encoded order.
  *
  * ⛔ Some CAs encode the subject in the opposite order, so that the last CN would be `Users` for all
- * their clients. For such a subject, all CNs are returned.
+ * their clients. If the subject is in that order, all CNs are returned.
  */
 function commonNamesOf(subject: readonly AsnType[]): AsnType[] {
   const names = subject.map((rdn) => valuesOf(partsOf(rdn), COMMON_NAME));

@@ -157,9 +157,11 @@ export class ClientAccess {
   }
 
   /**
-   * Verifies a user's password. With an empty name, verifies the cluster password or the owner
-   * token. Failed attempts are logged and throttled. With the name `@token`, the password is an
-   * access token.
+   * Logs in with a name and password. Failed password checks are logged and throttled. Two names
+   * are special:
+   *
+   * - Empty: `password` is the cluster password, or the owner token from the node's data directory.
+   * - `@token`: `password` is an OpenID Connect access token.
    *
    * @throws {UnauthenticatedError}
    * @throws {UnavailableError} if this node has not loaded the users yet. Another node may succeed.
@@ -199,14 +201,15 @@ export class ClientAccess {
   }
 
   /**
-   * Like {@link logIn}, for the text protocol's `AUTH`. The secret is the cluster password, the
-   * owner token, or a username and password separated by a space.
+   * Logs in with the argument of the text protocol's `AUTH`. It is the cluster password, the owner
+   * token from the node's data directory, or a username and password separated by a space.
    */
   async logInWith(secret: Uint8Array): Promise<void> {
     const { auditLog, client, control } = this.#deps;
     const owner = this.#unlessRemoteOwner(control.verifyOwner(secret));
-    // The owner token cannot be guessed, so it bypasses login throttling. Otherwise failed logins
-    // by other programs on the same host would delay the operator.
+    // The owner token, a random secret in the node's data directory, cannot be guessed. So it
+    // bypasses login throttling. Otherwise failed logins by other programs on the same host would
+    // delay the operator.
     if (owner?.name === LOCAL_OWNER) {
       this.#setCaller(owner);
       return auditLog?.recordLogin(owner, client);
@@ -241,10 +244,11 @@ export class ClientAccess {
   }
 
   /**
-   * Returns whether the connection has a certificate. ⛔ Call it after the first read, before any
-   * other login.
+   * Returns whether the client has presented a valid TLS certificate. ⛔ Call it after the
+   * connection's first read, and before any login.
    *
-   * @throws {UnauthenticatedError} if the certificate is invalid, or is required and missing.
+   * @throws {UnauthenticatedError} if the certificate is invalid, or is required and missing. A
+   * Unix socket never requires one.
    */
   checkCertificate(): boolean {
     const { client, connection, control, isCertificateRequired } = this.#deps;

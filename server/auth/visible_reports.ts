@@ -127,8 +127,9 @@ function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
 }
 
 /**
- * Omits the transactional ids, partitions and groups that the caller cannot describe. A hanging
- * transaction has no transactional id, so it is filtered by partition.
+ * Returns the report of open transactions without the transactional ids, partitions and groups that
+ * the caller may not describe. A hanging transaction has no transactional id. It is kept if the
+ * caller may describe one of its partitions.
  */
 export function visibleOpenTransactions(
   authorizer: Authorizer,

@@ -160,14 +160,14 @@ export interface Broker {
   ): DataWait;
   /**
    * Consumes up to `count` messages from a partition, or from any partition of a topic. It advances
-   * the shared cursor, the read position that all `GET` requests share. `isExhausted` in the result
-   * means that no partition has more.
+   * the *shared cursor*: the partition's one read position for all `GET` requests of the text
+   * protocol. `isExhausted` in the result means that no partition has more.
    */
   consume(topic: string, count: number): Promise<ConsumedEntries>;
   /**
-   * Whether consumers of the offsets topic receive this record. A record is filtered out if its
-   * topic has since been re-created, because consumers would mistake it for an offset in the new
-   * topic.
+   * Whether clients that read `__consumer_offsets` receive this committed offset. It is hidden if
+   * the topic that it was committed for has since been re-created, because they would mistake it
+   * for an offset in the new topic.
    */
   isOffsetVisible(key: OffsetRecordKey): boolean;
 

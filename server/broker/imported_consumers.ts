@@ -73,12 +73,13 @@ export class ImportedConsumers {
   }
 
   /**
-   * Adds the committed offsets, queues and shared cursor of an imported partition. `range` has the
-   * offsets of its imported messages.
+   * Adds the consumers' positions in an imported partition: committed offsets, queue states, and
+   * the read position of the text protocol's `GET`. `range` has the offsets of the imported
+   * messages.
    *
-   * ⛔ Each position is clamped to that range (rule M11 in docs/internals/restore.md). The imported
-   * partition starts at its first message, so an older position may lie before it, and the consumer
-   * would be reset. A position after the end would skip new messages.
+   * ⛔ Each position is clamped to `range` (rule M11 in docs/internals/restore.md). A position
+   * before it would be out of range, and the consumer would be reset. A position after it would
+   * skip new messages.
    *
    * @throws {RejectedError}
    */

@@ -47,24 +47,23 @@ export class IsolationDetector {
 
   /**
    * If this node is cut off from the majority, returns a random node to advertise as the leader of
-   * its partitions. Otherwise returns `null`. The purpose is to send clients away: any live node
-   * accepts their requests, and a client that can't reach the chosen node refreshes its metadata.
-   * The choice is random because some clients, such as KafkaJS, would otherwise stay with one
-   * unresponsive node forever.
+   * this node's partitions. Otherwise returns `null`. The purpose is to send clients away. The node
+   * needn't be the real leader, because any live node accepts their requests. With a fixed choice,
+   * clients such as KafkaJS could stay with one unresponsive node forever.
    *
-   * The other nodes may really be down, and clients can then still read this node's local data. So
-   * this node is a candidate too, once a peer's port is closed or the clients have had time to
-   * move.
+   * At first, only nodes that this one can't reach are chosen. But they may really be down, and
+   * clients could still read local data here. So all nodes, including this one, become candidates
+   * once an unreachable peer's port is closed, or it has been silent for `CLIENT_MOVE_MS`.
    */
   get fallbackLeader(): number | null {
     return this.#randomNode((id) => !this.#deps.isLive(id) || this.#mayPeerBeDown);
   }
 
   /**
-   * If this node is cut off from the majority, returns a random unreachable node to advertise as
-   * group coordinator and controller. Otherwise returns `null`. Unlike {@link fallbackLeader}, it
-   * never returns this node. Both roles need a majority, so this node would reject the requests,
-   * and some clients exit on that error.
+   * If this node is cut off from the majority, returns a node to advertise as group coordinator and
+   * controller. Otherwise returns `null`. It is a random one of the nodes that this node can't
+   * reach, because clients may still reach them. It is never this node: both roles need a majority,
+   * so this node would reject the requests, and some clients exit on that error.
    */
   get fallbackCoordinator(): number | null {
     return this.#randomNode((id) => !this.#deps.isLive(id));

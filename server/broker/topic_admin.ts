@@ -7,7 +7,8 @@
  * ⛔ Internal topics are invisible to clients, which could otherwise delete the offsets of all
  * groups. Only `register()` accepts their names, because the node creates them with it.
  *
- * Rule M10 is defined in docs/internals/restore.md.
+ * The cluster's topic defaults, such as retention, must not apply to a restored topic (rule M10 in
+ * docs/internals/restore.md).
  *
  * @module
  */
@@ -383,9 +384,10 @@ export class TopicAdmin implements MirroredTopics {
       const entry = segmentAt(partition, offset);
       const trim = { kind: "trimPartition" as const, partition: name, firstSegment: entry.number };
       await metadata.propose({ ...trim, firstOffset: offset });
-      // One metadata entry may stand for several segments in the bucket (a folded range). If that
-      // entry was trimmed or split concurrently, the command has referred to fewer offsets than
-      // intended. The log start offset is then still below `offset`, so trim again.
+      // Trim again if the log start offset is still below `offset`. That can happen if `entry` is a
+      // folded range: one metadata entry for several offloaded segments. The command names the
+      // range by its first segment, so it covers fewer offsets if the range was trimmed or split
+      // concurrently.
       const info = metadata.state.partitions.get(name);
       const isShort = info?.topicEpoch === partition.topicEpoch && logStartOffsetOf(info) < offset;
       if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset, topicId);
@@ -394,8 +396,8 @@ export class TopicAdmin implements MirroredTopics {
   }
 
   /**
-   * Rejects a replication factor above the number of nodes, as Kafka does. `register` accepts it:
-   * the topic's segments then have fewer replicas until more nodes join.
+   * Rejects a replication factor above the number of nodes, as Kafka does. Topics that are created
+   * with `register()` skip this check. Their segments have fewer replicas until more nodes join.
    */
   #requireEnoughNodes(replicas: number): void {
     const nodes = this.#deps.metadata.state.nodes.size;
@@ -465,8 +467,9 @@ export class TopicAdmin implements MirroredTopics {
   }
 
   /**
-   * Enforces this node's partition limit. The cluster-wide limit assumes a memory budget of 1 GiB,
-   * and a node with a smaller budget has a lower limit.
+   * Throws if `count` more partitions would exceed the partition limit that this node's memory
+   * allows, or the owner's fair share of that limit. The cluster-wide limit assumes a memory budget
+   * of 1 GiB, so it is too high for a node with less.
    */
   #requireMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
     const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#deps;

@@ -87,14 +87,13 @@ export function advertisedLeaderOf(
 }
 
 /**
- * Returns the replica list for Kafka clients: the open segment's replicas, and a placeholder for
- * each missing one.
+ * Returns a partition's replica list for Kafka clients: the replicas of its open segment, padded
+ * with other node ids if replicas are missing. The list must not shrink while a node is replaced.
+ * Tools read its length as the replication factor, and some re-create a topic whose factor differs
+ * from their configuration.
  *
- * The list doesn't shrink while a node is replaced. Tools read its length as the replication
- * factor, and some re-create a topic whose factor differs from their configuration.
- *
- * An explicit assignment keeps its order, because tools wait until they read back exactly the list
- * that they sent.
+ * If the replicas match an explicit assignment, that list is returned in its own order, because
+ * tools wait until they read back exactly what they sent.
  */
 export function listedReplicasOf(partition: PartitionInfo, state: ClusterNodes): readonly number[] {
   const { draining, expectedNodes, nodes } = state;

@@ -1,12 +1,13 @@
 /**
  * Imports topics while preserving message offsets, for `walrus restore --as`.
  *
- * The receiving node writes sealed segments for a topic that doesn't exist yet. They contain plain
- * batches and gap records, like compacted segments. One metadata command then creates the topic, so
- * it appears atomically. Repair replicates the segments to other nodes.
+ * The receiving node writes sealed segments for a topic that doesn't exist yet. Like compacted
+ * segments, they contain record batches, and *gap records* for the offsets without messages. One
+ * metadata command then creates the topic, so it appears atomically. Repair replicates the segments
+ * to other nodes.
  *
- * ⛔ The logs of an import have a random generation. Their names therefore never collide with those
- * of another import, or of a topic that a client creates concurrently.
+ * ⛔ The names of an import's logs include a random number (the *generation*). So they never collide
+ * with those of another import, or of a topic that a client creates concurrently.
  *
  * @module
  */
@@ -53,12 +54,12 @@ const OFFSET_MAX = 2 ** 52;
 const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
 /**
- * An import reserves a topic epoch that is ahead of the next one by one to two times this number. A
- * topic epoch distinguishes topics that have had the same name.
+ * An import skips at least this many topic epochs, and fewer than twice as many. A *topic epoch* is
+ * a number that distinguishes topics that have had the same name.
  *
- * ⛔ The import commits its groups' offsets for that epoch before the topic exists. If it then
- * fails, the next topic with that name must get another epoch, or those offsets would apply to it
- * (rule M11 in docs/internals/restore.md). A full restore skips more epochs.
+ * ⛔ The import commits its groups' offsets for its epoch before the topic exists. If the import
+ * then fails, the next topic with that name must get another epoch, or those offsets would apply to
+ * it (rule M11 in docs/internals/restore.md). A restore of the whole cluster skips more epochs.
  */
 const SKIPPED_EPOCHS = 250;
 /** Maximum number of groups whose offsets are committed concurrently. */
@@ -100,8 +101,9 @@ export interface ImportApi {
   /** Starts an import and returns its id. @throws {TopicExistsError | RejectedError} */
   begin(topic: string, spec: NewTopic, options?: Owned): Promise<number>;
   /**
-   * Appends records to a partition, which starts at its first message. A partition without messages
-   * starts and ends after its last records. A failure aborts the import.
+   * Appends records to a partition of the import `id`. The partition's log start offset becomes the
+   * offset of its first message. If its records contain no message at all, it is created empty, at
+   * the offset where they end. A failure aborts the import.
    *
    * @throws {RejectedError | DiskFullError}
    */
@@ -339,9 +341,10 @@ interface LogSpan {
 }
 
 /**
- * Converts the records of a request to plain batches and gap records, and splits them across the
- * partition's last log and new logs. A log ends after {@link LOG_OFFSETS_MAX} offsets, even within
- * a gap. Updates the partition's `baseOffset` until its first message arrives.
+ * Splits the records of an import request into one piece per log: first for the partition's last
+ * log, if that has room, and then for new logs. Offsets without messages become *gap records*. A
+ * log covers at most {@link LOG_OFFSETS_MAX} offsets, so a long gap spans several logs. The
+ * partition's first message sets its `baseOffset`.
  *
  * @param options.bytesMax Payload size at which the next request starts a new log.
  * @param options.logsLeft Number of logs that the import can still create.
@@ -406,10 +409,10 @@ function* splitIntoLogs(
     end = offset + reader.offsets;
   }
   if (isEnd && !isEmpty && end < offset) {
-    // ⛔ The source partition ends with offsets that have no messages. Keep them. Otherwise new
-    // messages would reuse these offsets, and a consumer that is already past them would skip those
-    // messages (rule M11). The last offset gets a marker batch, as after compaction, because a
-    // consumer advances only when it receives a batch.
+    // ⛔ The source partition ends with offsets that have no messages. Keep these offsets. Otherwise
+    // new messages would reuse them, and a consumer that is already past them would skip those
+    // messages (rule M11 in docs/internals/restore.md). The last offset gets a control batch,
+    // because a consumer advances only when it receives a batch.
     yield* skipTo(offset - 1, 1);
     const timestampMs = span.timestampMsMax;
     const marker = encodeGapMarker({ timestampMs, crc32c });

@@ -3,8 +3,8 @@
  * cannot reach but that are evidently alive. For example:
  *
  * 1. A firewall separates nodes 2 and 3. Node 1 and the clients still reach both.
- * 2. Node 3 continues to lead its partitions if node 1 can't take them over, for example because it
- *    is impaired.
+ * 2. Node 3 continues to lead its partitions if node 1 can't take them over, for example because
+ *    its disk or network is slow.
  * 3. Node 2 must not report these partitions as leaderless. Kafka clients would keep polling it for
  *    metadata.
  *

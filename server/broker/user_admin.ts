@@ -257,12 +257,12 @@ export class UserAdmin implements UserApi {
   }
 
   /**
-   * Returns the stored ACLs that a request revokes.
+   * Returns the stored ACLs that a request revokes. With `isExact`, these are just the listed ones.
    *
-   * ⛔ The upgrade to metadata version 3 replaced a set of six single-operation ACLs with one ACL
-   * `all`, but scripts still revoke the six. A request that revokes all six therefore revokes
-   * `all`. One that revokes fewer is rejected. It would have to replace `all` with the remaining
-   * operations, and two such concurrent requests would each grant what the other revokes.
+   * ⛔ Otherwise, revoking the six basic operations also revokes an ACL `all`. The upgrade to
+   * metadata version 3 merged those six ACLs into `all`, but scripts still revoke the six. Revoking
+   * only some of them is rejected. It would have to replace `all` with the remaining operations,
+   * and two concurrent requests would each grant what the other revokes.
    *
    * @throws {RejectedError} if `all` would still allow a revoked operation.
    */
@@ -297,10 +297,10 @@ export class UserAdmin implements UserApi {
   }
 
   /**
-   * Proposes a command that is rejected if applied twice. `Metadata.propose` resends it after a
-   * lost response.
+   * Proposes a command that is rejected if applied twice. `Metadata.propose` resends a command
+   * after a lost response, so a rejection may mean that the first attempt has succeeded.
    *
-   * @param isDone Whether the first attempt has taken effect.
+   * @param isDone Whether the command has taken effect. If so, a rejection is ignored.
    */
   async #proposeOnce(command: UserCommand, isDone: () => boolean): Promise<void> {
     try {

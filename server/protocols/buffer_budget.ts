@@ -10,8 +10,9 @@ import type { Claimant, MemoryPool, Reservation } from "../common/mod.ts";
 /** Fraction of the pool that reservations leave free, because session buffers grow without one. */
 const HEADROOM_FRACTION = 1 / 4;
 /**
- * Limit on the buffer that one connection retains: a fraction of the budget, within bounds. A full
- * request of a default Kafka producer is slightly larger than 1 MiB.
+ * Maximum size of the read buffer that one connection keeps between requests: a fraction of the
+ * budget for all connections, clamped to these bounds. The upper bound fits a full request of a
+ * default Kafka producer, which is slightly larger than 1 MiB.
  */
 const RETAINED = { fraction: 1 / 16, bytesMin: 512 * 1024, bytesMax: 2 * 1024 * 1024 } as const;
 

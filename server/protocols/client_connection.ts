@@ -8,8 +8,8 @@
  *
  * A user over quota is throttled before its next request. Responses are never delayed. Kafka
  * clients receive the throttle time in the response (KIP-219) and back off. Other clients see
- * higher latency and TCP backpressure. docs/internals/quotas.md defines rule L3, and memory.md rule
- * Y7.
+ * higher latency and TCP backpressure. Heartbeats, acknowledgements and logins are exempt, so that
+ * consumers keep their partitions and leases (rule L3 in docs/internals/quotas.md).
  *
  * @module
  */
@@ -40,9 +40,9 @@ export const WRITE_CHUNK_BYTES = 1024 * 1024;
  */
 const HANDLING_MS_MAX = 8000;
 /**
- * Maximum number of bytes read without a throttle check. The check normally runs on the first read
- * after a response, which is near a request boundary. This limit covers clients that receive no
- * response for a long time.
+ * Maximum number of bytes that a connection reads without checking the user's byte-rate quota.
+ * Normally it checks on the first read after each response. Without this limit, a client that gets
+ * no responses, such as a producer with acks=0, would never be throttled.
  */
 const PENDING_RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
 /**
@@ -201,12 +201,14 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Finds out whether a client has gone away, if its input has ended while one of its appends is
-   * waiting. The client may have closed the socket, or only its sending side. Both send a FIN, but
-   * a closed socket answers data with a reset (RFC 9293, 3.6.1). So this method writes twice: if
-   * the client is gone, the second write fails.
+   * Checks whether the client is gone. Call it when the client's input has ended. It does nothing
+   * unless one of the client's appends is still waiting for admission.
    *
-   * @param sendProbe Writes something that a client which still reads can accept.
+   * The client may have closed the socket, or only its sending side. Both send a FIN, but a closed
+   * socket answers data with a reset (RFC 9293, 3.6.1). So this method writes twice: if the client
+   * is gone, the second write fails.
+   *
+   * @param sendProbe Writes bytes that are harmless to a client that is still reading.
    */
   async probeSender(sendProbe: () => Promise<void>): Promise<void> {
     const { flow } = this;
@@ -270,10 +272,10 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Returns the identity under which a large request or message waits for a memory pool, like
-   * {@link claimant}. Its traffic class depends on its size, and on how fast this connection's
-   * previous large transfer was. A short transfer thus doesn't queue behind much longer ones (rule
-   * Y7 in docs/internals/memory.md).
+   * Describes this client to a memory pool, for reserving `bytes` for a large request or message.
+   * The pool has a separate queue for each *traffic class*. The class is chosen by `bytes`, and by
+   * the speed of this connection's previous large transfer. So a short transfer doesn't queue
+   * behind much longer ones (rule Y7 in docs/internals/memory.md).
    */
   transferClaimant(bytes: number, copies = 1): Claimant {
     const holder = this.holder(copies);
@@ -294,9 +296,10 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Returns a `Holder`, through which a pool detects stalls and evicts this client.
+   * Returns the callbacks with which a memory pool measures how long this client has stalled, and
+   * closes its connection to reclaim the memory.
    *
-   * @param copies How many times the session's buffers contain the reserved bytes.
+   * @param copies How many copies of the reserved bytes the session's buffers contain.
    */
   holder(copies = 1): Holder {
     return {
@@ -385,10 +388,10 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Ends the exemption from throttling that {@link beginExemption} began. Call it before a request
-   * that is subject to the quota. That request was read without a delay, so this returns a promise
-   * for the delay if the user is over quota. Otherwise a client could evade its quota by sending a
-   * heartbeat or a login before each request.
+   * Makes reads subject to the byte-rate quota again, after {@link beginExemption}. Call it before
+   * handling a request that is not exempt. If that request was read during the exemption and the
+   * user is over quota, it returns a promise for the skipped delay. Otherwise a client could evade
+   * its quota by sending an exempt request, such as a heartbeat, before each other one.
    */
   endExemption(): Promise<void> | undefined {
     if (!this.#isExempt) return undefined;
@@ -477,7 +480,8 @@ export class ClientConnection implements Connection {
     if (this.#unchargedBytes === 0) return;
     const user = this.#sender;
     if (user !== null) this.#quota!.quotas.received(user, this.#unchargedBytes);
-    // A client could otherwise evade its quota by making the node write before the login: with
+    // The user isn't known yet, so keep the byte count, and charge it after the login. If it were
+    // reset, an HTTP client could evade its quota by making the node write before the login: with
     // `Expect: 100-continue`, or with a pipelined request that needs no login.
     else if (this.isThrottledBySession) return;
     this.#unchargedBytes = 0;

@@ -250,11 +250,13 @@ export class ClientListener {
   }
 
   /**
-   * Stops accepting connections. Resolves when every session has responded to the requests that it
-   * has read, or after `limitMs`. Closing immediately would leave the outcome of in-flight requests
-   * unknown. Clients that react to the error `unavailable` by moving to another node get a short
-   * time to disconnect by themselves. The other sessions are finished at once, because their
-   * clients cope better with a closed connection than with an error response.
+   * Stops accepting connections, and ends the sessions. Resolves when all have ended, or after
+   * `limitMs`. Each session first responds to the requests that it has read, so that their outcome
+   * is known.
+   *
+   * Clients that move to another node on the error `unavailable` get a short time to disconnect by
+   * themselves. All other sessions are told to finish at once, because their clients cope better
+   * with a closed connection than with that error.
    */
   async drain(limitMs: number): Promise<void> {
     this.#stopAccepting();
@@ -367,8 +369,10 @@ export class ClientListener {
   }
 
   /**
-   * @throws {UnavailableError} if the user exceeds its connection quota on this node. A user
-   * without a quota is limited to a fair share of the node's connections.
+   * Checks the user's connection quota on this node. A user without a quota is limited to a fair
+   * share of the node's connections, except with the cluster password or the owner token.
+   *
+   * @throws {UnavailableError} if the user has too many connections.
    */
   #requireCapacityFor(user: string | null): void {
     if (user === null) return;

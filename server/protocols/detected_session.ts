@@ -30,8 +30,9 @@ const FIRST_READ_BYTES = 256;
  */
 const NOT_SERVING_READ_BYTES = 6;
 /**
- * Timeout for the byte that distinguishes a Kafka request from an oversized text frame, in
- * milliseconds. A text client may send only the length prefix and then wait for the error.
+ * Maximum wait for a connection's fifth byte, in milliseconds, if the first four could be the
+ * length of either a Kafka request or an oversized text frame. The fifth byte tells them apart, but
+ * a text client may send only the length and then wait for the error.
  */
 export const DETECTION_TIMEOUT_MS = 2000;
 

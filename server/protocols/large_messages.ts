@@ -115,8 +115,9 @@ export class LargeMessages {
   }
 
   /**
-   * Waits for `bytes` of memory and reads again. The reservation is `null` if the new result is
-   * small.
+   * Waits until `bytes` of memory are reserved, and repeats a read whose result was discarded for
+   * lack of memory. Returns the new result and its reservation, which is `null` if the result is
+   * too small to need one.
    *
    * @throws {UnavailableError} if the reservation times out.
    */

@@ -2,7 +2,8 @@
  * Reserves memory for large requests. A request is copied several times for the disk and for
  * replication, and any number of clients may send one concurrently. So each part of a large request
  * is read only after its memory is reserved, and the request holds the reservation until it is
- * handled. docs/internals/memory.md defines rule Y7.
+ * handled. Memory is reserved ahead only for what the client sends in about a second, so that slow
+ * clients can't hold all of it (rule Y7 in docs/internals/memory.md).
  *
  * @module
  */

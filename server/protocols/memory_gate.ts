@@ -1,7 +1,7 @@
 /**
- * The memory gate for HTTP and Kafka requests. Sessions apply it to every request, so handlers need
- * no memory accounting of their own. docs/internals/memory.md defines the pools and the rules. A
- * request passes these steps:
+ * Reserves memory for HTTP and Kafka requests. Sessions pass every request through this gate, so
+ * handlers need no memory accounting of their own. docs/internals/memory.md defines the pools and
+ * the rules. A request passes these steps:
  *
  * | step | memory pool | reserves |
  * | ---- | ----------- | -------- |
@@ -12,8 +12,8 @@
  * | {@link MemoryGate.suspend} | `connections` | what it retains while it waits, instead of all the above |
  * | {@link MemoryGate.respond} | the last pool that it used | the response's size, until the client has read it |
  *
- * Y2: to prevent deadlock, a request waits for the pools only in this order. No request waits for
- * `responses` or `connections`.
+ * To prevent deadlock, a request waits for the pools only in this order (rule Y2 in
+ * docs/internals/memory.md). No request waits for `responses` or `connections`.
  *
  * @module
  */
@@ -266,11 +266,12 @@ export class MemoryGate implements PollMemory {
 
   /**
    * Call this when the response is built. It replaces the request's estimated reservations with one
-   * for the response's actual size, and returns that reservation. Release it once the client has
-   * read the response. Bytes that it doesn't cover count as the connection's buffers.
+   * for the response's actual size. Returns that reservation, or `null` if the response needs none.
+   * Release it once the client has read the response. Any bytes beyond the reservation count toward
+   * the limit on connection buffers.
    *
-   * @param options `isFetch`: the handler has read without {@link broker}, and has sized
-   * {@link responses} itself.
+   * @param options `isFetch`: the handler has already reserved the response's memory in
+   * {@link responses}, because it has read the records without {@link broker}.
    */
   respond(lengthBytes: number, { isFetch = false } = {}): Reservation | null {
     const { budgets, connection } = this.#client;

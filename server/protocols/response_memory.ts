@@ -26,9 +26,9 @@ const UNCONDITIONAL_FRACTION = 1 / 3;
 const SHORTAGE_FRACTION = 1 / 8;
 
 /**
- * Owns the reservation for the response that one connection is preparing. Reserve before each read:
- * thousands of waiting requests can wake up simultaneously, and all would pass a check that
- * reserves nothing.
+ * Holds the memory reservation for the response that one connection is preparing. Reserve before
+ * each read of records. Merely checking for free memory isn't enough: thousands of long polls can
+ * wake up at once, and all would pass the check.
  */
 export class ResponseMemory {
   readonly #pool: MemoryPool;

@@ -121,8 +121,9 @@ export interface AcceptedClient {
    */
   access: Access;
   /**
-   * Creates a separate `Access`, because one connection may carry HTTP requests of several users.
-   * `forwardedFor` is the original client's address, as reported by a proxy.
+   * Creates a new `Access`, the object that holds a login and checks its ACLs. One connection may
+   * need several, because it may carry HTTP requests of several users. `forwardedFor` is the
+   * original client's address, as reported by a proxy.
    */
   openAccess: (forwardedFor?: string | null) => Access;
   login: ConnectionLogin;

@@ -8,15 +8,15 @@
 import type { Clock } from "../../world/mod.ts";
 
 /**
- * Maximum time that a request waits for the node to start, in milliseconds. Together with
- * `BOOTSTRAP_WAIT_MS`, it is below the usual client timeout of 10 s, so that the client receives
- * the node's error.
+ * Maximum time that a request waits for the node to start, in milliseconds. A new node may first
+ * spend `BOOTSTRAP_WAIT_MS` waiting for an existing cluster. The sum must be below the usual client
+ * timeout of 10 s, so that the client receives the node's error.
  */
 export const START_WAIT_MS_MAX = 4000;
 
 /**
- * Owns the requests that wait for the node to start. The node closes and opens it, and the sessions
- * wait on it. Each connection has at most one waiting request, so the connection limit bounds their
+ * Makes requests wait while the node starts. The node closes the gate, and opens it when the start
+ * is over. Each connection has at most one waiting request, so the connection limit bounds their
  * memory.
  */
 export class StartGate {

@@ -7,8 +7,8 @@
  *   committed offsets. The components that write the state charge the quota, and the broker
  *   throttles the user (`auth/call_costs.ts`).
  * - `shares.ts` divides a global limit, such as the partition limit, among users.
- * - `state_shares.ts` divides the memory for groups and transactional ids, with headroom for those
- *   that exist.
+ * - `state_shares.ts` divides the memory for groups and transactional ids, and rejects new ones
+ *   early, so that existing ones can still grow.
  *
  * @module
  */

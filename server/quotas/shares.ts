@@ -50,9 +50,10 @@ export class Shares {
   }
 
   /**
-   * Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the
-   * fair share. `max` replaces the combined limit of all owners. A node with little memory passes a
-   * lower one.
+   * Returns how much more `owner` may use. It is negative if the owner is over its limit.
+   *
+   * @param quota The owner's explicit limit, which replaces its fair share.
+   * @param max The combined limit of all owners. A node with little memory passes a lower one.
    */
   capacityFor(owner: string, quota: number | null = null, max: number = this.max): number {
     const used = this.usedBy(owner);
@@ -61,9 +62,11 @@ export class Shares {
   }
 
   /**
-   * Returns the usage and the maximum of the limit that is fullest, for alerts. That is either the
-   * combined limit `max`, or the limit of one owner, who is then named in `by`. `capacityOf` must
-   * be the function with which the caller admits requests, so that both agree.
+   * Returns the usage and the maximum of the limit that is closest to being reached, for alerts.
+   * That is either the combined limit `max`, or the limit of one owner, who is then named in `by`.
+   *
+   * @param capacityOf Returns how much more an owner may use. Pass the function that admits
+   * requests, so that the alert matches the rejections.
    */
   nearestLimit(
     capacityOf: (owner: string) => number = (owner) => this.capacityFor(owner),

@@ -1,8 +1,8 @@
 /**
  * Fair shares of the memory for durable state, such as groups and transactional ids.
  *
- * ⛔ Y4 (docs/internals/memory.md): this state is never deleted to make room. New state is rejected
- * first, which leaves headroom for the state that exists.
+ * ⛔ This state is never deleted to make room (rule Y4 in docs/internals/memory.md). Instead, new
+ * groups and ids are rejected before the memory is full, so that existing ones can still grow.
  *
  * @module
  */
@@ -10,7 +10,8 @@
 import { capacityIn, Shares } from "./shares.ts";
 
 /**
- * The purpose of additional memory.
+ * Why a user needs more memory for groups or transactions. The purpose decides how much the user
+ * may fill: a part of the total memory, or of its own quota if it has one.
  *
  * | purpose | example | limit for a single user |
  * | ------- | ------- | ----------------------- |

@@ -9,12 +9,13 @@ import type { Clock, Timer } from "../../world/mod.ts";
 import { RateLimit } from "../common/mod.ts";
 
 /**
- * The priority of a call that waits for an account.
+ * The priority of a call that waits for a user's storage quota. The quota's *balance* is negative
+ * while the user has stored more than its rate allows.
  *
  * - `start`: starts new work. It waits while the balance is negative.
- * - `finish`: renews or completes existing work, such as a lease or a membership. It may overdraw
- *   the account by {@link OVERDRAFT_MS}. So a throttled worker acquires fewer messages, but doesn't
- *   lose its leases.
+ * - `finish`: renews or completes existing work, such as a lease or a membership. It waits only if
+ *   the debt exceeds {@link OVERDRAFT_MS} worth of quota. So a throttled worker acquires fewer
+ *   messages, but doesn't lose its leases.
  */
 export type Priority = "start" | "finish";
 

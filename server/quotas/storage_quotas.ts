@@ -23,20 +23,21 @@ export const ENTRY_OVERHEAD_BYTES = 80;
 /** Interval at which charges are broadcast to the other nodes, in milliseconds. */
 const BROADCAST_MS = 10;
 /**
- * Bytes that a call reserves while it runs, because its actual cost is charged later. Without a
- * reservation, calls on all of a user's connections would be admitted at once while the balance is
- * still positive.
+ * Bytes of its user's storage quota that a call reserves while it runs, because its actual cost is
+ * charged only later. Without a reservation, calls on all of the user's connections would be
+ * admitted at once, before any of them has used up the quota.
  */
 const RESERVED_BYTES = 8192;
 /** Maximum duration of a reservation, in milliseconds. A long poll releases it early. */
 const RESERVED_MS_MAX = 50;
 
 /**
- * The accounts of each user. Each is refilled at the rate of the user's inbound quota.
+ * Each user's storage quota has two *accounts*, which are token buckets of bytes. Each is refilled
+ * at the rate of the user's inbound quota.
  *
  * - `state`: offsets, groups, transactions, queue state records and metadata commands.
- * - `copies`: dead letters and redriven messages. One copy can use minutes of the quota, and must
- *   not block acknowledgements.
+ * - `copies`: messages that a queue copies to or back from its dead-letter topic. One copy can use
+ *   minutes of the quota, and must not block acknowledgements.
  */
 export const STORAGE_ACCOUNTS = ["state", "copies"] as const;
 

@@ -57,10 +57,10 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
   if (failure !== null) return withRunbook("runbooks/storage-failed.md", [failure]);
   const others = statuses.filter(({ id }) => id !== queriedNode.id);
   const all = [queriedNode, ...others];
-  // Without a Raft majority, no node catches up and most background jobs fail. These effects are
-  // omitted, because they would obscure the cause. Decide that from `nodes`, which is also the
-  // source for reporting the missing leader. The node's status may be from before an election, so
-  // with it both cause and effects could be omitted, and `check` would pass.
+  // Without a Raft leader, no node catches up and most background jobs fail. Omit these effects,
+  // because they would obscure the cause. Look for the leader in `nodes`, as the report of a
+  // missing leader does. The queried node's status may be older and show no leader. Then the
+  // effects would be omitted although no cause is reported, and `check` would pass.
   const showsEffects = hasRaftLeader(nodes);
   const sources: [runbook: string, problems: ClusterProblem[]][] = [
     ["runbooks/disk-full.md", diskProblems([queriedNode])],
@@ -127,9 +127,9 @@ function saturationProblems({ id, saturatedMs }: NodeStatus): ClusterProblem[] {
 }
 
 /**
- * Reports the impaired nodes, except those that are already reported as down. It combines the
- * queried node's verdicts with each node's verdict about itself. A node that alone considers itself
- * impaired is reported too, because it moves its partitions away.
+ * Reports the *impaired* nodes: those that are up, but have a bad disk or network. A node is
+ * reported if the queried node considers it impaired, or if it considers itself so. Its own opinion
+ * is enough, because it then moves its partitions away.
  */
 function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): ClusterProblem[] {
   const own = statuses.flatMap(({ id, impaired }) => impaired.filter(({ node }) => node === id));

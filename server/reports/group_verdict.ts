@@ -143,8 +143,8 @@ export function stallFinder(
 /**
  * Counts the restarts of each client, which is identified by its client id and host. A restart is a
  * member that leaves or times out, followed by a join. Joins alone don't count, because several
- * members may have the same client id. A client with at most one restart per current member is
- * omitted, because that is a normal rolling deployment.
+ * members may have the same client id. A client is omitted unless it has more restarts than current
+ * members, because a normal rolling deployment restarts each member once.
  */
 export function restartsOf(
   rebalances: readonly RebalanceEvent[],

@@ -62,8 +62,9 @@ export function problemLine({ advice, text }: ClusterProblem): string {
 }
 
 /**
- * Returns the node's storage failure as a problem, or `null`. Such a node is disconnected and
- * considers all peers down, so the rest of its report is meaningless.
+ * Returns the node's storage failure as a problem, or `null` if its storage works. A node with
+ * failed storage is disconnected and considers all peers down, so the rest of its report is
+ * meaningless.
  */
 export function storageFailureOf(
   { id, nodeCount, storageFailure: failure }: {

@@ -23,8 +23,9 @@ export interface TopicsView {
   isLive: (node: number) => boolean;
   underReplication: (partition: PartitionInfo) => (segment: SegmentInfo) => boolean;
   /**
-   * Returns the high watermark and the shared cursor, or `null` if they are unknown. Only the local
-   * leader has the cursor: a remote leader reports just the high watermark.
+   * Returns a partition's high watermark (`next`) and the read position of the text protocol's
+   * `GET` (`cursor`), or `null` if they are unknown. `cursor` is `null` unless this node leads the
+   * partition.
    */
   led: (
     partition: PartitionInfo,
@@ -62,8 +63,9 @@ function bytesOf(segments: readonly SegmentInfo[]): number {
 }
 
 /**
- * Whether a partition is offline for writes. If the leader has the only replica of the open
- * segment, no recovery starts, and the partition waits for that node.
+ * Whether a partition is offline for writes, given its open segment. It is while that segment is
+ * being sealed. It also is if the segment's only replica is on a node that is down, because no
+ * other node can take over.
  */
 export function isOffline(open: SegmentInfo, isLive: (node: number) => boolean): boolean {
   return open.isSealing || (open.replicas.length === 1 && !isLive(open.leader));

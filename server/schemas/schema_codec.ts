@@ -175,9 +175,10 @@ export class SchemaCodec {
   }
 
   /**
-   * Replaces the JSON in a part of each message with its encoding. A null part stays null.
+   * Returns the messages with the JSON in their key or value (`part`) encoded by a schema from the
+   * registry. A null key or value stays null.
    *
-   * @throws {InvalidSettingError} for an unknown schema, or with the field that doesn't fit it.
+   * @throws {InvalidSettingError} if the schema is unknown, or the JSON doesn't fit it.
    * @throws {UnavailableError}
    */
   async encode<Message extends Content>(
@@ -227,8 +228,9 @@ export class SchemaCodec {
   }
 
   /**
-   * Encodes a key with the schema of the message `like`, or with the latest one of `TOPIC-key`.
-   * Returns `null` if there is no such schema.
+   * Encodes a JSON key with the schema that the key of the message `like` uses. Without `like`, it
+   * uses the latest schema of the registry subject `TOPIC-key`. Returns `null` if there is no such
+   * schema.
    *
    * @throws {InvalidSettingError | UnavailableError} as {@link encode} does.
    */

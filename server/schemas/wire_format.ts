@@ -61,9 +61,9 @@ function hasIdHeader(message: Content, part: Part): boolean {
 }
 
 /**
- * Whether a key or value may be a plain 64-bit number, or for a key, such a number followed by a
- * Kafka Streams window. A big-endian number from 2^24 on can be mistaken for Confluent's wire
- * format, because its first bytes read as a zero byte and a nonzero schema id.
+ * Whether a key or value may be a plain 64-bit integer, without a schema. A key may also have the
+ * timestamps of a Kafka Streams window after the integer. It matters because a big-endian integer
+ * from 2^24 on can look like Confluent's wire format: a zero byte, and then a nonzero schema id.
  */
 export function mayBeLong(message: Content, part: Part): boolean {
   const bytes = message[part];

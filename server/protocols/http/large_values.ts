@@ -15,8 +15,8 @@ import { characterStart, controlCharsIn, ESCAPED_FRACTION_MAX } from "./common/m
 
 /**
  * Bytes of a large value that are encoded and written per step. It is a multiple of 3, so that
- * Base64 chunks need no padding. It is about one write chunk, because each completed write counts
- * as progress: with smaller steps, a very slow client wouldn't be detected as stalled.
+ * Base64 chunks need no padding. Don't make it much smaller than `WRITE_CHUNK_BYTES`. The stall
+ * check counts each completed write as progress, so it would miss a very slow client.
  */
 const STEP_BYTES = WRITE_CHUNK_BYTES - WRITE_CHUNK_BYTES % 3;
 /** Minimum time charged for one step, in milliseconds. */

@@ -185,7 +185,6 @@ export function* encodeInSteps<N extends ApiName>(
   writer.int32(correlationId);
   if (isFlexible && api !== "ApiVersions") writer.unsigned(0);
   // Unchecked cast: the body's type is derived from the same schema as the fields.
-  // Unchecked cast: the body's type is derived from the same schema.
   yield* encodeFieldsInSteps(schema.response, body as never, writer, { version, isFlexible });
   const parts = writer.parts();
   const [first] = parts;

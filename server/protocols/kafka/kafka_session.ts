@@ -79,8 +79,8 @@ const DISCARD_BYTES = 256;
 
 /**
  * Maximum request size before authentication, in bytes. Without a limit, unauthenticated clients
- * could exhaust the shared request memory. A Metadata request for many topics may exceed this
- * limit.
+ * could exhaust the shared request memory. The limit applies even to a valid request, such as
+ * Metadata for very many topics.
  */
 const LOGIN_FRAME_BYTES_MAX = 64 * 1024;
 
@@ -356,9 +356,9 @@ export class KafkaSession implements Session {
       if (count === null) return;
       this.#pendingRead = null;
       this.#reads++;
-      // Disconnect if the node isn't serving. Clients switch nodes only after certain errors, so
-      // they would retry here for minutes and then drop their messages. This node's leader metadata
-      // may also be stale.
+      // Disconnect if the client's login was revoked, or if the node isn't serving. Errors wouldn't
+      // make clients leave a node that isn't serving: they would retry here for minutes, and then
+      // drop their messages. This node's leader metadata may also be stale.
       if (this.#client.access.broker().isNotServing || this.#isLoggedOut) return;
       this.#isServing = true;
       this.#updateFrameLimit();
@@ -467,9 +467,9 @@ export class KafkaSession implements Session {
     }
     this.#largeRequest.stopStallTimer();
     const frame = bytes.subarray(start, end);
-    // Delay a throttled lookup, such as Metadata, before it reserves memory, so that it holds none
-    // for its response while it waits. A large request still holds the memory for its own bytes. If
-    // other clients need that memory, the pool closes this connection.
+    // Requests such as Metadata (*lookups*) have their own rate limit. Apply its delay before
+    // reserving memory for the response, so that none is held during the wait. A large request does
+    // hold the memory for its own bytes, and is disconnected if other clients need that.
     const delay = apiOf(frame)?.isLookup ? connection.awaitLookup(lengthBytes) : undefined;
     const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
     if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);

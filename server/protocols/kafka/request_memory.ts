@@ -14,9 +14,9 @@ import { type ApiName, APIS } from "./frames.ts";
 const STATE_BYTES_PER_BYTE = 16;
 
 /**
- * APIs whose memory use is proportional to the request size. They must not queue behind large
- * metadata responses. Any other API, including a new one, is assumed to touch every partition in
- * the cluster.
+ * APIs whose memory use is estimated from the request's size. For any other API, including a new
+ * one, the node reserves enough for every partition in the cluster. The listed APIs must not wait
+ * behind those large reservations.
  */
 const PROPORTIONAL_APIS: readonly ApiName[] = [
   "AddOffsetsToTxn",

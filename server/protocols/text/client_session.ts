@@ -7,7 +7,8 @@
  * order without bookkeeping, applies backpressure when the disk is slow, and limits a connection's
  * memory to its buffers.
  *
- * docs/internals/quotas.md defines rule L3.
+ * The byte-rate quota never delays a login, only the requests after it (rule L3 in
+ * docs/internals/quotas.md).
  *
  * @module
  */
@@ -58,9 +59,9 @@ const COMMAND_MS = 0.25;
 /** Maximum number of `GET`s in a batch that needs no reservation. */
 const SMALL_GETS_MAX = 16;
 /**
- * A `PING` counts as the client's handshake if it is the connection's first request, and arrives
- * within this many milliseconds of the connect. A later `PING` is a health check, which clients
- * send after 5 idle seconds (client/dispatcher.ts).
+ * A client declares that it switches nodes on the error `unavailable` by sending `PING` as its
+ * first request, within this many milliseconds of connecting. A later `PING` declares nothing. It
+ * is a health check, which clients send after 5 idle seconds (client/dispatcher.ts).
  */
 const FIRST_PING_MS = 4_000;
 
@@ -273,9 +274,9 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Adds the request to the current batch, or flushes the batch and handles the request. Returns
-   * `undefined` if there is nothing to wait for, because a promise would dominate the cost per
-   * message.
+   * Handles one request. A `PUT` or `GET` is batched with adjacent ones where possible. Any other
+   * request first flushes the batch. Returns `undefined` if there is nothing to wait for, because a
+   * promise would dominate the cost per message.
    */
   #handleFrame(): Promise<void> | undefined {
     const { bytes, start, end } = this.#reader;
@@ -476,9 +477,9 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Answers pipelined `GET`s for one topic, of which `left` are still unanswered. It consumes up to
-   * `count` messages, and writes one response for each. If the topic then has no more messages, the
-   * rest get an empty response. Returns the number of responses written.
+   * Answers some of the `left` pipelined `GET`s for one topic, and returns how many. It consumes up
+   * to `count` messages, and writes one response for each. If the topic then has no more messages,
+   * the remaining `GET`s get an empty response. After a failure, all get the error.
    */
   async #consume(
     topic: string,

@@ -73,9 +73,10 @@ export class PutFastPath implements PutWaiter {
   }
 
   /**
-   * Like `Connection.read`, but handles eligible `PUT`s itself and keeps reading. `into` must be
-   * the start of an empty buffer. Returns `null` if the connection doesn't currently support direct
-   * reads.
+   * Reads from the connection into `into`, which must be the start of an empty buffer. If a read
+   * contains only `PUT`s for one partition, this normally appends them, responds, and reads again.
+   * Otherwise it resolves with the byte count, like `Connection.read`. Returns `null` instead of a
+   * promise if the connection doesn't currently support reads by callback (`direct`).
    */
   read(into: Uint8Array): Promise<number | null> | null {
     const direct = this.#connection.direct ?? null;

@@ -1,6 +1,7 @@
 /**
- * The conversions of the sandbox. ⛔ Never import this in a node's process: schemas become code, and
- * payloads can take any time and memory.
+ * Converts between JSON and schema-encoded payloads. It runs in the *sandbox*, a separate process.
+ * ⛔ Never import this in a node's process: schemas are compiled to code, and payloads can take any
+ * time and memory.
  *
  * @module
  */

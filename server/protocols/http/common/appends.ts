@@ -126,8 +126,9 @@ interface MessagesRequest {
 }
 
 /**
- * Checks timestamps and keys against the topic's rules. Each partition checks them too, but by then
- * the others may have stored their messages.
+ * Checks the timestamps and keys of a request's messages against the topic's settings, before any
+ * is appended. Each partition checks them too, but by the time that one rejects its messages, other
+ * partitions may have stored theirs.
  *
  * @throws {HttpError | RecordBatchError}
  */
@@ -167,8 +168,9 @@ interface Routing {
 /**
  * Chooses the partitions for a request's messages. A retry with an `Idempotency-Key` must go to the
  * same partitions as the first attempt, because only they can deduplicate it. If partitions were
- * added in between, hashing gives another result. So this function first asks the partitions of the
- * earlier partition counts whether they have stored the request.
+ * added in between, hashing gives another result. So for each recent earlier partition count, this
+ * function computes the routing, and asks those partitions whether they have stored the request. If
+ * none has, it uses the current count.
  */
 async function routingOf(
   deps: AppendDeps,
@@ -252,10 +254,10 @@ export function validateHeaders(
 }
 
 /**
- * Appends the extra tombstones that delete a key in the other partitions that contain it
- * (`tombstone_copies.ts`). Call it after the request's own tombstones are stored, which hide the
- * older values from key lookups in the meantime. These batches don't use the `Idempotency-Key`: a
- * retry writes only the missing copies, and different content under the same key would be rejected.
+ * Appends copies of a request's tombstones to the other partitions that contain the deleted keys
+ * (`tombstone_copies.ts`). Call it after the request's own tombstones are stored, so that key
+ * lookups already treat the keys as deleted. The copies don't use the `Idempotency-Key`. A retry
+ * writes only the missing copies, and would be rejected for reusing that header with other content.
  */
 async function appendCopies(
   deps: AppendDeps,
@@ -399,9 +401,10 @@ class LineAppender {
   }
 
   /**
-   * Returns the error for a stream that `cause` has ended. After a partial write, a server error
-   * becomes `outcomeUnknown`. Otherwise the client would repeat the stream and create duplicates. A
-   * client error keeps its code, because clients don't retry it.
+   * Returns the error response for a streamed append that has failed with `cause`. Clients repeat a
+   * request after a 5xx or a 401, which would duplicate the lines that are already stored. So if
+   * any are stored, those errors become `outcomeUnknown`. Any error does if an append's outcome is
+   * unknown.
    */
   errorFor(cause: unknown): HttpError {
     const storedLines = this.position.count;
@@ -527,9 +530,9 @@ export async function partitionFor(
  * the messages. The partition leader then deduplicates a retry, and rejects different messages with
  * the same key as out of order.
  *
- * The hash includes the partition count with which the request was routed. A retry looks for its
- * first attempt under several counts (see {@link routingOf}), and must not mistake a batch that was
- * routed with one count for that of another.
+ * The hash includes `count`, the number of partitions over which the request was spread. If
+ * partitions were added, a retry tries each earlier count to find its first attempt
+ * ({@link routingOf}). Only the count that the first attempt used may match.
  */
 function producerOf(
   idempotencyKey: string,

@@ -1,8 +1,8 @@
 /**
  * Applies a filter to the messages of one read without blocking the event loop.
  *
- * KL7 (docs/internals/key-lookups.md): a small message is filtered synchronously. A large message
- * is filtered over several event loop turns, and only one request at a time may do so.
+ * A small message is filtered synchronously. A large message is filtered over several event loop
+ * turns, and only one request at a time may do so (rule KL7 in docs/internals/key-lookups.md).
  *
  * @module
  */

@@ -215,8 +215,9 @@ export class HttpSession implements Session {
   }
 
   /**
-   * Called before a response is sent. If another request has already arrived, the uncharged bytes
-   * include that one's, and remain for its user. Proxies don't pipeline requests.
+   * Called before a response is sent. If the request had no login, its bytes were charged to no
+   * user's quota. This forgets them, so that the connection's next user doesn't pay for them. They
+   * are kept if a pipelined request has already arrived, because the count then includes its bytes.
    */
   onResponse(): void {
     const isPipelined = this.#open.size > 1 || this.stream.readableLength > 0;

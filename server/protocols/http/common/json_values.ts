@@ -26,10 +26,11 @@ export const MessageInput = only({
 export type MessageInput = z.infer<typeof MessageInput>;
 
 /**
- * Replaces JSON values with their text.
+ * Returns the messages with each `value` replaced by its exact JSON text from the request body.
+ * Strings, `null` and `{"base64": …}` stay as they are.
  *
- * @param options.body Valid JSON: the only message, the array of messages, or an object with that
- * array in `field`.
+ * @param options.body The request body, as valid JSON: one message, an array of messages, or an
+ * object with that array in `field`.
  */
 export function withValueTexts<Each extends MessageInput>(
   messages: readonly Each[],

@@ -61,9 +61,10 @@ function isExemptFromQuota({ method, url }: RequestHead): boolean {
 }
 
 /**
- * Verifies a request's credentials, and caches the result on the connection. Logins are delayed
- * after failures for the same user and host. Without the cache, another client on this host that
- * still uses an old password would delay each of this client's requests by a second.
+ * Verifies a request's credentials. A login by `Authorization` header is cached on the connection,
+ * because logins are delayed after failures for the same user and host. Without the cache, another
+ * client on the same host that still uses an old password would delay each of this client's
+ * requests by a second.
  */
 async function newAccess(
   request: RequestHead,

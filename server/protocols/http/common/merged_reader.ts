@@ -373,10 +373,10 @@ class PartitionSource {
     const { lastStableOffset, logStartOffset } = await this.#offsets();
     // The offset is beyond the end of the partition.
     if (offset >= lastStableOffset) return { end: lastStableOffset, messages: [] };
-    // The read was out of range, but the offset is not below the log start offset that this node
-    // knows. Either the leader has applied a trim that this node hasn't, or the partition has just
-    // grown past the offset. Fail with a retriable error, because continuing at the end of the
-    // partition would skip retained messages.
+    // The read failed as out of range, but `offset` is not below the log start offset that this
+    // node knows. Either the leader has deleted records and this node doesn't know yet, or the
+    // partition has just grown past `offset`. Fail with a retriable error, because continuing at
+    // the end of the partition would skip retained messages.
     if (offset >= logStartOffset) {
       throw new UnavailableError(`failed to read ${this.#name} at offset ${offset}`);
     }

@@ -90,8 +90,8 @@ const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /**
  * Converts a stored message to JSON. The result holds no references to the message's buffer.
  *
- * @param largeValues Collects keys and values above 1 MiB. Without it, they are converted
- * immediately.
+ * @param largeValues Takes the keys and values above 1 MiB, to encode them in steps while the
+ * response is sent. Without it, they are encoded here.
  */
 export function messageJson(
   partition: number,

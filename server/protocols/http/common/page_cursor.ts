@@ -3,8 +3,8 @@
  * the topic with this id. A client passes the cursor back to continue. Partitions that were added
  * in the meantime are then included.
  *
- * With one partition, `00:17@id` selects the entire topic and `0:17@id` selects only that
- * partition.
+ * A cursor with a single entry, such as `0:17@id`, selects only that partition. If it stands for an
+ * entire topic that has one partition so far, it gets an extra leading zero: `00:17@id`.
  *
  * @module
  */
@@ -148,8 +148,9 @@ export async function boundsOf(
     const start = since === undefined ? 0 : await offsetAt(name, since) ?? stable;
     const end = until === undefined ? Infinity : await offsetAt(name, until) ?? stable;
     // If the time range begins at the oldest retained message, it may also have included messages
-    // that are now deleted. Use 0 as its lower bound then. A cursor below the log start offset thus
-    // stays there, and the reader reports the deleted offsets.
+    // that are now deleted. Its lower bound is then 0, not the log start offset. Otherwise a cursor
+    // in the deleted offsets would be moved up to the bound, and the client not be told what it
+    // missed.
     return [index, { start: start <= logStartOffset ? 0 : Math.min(start, stable), end }] as const;
   });
   return new Map(await Promise.all(bounds));

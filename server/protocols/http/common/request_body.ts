@@ -1,7 +1,7 @@
 /**
- * Reads request bodies. Buffered bytes are charged to the session, so that the listener can close
- * the largest sessions. A large body waits for a memory reservation, as in the other protocols
- * (large_request.ts).
+ * Reads request bodies. Each session counts its buffered bytes, so that the listener can close the
+ * sessions with the most if memory runs short. A large body waits for a memory reservation, as in
+ * the other protocols (large_request.ts).
  *
  * @module
  */

@@ -73,8 +73,9 @@ export function rejectionOf(
   const url = new URL(request.url);
   const { host, hostname } = url;
   const isOwnName = (name: string) => isNodeName(name, names);
-  // Check the host only for anonymous access, because a DNS rebinding page has no credentials.
-  // ⛔ The exempting header must start with `Sec-`: the Fetch standard forbids pages to set those.
+  // Against DNS rebinding, reject an unknown `Host`. Only anonymous access needs this, because an
+  // attacker's page has no credentials. Programs can skip the check with `Sec-Walrus-Client`. ⛔
+  // That name must start with `Sec-`, because browsers don't let pages set such headers.
   if (isOpen && !isOwnName(hostname) && !request.headers.has("sec-walrus-client")) {
     return new HttpError(
       421,

@@ -23,8 +23,9 @@ const COMPARED_BYTES_MAX = 256 * 1024;
 const HEAD_BYTES = 5;
 
 /**
- * Returns the key that is shown as `json`, or the one that a producer would write for it now.
- * Returns `null` if the request doesn't decode, or no schema fits.
+ * Returns the stored bytes of the message key that decodes to `json`. If the topic has no such key,
+ * returns the likeliest encoding of `json` under the topic's key schemas. Returns `null` if no
+ * schema fits, if there is no schema registry, or if the request lacks `decode=true`.
  */
 export async function findShownKey(
   json: string,
@@ -96,9 +97,9 @@ function compact(json: string): string {
 }
 
 /**
- * Samples the topic's keys to learn which schemas they use. `samples` has one message for each
- * schema id that keys begin with, and one whose schema id is in a header. `plain` has the sampled
- * keys that could not be decoded.
+ * Samples the topic's keys to learn which schemas they use. It takes one key for each schema id
+ * that keys begin with, and one key that begins otherwise, whose id may be in a header. Returns the
+ * keys that could be decoded in `samples`, and the rest in `plain`.
  */
 async function samplesOf(call: TopicCall): Promise<{ plain: Content[]; samples: Content[] }> {
   const { broker, params: { topic } } = call;

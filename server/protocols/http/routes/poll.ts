@@ -155,9 +155,9 @@ class Poll {
   async #startWait(): Promise<DataWait> {
     const { broker } = this.#call;
     const { offsets, partitions, topic, waitMs } = this.#options;
-    // ⛔ Check the ACL, the partition count and the topic id, because `waitForData` reports no
-    // errors. Pin the topic id, so that the offsets don't apply to a recreated topic of the same
-    // name.
+    // ⛔ `waitForData` reports no errors. So first make an empty read of the highest partition,
+    // which throws for a missing ACL, a missing partition or a wrong topic id. Keep the topic id
+    // for later reads, so that the offsets don't apply to a recreated topic of the same name.
     this.#topicId = (await this.#localOffsets(Math.max(...partitions))).topicId!;
     const names = await broker.partitions.allOf(topic);
     const targets = partitions.map((partition, i) => (

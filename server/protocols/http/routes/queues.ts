@@ -1,8 +1,9 @@
 /**
  * Queue routes for workers and operators.
  *
- * A receipt is `partition.offset.holder`. The lease holder is a random id, generated for each
- * acquire request.
+ * A worker acknowledges a message with its *receipt*, the string `partition.offset.holder`.
+ * `holder` identifies the owner of the lease. It is a random id, generated for each acquire
+ * request.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * The two pages of single sign-on (auth/oidc/sign_on.ts). They lie beside `/v1/session`, so that
- * their cookies have its path, also behind a proxy.
+ * The two pages of single sign-on (auth/oidc/sign_on.ts). Their URLs are in the same directory as
+ * `/v1/session`. A browser limits a cookie without `Path` to that directory, so all three share
+ * their cookies, even if a proxy adds a path prefix.
  *
  * @module
  */

@@ -93,10 +93,12 @@ export interface Call {
    */
   blockNextRequest(until: Promise<void>): void;
   /**
-   * Lets the coordinator take over the memory accounting of a request that waits for other members.
+   * For a request that waits for other group members, such as JoinGroup. Returns its size, and a
+   * callback that frees its buffer and this session's memory reservations. The group coordinator
+   * calls that once it has counted the request against its own memory limit.
    *
-   * @param payloads The request's binary fields. They are views of its buffer, which is freed
-   * during the wait.
+   * @param payloads The request's binary fields. They are views of the buffer, so they are empty
+   * after the callback.
    */
   held(payloads: readonly Uint8Array[]): HeldRequest;
   /** Whether the request must not wait, because the connection is about to close. */

@@ -85,9 +85,9 @@ export function offsetsRecordsOf(
     const isVisible = entry.kind === "offset" && call.broker.isOffsetVisible(entry);
     const fields = isVisible ? fieldsOf(entry, { writer, timestampMs: message.timestampMs }) : null;
     if (fields !== null) batch.addFields(message, fields);
-    // The last record of this read is hidden from the client. Send a tombstone with empty names at
-    // its offset. A client advances only past records that it receives, and lag monitors wait until
-    // they have reached the end offset.
+    // The last record of this read must be hidden from the client, so send a placeholder at its
+    // offset: a tombstone with an empty group and topic. A client advances only past records that
+    // it receives, and lag monitors wait until they have reached the end offset.
     else if (message === messages.at(-1)) {
       batch.addFields(message, [OFFSET_KEY(writer, { group: "", topic: "", partition: -1 }), null]);
     }

@@ -56,13 +56,15 @@ const DELAY_MS_MAX = 5000;
 const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 10 * 1024 } as const;
 
 /**
- * From this Fetch version on, all tested clients hide control batches (markers) from the
- * application. kafka-go (version 10) and kafka-python 2.0 (version 4) don't.
+ * The first Fetch version at which all tested clients hide control batches from the application.
+ * kafka-go (version 10) and kafka-python 2.0 (version 4) deliver them as messages.
  *
- * A *gap marker* is a control batch that ends a range of offsets without messages, so that
- * consumers advance past the range. Below this version, it is moved below the fetch offset, where
- * the client skips its record. From this version on, it keeps its offset, because KafkaJS and
- * Sarama ignore the last offset in a batch's header, and wouldn't advance otherwise.
+ * This matters for a *gap marker*, the control batch that moves consumers past a range of offsets
+ * without messages:
+ *
+ * - Older versions get its record below the fetch offset, where clients skip it. Only the last
+ *   offset in the batch's header moves them forward.
+ * - Newer versions get it at its real offset, because KafkaJS and Sarama ignore that header field.
  */
 const HIDES_MARKERS_VERSION_MIN = 11;
 
@@ -306,8 +308,9 @@ export class FetchRound implements PollResult {
   }
 
   /**
-   * Returns a read's records in memory that the response owns. Records that fill little of their
-   * read buffer are copied. Otherwise thousands of stalled clients could each pin a large buffer.
+   * Keeps a read's records in memory until the response is sent, and returns them. If they fill
+   * little of their read buffer, they are copied and the buffer is released. Otherwise thousands of
+   * stalled clients could each pin a large buffer.
    */
   #keep({ bytes, held, release }: Admitted<FetchedMessages>, records: Uint8Array[]): Uint8Array[] {
     let releaseBuffer = held === undefined ? release : held.releaseBuffer;

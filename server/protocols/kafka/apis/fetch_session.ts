@@ -1,7 +1,8 @@
 /**
  * Fetch sessions (KIP-227). An incremental request lists only the partitions whose position has
- * changed, and its response only those with records, an error or new offsets. See
- * docs/internals/protocols.md for rules FS1 to FS4.
+ * changed, and its response only those with records, an error or new offsets. A partition that the
+ * client has read to its end is *parked*: fetches skip it until it changes, apart from spot checks
+ * that detect a lost leadership (rules FS1 to FS4 in docs/internals/protocols.md).
  *
  * @module
  */
@@ -285,9 +286,10 @@ export class FetchSessionSlot {
   }
 
   /**
-   * Returns the request's updated session, `null` for a fetch without one, or an error code. A
-   * session that doesn't fit is closed, and its client continues with full fetches. Only the epoch
-   * marks a full fetch: kafka-go sends the id -1.
+   * Opens, updates or closes the connection's fetch session, as the request asks. Returns the
+   * session, `null` for a fetch without one, or an error code. A session with too many partitions
+   * is closed, and its client continues with full fetches. A full fetch is recognized by an epoch
+   * of 0 or less, whatever its session id, because kafka-go sends the id -1.
    */
   resolve(request: FetchRequest, call: SessionCall): FetchSession | number | null {
     const { sessionEpoch: epoch, sessionId: id } = request;

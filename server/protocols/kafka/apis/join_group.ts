@@ -8,8 +8,10 @@ import { GroupError } from "../../../features/groups/mod.ts";
 import { api, codeOf, ERROR_CODES } from "./api.ts";
 
 /**
- * Version 1: rebalance timeout. 2: throttle time. 4: MEMBER_ID_REQUIRED for new members. 5: static
- * membership. 7: protocol type in the response. 8: reason. 9: the leader may skip the assignment.
+ * The JoinGroup API. Version 1 adds the rebalance timeout, 2 the throttle time, 4
+ * MEMBER_ID_REQUIRED for new members, 5 static membership, 7 the protocol type in the response, and
+ * 8 the reason for joining. From version 9, the response can tell the leader to skip the
+ * assignment.
  */
 export const JoinGroup = api({
   key: 11,

@@ -77,10 +77,11 @@ interface RequestedPartition {
 }
 
 /**
- * Looks up the requested offset. ⛔ The result includes the offset's leader epoch. A consumer uses
- * the epoch of its position to detect that a restore has truncated the log, and until it receives a
- * message, this is its only source for one. Admin clients get it too, because they pass the result
- * on to consumers and commits.
+ * Looks up the requested offset, and the current leader epoch. The epoch is omitted if there is no
+ * such offset, or if the epoch changes during the lookup.
+ *
+ * ⛔ A consumer needs an epoch to detect that a restore has truncated the log. Until it receives a
+ * message, it has only this one. Admin clients get it too, because they pass it on to consumers.
  */
 async function findPosition(
   topic: string,

@@ -14,11 +14,12 @@ const BUDGET_FRACTION_MAX = 1 / 5;
 const BYTES_MAX = 1024 ** 3;
 
 /**
- * Returns the array field of a response, with the rows that `list` adds. Only the encoder can read
+ * Builds a long array field of a response. It calls `list`, and encodes each row that `list` adds
+ * at once. The result is only typed as an array: pass it to the response encoder, and don't read
  * it.
  *
  * @param schema The fields of a row, and the API's first flexible version.
- * @throws {LimitExceededError}
+ * @throws {LimitExceededError} if the encoded rows are too large.
  */
 export async function listingOf<const F extends Fields>(
   { budgets, version }: Pick<Call, "budgets" | "version">,

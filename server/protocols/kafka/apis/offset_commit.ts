@@ -90,8 +90,9 @@ export async function commitAll(
       errors.push(...await commit(batch));
     }
   } catch (error) {
-    // Fail the remaining chunks. Each attempt can take seconds, during which the client may time
-    // out and commit newer offsets on another connection. These stale offsets would overwrite them.
+    // Fail the remaining offsets without trying to commit them. Each further attempt could take
+    // seconds. Meanwhile the client may time out and commit newer offsets on another connection,
+    // which this request would then overwrite.
     while (errors.length < offsets.length) errors.push(error);
   }
   return errors;

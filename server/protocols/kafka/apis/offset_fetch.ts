@@ -116,9 +116,9 @@ async function fetchGroup(
   } catch (error) {
     return {
       errorCode: codeOf(error, "positions"),
-      // ⛔ Repeat the error for each partition. Version 1 has no top-level code, and aiokafka
-      // ignores it: it would conclude that the group has no offsets, and skip to the end of the
-      // log.
+      // ⛔ Repeat the error for each partition. Version 1 has no top-level error code, and aiokafka
+      // ignores that code in later versions. The client would conclude that the group has no
+      // offsets, and skip to the end of the log.
       topics: fields(topics ?? [], () => error as Error),
     };
   }

@@ -40,10 +40,12 @@ const ABORTABLE_SINCE = 11;
 const IMPLICIT_ADD_SINCE = 12;
 
 /**
- * Version 5: log start offset. 7: zstd. 8: record errors and error messages. 11:
- * TRANSACTION_ABORTABLE. 12: a batch implicitly adds its partition to the transaction.
+ * The schema of Produce. Version 5 adds the log start offset, 7 zstd, 8 record errors and error
+ * messages, and 11 TRANSACTION_ABORTABLE. From version 12, a batch implicitly adds its partition to
+ * the transaction.
  *
- * The advertised minimum version is 0 (`frames.ts`).
+ * ApiVersions also advertises the unsupported versions from 0, because old librdkafka disables
+ * compression otherwise (`frames.ts`).
  */
 export const PRODUCE = {
   key: 0,
@@ -97,9 +99,9 @@ export const Produce = api(PRODUCE, (request, call) => {
     ? undefined
     : { transactionalId, mayAdd: call.version >= IMPLICIT_ADD_SINCE };
   const shared = { acks, call, write };
-  // Use `map` and keep only the names, so that the pending appends aren't referenced from the
-  // request object or from an array literal. V8's garbage collector would otherwise retain them,
-  // and their buffers, longer. See `world/short_lived.ts`.
+  // Copy the topic names, so that the callback below doesn't retain the request. Build the arrays
+  // with `map`: V8's garbage collector would keep the contents of an array literal, here the
+  // pending appends and their buffers, for longer (`world/short_lived.ts`).
   const names = topicData.map(({ name }) => name);
   const topics = topicData.map(({ name, partitionData }) =>
     partitionData.map((data) => new ProducedPartition(name, data, shared))

@@ -13,8 +13,8 @@
  * 3. Its coordinator cache still holds this node's discarded broker, for which the next
  *    TxnOffsetCommit waits.
  *
- * **An impaired node** would keep its clients until their next metadata refresh, which takes
- * minutes.
+ * **An impaired node**, which is up but has a bad disk or network, sends its clients away too. They
+ * would otherwise stay until their next metadata refresh, which takes minutes.
  *
  * **A former leader** could make a consumer get records twice:
  *
@@ -35,9 +35,11 @@ import type { LeaderLocation, NodeCondition } from "../../../broker/mod.ts";
 /** One partition of a request, and the state of the node. */
 export interface RoutedRequest extends NodeCondition {
   /**
+   * What is about to be served. Two kinds need an explanation:
+   *
    * - `followerFetch`: a fetch that Kafka would serve as a follower (KIP-392). KafkaJS sends those,
    *   and would rebalance its group after an error.
-   * - `delayedResponse`: the records for a fetch that has waited.
+   * - `delayedResponse`: the response to a fetch that has waited for new records.
    */
   readonly kind: "produce" | "produceWithoutAcks" | "fetch" | "followerFetch" | "delayedResponse";
   readonly leader: LeaderLocation;
@@ -53,9 +55,9 @@ export interface ConnectionHistory {
    */
   readonly move: "none" | "new" | "old";
   /**
-   * Whether the connection has sent ApiVersions. The fetch connections of `@platformatic/kafka`
-   * don't. After an error, that client repeats the fetch with its old offsets, and so delivers a
-   * second of messages twice.
+   * Whether the client has sent ApiVersions on this connection. If not, a leader change alone
+   * doesn't redirect its fetches. This singles out the fetch connections of `@platformatic/kafka`.
+   * After an error, that client fetches from old offsets, and delivers a second of messages twice.
    */
   readonly hasNegotiated: boolean;
   /**
@@ -87,10 +89,10 @@ export function decideRedirect(
 }
 
 /**
- * Whether the node alternates between rejecting such a request with NOT_LEADER_OR_FOLLOWER and
- * serving it. The rejections send away the clients that can move to the leader, and the others
- * still make progress. A client behind a load balancer returns to the same node, and the consumer
- * of `@platformatic/kafka` retries there until it fails.
+ * Whether the node rejects every other request of this kind with NOT_LEADER_OR_FOLLOWER. It does so
+ * to send clients to the leader, if it is leaving or has a bad disk or network. The requests in
+ * between are served, because not all clients can move. One behind a load balancer returns to the
+ * same node, and the consumer of `@platformatic/kafka` retries here until it fails.
  */
 export function alternates(request: RoutedRequest): boolean {
   const { isImpaired, kind, leader } = request;

@@ -89,8 +89,9 @@ export class ShareSession {
   }
 
   /**
-   * Releases all acquired records. It never throws: if a release fails, the acquisition lock
-   * expires instead. `isGraceful` specifies that the member closed the session and didn't crash.
+   * Releases all records that this session has acquired. It never throws: if a release fails, the
+   * acquisition lock expires instead. Each release counts as a delivery attempt, unless the member
+   * has closed the session itself (`isGraceful`).
    */
   async releaseAll({ isGraceful }: { isGraceful: boolean }): Promise<void> {
     const { broker, groupId: queue } = this;
